@@ -182,7 +182,7 @@ int64_t clock_paused_us(void)
     return load_mark().missed_us;
 }
 
-int64_t clock_paused_news_ms(void)
+int64_t clock_unreported_pause_ms(void)
 {
     static _Atomic(int64_t) reported_us;
     int64_t paused_us = clock_paused_us();

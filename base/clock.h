@@ -15,7 +15,7 @@ int64_t clock_boot_us(void);
 int64_t clock_paused_us(void);
 /* Returns the time that the boot clock has missed during pauses of the machine and that no earlier call has returned,
  * for logging. Short pauses accumulate, and the result is 0 until they total 10 ms. */
-int64_t clock_paused_news_ms(void);
+int64_t clock_unreported_pause_ms(void);
 #define CLOCK_BOOT_ID_SIZE 40
 /* Writes the kernel's identifier of the current boot, or "" if it is unavailable. A file that stores the identifier
  * shows whether the process that wrote it can still be running. */

@@ -7,7 +7,7 @@
 
 void fair_queue_init(struct fair_queue *queue)
 {
-    TAILQ_INIT(&queue->turns);
+    TAILQ_INIT(&queue->round_robin);
     for (uint32_t i = 0; i < FAIR_BUCKETS; i++)
         LIST_INIT(&queue->buckets[i]);
 }
@@ -43,7 +43,7 @@ void fair_queue_put(struct fair_queue *queue, uint32_t owner, struct fair_entry 
     *entry = (struct fair_entry){.is_queued = true, .is_first = first == NULL, .owner = owner};
     if (first == NULL) {
         entry->next = entry->previous = entry;
-        TAILQ_INSERT_TAIL(&queue->turns, entry, turn);
+        TAILQ_INSERT_TAIL(&queue->round_robin, entry, in_round_robin);
         LIST_INSERT_HEAD(&queue->buckets[owner % FAIR_BUCKETS], entry, bucket);
     } else {
         entry->next = first;
@@ -55,23 +55,23 @@ void fair_queue_put(struct fair_queue *queue, uint32_t owner, struct fair_entry 
 
 static struct fair_entry *dequeue_first(struct fair_queue *queue, struct fair_entry *first)
 {
-    TAILQ_REMOVE(&queue->turns, first, turn);
-    TAILQ_INSERT_TAIL(&queue->turns, first, turn);
+    TAILQ_REMOVE(&queue->round_robin, first, in_round_robin);
+    TAILQ_INSERT_TAIL(&queue->round_robin, first, in_round_robin);
     fair_queue_remove(queue, first);
     return first;
 }
 
 struct fair_entry *fair_queue_take(struct fair_queue *queue)
 {
-    return dequeue_first(queue, TAILQ_FIRST(&queue->turns));
+    return dequeue_first(queue, TAILQ_FIRST(&queue->round_robin));
 }
 
 struct fair_entry *fair_queue_take_if(struct fair_queue *queue, bool (*may)(void *arg, const struct fair_entry *first),
                                       void *arg)
 {
-    struct fair_entry *first = TAILQ_FIRST(&queue->turns);
+    struct fair_entry *first = TAILQ_FIRST(&queue->round_robin);
     while (first != NULL && !may(arg, first))
-        first = TAILQ_NEXT(first, turn);
+        first = TAILQ_NEXT(first, in_round_robin);
     return first == NULL ? NULL : dequeue_first(queue, first);
 }
 
@@ -82,11 +82,11 @@ void fair_queue_remove(struct fair_queue *queue, struct fair_entry *entry)
         return;
     if (entry->is_first && next != entry) {
         next->is_first = true;
-        TAILQ_INSERT_AFTER(&queue->turns, entry, next, turn);
+        TAILQ_INSERT_AFTER(&queue->round_robin, entry, next, in_round_robin);
         LIST_INSERT_AFTER(entry, next, bucket);
     }
     if (entry->is_first) {
-        TAILQ_REMOVE(&queue->turns, entry, turn);
+        TAILQ_REMOVE(&queue->round_robin, entry, in_round_robin);
         LIST_REMOVE(entry, bucket);
     }
     entry->previous->next = next;

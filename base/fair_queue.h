@@ -16,22 +16,22 @@
 /* A zeroed entry is in no queue. */
 struct fair_entry {
     bool is_queued;
-    bool is_first; /* Set for an owner's oldest entry. Only that entry uses `turn` and `bucket`. */
+    bool is_first; /* Set for an owner's oldest entry. Only that entry uses `in_round_robin` and `bucket`. */
     uint32_t owner;
     struct fair_entry *next, *previous; /* Circular list of the owner's entries. */
-    TAILQ_ENTRY(fair_entry) turn;
+    TAILQ_ENTRY(fair_entry) in_round_robin;
     LIST_ENTRY(fair_entry) bucket;
 };
 
 struct fair_queue {
-    TAILQ_HEAD(, fair_entry) turns;
+    TAILQ_HEAD(, fair_entry) round_robin;
     LIST_HEAD(, fair_entry) buckets[FAIR_BUCKETS];
 };
 
 void fair_queue_init(struct fair_queue *queue);
 static inline bool fair_queue_is_empty(const struct fair_queue *queue)
 {
-    return TAILQ_EMPTY(&queue->turns);
+    return TAILQ_EMPTY(&queue->round_robin);
 }
 /* Returns the owner number of a name: a hash whose seed is random in each process. */
 uint32_t fair_queue_owner(struct slice name);

@@ -32,12 +32,12 @@ void html_text(FILE *out, const char *text)
 {
     struct slice rest = slice_str(text);
     while (rest.len > 0) {
-        char shown[TEXT_SHOWN_SIZE];
-        uint32_t code = text_show(&rest, shown);
+        char escaped[TEXT_ESCAPED_SIZE];
+        uint32_t code = text_escape_next(&rest, escaped);
         if (code == '\n' || code == '\t')
             fputs(code == '\n' ? "<br>" : " ", out);
         else
-            for (const char *at = shown; *at != '\0'; at++)
+            for (const char *at = escaped; *at != '\0'; at++)
                 put_escaped(out, *at);
     }
 }

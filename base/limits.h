@@ -168,7 +168,7 @@
 #define LIMIT_LOCKS 4096u
 /* Maximum number of stored logins, including logins that were terminated early. One OpenID issuer gets at most half of
  * the limit. The workloads under one name prefix, such as a Kubernetes namespace, get at most a third
- * (store/lookup/login_shares.h). */
+ * (store/lookup/login_quotas.h). */
 #define LIMIT_LOGINS 65536u
 /* Maximum lifetime of a login. */
 #define LIMIT_LOGIN_MS_MAX (7LL * 24 * 3600 * 1000)
@@ -219,7 +219,7 @@
 /* Longest interval between two standing access reports of a database. */
 #define LIMIT_STANDING_EVERY_MS (24u * 3600 * 1000)
 /* How long the cluster keeps a database's standing access findings after the last report about that database. */
-#define LIMIT_STANDING_KEPT_MS (30LL * 24 * 3600 * 1000)
+#define LIMIT_STANDING_RETENTION_MS (30LL * 24 * 3600 * 1000)
 /* Maximum number of webhooks. The cluster stores the delivery position of each. */
 #define LIMIT_HOOKS 64u
 /* Maximum length of the name of a hold, which is a mass revocation that awaits an operator's confirmation. This name
@@ -232,7 +232,7 @@
 /* Maximum length of the name of a claim in an identity token. */
 #define LIMIT_CLAIM 128
 /* Maximum number of an identity token's claims that are stored with the login and its grants. */
-#define LIMIT_KEPT_CLAIMS 8
+#define LIMIT_STORED_CLAIMS 8
 /* Number of revisions in one file of the audit database. A full file takes about 30 MB, and building its indexes takes
  * 200 ms. */
 #define LIMIT_AUDIT_SEGMENT 65536u
@@ -266,7 +266,7 @@
 /* Time budget of one event loop iteration for unbounded work, such as a client's messages or messages between loops.
  * The remaining work is deferred to later iterations. The budget is a small fraction of the shortest election timeout,
  * because the same loop may send the leader's heartbeats. */
-#define LIMIT_TURN_NS (1000ull * 1000)
+#define LIMIT_ITERATION_NS (1000ull * 1000)
 /* Maximum size of a gRPC request message. */
 #define LIMIT_MESSAGE_IN (64u * 1024)
 /* Maximum size of a gRPC response message. The largest is a page of grants. */

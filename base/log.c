@@ -90,11 +90,11 @@ static void put_escaped(struct line *line, struct slice value)
             value = slice_of(value.data + 1, value.len - 1);
             continue;
         }
-        char shown[TEXT_SHOWN_SIZE];
-        uint32_t code = text_show(&value, shown);
+        char escaped[TEXT_ESCAPED_SIZE];
+        uint32_t code = text_escape_next(&value, escaped);
         if (code == '"' || code == '\\')
             put_char(line, '\\');
-        put_text(line, shown);
+        put_text(line, escaped);
     }
 }
 

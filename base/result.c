@@ -16,7 +16,7 @@ const char *lapse_code_name(enum lapse_code code)
 }
 
 /* Removes an incomplete UTF-8 sequence from the end of a truncated message. */
-static void cut_at_character(char *message, size_t len)
+static void truncate_at_character(char *message, size_t len)
 {
     size_t start = len;
     while (start > 0 && ((unsigned char)message[start - 1] & 0xC0) == 0x80)
@@ -40,7 +40,7 @@ lapse_result lapse_fail(struct lapse_error *error, enum lapse_code code, const c
         if (n < 0)
             error->message[0] = '\0';
         else if ((size_t)n >= sizeof error->message)
-            cut_at_character(error->message, strlen(error->message));
+            truncate_at_character(error->message, strlen(error->message));
     }
     return lapse_failed(code);
 }

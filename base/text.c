@@ -145,16 +145,16 @@ uint32_t text_length(struct slice text)
     return n;
 }
 
-uint32_t text_show(struct slice *text, char shown[TEXT_SHOWN_SIZE])
+uint32_t text_escape_next(struct slice *text, char escaped[TEXT_ESCAPED_SIZE])
 {
     const uint8_t *at = text->data;
     uint32_t code = consume_character(text);
     if (code == UINT32_MAX)
-        (void)snprintf(shown, TEXT_SHOWN_SIZE, "<0x%02X>", *at);
+        (void)snprintf(escaped, TEXT_ESCAPED_SIZE, "<0x%02X>", *at);
     else if (text_is_hidden(code))
-        (void)snprintf(shown, TEXT_SHOWN_SIZE, "<U+%04X>", (unsigned)(code & 0x1FFFFF));
+        (void)snprintf(escaped, TEXT_ESCAPED_SIZE, "<U+%04X>", (unsigned)(code & 0x1FFFFF));
     else
-        CHECK(slice_to_cstr(slice_of(at, (size_t)(text->data - at)), shown, TEXT_SHOWN_SIZE));
+        CHECK(slice_to_cstr(slice_of(at, (size_t)(text->data - at)), escaped, TEXT_ESCAPED_SIZE));
     return code;
 }
 

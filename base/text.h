@@ -30,10 +30,10 @@ uint32_t text_length(struct slice text);
 /* Decodes each %XX (RFC 3986) into `out` and copies all other bytes. `out` must hold text.len bytes. */
 struct slice text_unescape(struct slice text, uint8_t *out);
 
-#define TEXT_SHOWN_SIZE 12
+#define TEXT_ESCAPED_SIZE 12
 /* Consumes the first character of `text`, which must not be empty, and writes its display form: the character itself,
  * <U+202E> for a hidden character, or <0xFF> for a byte that is not valid UTF-8. Returns the code point, or UINT32_MAX
  * for such a byte. */
-uint32_t text_show(struct slice *text, char shown[TEXT_SHOWN_SIZE]);
+uint32_t text_escape_next(struct slice *text, char escaped[TEXT_ESCAPED_SIZE]);
 
 #endif

@@ -43,7 +43,7 @@ void thread_set_name(const char *name)
     (void)pthread_setname_np(pthread_self(), truncated); /* The name is only a debugging aid. */
 }
 
-void thread_take_short_turns(void)
+void thread_set_short_time_slice(void)
 {
 #if defined SYS_sched_getattr && defined SYS_sched_setattr
     struct attributes current = {.size = sizeof current};

@@ -17,7 +17,7 @@ void thread_set_name(const char *name);
  *
  * This requires Linux 6.12 or later and permission to call sched_setattr. Otherwise it has no effect, and latency on a
  * busy machine is higher. Threads that the calling thread starts inherit the setting. */
-void thread_take_short_turns(void);
+void thread_set_short_time_slice(void);
 
 /* Permanently lowers the calling thread's priority, for background work. Under CPU contention the thread gets about a
  * tenth of a normal share. It must not take locks that other threads need, because it may be preempted while holding

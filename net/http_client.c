@@ -19,8 +19,8 @@
 
 static size_t count_received(struct http_client *client, size_t size)
 {
-    client->answered += size;
-    return client->answered > client->answer_max ? 0 : size;
+    client->response_len += size;
+    return client->response_len > client->response_max ? 0 : size;
 }
 
 static size_t on_header(char *data, size_t size, size_t n, void *arg)
@@ -33,8 +33,8 @@ static size_t on_body(char *data, size_t size, size_t n, void *arg)
 {
     struct http_client *client = arg;
     bool fits = count_received(client, size * n) == size * n;
-    if (fits && client->answer != NULL)
-        fits = lapse_is_ok(buf_append(client->answer, data, size * n));
+    if (fits && client->response != NULL)
+        fits = lapse_is_ok(buf_append(client->response, data, size * n));
     return fits ? size * n : 0;
 }
 
@@ -186,10 +186,10 @@ void http_set_ca_file(CURL *curl, const char *ca_file)
     CHECK(curl_easy_setopt(curl, CURLOPT_CAPATH, NULL) == CURLE_OK);
 }
 
-void http_client_open(struct http_client *client, const char *ca_file, size_t answer_max, bool by_proxy)
+void http_client_open(struct http_client *client, const char *ca_file, size_t response_max, bool by_proxy)
 {
     client->by_proxy = by_proxy;
-    client->answer_max = answer_max;
+    client->response_max = response_max;
     client->curl = curl_easy_init();
     CHECK(client->curl != NULL);
     SET(client, CURLOPT_PROTOCOLS_STR, "http,https");
@@ -212,8 +212,8 @@ void http_client_open(struct http_client *client, const char *ca_file, size_t an
 
 void http_client_prepare(struct http_client *client, const struct http_request *request)
 {
-    client->answered = 0;
-    client->answer = request->answer;
+    client->response_len = 0;
+    client->response = request->response;
     SET(client, CURLOPT_URL, request->url);
     /* With NULL, libcurl takes the proxy from the environment. */
     SET(client, CURLOPT_PROXY, client->by_proxy && may_use_proxy(request->url) ? NULL : "");
@@ -228,7 +228,7 @@ void http_client_prepare(struct http_client *client, const struct http_request *
     }
 }
 
-CURLcode http_client_ask(struct http_client *client, const struct http_request *request, long *status)
+CURLcode http_client_send(struct http_client *client, const struct http_request *request, long *status)
 {
     *status = 0;
     if (atomic_load(&client->break_off))

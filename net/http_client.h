@@ -15,8 +15,8 @@ struct http_client {
     CURL *curl;
     bool by_proxy;
     char fault[128];
-    size_t answer_max, answered;
-    struct buf *answer;
+    size_t response_max, response_len;
+    struct buf *response;
     _Atomic(bool) break_off;
 };
 
@@ -26,18 +26,18 @@ struct http_request {
     bool posts; /* If true, the request is a POST of `body`. Otherwise it is a GET. */
     struct slice body;
     uint32_t timeout_ms;
-    struct buf *answer; /* Receives the response body. If it is NULL, the body is discarded. */
+    struct buf *response; /* Receives the response body. If it is NULL, the body is discarded. */
 };
 
 /* Initializes the client. Call it on the thread that sends the requests. `ca_file` contains the trusted CA
- * certificates, and "" selects those of the system. A response of more than `answer_max` bytes, including headers, is
+ * certificates, and "" selects those of the system. A response of more than `response_max` bytes, including headers, is
  * aborted. With `by_proxy`, HTTPS_PROXY and NO_PROXY apply as in curl(1). */
-void http_client_open(struct http_client *client, const char *ca_file, size_t answer_max, bool by_proxy);
+void http_client_open(struct http_client *client, const char *ca_file, size_t response_max, bool by_proxy);
 /* Configures client->curl for the request without sending it, for callers that run it in a libcurl multi handle. */
 void http_client_prepare(struct http_client *client, const struct http_request *request);
 /* Sends the request and returns CURLE_OK if the response is complete. `*status` receives the HTTP status, even of an
  * incomplete response, or 0 if there was none. */
-CURLcode http_client_ask(struct http_client *client, const struct http_request *request, long *status);
+CURLcode http_client_send(struct http_client *client, const struct http_request *request, long *status);
 /* Returns a description of why the last request failed. The string is valid until the next request. */
 const char *http_client_fault(struct http_client *client, CURLcode code);
 /* Returns the delay from the Retry-After header of the last response, or 0 if there was none. */

@@ -39,14 +39,14 @@ void proxy_protocol_begin(struct proxy_protocol_reader *reader, struct proxy_pro
                                              .address = *peer};
 }
 
-static enum proxy_protocol_status reject(const struct proxy_protocol_reader *reader, const char *why)
+static enum proxy_protocol_status reject(const struct proxy_protocol_reader *reader, const char *reason)
 {
     struct proxy_protocol *protocol = reader->protocol;
     char host[NI_MAXHOST];
     if (clock_boot_ms() >= protocol->next_report_ms) {
         protocol->next_report_ms = clock_boot_ms() + REPORT_INTERVAL_MS;
         format_host(&reader->address, host);
-        protocol->on_rejected(protocol->arg, host, why);
+        protocol->on_rejected(protocol->arg, host, reason);
     }
     return PROXY_PROTOCOL_REJECTED;
 }

@@ -17,7 +17,7 @@
 struct proxy_protocol {
     bool (*is_load_balancer)(void *arg, const char *host);
     /* Reports a rejected connection, at most once in 10 s. */
-    void (*on_rejected)(void *arg, const char *host, const char *why);
+    void (*on_rejected)(void *arg, const char *host, const char *reason);
     void *arg;
     int64_t next_report_ms; /* Private; initially 0. */
 };

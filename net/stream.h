@@ -42,21 +42,21 @@ struct stream_handler {
     void (*on_data)(struct stream *stream, struct slice bytes);
     /* The send queue has dropped below LIMIT_STREAM_LOW_WATER after having reached it. */
     void (*on_drain)(struct stream *stream);
-    /* The last callback, which runs exactly once, even after stream_close. The stream is freed when it returns. `why`
+    /* The last callback, which runs exactly once, even after stream_close. The stream is freed when it returns. `cause`
      * gives the cause:
      * - OK: this side closed the stream.
      * - UNAVAILABLE: the peer closed it, or the network failed.
      * - UNAUTHENTICATED: the handshake failed, or the peer's certificate expired.
      * - DEADLINE_EXCEEDED: the peer stalled.
      * - CANCELLED: a client disconnected without sending anything. */
-    void (*on_close)(struct stream *stream, const struct lapse_error *why);
+    void (*on_close)(struct stream *stream, const struct lapse_error *cause);
 };
 
 struct stream_ops {
     lapse_result (*write)(struct stream *stream, struct slice bytes);
     size_t (*pending)(const struct stream *stream);
     void (*pause_reading)(struct stream *stream, bool paused);
-    void (*close)(struct stream *stream, const struct lapse_error *why);
+    void (*close)(struct stream *stream, const struct lapse_error *cause);
     lapse_result (*send)(struct stream *stream, struct slice bytes); /* If it is NULL, `write` is used. */
 };
 
@@ -96,11 +96,11 @@ static inline void stream_pause_reading(struct stream *stream, bool paused)
 {
     stream->ops->pause_reading(stream, paused);
 }
-/* Starts closing the stream. Queued bytes are sent first unless `why`, which may be NULL, is an error. The only
+/* Starts closing the stream. Queued bytes are sent first unless `cause`, which may be NULL, is an error. The only
  * remaining callback is on_close, which the loop calls later. Repeated calls have no effect. */
-static inline void stream_close(struct stream *stream, const struct lapse_error *why)
+static inline void stream_close(struct stream *stream, const struct lapse_error *cause)
 {
-    stream->ops->close(stream, why);
+    stream->ops->close(stream, cause);
 }
 
 #endif

@@ -22,7 +22,7 @@ struct end {
     size_t inbox_start; /* Number of bytes of `inbox` that have been delivered. */
     bool paused;
     bool above_mark; /* The queue has reached the low-water mark, so on_drain must follow. */
-    struct lapse_error why;
+    struct lapse_error close_reason;
 };
 
 struct pair {
@@ -77,15 +77,15 @@ static void end_pause_reading(struct stream *stream, bool paused)
         schedule_pair(end->pair);
 }
 
-static void end_close(struct stream *stream, const struct lapse_error *why)
+static void end_close(struct stream *stream, const struct lapse_error *cause)
 {
     struct end *end = (struct end *)stream;
     if (end->state == END_CLOSING)
         return;
     end->state = END_CLOSING;
-    if (why != NULL)
-        end->why = *why;
-    if (end->why.code != LAPSE_OK && end->other != NULL)
+    if (cause != NULL)
+        end->close_reason = *cause;
+    if (end->close_reason.code != LAPSE_OK && end->other != NULL)
         end->other->inbox_start = end->other->inbox.len;
     schedule_pair(end->pair);
 }
@@ -95,7 +95,7 @@ static const struct stream_ops end_ops = {end_write, end_pending, end_pause_read
 static void end_finish(struct end *end)
 {
     if (end->stream.handler.on_close != NULL)
-        end->stream.handler.on_close(&end->stream, &end->why);
+        end->stream.handler.on_close(&end->stream, &end->close_reason);
     struct pair *pair = end->pair;
     if (end->other != NULL)
         end->other->other = NULL;
@@ -141,7 +141,7 @@ static void end_step(struct end *end)
     } else if (inbox_len(end) > 0 && !end->paused) {
         deliver_chunk(end);
     } else if (at_end_of_file(end)) {
-        (void)lapse_fail(&end->why, LAPSE_UNAVAILABLE, "the peer closed the stream");
+        (void)lapse_fail(&end->close_reason, LAPSE_UNAVAILABLE, "the peer closed the stream");
         end->state = END_CLOSING;
         end_finish(end);
     }

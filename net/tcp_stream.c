@@ -29,7 +29,7 @@ union socket_handle {
 struct tcp_stream {
     struct stream stream; /* Must be the first member. */
     union socket_handle io;
-    uv_idle_t turn;
+    uv_idle_t deferred;
     uv_timer_t stall;
     uv_connect_t connect;
     uv_write_t write;
@@ -38,7 +38,7 @@ struct tcp_stream {
     uint8_t handles;
     uint32_t stall_timeout_ms;
     struct buf out, in_flight;
-    struct lapse_error why;
+    struct lapse_error close_reason;
 };
 
 struct tcp_listener {
@@ -48,16 +48,16 @@ struct tcp_listener {
     void *arg;
 };
 
-static void on_turn(uv_idle_t *idle);
+static void on_deferred(uv_idle_t *idle);
 
 static struct tcp_stream *of_stream(const struct stream *stream)
 {
     return (struct tcp_stream *)stream;
 }
 
-static void schedule_turn(struct tcp_stream *tcp)
+static void schedule_deferred(struct tcp_stream *tcp)
 {
-    CHECK(uv_idle_start(&tcp->turn, on_turn) == 0);
+    CHECK(uv_idle_start(&tcp->deferred, on_deferred) == 0);
 }
 
 /* --- Closing ------------------------------------------------------------------------------------------------------ */
@@ -69,7 +69,7 @@ static void on_handle_closed(uv_handle_t *handle)
     if (--tcp->handles > 0)
         return;
     if (tcp->stream.handler.on_close != NULL)
-        tcp->stream.handler.on_close(&tcp->stream, &tcp->why);
+        tcp->stream.handler.on_close(&tcp->stream, &tcp->close_reason);
     buf_free(&tcp->out);
     buf_free(&tcp->in_flight);
     free(tcp);
@@ -81,7 +81,7 @@ static void close_handles(struct tcp_stream *tcp)
         return;
     tcp->state = STATE_CLOSED;
     uv_close(&tcp->io.handle, on_handle_closed);
-    uv_close((uv_handle_t *)&tcp->turn, on_handle_closed);
+    uv_close((uv_handle_t *)&tcp->deferred, on_handle_closed);
     uv_close((uv_handle_t *)&tcp->stall, on_handle_closed);
 }
 
@@ -89,8 +89,8 @@ static void fail_stream(struct tcp_stream *tcp, enum lapse_code code, const char
 {
     if (tcp->state == STATE_CLOSED)
         return;
-    if (tcp->why.code == LAPSE_OK && tcp->state != STATE_CLOSING)
-        (void)lapse_fail(&tcp->why, code, "%s: %s", what,
+    if (tcp->close_reason.code == LAPSE_OK && tcp->state != STATE_CLOSING)
+        (void)lapse_fail(&tcp->close_reason, code, "%s: %s", what,
                          uv_error == UV_EOF ? "the peer closed the stream" : uv_strerror(uv_error));
     close_handles(tcp);
 }
@@ -119,7 +119,7 @@ static void on_written(uv_write_t *write, int status)
     }
     buf_free(&tcp->in_flight);
     CHECK(uv_timer_stop(&tcp->stall) == 0);
-    schedule_turn(tcp);
+    schedule_deferred(tcp);
 }
 
 static void flush_output(struct tcp_stream *tcp)
@@ -159,7 +159,7 @@ static lapse_result tcp_write(struct stream *stream, struct slice bytes)
     lapse_result result = buf_append(&tcp->out, bytes.data, bytes.len);
     CHECK(lapse_is_ok(result));
     tcp->above_mark = tcp->above_mark || tcp_pending(stream) >= LIMIT_STREAM_LOW_WATER;
-    schedule_turn(tcp);
+    schedule_deferred(tcp);
     return lapse_ok();
 }
 
@@ -215,18 +215,18 @@ static void tcp_pause_reading(struct stream *stream, bool paused)
         set_reading(tcp);
 }
 
-static void tcp_close(struct stream *stream, const struct lapse_error *why)
+static void tcp_close(struct stream *stream, const struct lapse_error *cause)
 {
     struct tcp_stream *tcp = of_stream(stream);
     if (tcp->state == STATE_CLOSING || tcp->state == STATE_CLOSED)
         return;
-    bool orderly = tcp->state == STATE_OPEN && (why == NULL || why->code == LAPSE_OK);
-    if (why != NULL)
-        tcp->why = *why;
+    bool orderly = tcp->state == STATE_OPEN && (cause == NULL || cause->code == LAPSE_OK);
+    if (cause != NULL)
+        tcp->close_reason = *cause;
     tcp->state = STATE_CLOSING;
     set_reading(tcp);
     if (orderly)
-        schedule_turn(tcp); /* Send the queued bytes first. */
+        schedule_deferred(tcp); /* Send the queued bytes first. */
     else
         close_handles(tcp);
 }
@@ -264,7 +264,7 @@ static void open_stream(struct tcp_stream *tcp)
         tcp->stream.handler.on_open(&tcp->stream, &peer);
 }
 
-static void on_turn(uv_idle_t *idle)
+static void on_deferred(uv_idle_t *idle)
 {
     struct tcp_stream *tcp = idle->data;
     CHECK(uv_idle_stop(idle) == 0);
@@ -294,9 +294,9 @@ static struct tcp_stream *stream_new(uv_loop_t *loop, bool unix_socket, const st
         options != NULL && options->stall_timeout_ms != 0 ? options->stall_timeout_ms : STALL_TIMEOUT_MS;
     buf_init(&tcp->out, options != NULL && options->send_max != 0 ? options->send_max : LIMIT_STREAM_SEND);
     init_socket(loop, &tcp->io, unix_socket);
-    CHECK(uv_idle_init(loop, &tcp->turn) == 0);
+    CHECK(uv_idle_init(loop, &tcp->deferred) == 0);
     CHECK(uv_timer_init(loop, &tcp->stall) == 0);
-    tcp->io.handle.data = tcp->turn.data = tcp->stall.data = tcp;
+    tcp->io.handle.data = tcp->deferred.data = tcp->stall.data = tcp;
     tcp->handles = 3;
     return tcp;
 }
@@ -410,7 +410,7 @@ static void on_connection(uv_stream_t *server, int status)
         tcp->stream.handler = (struct stream_handler){0};
         close_handles(tcp);
     } else {
-        schedule_turn(tcp);
+        schedule_deferred(tcp);
     }
 }
 

@@ -20,88 +20,89 @@ struct http_server {
 
 static char seen; /* Its address marks a request whose headers have been received. */
 
-struct answer {
+struct http_reply {
     unsigned status;
     const char *type;
     struct buf body;
 };
 
-static void set_text_response(struct answer *answer, unsigned status, const char *text)
+static void set_text_response(struct http_reply *response, unsigned status, const char *text)
 {
-    buf_clear(&answer->body);
-    answer->status = status;
-    answer->type = HTTP1_TEXT;
-    CHECK(lapse_is_ok(buf_printf(&answer->body, "%s\n", text)));
+    buf_clear(&response->body);
+    response->status = status;
+    response->type = HTTP1_TEXT;
+    CHECK(lapse_is_ok(buf_printf(&response->body, "%s\n", text)));
 }
 
-static void serve_metrics(struct answer *answer)
+static void serve_metrics(struct http_reply *response)
 {
-    answer->status = MHD_HTTP_OK;
-    answer->type = EXPOSITION_TYPE;
-    if (!lapse_is_ok(metrics_render(&answer->body)))
-        set_text_response(answer, MHD_HTTP_INTERNAL_SERVER_ERROR, "the metrics exceed their size limit");
+    response->status = MHD_HTTP_OK;
+    response->type = EXPOSITION_TYPE;
+    if (!lapse_is_ok(metrics_render(&response->body)))
+        set_text_response(response, MHD_HTTP_INTERNAL_SERVER_ERROR, "the metrics exceed their size limit");
 }
 
-static void serve_health(struct answer *answer)
+static void serve_health(struct http_reply *response)
 {
     char line[LIVENESS_LINE_SIZE];
     bool is_healthy = liveness_check(clock_boot_ms(), line);
-    set_text_response(answer, is_healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, line);
+    set_text_response(response, is_healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, line);
 }
 
-static void serve_readiness(struct answer *answer)
+static void serve_readiness(struct http_reply *response)
 {
     char reason[128];
     if (metric_get(METRIC_READY) != 0) {
-        set_text_response(answer, MHD_HTTP_OK, "ready");
+        set_text_response(response, MHD_HTTP_OK, "ready");
         return;
     }
     if (metric_get(METRIC_DISK_STALLED) != 0) {
-        set_text_response(answer, MHD_HTTP_SERVICE_UNAVAILABLE,
+        set_text_response(response, MHD_HTTP_SERVICE_UNAVAILABLE,
                           "not ready: the disk is stalled; check the storage and the kernel log (dmesg)");
         return;
     }
     (void)snprintf(reason, sizeof reason, "not ready: no quorum has responded recently (connected peers: %lld)",
                    (long long)metric_get(METRIC_PEERS_UP));
-    set_text_response(answer, MHD_HTTP_SERVICE_UNAVAILABLE, reason);
+    set_text_response(response, MHD_HTTP_SERVICE_UNAVAILABLE, reason);
 }
 
 static const struct {
     const char *path;
-    void (*serve)(struct answer *answer);
+    void (*serve)(struct http_reply *response);
 } routes[] = {
     {"/metrics", serve_metrics},
     {"/healthz", serve_health},
     {"/readyz", serve_readiness},
 };
 
-static void route_request(const char *path, const char *method, struct answer *answer)
+static void route_request(const char *path, const char *method, struct http_reply *response)
 {
     for (size_t i = 0; i < ARRAY_LEN(routes); i++) {
         if (strcmp(routes[i].path, path) != 0)
             continue;
         if (strcmp(method, MHD_HTTP_METHOD_GET) == 0 || strcmp(method, MHD_HTTP_METHOD_HEAD) == 0)
-            routes[i].serve(answer);
+            routes[i].serve(response);
         else
-            set_text_response(answer, MHD_HTTP_METHOD_NOT_ALLOWED, "method not allowed: use GET or HEAD");
+            set_text_response(response, MHD_HTTP_METHOD_NOT_ALLOWED, "method not allowed: use GET or HEAD");
         return;
     }
-    set_text_response(answer, MHD_HTTP_NOT_FOUND, "not found: the available paths are /metrics, /healthz and /readyz");
+    set_text_response(response, MHD_HTTP_NOT_FOUND,
+                      "not found: the available paths are /metrics, /healthz and /readyz");
 }
 
 /* The responses are not web pages, so the headers forbid a browser to run anything in them. */
-static enum MHD_Result answer_request(struct MHD_Connection *connection, const char *path, const char *method)
+static enum MHD_Result respond_request(struct MHD_Connection *connection, const char *path, const char *method)
 {
-    struct answer answer;
-    buf_init(&answer.body, LIMIT_METRICS_BYTES);
-    route_request(path, method, &answer);
+    struct http_reply response;
+    buf_init(&response.body, LIMIT_METRICS_BYTES);
+    route_request(path, method, &response);
     const char *const headers[][2] = {
         {"Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'"},
         {MHD_HTTP_HEADER_ALLOW, "GET, HEAD"},
     };
-    enum MHD_Result queued =
-        http1_answer(connection, answer.status, answer.type, headers, ARRAY_LEN(headers), buf_slice(&answer.body));
-    buf_free(&answer.body);
+    enum MHD_Result queued = http1_respond(connection, response.status, response.type, headers, ARRAY_LEN(headers),
+                                           buf_slice(&response.body));
+    buf_free(&response.body);
     return queued;
 }
 
@@ -114,12 +115,12 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct http_server *server = arg;
     (void)version, (void)upload, (void)upload_size;
     if (*state == NULL)
-        visitors_record_activity(&server->http.visitors, http1_visitor(connection));
+        connection_limiter_record_activity(&server->http.limiter, http1_limited_connection(connection));
     if (*state == NULL && !http1_announces_body(connection)) {
         *state = &seen;
         return MHD_YES;
     }
-    return answer_request(connection, url, method);
+    return respond_request(connection, url, method);
 }
 
 lapse_result http_start(const char *host, uint16_t port, struct http_server **server, struct lapse_error *error)

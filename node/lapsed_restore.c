@@ -53,7 +53,7 @@ const char lapsed_recover_help[] =
     "Example:\n"
     "  lapsed recover --data-dir /var/lib/lapse\n";
 
-struct plan {
+struct restore_plan {
     const char *from, *data_dir, *address, *operator_id;
     bool keep_grants, begin;
     uint64_t id;
@@ -105,7 +105,7 @@ static lapse_result begin_audit(const char *data_dir, const struct store *store,
     return result;
 }
 
-static lapse_result begin_epoch(struct disk *disk, struct epoch_base *base, const struct plan *plan,
+static lapse_result begin_epoch(struct disk *disk, struct epoch_base *base, const struct restore_plan *plan,
                                 struct lapse_error *error)
 {
     char cluster[CLUSTER_ID_SIZE];
@@ -138,7 +138,7 @@ static lapse_result begin_epoch(struct disk *disk, struct epoch_base *base, cons
     return result;
 }
 
-static lapse_result run_plan(const struct plan *plan, struct lapse_error *error)
+static lapse_result run_plan(const struct restore_plan *plan, struct lapse_error *error)
 {
     struct disk *disk = NULL;
     struct epoch_base base = {0};
@@ -162,12 +162,12 @@ static lapse_result run_plan(const struct plan *plan, struct lapse_error *error)
 }
 
 /* Returns the plan from the flags that `lapsed recover` and `lapsed restore` share. */
-static struct plan read_plan(const struct cli_flags *flags)
+static struct restore_plan read_plan(const struct cli_flags *flags)
 {
-    return (struct plan){.data_dir = cli_flags_text(flags, "data-dir"),
-                         .address = cli_flags_text(flags, "address"),
-                         .operator_id = cli_flags_text(flags, "operator"),
-                         .keep_grants = cli_flags_given(flags, "keep-grants")};
+    return (struct restore_plan){.data_dir = cli_flags_text(flags, "data-dir"),
+                                 .address = cli_flags_text(flags, "address"),
+                                 .operator_id = cli_flags_text(flags, "operator"),
+                                 .keep_grants = cli_flags_given(flags, "keep-grants")};
 }
 
 int lapsed_recover(int n, char **args)
@@ -181,7 +181,7 @@ int lapsed_recover(int n, char **args)
     struct cli_flags flags = {.tables = {table}};
     struct lapse_error error;
     lapse_result result = cli_flags_parse(&flags, n, args, &error);
-    struct plan plan = read_plan(&flags);
+    struct restore_plan plan = read_plan(&flags);
     plan.begin = cli_flags_given(&flags, "yes");
     if (lapse_is_ok(result) && plan.address != NULL)
         result = check_address(plan.address, &error);
@@ -203,7 +203,7 @@ static lapse_result open_backup(const char *path, struct disk **disk, const char
     return disk_posix_open_readonly(folder, disk, error);
 }
 
-static lapse_result install_backup(const struct plan *plan, struct lapse_error *error)
+static lapse_result install_backup(const struct restore_plan *plan, struct lapse_error *error)
 {
     struct disk *from = NULL, *disk = NULL;
     const char *name;
@@ -219,7 +219,7 @@ static lapse_result install_backup(const struct plan *plan, struct lapse_error *
     return result;
 }
 
-static lapse_result read_restore_args(int n, char **args, struct plan *plan, struct lapse_error *error)
+static lapse_result read_restore_args(int n, char **args, struct restore_plan *plan, struct lapse_error *error)
 {
     static const struct cli_flag table[] = {{"from", "FILE", CLI_FILE, .required = true},
                                             LAPSED_NODE_ID_FLAG,
@@ -241,7 +241,7 @@ static lapse_result read_restore_args(int n, char **args, struct plan *plan, str
 int lapsed_restore(int n, char **args)
 {
     struct lapse_error error;
-    struct plan plan;
+    struct restore_plan plan;
     if (!lapse_is_ok(read_restore_args(n, args, &plan, &error)))
         return lapsed_misused("restore", &error);
     (void)umask(077);

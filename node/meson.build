@@ -16,32 +16,32 @@ lease_frame_sources = [files('leases/lease_frame.c'), lease_codecs]
 
 # Enforcement leases, which perform no I/O.
 lease_sources = [lease_frame_sources, files(
-  'leases/lease_answer.c', 'leases/lease_barrier.c', 'leases/lease_cut.c', 'leases/lease_decide.c',
+  'leases/lease_response.c', 'leases/lease_barrier.c', 'leases/lease_suspend.c', 'leases/lease_decide.c',
   'leases/lease_index.c', 'leases/lease_leader.c', 'leases/lease_node.c',
   'leases/lease_pacing.c', 'leases/lease_progress.c', 'leases/lease_report.c', 'leases/lease_table.c', 'shared/renewal_gate.c')]
 
-node_deps = [proto_dep, json_dep, authzen_dep, raft_room_dep, https_dep, notify_dep, cjose_dep, http_client_dep, sqlite_dep, jemalloc_dep, threads_dep]
+node_deps = [proto_dep, json_dep, authzen_dep, replica_dep, https_dep, notify_dep, cjose_dep, http_client_dep, sqlite_dep, jemalloc_dep, threads_dep]
 node_lib = static_library('lapse-node', lease_sources, audit_codecs,
   files(
     'shared/call_metrics.c', 'shared/expiry.c', 'shared/paced_queue.c', 'shared/forced_exit.c', 'shared/heap.c', 'shared/mailbox.c', 'shared/member_metrics.c', 'shared/memory.c', 'shared/metrics.c', 'shared/ring.c',
     'shared/side_file.c'),
   files(
     'config/bootstrap.c', 'config/config.c', 'config/config_check.c', 'config/config_value.c',
-    'config/host_port.c', 'config/side_values.c'),
+    'config/host_port.c', 'config/auxiliary_config.c'),
   files(
     'audit/db/audit_catalog.c', 'audit/db/audit_db.c', 'audit/db/audit_fields.c', 'audit/db/audit_segment.c',
     'audit/db/sqlite_file.c'),
   files(
-    'audit/audit.c', 'audit/audit_answer.c', 'audit/audit_evidence.c', 'audit/audit_fetch.c', 'audit/audit_frame.c',
+    'audit/audit.c', 'audit/audit_response.c', 'audit/audit_evidence.c', 'audit/audit_fetch.c', 'audit/audit_frame.c',
     'audit/audit_gaps.c', 'audit/audit_heads.c', 'audit/audit_in_force.c', 'audit/audit_query.c', 'audit/audit_read.c',
     'audit/audit_segments.c', 'audit/audit_sign.c', 'audit/audit_verify.c', 'audit/audit_write.c'),
   files(
-    'identity/login/oidc.c', 'identity/login/oidc_config.c', 'identity/login/oidc_line.c', 'identity/login/provider.c', 'identity/login/provider_login.c', 'identity/login/token.c'),
+    'identity/login/oidc.c', 'identity/login/oidc_config.c', 'identity/login/oidc_queue.c', 'identity/login/provider.c', 'identity/login/provider_login.c', 'identity/login/token.c'),
   files(
     'webhooks/hook_body.c', 'webhooks/hook_chat.c', 'webhooks/hook_config.c', 'webhooks/hook_deliver.c',
     'webhooks/hook_event.c', 'webhooks/hook_note.c'),
   files(
-    'core/core.c', 'core/core_audit.c', 'core/core_backup.c', 'core/core_barrier.c', 'core/core_barrier_answer.c', 'core/core_call.c', 'core/core_certificates.c', 'core/core_clock.c',
+    'core/core.c', 'core/core_audit.c', 'core/core_backup.c', 'core/core_barrier.c', 'core/core_barrier_response.c', 'core/core_call.c', 'core/core_certificates.c', 'core/core_clock.c',
     'core/core_cluster.c', 'core/core_directory.c', 'core/core_disk.c', 'core/disk_forecast.c', 'core/core_failover.c', 'core/core_find.c', 'core/core_health.c', 'core/diagnosis.c', 'core/core_hooks.c', 'core/core_lease.c', 'core/core_locks.c', 'core/core_logins.c', 'core/core_membership.c', 'core/core_memory.c', 'core/core_objects.c', 'core/core_offers.c',
     'core/core_point.c', 'core/core_points.c', 'core/core_call_memory.c', 'core/core_refusals.c', 'core/core_remaining.c', 'core/core_removal.c', 'core/core_sessions.c', 'core/core_upgrade.c', 'core/core_uses.c', 'core/housekeeping.c', 'core/refusals.c', 'core/run_queue.c',
     'core/visibility.c'),

@@ -82,7 +82,7 @@ static void on_core_closed(void *arg)
     struct node *node = arg;
     for (uint32_t i = 0; i < node->n_edges; i++) {
         node->edges[i].mail.run = close_edge;
-        mailbox_answer(edge_mailbox(node->edges[i].edge), &node->edges[i].mail);
+        mailbox_post_response(edge_mailbox(node->edges[i].edge), &node->edges[i].mail);
     }
     CHECK(pthread_mutex_lock(&node->lock) == 0);
     node->over = true;
@@ -120,7 +120,7 @@ static void on_edge_drained(void *arg)
 {
     struct node_edge *edge = arg;
     edge->drained.run = on_edge_drained_mail;
-    mailbox_answer(core_mailbox(edge->node->core), &edge->drained);
+    mailbox_post_response(core_mailbox(edge->node->core), &edge->drained);
 }
 
 static void drain_edge(struct mail *mail)
@@ -140,7 +140,7 @@ static void begin_shutdown(struct node *node)
     notify_stopping();
     for (uint32_t i = 0; i < node->n_edges; i++) {
         node->edges[i].mail.run = drain_edge;
-        mailbox_answer(edge_mailbox(node->edges[i].edge), &node->edges[i].mail);
+        mailbox_post_response(edge_mailbox(node->edges[i].edge), &node->edges[i].mail);
     }
     core_step_down(node->core, on_drained, node);
 }
@@ -193,7 +193,7 @@ static void on_renewed(void *arg, struct tls_identity *identity)
         reload->mail.run = set_edge_identity;
         reload->edge = node->edges[i].edge;
         reload->identity = tls_identity_ref(identity);
-        mailbox_answer(edge_mailbox(node->edges[i].edge), &reload->mail);
+        mailbox_post_response(edge_mailbox(node->edges[i].edge), &reload->mail);
     }
     core_set_identity(node->core, identity);
 }
@@ -298,7 +298,7 @@ static lapse_result open_edges(struct node *node, struct lapse_error *error)
 
 static void run_loop(uv_loop_t *loop)
 {
-    thread_take_short_turns();
+    thread_set_short_time_slice();
     while (uv_run(loop, UV_RUN_DEFAULT) != 0)
         ;
     CHECK(uv_loop_close(loop) == 0);
@@ -462,7 +462,7 @@ static lapse_result seed_once(struct node *node, const struct role_binding *bind
     CHECK(uv_sem_init(&seed.done, 0) == 0);
     encode_seed(node, binding, seed.call);
     seed.call->owner = &seed;
-    seed.call->answered = on_seeded;
+    seed.call->on_response = on_seeded;
     lapse_result result = lapse_failed(LAPSE_UNAVAILABLE);
     if (core_submit(node->core, seed.call)) {
         uv_sem_wait(&seed.done);

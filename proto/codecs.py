@@ -40,7 +40,8 @@ MESSAGES.ini has one section for the whole file, and one for each message:
   union = FIELD              Makes the struct a tagged union. FIELD is an enum that determines which other fields may be
                              present. Add the following line for each enum value that has such fields.
   VALUE = FIELD FIELD        Puts these fields into the member `value`, of type struct NAME_value. Their numbers must be
-                             greater than those of the fields that all enum values share.
+                             greater than those of the fields that all enum values share. The word member:MEMBER
+                             replaces `value` in both names.
   hash = yes                 Also generates uint64_t NAME_hash(hash, value). Each nested message needs this option, too.
   oneof = ONEOF              With struct = new, declares a tagged union of the messages in this oneof, exactly one of
                              which is required. It generates `enum NAME_ONEOF`, the member ONEOF, NAME_ONEOF_name(), and
@@ -102,7 +103,7 @@ def snake(name):
 def read_case(member, test, required):
     counted = "            missing--;\n" if required else ""
     return (
-        f"        case {member.number}: /* {member.field.name} */\n            good = {test};\n"
+        f"        case {member.number}: /* {member.field.name} */\n            ok = {test};\n"
         f"{counted}            break;\n"
     )
 
@@ -189,12 +190,14 @@ class Codec:
         tag = next(field for field in fields if field.name == self.union)
         variants = []
         for value, number in self.schema.enums[tag.type_name].items():
-            names = words.pop(value, "")
+            names, _, member = words.pop(value, "").partition(" member:")
             if names:
+                member = member or value.lower()
                 section = {field: words[field] for field in names.split() if field in words}
-                section.update(prefix=f"{self.name}_{value.lower()}", struct="new", fields=names)
+                section.update(prefix=f"{self.name}_{member}", struct="new", fields=names)
                 variant = Codec(self.full_name, section, self.schema, self.codecs)
                 variant.full_name, variant.value, variant.tag = f"{self.full_name} {value}", value, number
+                variant.member = member
                 self.codecs[variant.full_name] = variant
                 variants.append(variant)
         return variants
@@ -320,7 +323,7 @@ class Codec:
         fields = self.write_fields(first, end)
         if self.variants:
             cases = (
-                f"    case {v.tag}: /* {v.value} */\n        {v.name}_write(out, &value->{v.value.lower()});\n"
+                f"    case {v.tag}: /* {v.value} */\n        {v.name}_write(out, &value->{v.member});\n"
                 "        break;\n"
                 for v in self.variants
             )
@@ -336,7 +339,7 @@ class Codec:
         """Returns the C function that decodes the fields that depend on the tag."""
         cases = (
             f"    case {v.tag}: /* {v.value} */\n"
-            f"        return {v.name}_read(rest, READ_PART(value->{v.value.lower()}));\n"
+            f"        return {v.name}_read(rest, READ_PART(value->{v.member}));\n"
             for v in self.variants
         )
         return f"""static bool {self.name}_read_variant(struct slice rest, struct {self.struct} *value)
@@ -355,8 +358,8 @@ class Codec:
     struct wire_field field;
     if (!wire_take(list, &field))
         return false;
-    bool good = {self.name}_read(field.bytes, READ_PART(*value));
-    CHECK(good); /* The items were validated when the list was decoded. */
+    bool ok = {self.name}_read(field.bytes, READ_PART(*value));
+    CHECK(ok); /* The items were validated when the list was decoded. */
     return true;
 }}
 """
@@ -439,12 +442,12 @@ class Codec:
     struct wire_field field;
     uint32_t last = 0{f", missing = {required}" if required else ""};
 {"    struct slice rest = {0};" + chr(10) if self.variants else ""}    {loop} {{
-{split}        bool good = {order};
-        switch (good ? field.number : 0) {{
+{split}        bool ok = {order};
+        switch (ok ? field.number : 0) {{
 {cases}        default:
-            good = false;
+            ok = false;
         }}
-        if (!good)
+        if (!ok)
             return false;
         last = field.number;
     }}
@@ -539,7 +542,7 @@ class OneofCodec(Codec):
         return [f"    {self.enum} {self.oneof};", *super().member_lines(), "    union {", *union, "    };"]
 
     def declaration(self):
-        values = [(a.field.name, a.number) for a in self.alternatives] + [("last", self.alternatives[-1].number)]
+        values = [(a.name, a.number) for a in self.alternatives] + [("last", self.alternatives[-1].number)]
         enum = "".join(f"    {self.name}_{name} = {number},\n".upper() for name, number in values)
         structs = "".join(codec.declaration() for codec in self.own.values() if codec.members)
         return f"{self.enum} {{\n{enum}}};\n{structs}{super().declaration()}"

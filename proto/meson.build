@@ -77,21 +77,21 @@ model_lib = static_library('lapse-model', model_codecs, command_codecs, grant_at
   implicit_include_directories: false, override_options: busy_options, dependencies: [base_dep, ssl_dep, utf8proc_dep, xxhash_dep])
 model_dep = declare_dependency(link_with: model_lib, sources: [command_codecs[0], model_codecs[0], grant_attributes], dependencies: [base_dep, ssl_dep, utf8proc_dep, xxhash_dep])
 
-answer_protos = model_protos + ['lapse/v1/grants.proto', 'lapse/v1/cluster.proto', 'lapse/v1/enforcement.proto', 'lapse/v1/governance.proto', 'lapse/v1/login.proto']
-answer_descriptors = custom_target('answer descriptors',
-  input: files(answer_protos), output: 'answers.binpb',
-  command: [protoc, '-I', proto_root, '--include_imports', '--descriptor_set_out=@OUTPUT@', answer_protos])
-answer_codecs = custom_target('answer codecs',
-  input: [codec_generator, answer_descriptors, 'api/answers.ini'], output: ['answers.h', 'answers.c'],
+response_protos = model_protos + ['lapse/v1/grants.proto', 'lapse/v1/cluster.proto', 'lapse/v1/enforcement.proto', 'lapse/v1/governance.proto', 'lapse/v1/login.proto']
+response_descriptors = custom_target('response descriptors',
+  input: files(response_protos), output: 'responses.binpb',
+  command: [protoc, '-I', proto_root, '--include_imports', '--descriptor_set_out=@OUTPUT@', response_protos])
+response_codecs = custom_target('response codecs',
+  input: [codec_generator, response_descriptors, 'api/responses.ini'], output: ['responses.h', 'responses.c'],
   depend_files: files('model.ini'), command: [python, '@INPUT@', '@OUTPUT@'])
 
 proto_deps = [model_dep, net_dep, nanopb_dep]
-proto_lib = static_library('lapse-proto', answer_codecs,
+proto_lib = static_library('lapse-proto', response_codecs,
   files(
   'api/codec.c', 'api/convert.c', 'api/decode_fault.c', 'api/descriptors_index.c', 'api/encode.c', 'api/health.c', 'api/reflection.c',
   'api/schema_index.c'),
   pb_headers, implicit_include_directories: false, link_with: pb_lib, dependencies: proto_deps)
-proto_dep = declare_dependency(link_with: proto_lib, sources: [pb_headers, answer_codecs[0]], dependencies: proto_deps)
+proto_dep = declare_dependency(link_with: proto_lib, sources: [pb_headers, response_codecs[0]], dependencies: proto_deps)
 
 # AuthZEN messages and the checks of local HTTP callers. A separate library keeps liblapse independent of JSON.
 authzen_lib = static_library('lapse-authzen', 'api/authzen.c', 'api/local_http.c', implicit_include_directories: false,

@@ -12,7 +12,7 @@ log_codecs = custom_target('log codecs',
   command: [python, '@INPUT@', '@OUTPUT@'])
 raft_lib = static_library('lapse-raft', peer_codecs, log_codecs,
   files(
-    'time/cluster_clock.c', 'time/evidence.c', 'time/throttle.c'),
+    'time/cluster_clock.c', 'time/quorum_evidence.c', 'time/throttle.c'),
   files(
     'log/disk_posix.c', 'log/disk_thread.c', 'log/log.c', 'log/log_append.c', 'log/log_backup.c', 'log/log_duplicated_record.c',
     'log/log_execute.c', 'log/log_format.c', 'log/log_frame.c', 'log/log_position.c', 'log/log_recovery.c', 'log/log_reserve.c', 'log/log_scan.c',
@@ -20,15 +20,15 @@ raft_lib = static_library('lapse-raft', peer_codecs, log_codecs,
   files(
     'peers/directory_ids.c', 'peers/message.c', 'peers/peer_frame.c', 'peers/peers.c', 'peers/peers_hello.c'),
   files(
-    'consensus/consensus.c', 'consensus/consensus_check.c', 'consensus/consensus_early.c',
-    'consensus/consensus_receive.c', 'consensus/consensus_silence.c', 'consensus/consensus_snapshot.c',
+    'consensus/consensus.c', 'consensus/consensus_check.c', 'consensus/consensus_early_election.c',
+    'consensus/consensus_receive.c', 'consensus/consensus_failure_detector.c', 'consensus/consensus_snapshot.c',
     'consensus/consensus_vote.c', 'consensus/members.c', 'consensus/tail.c'),
   files(
     'replica/entry.c', 'replica/outbox.c', 'replica/replica.c', 'replica/replica_apply.c', 'replica/replica_backup.c',
     'replica/replica_batch.c', 'replica/replica_classify.c', 'replica/replica_clock.c',
     'replica/new_epoch.c', 'replica/replica_lease.c', 'replica/replica_link.c', 'replica/replica_log.c', 'replica/replica_members.c',
     'replica/replica_disk.c', 'replica/replica_memory.c', 'replica/replica_prefer.c', 'replica/replica_silence.c', 'replica/replica_space.c',
-    'replica/replica_read.c', 'replica/replica_snapshot.c', 'replica/replica_welcome.c', 'replica/replica_write.c', 'replica/link_window.c', 'replica/sender.c',
+    'replica/replica_read.c', 'replica/replica_snapshot.c', 'replica/replica_peer_auth.c', 'replica/replica_write.c', 'replica/link_window.c', 'replica/sender.c',
     'replica/transfer_receive.c', 'replica/transfer_send.c'),
   implicit_include_directories: false, override_options: busy_options, dependencies: raft_deps)
-raft_room_dep = declare_dependency(link_with: raft_lib, sources: [peer_codecs[0], log_codecs[0]], dependencies: raft_deps)
+replica_dep = declare_dependency(link_with: raft_lib, sources: [peer_codecs[0], log_codecs[0]], dependencies: raft_deps)

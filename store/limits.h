@@ -52,7 +52,7 @@
 #define LIMIT_BULK_REVOCATION_INDEX_SCAN 10000u
 /* Maximum number of grants that one command re-evaluates after a change of a policy or of a user's groups, roles or
  * eligibility (5 ms). It must not exceed LIMIT_BULK_REVOCATION_AT_ONCE. */
-#define LIMIT_BULK_REVOCATION_JUDGED 1000u
+#define LIMIT_BULK_REVOCATION_EVALUATED 1000u
 /* The part of LIMIT_BULK_REVOCATIONS that is reserved for offboarding, so that other revocations cannot block it. */
 #define LIMIT_BULK_REVOCATIONS_RESERVED 16u
 /* Maximum number of people's identity provider accounts. Each account stores a name and the person's last known

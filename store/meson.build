@@ -1,7 +1,7 @@
 # The store depends only on base and proto. It uses no I/O, clock or threads.
 store_sources = [
   files(
-    'memory/item_pool.c', 'memory/order.c', 'memory/slabs.c', 'memory/strings.c', 'memory/table.c'),
+    'memory/item_pool.c', 'memory/sorted_list.c', 'memory/slabs.c', 'memory/strings.c', 'memory/table.c'),
   files(
     'state/accessors.c', 'state/barriers.c', 'state/digest.c', 'state/exposure_index.c', 'state/extra_approvals.c',
     'state/grant_keys.c', 'state/index.c', 'state/keys.c', 'state/object_table.c', 'state/parent_index.c', 'state/point_table.c', 'state/records.c',
@@ -11,7 +11,7 @@ store_sources = [
     'lookup/account_lookup.c', 'lookup/accounts_index.c', 'lookup/bulk_revocation_match.c', 'lookup/campaign_lookup.c',
     'lookup/cluster_lookup.c', 'lookup/eligibility_index.c', 'lookup/extensions.c', 'lookup/grant_filter.c',
     'lookup/grant_state.c', 'lookup/groups.c', 'lookup/hold_lookup.c', 'lookup/leaver_lookup.c', 'lookup/lock_lookup.c',
-    'lookup/login_lookup.c', 'lookup/login_shares.c', 'lookup/object_orders.c',
+    'lookup/login_lookup.c', 'lookup/login_quotas.c', 'lookup/object_orders.c',
     'lookup/permissions.c', 'lookup/point_lookup.c', 'lookup/policy_index.c',
     'lookup/review_index.c', 'lookup/role_expiry_lookup.c', 'lookup/role_grants.c', 'lookup/role_lookup.c', 'lookup/rules.c',
     'lookup/scim_lookup.c'),

@@ -176,9 +176,9 @@ void store_free(struct store *store);
  *   reason "parent ended" and the actor that ended the parent. A descendant whose own time has passed becomes EXPIRED
  *   or TIMED_OUT instead.
  * - Grants that extend one another form one access. REVOKE or COMPLETE of one grant first ends all other live grants of
- *   the series, in the same command. A PENDING extension becomes CANCELLED. REVOKE_MATCHING affects only the grants
+ *   the series, in the same command. A PENDING extension becomes CANCELLED. BULK_REVOKE affects only the grants
  *   that match.
- * - REVOKE_MATCHING revokes the grants that are live and match when it is applied, and their descendants. It cancels
+ * - BULK_REVOKE revokes the grants that are live and match when it is applied, and their descendants. It cancels
  *   PENDING grants. If an index yields few grants, they end in the same command, between BULK_REVOCATION_STARTED and
  *   BULK_REVOCATION_COMPLETED. Otherwise the grants end in batches with ADVANCE, which is due immediately, and several
  *   bulk revocations run one after another. All of these grants count as ended from BULK_REVOCATION_STARTED on, whose
@@ -300,7 +300,7 @@ struct store_admin_counts {
     uint32_t temporary; /* Active role grants. */
     /* Role assignments that expire, or reach a campaign's deadline, within LIMIT_ROLE_EXPIRY_WARN_MS. */
     uint32_t ending;
-    uint32_t kept; /* Expired role assignments that are kept because the cluster has no other operator. */
+    uint32_t retained; /* Expired role assignments that are kept because the cluster has no other operator. */
 };
 /* Counts admin roles. Scans all role expiries and role grants. */
 void store_admin_counts(const struct store *store, int64_t now_ms, struct store_admin_counts *counts);

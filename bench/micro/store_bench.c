@@ -434,7 +434,7 @@ static void bulk_revocation(struct store *store, const char *what, struct store_
 {
     struct timing timing = {0};
     struct command command = {
-        .type = COMMAND_REVOKE_MATCHING, .principal = slice_str("user:root"), .revoke_matching.filter = filter};
+        .type = COMMAND_BULK_REVOKE, .principal = slice_str("user:root"), .bulk_revoke.filter = filter};
     struct command advance = {.type = COMMAND_ADVANCE, .advance.max_timers = LIMIT_ADVANCE_BATCH};
     apply_timed(store, &command, now_ms, &timing);
     while (store_next_due_ms(store) <= now_ms)

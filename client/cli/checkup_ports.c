@@ -64,15 +64,15 @@ void checkup_login_port(struct checkup *checkup, const char *address)
     struct login_port own = {.address = address, .ca_file = cli_text(checkup->cli, "ca")},
                       public = {.address = address};
     struct lapse_error error;
-    json_t *answer = NULL;
+    json_t *response = NULL;
     checkup_set_target(checkup, "login", "%s", address);
     if (!checkup_port_is_open(checkup, address)) {
         checkup_report(checkup, CHECKUP_FAILED, "Check listen.login on that node, and the firewalls.",
                        "the port is closed");
         return;
     }
-    bool is_own = lapse_is_ok(login_describe(&own, &answer, &error));
-    bool is_trusted = is_own || lapse_is_ok(login_describe(&public, &answer, NULL));
+    bool is_own = lapse_is_ok(login_describe(&own, &response, &error));
+    bool is_trusted = is_own || lapse_is_ok(login_describe(&public, &response, NULL));
     json_decref(own.nodes);
     json_decref(public.nodes);
     if (!is_trusted) {
@@ -82,20 +82,20 @@ void checkup_login_port(struct checkup *checkup, const char *address)
                        "%s", error.message);
         return;
     }
-    const char *named = json_string_value(json_object_get(answer, "endpoints"));
+    const char *named = json_string_value(json_object_get(response, "endpoints"));
     char *endpoints = mem_strdup(named == NULL ? "" : named);
     const char *closed = closed_endpoint(checkup, endpoints);
     if (closed != NULL)
         checkup_report(checkup, CHECKUP_FAILED, "Start that node, or correct login.endpoints in lapsed.conf.",
                        "directs users to %s, but that port is closed", closed);
-    else if (json_array_size(json_object_get(answer, "issuers")) == 0)
+    else if (json_array_size(json_object_get(response, "issuers")) == 0)
         checkup_report(checkup, CHECKUP_WARNING, "Configure single sign-on: docs/guides/single-sign-on.md",
                        "responds, but users cannot log in because there is no issuer");
     else
         checkup_report(checkup, CHECKUP_OK, NULL, "responds, with a certificate from %s",
                        is_own ? "the cluster's CA" : "a CA that this machine trusts");
     free(endpoints);
-    json_decref(answer);
+    json_decref(response);
 }
 
 /* Tests the issuer from each node, because a node may not reach the provider or may have a different secret. */
@@ -271,8 +271,8 @@ static void scrape_target(struct checkup *checkup, struct slice target, bool of_
     (void)snprintf(url, sizeof url, "http://%s/metrics", checkup->target);
     buf_init(&page, METRICS_BYTES_MAX);
     http_client_open(&client, "", METRICS_BYTES_MAX, false);
-    const struct http_request get = {.url = url, .timeout_ms = checkup->cli->timeout_ms, .answer = &page};
-    CURLcode code = http_client_ask(&client, &get, &status);
+    const struct http_request get = {.url = url, .timeout_ms = checkup->cli->timeout_ms, .response = &page};
+    CURLcode code = http_client_send(&client, &get, &status);
     if (code != CURLE_OK || status == 403)
         checkup_report(
             checkup, CHECKUP_WARNING,

@@ -20,28 +20,27 @@ static bool try_at(struct cli *cli, const char *endpoint, const struct lapse_try
     lapse_result result = lapse_client_new(&options, &client, &error);
     if (lapse_is_ok(result))
         result = lapse_try_issuer(client, args, TRY_MS, &trial, &error);
-    bool good = !lapse_is_ok(result) || trial.error[0] == '\0';
+    bool ok = !lapse_is_ok(result) || trial.error[0] == '\0';
     if (result.code == LAPSE_UNAVAILABLE || result.code == LAPSE_DEADLINE_EXCEEDED)
         fprintf(stderr, "lapse: the issuer was not tested from %s, which is not responding\n", endpoint);
-    else if (!good)
+    else if (!ok)
         fprintf(stderr, "lapse: node %" PRIu64 ": %s\n", trial.node_id, trial.error);
     if (lapse_is_ok(result))
         lapse_issuer_trial_free(&trial);
     lapse_client_free(client);
-    return good;
+    return ok;
 }
 
 lapse_result issuer_try_everywhere(struct cli *cli, const struct lapse_issuer *issuer, struct lapse_error *error)
 {
     const struct lapse_try_issuer_args args = {.issuer = *issuer};
     char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
-    bool good = true;
+    bool ok = true;
     for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL; one = strtok_r(NULL, ", ", &rest))
-        good = try_at(cli, one, &args) && good;
+        ok = try_at(cli, one, &args) && ok;
     free(endpoints);
-    return good
-               ? lapse_ok()
-               : lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                            "the issuer was not applied, because logins through it would fail on that node. Fix the "
-                            "cause (for an HTTP proxy, see HTTPS_PROXY in lapsed(8)), or add --yes to apply it anyway");
+    return ok ? lapse_ok()
+              : lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                           "the issuer was not applied, because logins through it would fail on that node. Fix the "
+                           "cause (for an HTTP proxy, see HTTPS_PROXY in lapsed(8)), or add --yes to apply it anyway");
 }

@@ -128,10 +128,10 @@ int cli_list_print(struct cli *cli, const struct cli_list *list, const void *arg
     struct printing printing = {cli, list, form, output_table_new(form->n_columns, form->titles), 0};
     struct lapse_error error;
     lapse_result result = cli_list_each(cli, list, args, print_item, &printing, &error);
-    bool good = lapse_is_ok(result) || result.code == LAPSE_CANCELLED;
-    if (good && cli_output(cli) == CLI_TABLE && !output_table_print(printing.table, cli->out, form->none) &&
+    bool ok = lapse_is_ok(result) || result.code == LAPSE_CANCELLED;
+    if (ok && cli_output(cli) == CLI_TABLE && !output_table_print(printing.table, cli->out, form->none) &&
         form->filter != NULL)
         known_name_warn_filter(cli, form->filter);
     output_table_free(printing.table);
-    return good ? CLI_OK : cli_fail(&error);
+    return ok ? CLI_OK : cli_fail(&error);
 }

@@ -20,11 +20,11 @@
 static void put_json(FILE *out, struct slice json)
 {
     while (json.len > 0 && text_has_hidden(json)) {
-        char shown[TEXT_SHOWN_SIZE];
+        char escaped[TEXT_ESCAPED_SIZE];
         struct slice rest = json;
-        uint32_t code = text_show(&rest, shown);
+        uint32_t code = text_escape_next(&rest, escaped);
         if (!text_is_hidden(code))
-            fputs(shown, out);
+            fputs(escaped, out);
         else if (code < 0x10000)
             fprintf(out, "\\u%04x", (unsigned)code);
         else

@@ -62,7 +62,7 @@ static struct slice flag_name(const char *argument)
 static void find_command(struct cli *cli, int argc, char *const *argv, bool *is_word)
 {
     const char *words[WORDS_MAX] = {NULL};
-    int places[WORDS_MAX], n = 0, used;
+    int positions[WORDS_MAX], n = 0, used;
     for (int i = 1; i < argc && n < WORDS_MAX && strcmp(argv[i], "--") != 0; i++) {
         if (argv[i][0] == '-') {
             const struct cli_flag *global = cli_flags_find(&cli->flags, flag_name(argv[i]));
@@ -72,7 +72,7 @@ static void find_command(struct cli *cli, int argc, char *const *argv, bool *is_
                 break;
             continue;
         }
-        places[n] = i;
+        positions[n] = i;
         words[n++] = argv[i];
     }
     cli->command = n == 0 ? NULL : cli_find(words, n, &used);
@@ -82,7 +82,7 @@ static void find_command(struct cli *cli, int argc, char *const *argv, bool *is_
         return;
     }
     for (int i = 0; i < used; i++)
-        is_word[places[i]] = true;
+        is_word[positions[i]] = true;
 }
 
 static lapse_result add_operand(struct cli *cli, const char *text, struct lapse_error *error)

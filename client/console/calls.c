@@ -54,7 +54,7 @@ static uint32_t read_timeout(const struct exchange *exchange, uint32_t otherwise
 
 /* --- Unary calls -------------------------------------------------------------------------------------------------- */
 
-static void on_answer(void (*callback)(void), void *arg, const void *result, const struct lapse_error *failed)
+static void on_response(void (*callback)(void), void *arg, const void *result, const struct lapse_error *failed)
 {
     struct call *call = arg;
     const struct call_message *message = result;
@@ -131,7 +131,7 @@ static lapse_result pick_client(const struct exchange *exchange, struct lapse_cl
 
 static void begin_call(struct exchange *exchange, const struct method *method, const struct call_message *message)
 {
-    const struct call_callback callback = {.deliver = on_answer, .arg = exchange->work = call_new(exchange, method)};
+    const struct call_callback callback = {.deliver = on_response, .arg = exchange->work = call_new(exchange, method)};
     uint32_t timeout_ms = read_timeout(exchange, exchange->console->options->timeout_ms);
     struct lapse_client *client;
     struct lapse_error error;

@@ -201,13 +201,13 @@ static void on_grant(void *arg, const struct lapse_grant_view *view, const struc
 static lapse_result parse_request(struct connect *connect, struct lapse_error *error)
 {
     const struct buf *body = &connect->exchange->body;
-    json_error_t why;
-    connect->request = json_loadb((const char *)body->data, body->len, JSON_REJECT_DUPLICATES, &why);
+    json_error_t cause;
+    connect->request = json_loadb((const char *)body->data, body->len, JSON_REJECT_DUPLICATES, &cause);
     if (connect->request == NULL ||
-        json_unpack_ex(connect->request, &why, JSON_STRICT, "{s:s, s?s, s?s, s?b}", "grant_id", &connect->grant_id,
+        json_unpack_ex(connect->request, &cause, JSON_STRICT, "{s:s, s?s, s?s, s?b}", "grant_id", &connect->grant_id,
                        "resource", &connect->resource, "action", &connect->action, "create_password",
                        &connect->wants_password) != 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid request: %.200s", why.text);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid request: %.200s", cause.text);
     return lapse_ok();
 }
 

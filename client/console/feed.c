@@ -355,18 +355,18 @@ void feed_add_status(struct feed *feed, bool connected, const char *message)
 
 /* A request that is waiting for the first event gets the error as its response, and keeps the feed alive until that
  * response is sent. */
-void feed_end(struct feed *feed, const struct lapse_error *why)
+void feed_end(struct feed *feed, const struct lapse_error *cause)
 {
     struct buf last;
     buf_init(&last, LIMIT_JSON_OUT);
-    CHECK(lapse_is_ok(json_stream_end(why->code, why->code == LAPSE_OK ? "" : why->message, &last)));
+    CHECK(lapse_is_ok(json_stream_end(cause->code, cause->code == LAPSE_OK ? "" : cause->message, &last)));
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
-    struct exchange *refused = why->code == LAPSE_OK ? NULL : take_first(feed);
+    struct exchange *refused = cause->code == LAPSE_OK ? NULL : take_first(feed);
     CHECK(pthread_mutex_unlock(&feed->lock) == 0);
     feed_add(feed, buf_slice(&last), nowhere);
     buf_free(&last);
     if (refused != NULL) {
-        exchange_fail(refused, why->code, why->message);
+        exchange_fail(refused, cause->code, cause->message);
         refused->work = feed;
         refused->free_work = drop_reader;
     }

@@ -66,7 +66,7 @@ bool feed_add_message(struct feed *feed, struct json_stream *stream, struct slic
 void feed_add_status(struct feed *feed, bool connected, const char *message);
 /* Finishes the feed. It is the source's last call, even if the source failed to start. `why->code` is LAPSE_OK if the
  * stream is complete. */
-void feed_end(struct feed *feed, const struct lapse_error *why);
+void feed_end(struct feed *feed, const struct lapse_error *cause);
 
 /* Returns whether the feed has all events after `position`. With a zero `position`, returns whether it still receives
  * events. */

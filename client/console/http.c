@@ -64,7 +64,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct exchange *exchange = *state;
     (void)version;
     if (exchange == NULL) {
-        visitors_record_activity(&http->server.visitors, http1_visitor(connection));
+        connection_limiter_record_activity(&http->server.limiter, http1_limited_connection(connection));
         exchange = *state = mem_calloc(1, sizeof *exchange);
         exchange->console = http->console;
         exchange->connection = connection;
@@ -80,7 +80,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     }
     if (!exchange->handled) {
         exchange->handled = true;
-        if (!visitors_work(&http->server.visitors, http1_visitor(connection)))
+        if (!connection_limiter_protect(&http->server.limiter, http1_limited_connection(connection)))
             return MHD_NO;
         routes_serve(exchange, method);
         if (exchange->waits)
@@ -96,7 +96,7 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
     struct console_http *http = arg;
     struct exchange *exchange = *state;
     (void)code;
-    visitors_record_activity(&http->server.visitors, http1_visitor(connection));
+    connection_limiter_record_activity(&http->server.limiter, http1_limited_connection(connection));
     if (exchange == NULL)
         return;
     if (exchange->response != NULL)

@@ -93,11 +93,11 @@ static const char *ensure_request_id(const struct schema_message *message, json_
 lapse_result method_read(const struct method *method, struct slice text, struct buf *message, json_t **json,
                          const char **request_id, struct lapse_error *error)
 {
-    json_error_t why;
+    json_error_t cause;
     text = text.len == 0 ? slice_str("{}") : text;
-    *json = json_loadb((const char *)text.data, text.len, JSON_REJECT_DUPLICATES, &why);
+    *json = json_loadb((const char *)text.data, text.len, JSON_REJECT_DUPLICATES, &cause);
     if (*json == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid JSON: %.200s (line %d)", why.text, why.line);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid JSON: %.200s (line %d)", cause.text, cause.line);
     *request_id = json_is_object(*json) ? ensure_request_id(method->request, *json) : NULL;
     return json_value_to_message(method->schema->request, *json, message, error);
 }

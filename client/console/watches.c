@@ -118,10 +118,10 @@ static void on_status(void *arg, const struct lapse_watch_status *status)
         send_created(watch, watch->position, 0);
 }
 
-static void on_end(void *arg, const struct lapse_error *why)
+static void on_end(void *arg, const struct lapse_error *cause)
 {
     struct watch *watch = arg;
-    feed_end(watch->feed, why);
+    feed_end(watch->feed, cause);
 }
 
 static const struct lapse_watch_callbacks callbacks = {

@@ -222,18 +222,18 @@ static void start_attempt(struct pending *pending)
         client_wait_again(client, pending);
 }
 
-static void on_failure(struct pending *pending, const struct lapse_error *why)
+static void on_failure(struct pending *pending, const struct lapse_error *cause)
 {
-    call_of(pending)->trouble = *why;
+    call_of(pending)->trouble = *cause;
 }
 
-static void give_up(struct pending *pending, const struct lapse_error *why)
+static void give_up(struct pending *pending, const struct lapse_error *cause)
 {
     struct lapse_call *call = call_of(pending);
-    if (why->code == LAPSE_DEADLINE_EXCEEDED)
+    if (cause->code == LAPSE_DEADLINE_EXCEEDED)
         finish_late(call);
     else
-        finish_call(call, why);
+        finish_call(call, cause);
 }
 
 static const struct pending_ops pending_ops = {start_attempt, give_up, on_failure};

@@ -38,7 +38,7 @@ bool client_post(struct lapse_client *client, struct client_task *task)
         client->tasks_tail = &task->next;
     }
     pthread_mutex_unlock(&client->lock);
-    client_thread_schedule(client->thread, &client->turn);
+    client_thread_schedule(client->thread, &client->deferred);
     return fresh;
 }
 
@@ -123,10 +123,10 @@ void client_wait_end(struct lapse_client *client, struct pending *pending)
     TAILQ_REMOVE(&client->waiting, pending, entry);
 }
 
-static void give_up(struct lapse_client *client, struct pending *pending, const struct lapse_error *why)
+static void give_up(struct lapse_client *client, struct pending *pending, const struct lapse_error *cause)
 {
     client_wait_end(client, pending);
-    pending->ops->give_up(pending, why);
+    pending->ops->give_up(pending, cause);
 }
 
 /* Fails or starts one waiting operation, or leaves it in the queue. Returns when it must be checked again. */
@@ -194,7 +194,7 @@ static int64_t on_link_wanted_ms(void *arg)
     return until_ms > now_ms ? until_ms - now_ms : 1;
 }
 
-static void on_link_failure(void *arg, const struct lapse_error *why, bool hopeless)
+static void on_link_failure(void *arg, const struct lapse_error *cause, bool hopeless)
 {
     struct lapse_client *client = arg;
     struct pending *pending, *next;
@@ -203,19 +203,19 @@ static void on_link_failure(void *arg, const struct lapse_error *why, bool hopel
     for (pending = TAILQ_FIRST(&client->waiting); pending != NULL; pending = next) {
         next = TAILQ_NEXT(pending, entry);
         if (hopeless)
-            give_up(client, pending, why);
+            give_up(client, pending, cause);
         else if (pending->ops->on_failure != NULL)
-            pending->ops->on_failure(pending, why);
+            pending->ops->on_failure(pending, cause);
     }
 }
 
-static bool on_link_move(void *arg, int64_t trip_us, const char *why)
+static bool on_link_move(void *arg, int64_t trip_us, const char *reason)
 {
     struct lapse_client *client = arg;
     if (atomic_load(&client->backups) > 0 || watch_has_snapshot(client) || call_has_partial_stream(client) ||
-        (client->on_move != NULL && !client->on_move(client->on_move_arg, trip_us, why)))
+        (client->on_move != NULL && !client->on_move(client->on_move_arg, trip_us, reason)))
         return false;
-    watch_leave_all(client, why);
+    watch_leave_all(client, reason);
     return true;
 }
 
@@ -243,7 +243,7 @@ static void run_tasks(struct lapse_client *client, bool *stop)
 static void on_timer_closed(uv_handle_t *handle)
 {
     struct lapse_client *client = handle->data;
-    client_thread_unschedule(client->thread, &client->turn);
+    client_thread_unschedule(client->thread, &client->deferred);
     CHECK(sem_post(&client->closed) == 0);
 }
 
@@ -263,9 +263,9 @@ static const struct link_handler link_handler = {on_link_ready, on_link_failure,
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 /* Runs the queued tasks. Operations that they create start immediately, not in the loop's next iteration. */
-static void on_turn(struct client_turn *turn)
+static void on_deferred(struct client_turn *deferred)
 {
-    struct lapse_client *client = CONTAINER_OF(turn, struct lapse_client, turn);
+    struct lapse_client *client = CONTAINER_OF(deferred, struct lapse_client, deferred);
     bool stop;
     if (!client->started) {
         uv_loop_t *loop = client_thread_loop(client->thread);
@@ -308,7 +308,7 @@ lapse_result client_new_on(struct client_thread *thread, const struct lapse_clie
     if (thread != NULL)
         client->thread = client_thread_ref(thread);
     CHECK(pthread_mutex_init(&client->lock, NULL) == 0 && sem_init(&client->closed, 0, 0) == 0);
-    client->turn.run = on_turn;
+    client->deferred.run = on_deferred;
     client->timer.data = client;
     client->tasks_tail = &client->tasks;
     client->renew_task.run = run_renew;
@@ -335,7 +335,7 @@ void lapse_client_free(struct lapse_client *client)
      * client first. */
     pthread_mutex_lock(&client->lock);
     client->stop = true;
-    client_thread_schedule(client->thread, &client->turn);
+    client_thread_schedule(client->thread, &client->deferred);
     pthread_mutex_unlock(&client->lock);
     while (sem_wait(&client->closed) != 0)
         CHECK(errno == EINTR);

@@ -32,9 +32,9 @@ struct pending_ops {
     void (*start)(struct pending *pending);
     /* Abandons the wait because the deadline has passed (DEADLINE_EXCEEDED), all endpoints reject this client (their
      * error code), or the client is being freed (CANCELLED). */
-    void (*give_up)(struct pending *pending, const struct lapse_error *why);
+    void (*give_up)(struct pending *pending, const struct lapse_error *cause);
     /* A connection attempt has failed, and the link will retry. */
-    void (*on_failure)(struct pending *pending, const struct lapse_error *why);
+    void (*on_failure)(struct pending *pending, const struct lapse_error *cause);
 };
 
 struct pending {
@@ -54,7 +54,7 @@ TAILQ_HEAD(watch_list, lapse_watch);
 
 struct lapse_client {
     struct client_thread *thread;
-    struct client_turn turn;
+    struct client_turn deferred;
     struct client_task renew_task;
     uv_timer_t timer; /* Fires at the earliest backoff expiry or deadline in `waiting`. */
     struct link *link;
@@ -73,7 +73,7 @@ struct lapse_client {
     lapse_call_info_cb on_call_end; /* May be NULL. */
     void *on_call_end_arg;
     /* Accepts or rejects a move to another node, like link_handler.on_move. Only a guard's client sets it. */
-    bool (*on_move)(void *arg, int64_t trip_us, const char *why);
+    bool (*on_move)(void *arg, int64_t trip_us, const char *reason);
     /* Starts an attempt on a further connection, like link_handler.on_hedge. Only a guard's client sets it. */
     void (*on_hedge)(void *arg, struct link_connection *connection);
     void *on_move_arg; /* The argument of on_move and on_hedge. */
@@ -118,7 +118,7 @@ bool call_has_partial_stream(const struct lapse_client *client);
 /* watch.c: returns whether a watch is receiving a snapshot, which would restart at another node. */
 bool watch_has_snapshot(const struct lapse_client *client);
 /* Cancels the streams of all watches, which then resume on the link's current connection. */
-void watch_leave_all(struct lapse_client *client, const char *why);
+void watch_leave_all(struct lapse_client *client, const char *reason);
 
 /* Returns whether an attempt that failed with `code` may be retried at another node. */
 bool client_is_transient(enum lapse_code code);

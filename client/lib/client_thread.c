@@ -18,22 +18,22 @@ struct client_thread {
     uint32_t refs;
 };
 
-static void dequeue_turn(struct client_thread *thread, struct client_turn *turn)
+static void dequeue_turn(struct client_thread *thread, struct client_turn *deferred)
 {
-    TAILQ_REMOVE(&thread->due, turn, entry);
+    TAILQ_REMOVE(&thread->due, deferred, entry);
     thread->n_due--;
-    turn->is_due = false;
+    deferred->is_due = false;
 }
 
 /* Runs the scheduled callbacks (struct client_turn). A callback that is scheduled meanwhile wakes the loop again. */
 static void run_turns(struct client_thread *thread)
 {
-    struct client_turn *turn;
+    struct client_turn *deferred;
     pthread_mutex_lock(&thread->lock);
-    for (uint32_t left = thread->n_due; left > 0 && (turn = TAILQ_FIRST(&thread->due)) != NULL; left--) {
-        dequeue_turn(thread, turn);
+    for (uint32_t left = thread->n_due; left > 0 && (deferred = TAILQ_FIRST(&thread->due)) != NULL; left--) {
+        dequeue_turn(thread, deferred);
         pthread_mutex_unlock(&thread->lock);
-        turn->run(turn);
+        deferred->run(deferred);
         pthread_mutex_lock(&thread->lock);
     }
     bool must_stop = thread->refs == 0;
@@ -129,13 +129,13 @@ bool client_thread_is_self(const struct client_thread *thread)
     return pthread_equal(pthread_self(), thread->id);
 }
 
-void client_thread_schedule(struct client_thread *thread, struct client_turn *turn)
+void client_thread_schedule(struct client_thread *thread, struct client_turn *deferred)
 {
     pthread_mutex_lock(&thread->lock);
-    if (!turn->is_due) {
-        TAILQ_INSERT_TAIL(&thread->due, turn, entry);
+    if (!deferred->is_due) {
+        TAILQ_INSERT_TAIL(&thread->due, deferred, entry);
         thread->n_due++;
-        turn->is_due = true;
+        deferred->is_due = true;
     }
     pthread_mutex_unlock(&thread->lock);
     if (!client_thread_is_self(thread))
@@ -144,10 +144,10 @@ void client_thread_schedule(struct client_thread *thread, struct client_turn *tu
         CHECK(uv_timer_start(&thread->soon, on_soon, 0, 0) == 0);
 }
 
-void client_thread_unschedule(struct client_thread *thread, struct client_turn *turn)
+void client_thread_unschedule(struct client_thread *thread, struct client_turn *deferred)
 {
     pthread_mutex_lock(&thread->lock);
-    if (turn->is_due)
-        dequeue_turn(thread, turn);
+    if (deferred->is_due)
+        dequeue_turn(thread, deferred);
     pthread_mutex_unlock(&thread->lock);
 }

@@ -16,7 +16,7 @@ struct client_thread;
 
 /* A callback to run on the thread, embedded in its owner. Initialize all members except `run` with zeros. */
 struct client_turn {
-    void (*run)(struct client_turn *turn);
+    void (*run)(struct client_turn *deferred);
     TAILQ_ENTRY(client_turn) entry;
     bool is_due;
 };
@@ -35,8 +35,8 @@ bool client_thread_is_self(const struct client_thread *thread);
 
 /* Schedules `turn` on the thread; it never runs within this call. Several requests before it starts result in one run.
  * Any thread may call it. */
-void client_thread_schedule(struct client_thread *thread, struct client_turn *turn);
+void client_thread_schedule(struct client_thread *thread, struct client_turn *deferred);
 /* Cancels a scheduled turn. Call it on the thread. */
-void client_thread_unschedule(struct client_thread *thread, struct client_turn *turn);
+void client_thread_unschedule(struct client_thread *thread, struct client_turn *deferred);
 
 #endif

@@ -383,10 +383,10 @@ static void note_failure(struct link *link, struct endpoint *endpoint, enum laps
     schedule_attempt(link, link->only != NULL || next_endpoint(link) == NULL);
 }
 
-void link_round_failed(struct link *link, const struct lapse_error *why, bool is_hopeless)
+void link_round_failed(struct link *link, const struct lapse_error *cause, bool is_hopeless)
 {
     schedule_attempt(link, true);
-    link->handler.on_failure(link->arg, why, is_hopeless);
+    link->handler.on_failure(link->arg, cause, is_hopeless);
 }
 
 /* With `stale`, the link stays with the first node that responds, because partitioned nodes may return different
@@ -490,7 +490,7 @@ static bool has_primary(const struct link *link)
     return false;
 }
 
-static void on_channel_close(struct grpc_channel *channel, const struct lapse_error *why)
+static void on_channel_close(struct grpc_channel *channel, const struct lapse_error *cause)
 {
     struct link_connection *connection = grpc_channel_owner(channel);
     struct link *link = connection->link;
@@ -499,22 +499,22 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
     CHECK(connection->calls == 0);
     TAILQ_REMOVE(&link->connections, connection, entry);
     if (connection->fault.code != LAPSE_OK)
-        why = &connection->fault;
-    if (connection->is_connected && !connection->is_verified && why->code == LAPSE_DEADLINE_EXCEEDED)
+        cause = &connection->fault;
+    if (connection->is_connected && !connection->is_verified && cause->code == LAPSE_DEADLINE_EXCEEDED)
         link->handshake_timeouts += link->handshake_timeouts < HANDSHAKE_DOUBLINGS_MAX;
     if (connection->is_poll)
-        link_poll_closed(connection, why);
+        link_poll_closed(connection, cause);
     if (connection == link->standby.connection)
         link_standby_fail(link, 0);
     if (was_current) {
         struct lapse_error error;
         link_near_failed(connection);
         link->current = NULL;
-        note_failure(link, connection->endpoint, why->code);
-        if (connection->fault.code == LAPSE_OK && !link_is_permanent_failure(why->code))
+        note_failure(link, connection->endpoint, cause->code);
+        if (connection->fault.code == LAPSE_OK && !link_is_permanent_failure(cause->code))
             throttle_next_attempt(connection);
-        (void)lapse_fail(&error, why->code == LAPSE_OK ? LAPSE_UNAVAILABLE : why->code, "%s: %s",
-                         connection->endpoint->text, why->message);
+        (void)lapse_fail(&error, cause->code == LAPSE_OK ? LAPSE_UNAVAILABLE : cause->code, "%s: %s",
+                         connection->endpoint->text, cause->message);
         /* A fallback endpoint is tried last, so its error would replace the error that explains why the members have
          * failed. */
         if (!connection->endpoint->is_fallback || connection->fault.code != LAPSE_OK || !has_primary(link))

@@ -39,14 +39,14 @@ struct link_handler {
     /* New calls can be started, because a connection has opened or has free capacity. */
     void (*on_ready)(void *arg);
     /* A connection attempt has failed. If `hopeless` is true, all endpoints have rejected this client's certificate. */
-    void (*on_failure)(void *arg, const struct lapse_error *why, bool hopeless);
+    void (*on_failure)(void *arg, const struct lapse_error *cause, bool hopeless);
     /* Returns the time until the earliest deadline of the callers that wait for a connection, or 0 if none is
      * waiting. */
     int64_t (*wanted_ms)(void *arg);
     /* The link proposes to move to another node, for the reason `why`. `trip_us` is the round-trip time of the more
      * distant of the two nodes. To accept, cancel the long-running streams and return true; new calls then go to the
      * new node. After false, the link proposes the move again later. */
-    bool (*on_move)(void *arg, int64_t trip_us, const char *why);
+    bool (*on_move)(void *arg, int64_t trip_us, const char *cause);
     /* A connection is available for an attempt in parallel to the current connection: see link_hedge. */
     void (*on_hedge)(void *arg, struct link_connection *connection);
     /* A node has reported the membership, which may be unchanged: see link_membership. */

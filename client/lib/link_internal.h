@@ -173,7 +173,7 @@ __attribute__((format(printf, 2, 3))) void link_reject(struct link_connection *c
 /* Retires a connection. If it is the current one, the link continues at the next endpoint. */
 void link_leave(struct link_connection *connection);
 /* Reports that all endpoints have failed, and retries after the backoff. */
-void link_round_failed(struct link *link, const struct lapse_error *why, bool is_hopeless);
+void link_round_failed(struct link *link, const struct lapse_error *cause, bool is_hopeless);
 /* Returns whether a connection that has failed with this code would fail again. */
 bool link_is_permanent_failure(enum lapse_code code);
 
@@ -188,7 +188,7 @@ void link_members_opened(struct link_connection *connection, const struct stream
 bool link_needs_poll(const struct link *link);
 /* Requests the membership from all endpoints, unless such a poll is already in progress. */
 void link_poll(struct link *link);
-void link_poll_closed(struct link_connection *connection, const struct lapse_error *why);
+void link_poll_closed(struct link_connection *connection, const struct lapse_error *cause);
 
 /* --- link_standby.c --- */
 /* Schedules the standby connection. Call it when the endpoints change, and when the current connection is dialled or

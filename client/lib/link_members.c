@@ -309,17 +309,17 @@ static void finish_poll(struct link *link)
     link_round_failed(link, &error, poll.n_permanent_failures == link->n_endpoints);
 }
 
-static void record_poll_failure(struct link *link, const struct endpoint *endpoint, const struct lapse_error *why)
+static void record_poll_failure(struct link *link, const struct endpoint *endpoint, const struct lapse_error *cause)
 {
-    link->poll.n_permanent_failures += link_is_permanent_failure(why->code);
-    (void)lapse_fail(&link->poll.error, why->code, "%s: %s", endpoint->text, why->message);
+    link->poll.n_permanent_failures += link_is_permanent_failure(cause->code);
+    (void)lapse_fail(&link->poll.error, cause->code, "%s: %s", endpoint->text, cause->message);
 }
 
-void link_poll_closed(struct link_connection *connection, const struct lapse_error *why)
+void link_poll_closed(struct link_connection *connection, const struct lapse_error *cause)
 {
     struct link *link = connection->link;
-    if (why->code != LAPSE_OK)
-        record_poll_failure(link, connection->endpoint, why);
+    if (cause->code != LAPSE_OK)
+        record_poll_failure(link, connection->endpoint, cause);
     if (--link->poll.n_open == 0)
         finish_poll(link);
 }

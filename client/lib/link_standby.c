@@ -270,14 +270,14 @@ static void on_hint(struct grpc_request *request, struct slice message)
 {
     struct link_connection *standby = grpc_request_owner(request);
     struct link *link = standby->link;
-    char why[96];
+    char reason[96];
     (void)message;
     if (request != link->standby.call || link->closing || !is_usable(link, standby))
         return;
     const int64_t current_us = link->current != NULL ? link_round_trip_us(link->current) : 0;
-    (void)snprintf(why, sizeof why, "the node does not respond to the leader, according to node %" PRIu64,
+    (void)snprintf(reason, sizeof reason, "the node does not respond to the leader, according to node %" PRIu64,
                    standby->node);
-    if (!link->handler.on_move(link->arg, max_i64(link_round_trip_us(standby), current_us), why))
+    if (!link->handler.on_move(link->arg, max_i64(link_round_trip_us(standby), current_us), reason))
         return;
     move_to_standby(link);
     link->handler.on_ready(link->arg);

@@ -234,10 +234,10 @@ static void send_read(struct pending *pending)
         atomic_fetch_add(&watch->refs, 1);
 }
 
-static void ignore_read_failure(struct pending *pending, const struct lapse_error *why)
+static void ignore_read_failure(struct pending *pending, const struct lapse_error *cause)
 {
     (void)pending;
-    (void)why;
+    (void)cause;
 }
 
 /* Queues a checkpoint read, unless the client already has one. Many watches thus occupy only one more stream. */
@@ -273,31 +273,31 @@ static void on_timer_closed(uv_handle_t *handle)
     watch_unref(handle->data);
 }
 
-static void finish_watch(struct lapse_watch *watch, const struct lapse_error *why)
+static void finish_watch(struct lapse_watch *watch, const struct lapse_error *cause)
 {
     CHECK(watch->running == NULL && !watch->pending.waiting && !atomic_load(&watch->ended));
     atomic_store(&watch->ended, true);
     TAILQ_REMOVE(&watch->client->watches, watch, entry);
     uv_close((uv_handle_t *)&watch->timer, on_timer_closed);
     if (watch->callbacks.on_end != NULL)
-        watch->callbacks.on_end(watch->arg, why);
+        watch->callbacks.on_end(watch->arg, cause);
 }
 
 static void finish_stopped(struct lapse_watch *watch)
 {
-    struct lapse_error why;
-    (void)lapse_fail(&why, LAPSE_CANCELLED, watch->client->ending ? "the client was freed" : "the watch was stopped");
-    finish_watch(watch, &why);
+    struct lapse_error cause;
+    (void)lapse_fail(&cause, LAPSE_CANCELLED, watch->client->ending ? "the client was freed" : "the watch was stopped");
+    finish_watch(watch, &cause);
 }
 
 /* --- Messages ----------------------------------------------------------------------------------------------------- */
 
 /* Cancels the current stream. on_end then schedules the next one. */
-static void cancel_stream(struct lapse_watch *watch, const char *why)
+static void cancel_stream(struct lapse_watch *watch, const char *reason)
 {
     if (watch->fault.code != LAPSE_OK)
         return;
-    (void)lapse_fail(&watch->fault, LAPSE_INTERNAL, "disconnected from %s: %s", watch->endpoint, why);
+    (void)lapse_fail(&watch->fault, LAPSE_INTERNAL, "disconnected from %s: %s", watch->endpoint, reason);
     grpc_request_cancel(watch->running);
 }
 
@@ -475,13 +475,13 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
 {
     struct lapse_watch *watch = grpc_request_owner(request);
     struct lapse_client *client = watch->client;
-    struct lapse_error why;
+    struct lapse_error cause;
 
     (void)sent;
     if (watch->fault.code != LAPSE_OK)
-        why = watch->fault;
+        cause = watch->fault;
     else
-        (void)lapse_fail(&why, code, "%s: %s", watch->endpoint,
+        (void)lapse_fail(&cause, code, "%s: %s", watch->endpoint,
                          code == LAPSE_OK ? "the node closed the stream" : message);
     watch->running = NULL;
     uv_timer_stop(&watch->timer);
@@ -492,11 +492,11 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     link_call_ended(watch->connection, code != LAPSE_UNAVAILABLE && watch->fault.code == LAPSE_OK);
     if (watch->stopping || client->ending) {
         finish_stopped(watch);
-    } else if (is_final(why.code)) {
-        finish_watch(watch, &why);
+    } else if (is_final(cause.code)) {
+        finish_watch(watch, &cause);
     } else {
         client_wait_again(client, &watch->pending);
-        report_status(watch, false, why.message);
+        report_status(watch, false, cause.message);
     }
     client_process_queue(client);
 }
@@ -553,21 +553,21 @@ static void open_stream(struct pending *pending)
     CHECK(uv_timer_start(&watch->timer, check_timeouts, watch->options.progress_ms, 0) == 0);
 }
 
-static void on_failure(struct pending *pending, const struct lapse_error *why)
+static void on_failure(struct pending *pending, const struct lapse_error *cause)
 {
-    report_status(CONTAINER_OF(pending, struct lapse_watch, pending), false, why->message);
+    report_status(CONTAINER_OF(pending, struct lapse_watch, pending), false, cause->message);
 }
 
 /* A watch that was established once keeps retrying, because its certificate may be renewed. */
-static void give_up(struct pending *pending, const struct lapse_error *why)
+static void give_up(struct pending *pending, const struct lapse_error *cause)
 {
     struct lapse_watch *watch = CONTAINER_OF(pending, struct lapse_watch, pending);
     if (watch->client->ending || !watch->was_in_place) {
-        finish_watch(watch, why);
+        finish_watch(watch, cause);
         return;
     }
     client_wait_again(watch->client, pending);
-    report_status(watch, false, why->message);
+    report_status(watch, false, cause->message);
 }
 
 static const struct pending_ops pending_ops = {open_stream, give_up, on_failure};
@@ -619,12 +619,12 @@ bool watch_has_snapshot(const struct lapse_client *client)
     return false;
 }
 
-void watch_leave_all(struct lapse_client *client, const char *why)
+void watch_leave_all(struct lapse_client *client, const char *reason)
 {
     struct lapse_watch *watch;
     TAILQ_FOREACH (watch, &client->watches, entry)
         if (watch->running != NULL)
-            cancel_stream(watch, why);
+            cancel_stream(watch, reason);
 }
 
 static lapse_result options_check(const struct lapse_watch_options *options, struct lapse_error *error)

@@ -1,6 +1,6 @@
 /* One call on the server. The request side turns HTTP/2 frames into messages and rejects requests that violate gRPC or
  * a limit. The response side queues messages and one status. Output is submitted to nghttp2 and sent in the
- * connection's next turn, which runs before the event loop blocks again. */
+ * connection's deferred step, which runs before the event loop blocks again. */
 #include "net/grpc/grpc_call.h"
 
 #include <inttypes.h>
@@ -268,7 +268,7 @@ bool grpc_call_send(struct grpc_call *call, struct blob *message)
 
 void grpc_call_flush(struct grpc_call *call)
 {
-    h2_turn_now(&call->connection->h2);
+    h2_run_deferred(&call->connection->h2);
 }
 
 void grpc_call_reply(struct grpc_call *call, struct slice message)
@@ -489,7 +489,7 @@ static int64_t request_due_ms(const struct grpc_call *call)
 
 static int64_t response_due_ms(const struct grpc_call *call)
 {
-    return call->finished && call->outbox.bytes > 0 ? call->progress_ms + LIMIT_ANSWER_STALL_MS : INT64_MAX;
+    return call->finished && call->outbox.bytes > 0 ? call->progress_ms + LIMIT_RESPONSE_STALL_MS : INT64_MAX;
 }
 
 static int64_t deadline_due_ms(const struct grpc_call *call)
@@ -550,7 +550,7 @@ bool grpc_call_is_flagged(const struct grpc_call *call)
     return call->flagged;
 }
 
-uint64_t grpc_call_answer_size(const struct grpc_call *call, uint64_t message_size)
+uint64_t grpc_call_response_size(const struct grpc_call *call, uint64_t message_size)
 {
     return call->http == NULL ? message_size : message_size * call->connection->handler.transcoder->growth;
 }

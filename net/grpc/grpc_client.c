@@ -55,7 +55,7 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
     struct grpc_channel *channel = user_data;
     (void)session;
     if (frame->hd.type == NGHTTP2_GOAWAY) {
-        channel->goaway = true; /* Report the GOAWAY in on_turn, after nghttp2 has closed the refused streams. */
+        channel->goaway = true; /* Report the GOAWAY in on_deferred, after nghttp2 has closed the refused streams. */
         h2_wake(&channel->h2);
     }
     return 0;
@@ -129,7 +129,7 @@ static void on_open(struct h2 *h2)
         channel->handler.on_open(channel, &h2->peer);
 }
 
-static void on_turn(struct h2 *h2)
+static void on_deferred(struct h2 *h2)
 {
     struct grpc_channel *channel = of_h2(h2);
     if (channel->goaway && !channel->goaway_reported) {
@@ -137,14 +137,14 @@ static void on_turn(struct h2 *h2)
         if (channel->handler.on_goaway != NULL)
             channel->handler.on_goaway(channel);
     }
-    /* Requests that become due during this loop wait for the next call of on_turn, so that the loop terminates. */
+    /* Requests that become due during this loop wait for the next call of on_deferred, so that the loop terminates. */
     struct grpc_request *due = channel->due;
     channel->due = NULL;
     while (due != NULL) {
         struct grpc_request *request = due;
         due = request->next_due;
         request->due = false; /* Clear the flag only now, because `next_due` was still in use. */
-        grpc_request_on_turn(request);
+        grpc_request_run_deferred(request);
     }
     /* Received input has postponed the next keepalive PING. If there is only one request, move the timer now to avoid a
      * needless wake-up. */
@@ -213,10 +213,10 @@ static int64_t on_timer(struct h2 *h2, int64_t now_ms)
 static void on_down(struct h2 *h2)
 {
     struct grpc_channel *channel = of_h2(h2);
-    const char *why = h2->why.message[0] == '\0' ? "the connection was closed" : h2->why.message;
+    const char *reason = h2->close_reason.message[0] == '\0' ? "the connection was closed" : h2->close_reason.message;
     while (channel->requests != NULL) {
         struct grpc_request *request = channel->requests;
-        grpc_request_end(request, request->cancelled ? LAPSE_CANCELLED : LAPSE_UNAVAILABLE, why);
+        grpc_request_end(request, request->cancelled ? LAPSE_CANCELLED : LAPSE_UNAVAILABLE, reason);
     }
 }
 
@@ -224,7 +224,7 @@ static void on_freed(struct h2 *h2)
 {
     struct grpc_channel *channel = of_h2(h2);
     if (channel->handler.on_close != NULL)
-        channel->handler.on_close(channel, &h2->why);
+        channel->handler.on_close(channel, &h2->close_reason);
     free((char *)channel->options.authority);
     free(channel);
 }
@@ -232,7 +232,7 @@ static void on_freed(struct h2 *h2)
 static const struct h2_role client_role = {
     .set_callbacks = set_callbacks,
     .on_open = on_open,
-    .on_turn = on_turn,
+    .on_deferred = on_deferred,
     .on_timer = on_timer,
     .on_down = on_down,
     .on_freed = on_freed,

@@ -15,7 +15,7 @@ struct grpc_channel_handler {
     /* The server has sent GOAWAY, so the channel accepts no new calls. */
     void (*on_goaway)(struct grpc_channel *channel);
     /* The last callback. Every call has already ended. The channel is freed when this callback returns. */
-    void (*on_close)(struct grpc_channel *channel, const struct lapse_error *why);
+    void (*on_close)(struct grpc_channel *channel, const struct lapse_error *cause);
     void (*on_ping)(struct grpc_channel *channel); /* A keepalive PING was sent. May be NULL. */
 };
 

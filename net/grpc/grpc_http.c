@@ -49,8 +49,8 @@ void grpc_http_on_header(struct grpc_call *call, struct slice name, struct slice
     for (size_t i = 0; transcoder != NULL && i < GRPC_HTTP_HEADERS && transcoder->headers[i] != NULL; i++) {
         if (!slice_equal(name, slice_str(transcoder->headers[i])))
             continue;
-        const char **kept = &get_or_create_http(call)->request.headers[i];
-        *kept = *kept == NULL ? copy_text(value) : *kept;
+        const char **stored = &get_or_create_http(call)->request.headers[i];
+        *stored = *stored == NULL ? copy_text(value) : *stored;
         return;
     }
 }
@@ -165,7 +165,7 @@ bool grpc_http_send(struct grpc_call *call, struct slice message)
 {
     const struct grpc_transcoder *transcoder = transcoder_of(call);
     struct buf bytes;
-    buf_init(&bytes, transcoder->answer_max);
+    buf_init(&bytes, transcoder->response_max);
     if (!lapse_is_ok(transcoder->write(&call->http->request, message, &bytes))) {
         buf_free(&bytes);
         grpc_call_finish(call, LAPSE_RESOURCE_EXHAUSTED,

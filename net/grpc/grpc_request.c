@@ -51,7 +51,7 @@ void grpc_request_free(struct grpc_request *request)
     free(request);
 }
 
-static void schedule_turn(struct grpc_request *request)
+static void schedule_deferred(struct grpc_request *request)
 {
     struct grpc_channel *channel = request->channel;
     if (!request->due) {
@@ -187,13 +187,13 @@ void grpc_request_on_data_sent(struct grpc_request *request)
         return;
     request->wants_writable = false;
     request->writable = true;
-    schedule_turn(request);
+    schedule_deferred(request);
 }
 
 void grpc_request_cancel(struct grpc_request *request)
 {
     request->cancelled = true;
-    schedule_turn(request);
+    schedule_deferred(request);
 }
 
 /* --- Response headers --------------------------------------------------------------------------------------------- */
@@ -318,7 +318,7 @@ void grpc_request_on_stream_closed(struct grpc_request *request, uint32_t error_
     request->stream_closed = true;
     request->reset_error = error_code;
     if (request->cancelled)
-        return; /* grpc_request_on_turn will complete the cancellation. */
+        return; /* grpc_request_run_deferred will complete the cancellation. */
     if (request->held.len == 0 && !request->paused)
         finish_closed(request);
 }
@@ -337,7 +337,7 @@ static void deliver_held(struct grpc_request *request)
         finish_closed(request);
 }
 
-void grpc_request_on_turn(struct grpc_request *request)
+void grpc_request_run_deferred(struct grpc_request *request)
 {
     if (request->cancelled) {
         grpc_request_end(request, LAPSE_CANCELLED, "the call was cancelled by the client");
@@ -358,7 +358,7 @@ void grpc_request_pause(struct grpc_request *request, bool paused)
 {
     request->paused = paused;
     if (!paused)
-        schedule_turn(request);
+        schedule_deferred(request);
 }
 
 const char *grpc_request_id(const struct grpc_request *request)

@@ -4,9 +4,9 @@
  *   open --> closed by HTTP/2 --> ended (on_end, freed)
  *     \____________________________/
  *
- * A request ends immediately on an expired deadline or a malformed response, and in the next turn on cancellation. Its
- * HTTP/2 stream is then reset and detached. While the reader is paused, up to one stream window of received bytes is
- * buffered, and the server's status is reported only after those bytes have been delivered. */
+ * A request ends immediately on an expired deadline or a malformed response, and in the next iteration on cancellation.
+ * Its HTTP/2 stream is then reset and detached. While the reader is paused, up to one stream window of received bytes
+ * is buffered, and the server's status is reported only after those bytes have been delivered. */
 #ifndef LAPSE_NET_GRPC_GRPC_REQUEST_H
 #define LAPSE_NET_GRPC_GRPC_REQUEST_H
 
@@ -65,7 +65,7 @@ void grpc_request_free(struct grpc_request *request);
  * loop. */
 void grpc_request_end(struct grpc_request *request, enum lapse_code code, const char *message);
 /* Runs the application's deferred callbacks for this request. May free the request. */
-void grpc_request_on_turn(struct grpc_request *request);
+void grpc_request_run_deferred(struct grpc_request *request);
 
 /* Input handlers, in the order in which HTTP/2 calls them. All except on_header may free the request. */
 void grpc_request_on_header(struct grpc_request *request, struct slice name, struct slice value);

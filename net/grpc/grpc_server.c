@@ -155,7 +155,7 @@ static void on_open(struct h2 *h2)
         h2_end(h2, NGHTTP2_NO_ERROR, LAPSE_OK, "refused by the application");
 }
 
-static void on_turn(struct h2 *h2)
+static void on_deferred(struct h2 *h2)
 {
     struct grpc_connection *connection = of_h2(h2);
     while (connection->writable != NULL) {
@@ -222,7 +222,7 @@ static void on_freed(struct h2 *h2)
 {
     struct grpc_connection *connection = of_h2(h2);
     if (connection->handler.on_close != NULL)
-        connection->handler.on_close(connection, &h2->why);
+        connection->handler.on_close(connection, &h2->close_reason);
     free(connection);
 }
 
@@ -244,7 +244,7 @@ static void on_refusal(enum h2_refusal refusal)
 static const struct h2_role server_role = {
     .set_callbacks = set_callbacks,
     .on_open = on_open,
-    .on_turn = on_turn,
+    .on_deferred = on_deferred,
     .on_timer = on_timer,
     .on_down = on_down,
     .on_freed = on_freed,

@@ -61,7 +61,7 @@ struct grpc_server_handler {
     lapse_result (*admit)(struct grpc_connection *connection, const struct grpc_method *method,
                           struct lapse_error *error);
     /* The last callback. All calls have already been closed. The connection is freed when this callback returns. */
-    void (*on_close)(struct grpc_connection *connection, const struct lapse_error *why);
+    void (*on_close)(struct grpc_connection *connection, const struct lapse_error *cause);
     /* Reports the final status of each call that was passed to `admit`. The status is CANCELLED if the client cancelled
      * or disconnected first. */
     void (*on_end)(struct grpc_connection *connection, const struct grpc_method *method, enum lapse_code code,
@@ -92,7 +92,7 @@ struct grpc_connection *grpc_call_connection(const struct grpc_call *call);
 int64_t grpc_call_remaining_ms(const struct grpc_call *call);
 bool grpc_call_is_flagged(const struct grpc_call *call);
 /* Estimates the memory for a response message of `message_size` bytes, which is larger for plain HTTP. */
-uint64_t grpc_call_answer_size(const struct grpc_call *call, uint64_t message_size);
+uint64_t grpc_call_response_size(const struct grpc_call *call, uint64_t message_size);
 /* Returns the call's ID, which appears in logs and in the "x-request-id" response header. It is the trace ID from the
  * client's traceparent header, or a random ID, unless the application sets another one before it responds. */
 const char *grpc_call_id(struct grpc_call *call);

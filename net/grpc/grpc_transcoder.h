@@ -31,9 +31,9 @@ struct grpc_http_head {
 struct grpc_transcoder {
     const char *headers[GRPC_HTTP_HEADERS]; /* NULL-terminated, lower-case names of the headers that `begin` needs. */
     size_t state_size;
-    size_t body_max, answer_max; /* Maximum size of a request body, and of the output for one message. */
-    unsigned growth;             /* Typical upper bound of the output size, as a multiple of the message size. */
-    const char *alive;           /* The keepalive string that an idle stream sends. */
+    size_t body_max, response_max; /* Maximum size of a request body, and of the output for one message. */
+    unsigned growth;               /* Typical upper bound of the output size, as a multiple of the message size. */
+    const char *alive;             /* The keepalive string that an idle stream sends. */
 
     /* Validates the request's method and headers. May set `*timeout_ms`. */
     lapse_result (*begin)(const struct grpc_http_request *request, int64_t *timeout_ms, struct lapse_error *error);

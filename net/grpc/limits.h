@@ -15,7 +15,7 @@
  * that requests list pages and never reads them would occupy 512 MiB. */
 #define LIMIT_CONNECTION_QUEUE (16u * 1024 * 1024)
 /* Time after which the connection is closed if the client reads nothing of a finished response. */
-#define LIMIT_ANSWER_STALL_MS 30000u
+#define LIMIT_RESPONSE_STALL_MS 30000u
 /* Idle time after which the server sends a keepalive on a stream of the JSON API. HTTP proxies close a stream that is
  * idle for a minute. */
 #define LIMIT_STREAM_SILENCE_MS 15000u

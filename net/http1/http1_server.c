@@ -12,12 +12,12 @@
 static _Thread_local struct http1_server *current_server;
 
 /* Tracks connections. It also renames the thread, because libmicrohttpd sets its own name when the thread starts. */
-static void on_connection(void *arg, struct MHD_Connection *connection, void **visitor,
+static void on_connection(void *arg, struct MHD_Connection *connection, void **limited,
                           enum MHD_ConnectionNotificationCode code)
 {
     struct http1_server *server = arg;
     if (code == MHD_CONNECTION_NOTIFY_CLOSED) {
-        visitors_leave(&server->visitors, *visitor);
+        connection_limiter_remove(&server->limiter, *limited);
         return;
     }
     static const struct sockaddr unnamed = {.sa_family = AF_UNSPEC};
@@ -25,9 +25,9 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **v
         MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
     current_server = server;
     thread_set_name(server->thread);
-    *visitor = visitors_enter(&server->visitors,
-                              MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
-                              client != NULL ? client : &unnamed);
+    *limited = connection_limiter_add(
+        &server->limiter, MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
+        client != NULL ? client : &unnamed);
     if (server->has_acceptor)
         CHECK(sem_post(&server->adopted) == 0);
 }
@@ -59,12 +59,12 @@ lapse_result http1_start(struct http1_server *server, int fd, const struct http1
         CHECK(sem_init(&server->adopted, 0, 0) == 0);
         flags |= MHD_USE_NO_LISTEN_SOCKET;
     }
-    visitors_init(&server->visitors, options->connections, options->working);
+    connection_limiter_init(&server->limiter, options->connections, options->working);
     /* The daemon takes over the socket only if it starts successfully. */
     server->daemon = MHD_start_daemon(
         flags | MHD_ALLOW_SUSPEND_RESUME, 0, options->may_connect, options->arg, options->on_request, options->arg,
         MHD_OPTION_NOTIFY_CONNECTION, on_connection, server, MHD_OPTION_NOTIFY_COMPLETED, options->on_completed,
-        options->arg, MHD_OPTION_CONNECTION_LIMIT, options->connections + options->working + VISITORS_LEAVING,
+        options->arg, MHD_OPTION_CONNECTION_LIMIT, options->connections + options->working + CONNECTION_LIMITER_SLACK,
         MHD_OPTION_CONNECTION_TIMEOUT, options->idle_s, MHD_OPTION_CONNECTION_MEMORY_LIMIT, options->connection_bytes,
         MHD_OPTION_ARRAY, options->more != NULL ? options->more : &none,
         server->has_acceptor ? MHD_OPTION_END : MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_END);
@@ -89,7 +89,7 @@ struct http1_server *http1_current(void)
     return current_server;
 }
 
-struct visitor *http1_visitor(struct MHD_Connection *connection)
+struct limited_connection *http1_limited_connection(struct MHD_Connection *connection)
 {
     return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
 }
@@ -111,19 +111,19 @@ enum MHD_Result http1_send(struct MHD_Connection *connection, unsigned status, c
     const char *const always[][2] = {{MHD_HTTP_HEADER_CONTENT_TYPE, type},
                                      {MHD_HTTP_HEADER_CACHE_CONTROL, "no-store"},
                                      {"X-Content-Type-Options", "nosniff"}};
-    bool good = response != NULL;
-    for (size_t i = 0; i < ARRAY_LEN(always) && good; i++)
-        good = MHD_add_response_header(response, always[i][0], always[i][1]) == MHD_YES;
-    for (size_t i = 0; i < n_headers && good; i++)
-        good = headers[i][0] == NULL || MHD_add_response_header(response, headers[i][0], headers[i][1]) == MHD_YES;
-    enum MHD_Result queued = good ? MHD_queue_response(connection, status, response) : MHD_NO;
+    bool ok = response != NULL;
+    for (size_t i = 0; i < ARRAY_LEN(always) && ok; i++)
+        ok = MHD_add_response_header(response, always[i][0], always[i][1]) == MHD_YES;
+    for (size_t i = 0; i < n_headers && ok; i++)
+        ok = headers[i][0] == NULL || MHD_add_response_header(response, headers[i][0], headers[i][1]) == MHD_YES;
+    enum MHD_Result queued = ok ? MHD_queue_response(connection, status, response) : MHD_NO;
     if (response != NULL)
         MHD_destroy_response(response);
     return queued;
 }
 
-enum MHD_Result http1_answer(struct MHD_Connection *connection, unsigned status, const char *type,
-                             const char *const (*headers)[2], size_t n_headers, struct slice body)
+enum MHD_Result http1_respond(struct MHD_Connection *connection, unsigned status, const char *type,
+                              const char *const (*headers)[2], size_t n_headers, struct slice body)
 {
     /* libmicrohttpd only copies the body, although its parameter is not const. */
     return http1_send(connection, status, type, headers, n_headers,

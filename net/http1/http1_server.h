@@ -7,7 +7,7 @@
 #include <semaphore.h>
 
 #include "base/bytes.h"
-#include "net/visitors.h"
+#include "net/connection_limiter.h"
 
 struct proxy_protocol;
 
@@ -18,7 +18,7 @@ struct http1_options {
     MHD_RequestCompletedCallback on_completed;
     MHD_AcceptPolicyCallback may_connect;
     void *arg;
-    uint32_t connections, working; /* Concurrency limits; see visitors_init. */
+    uint32_t connections, working; /* Concurrency limits; see connection_limiter_init. */
     unsigned idle_s;               /* Timeout of an idle connection. */
     size_t connection_bytes;
     unsigned flags;                    /* Polling mode and MHD_USE_TLS. 0 selects epoll. */
@@ -28,7 +28,7 @@ struct http1_options {
 };
 
 struct http1_server {
-    struct visitors visitors;
+    struct connection_limiter limiter;
     struct MHD_Daemon *daemon; /* Stop it with MHD_stop_daemon, or with http1_stop if it has an acceptor. */
     const char *thread;
     struct proxy_acceptor *acceptor; /* NULL without the PROXY protocol. */
@@ -46,7 +46,7 @@ void http1_stop(struct http1_server *server);
 struct http1_server *http1_current(void);
 
 /* Returns the connection's entry in the server's list of clients. */
-struct visitor *http1_visitor(struct MHD_Connection *connection);
+struct limited_connection *http1_limited_connection(struct MHD_Connection *connection);
 /* Returns the value of a request header, or NULL if it is absent. */
 const char *http1_header(struct MHD_Connection *connection, const char *name);
 bool http1_announces_body(struct MHD_Connection *connection);
@@ -56,9 +56,9 @@ bool http1_announces_body(struct MHD_Connection *connection);
 /* Queues a response with a copy of `body`, and with headers that forbid caching and content type sniffing. `headers`
  * contains additional name and value pairs, of which those with a NULL name are skipped. Returns MHD_NO if the
  * connection must be closed. */
-enum MHD_Result http1_answer(struct MHD_Connection *connection, unsigned status, const char *type,
-                             const char *const (*headers)[2], size_t n_headers, struct slice body) LAPSE_MUST_USE;
-/* Like http1_answer, but takes over a response of any kind. Returns MHD_NO if `response` is NULL. */
+enum MHD_Result http1_respond(struct MHD_Connection *connection, unsigned status, const char *type,
+                              const char *const (*headers)[2], size_t n_headers, struct slice body) LAPSE_MUST_USE;
+/* Like http1_respond, but takes over a response of any kind. Returns MHD_NO if `response` is NULL. */
 enum MHD_Result http1_send(struct MHD_Connection *connection, unsigned status, const char *type,
                            const char *const (*headers)[2], size_t n_headers,
                            struct MHD_Response *response) LAPSE_MUST_USE;

@@ -83,7 +83,7 @@ static int select_certificate(gnutls_session_t session, const struct gnutls_cert
     struct https_server *server = CONTAINER_OF(http1_current(), struct https_server, http);
     (void)session, (void)info;
     CHECK(pthread_mutex_lock(&server->lock) == 0);
-    copy_credentials(server->shown.credentials, chain, n, key);
+    copy_credentials(server->presented.credentials, chain, n, key);
     CHECK(pthread_mutex_unlock(&server->lock) == 0);
     *ocsp = NULL;
     *n_ocsp = 0;
@@ -100,14 +100,14 @@ static int select_certificate(gnutls_session_t session, const struct gnutls_cert
 void https_init(struct https_server *server)
 {
     CHECK(pthread_mutex_init(&server->lock, NULL) == 0);
-    server->shown = (struct https_certificate){0};
+    server->presented = (struct https_certificate){0};
 }
 
 void https_show(struct https_server *server, struct https_certificate *certificate)
 {
     CHECK(pthread_mutex_lock(&server->lock) == 0);
-    const struct https_certificate before = server->shown;
-    server->shown = *certificate;
+    const struct https_certificate before = server->presented;
+    server->presented = *certificate;
     CHECK(pthread_mutex_unlock(&server->lock) == 0);
     *certificate = before;
 }
@@ -130,6 +130,6 @@ lapse_result https_start(struct https_server *server, int fd, const struct http1
 void https_stop(struct https_server *server)
 {
     http1_stop(&server->http);
-    https_certificate_free(&server->shown);
+    https_certificate_free(&server->presented);
     CHECK(pthread_mutex_destroy(&server->lock) == 0);
 }

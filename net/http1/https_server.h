@@ -23,8 +23,8 @@ void https_certificate_free(struct https_certificate *certificate);
 
 struct https_server {
     struct http1_server http;
-    pthread_mutex_t lock; /* Protects `shown`. */
-    struct https_certificate shown;
+    pthread_mutex_t lock; /* Protects `presented`. */
+    struct https_certificate presented;
 };
 
 /* Initializes the server, which must not be moved afterwards. */

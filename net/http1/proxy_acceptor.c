@@ -49,7 +49,7 @@ static enum proxy_protocol_status read_header(struct pending *pending)
 /* `events` has an entry for each pending connection, from a poll that returned at `now_ms`. */
 static void serve_pending(struct proxy_acceptor *acceptor, const struct pollfd *events, int64_t now_ms)
 {
-    size_t kept = 0;
+    size_t n_retained = 0;
     for (size_t i = 0; i < acceptor->n; i++) {
         struct pending *pending = &acceptor->pending[i];
         enum proxy_protocol_status status = events[i].revents != 0 ? read_header(pending) : PROXY_PROTOCOL_INCOMPLETE;
@@ -58,9 +58,9 @@ static void serve_pending(struct proxy_acceptor *acceptor, const struct pollfd *
         else if (status == PROXY_PROTOCOL_REJECTED || now_ms >= pending->deadline_ms)
             (void)close(pending->socket);
         else
-            acceptor->pending[kept++] = *pending;
+            acceptor->pending[n_retained++] = *pending;
     }
-    acceptor->n = kept;
+    acceptor->n = n_retained;
 }
 
 static void accept_connection(struct proxy_acceptor *acceptor)

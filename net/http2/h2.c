@@ -60,7 +60,7 @@ void h2_end(struct h2 *h2, uint32_t h2_error, enum lapse_code code, const char *
     (void)vsnprintf(message, sizeof message, format, args);
     va_end(args);
     if (code != LAPSE_OK)
-        (void)lapse_fail(&h2->why, code, "%s", message);
+        (void)lapse_fail(&h2->close_reason, code, "%s", message);
     h2_wake(h2);
 }
 
@@ -169,7 +169,8 @@ static int on_frame_send(nghttp2_session *session, const nghttp2_frame *frame, v
     /* nghttp2 has detected a protocol violation. */
     if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR && h2->state == H2_OPEN) {
         count_refusal(h2, H2_REFUSED_PROTOCOL);
-        (void)lapse_fail(&h2->why, LAPSE_UNAVAILABLE, "closed because the peer violated the HTTP/2 protocol (%s)",
+        (void)lapse_fail(&h2->close_reason, LAPSE_UNAVAILABLE,
+                         "closed because the peer violated the HTTP/2 protocol (%s)",
                          nghttp2_http2_strerror(frame->goaway.error_code));
     }
     return 0;
@@ -187,9 +188,9 @@ static void output_flush(struct h2 *h2)
     output->len = 0;
     /* Any other error means that the stream is closing, and on_close reports the reason. */
     if (result.code == LAPSE_RESOURCE_EXHAUSTED) {
-        (void)lapse_fail(&h2->why, LAPSE_RESOURCE_EXHAUSTED,
+        (void)lapse_fail(&h2->close_reason, LAPSE_RESOURCE_EXHAUSTED,
                          "closed because the peer does not read its data and the send queue is full");
-        stream_close(h2->stream, &h2->why);
+        stream_close(h2->stream, &h2->close_reason);
     }
 }
 
@@ -211,14 +212,14 @@ void h2_put(struct h2 *h2, struct slice bytes)
 
 /* Returns true if the connection has produced its share of output for this loop iteration, so that other connections on
  * the loop can run. */
-static bool turn_is_over(const struct h2 *h2)
+static bool is_budget_spent(const struct h2 *h2)
 {
     return h2->output->sent + h2->output->len >= H2_OUTPUT_HIGH;
 }
 
 static bool output_is_full(const struct h2 *h2)
 {
-    return turn_is_over(h2) || stream_pending(h2->stream) + h2->output->len >= H2_OUTPUT_HIGH;
+    return is_budget_spent(h2) || stream_pending(h2->stream) + h2->output->len >= H2_OUTPUT_HIGH;
 }
 
 /* nghttp2 keeps sending DATA frames within one call until the callback returns NGHTTP2_ERR_PAUSE. */
@@ -243,28 +244,28 @@ static void collect_output(struct h2 *h2)
     if (n < 0)
         h2_end(h2, NGHTTP2_INTERNAL_ERROR, LAPSE_INTERNAL, "HTTP/2 output failed: %s", nghttp2_strerror((int)n));
     output_flush(h2);
-    if (turn_is_over(h2))
+    if (is_budget_spent(h2))
         h2_wake(h2);
     h2->output = NULL;
 }
 
-static void on_turn(uv_idle_t *idle)
+static void on_deferred(uv_idle_t *idle)
 {
-    h2_turn_now(CONTAINER_OF(idle, struct h2, turn));
+    h2_run_deferred(CONTAINER_OF(idle, struct h2, deferred));
 }
 
-void h2_turn_now(struct h2 *h2)
+void h2_run_deferred(struct h2 *h2)
 {
-    if (h2->state == H2_DOWN || !uv_is_active((uv_handle_t *)&h2->turn))
+    if (h2->state == H2_DOWN || !uv_is_active((uv_handle_t *)&h2->deferred))
         return;
-    CHECK(uv_idle_stop(&h2->turn) == 0);
+    CHECK(uv_idle_stop(&h2->deferred) == 0);
     if (h2->state == H2_OPENING)
         return;
-    h2->role->on_turn(h2);
+    h2->role->on_deferred(h2);
     if (h2->goaway_due) {
         h2->goaway_due = false;
         if (nghttp2_session_terminate_session(h2->session, h2->goaway_error) != 0)
-            (void)lapse_fail(&h2->why, LAPSE_INTERNAL, "cannot send GOAWAY");
+            (void)lapse_fail(&h2->close_reason, LAPSE_INTERNAL, "cannot send GOAWAY");
     }
     collect_output(h2);
     /* Close the stream once the last stream after a GOAWAY has finished, or once either h2_end or nghttp2 has
@@ -285,7 +286,7 @@ void h2_wake(struct h2 *h2)
     if (h2->state == H2_ENDING && h2->last_input_ms < 0)
         stream_close(h2->stream, NULL);
     else
-        CHECK(uv_idle_start(&h2->turn, on_turn) == 0);
+        CHECK(uv_idle_start(&h2->deferred, on_deferred) == 0);
 }
 
 /* --- Timer -------------------------------------------------------------------------------------------------------- */
@@ -361,19 +362,19 @@ static void on_handle_closed(uv_handle_t *handle)
         h2->role->on_freed(h2);
 }
 
-static void on_stream_close(struct stream *stream, const struct lapse_error *why)
+static void on_stream_close(struct stream *stream, const struct lapse_error *cause)
 {
     struct h2 *h2 = stream->owner;
     h2->state = H2_DOWN;
-    if (h2->why.code == LAPSE_OK)
-        h2->why = *why;
+    if (h2->close_reason.code == LAPSE_OK)
+        h2->close_reason = *cause;
     h2->role->on_down(h2);
     nghttp2_session_del(h2->session);
     h2->session = NULL;
     if (h2->mapping != NULL)
         (void)munmap(h2->mapping, MAPPING_BYTES);
     h2->stream = NULL;
-    uv_close((uv_handle_t *)&h2->turn, on_handle_closed);
+    uv_close((uv_handle_t *)&h2->deferred, on_handle_closed);
     uv_close((uv_handle_t *)&h2->timer, on_handle_closed);
 }
 
@@ -499,9 +500,9 @@ void h2_init(struct h2 *h2, uv_loop_t *loop, struct stream *stream, const struct
     /* The burst allows all streams to be reset at once, as happens when their calls share a deadline. */
     h2_budget_init(&h2->frames, config->frames_per_second, config->frames_per_second, now_ms);
     h2_budget_init(&h2->resets, config->resets_per_second, config->resets_per_second + config->streams_max, now_ms);
-    CHECK(uv_idle_init(loop, &h2->turn) == 0);
+    CHECK(uv_idle_init(loop, &h2->deferred) == 0);
     CHECK(uv_timer_init(loop, &h2->timer) == 0);
-    h2->turn.data = h2->timer.data = h2;
+    h2->deferred.data = h2->timer.data = h2;
     h2->handles = 2;
     h2->session = create_session(h2, config);
     submit_settings(h2->session, config);

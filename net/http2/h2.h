@@ -1,9 +1,9 @@
 /* One HTTP/2 connection over a struct stream. The gRPC client and server share this code.
  *
  *   stream bytes --> nghttp2 --> the role's callbacks            (server: grpc_server.c, client: grpc_client.c)
- *   submissions  --> nghttp2 --> one turn of the loop --> stream_send
+ *   submissions  --> nghttp2 --> deferred step --> stream_send
  *
- * A *turn* is a step that the loop runs after input or submissions, before it blocks again. It runs the deferred
+ * The loop runs the deferred step after input or submissions, before it blocks again. The step runs the deferred
  * callbacks and then collects all output, so a fan-out costs one write per connection. One timer serves all deadlines
  * of a connection.
  *
@@ -35,7 +35,7 @@ enum h2_refusal { H2_REFUSED_FLOOD, H2_REFUSED_HEADERS, H2_REFUSED_PROTOCOL };
 struct h2_role {
     void (*set_callbacks)(nghttp2_session_callbacks *callbacks);
     void (*on_open)(struct h2 *h2);
-    void (*on_turn)(struct h2 *h2);
+    void (*on_deferred)(struct h2 *h2);
     /* Handles expired timeouts and returns the time of the next one, or INT64_MAX. */
     int64_t (*on_timer)(struct h2 *h2, int64_t now_ms);
     /* The stream has closed, and nothing more can be submitted. The callback must end every call. */
@@ -78,9 +78,9 @@ struct h2 {
     int64_t last_input_ms;    /* Time at which bytes last arrived. */
     int64_t last_frame_ms;    /* Time at which a frame last began. */
     int64_t timer_at_ms;
-    uv_idle_t turn;
+    uv_idle_t deferred;
     uv_timer_t timer;
-    struct lapse_error why; /* The first reason for closing. */
+    struct lapse_error close_reason; /* The first reason for closing. */
     struct stream_peer peer;
 };
 
@@ -91,13 +91,13 @@ static inline int64_t h2_now(const struct h2 *h2)
 {
     return (int64_t)uv_now(h2->loop);
 }
-/* Schedules a turn, which runs the deferred callbacks and sends the output before the loop blocks again. Call it after
- * submitting anything to the nghttp2 session. */
+/* Schedules the deferred step, which runs the deferred callbacks and sends the output before the loop blocks again.
+ * Call it after submitting anything to the nghttp2 session. */
 void h2_wake(struct h2 *h2);
 /* Runs the deferred callbacks and sends the output immediately, if h2_wake has scheduled that work. Call it from the
  * loop, outside all callbacks of this connection. A caller with output for thousands of connections can thus flush each
  * connection while its data is still in the CPU cache. */
-void h2_turn_now(struct h2 *h2);
+void h2_run_deferred(struct h2 *h2);
 /* Ensures that the timer fires no later than `due_ms`, on the clock of h2_now. */
 void h2_timer_at(struct h2 *h2, int64_t due_ms);
 /* Sets the timer to `due_ms`, even if that postpones it. */

@@ -157,7 +157,7 @@ lapse_result login_request_key(struct slice request, uint8_t sha256[LOGIN_KEY_BY
 /* --- Certificate -------------------------------------------------------------------------------------------------- */
 
 static lapse_result compute_validity(const struct login_signer *signer, const struct login_terms *terms,
-                                     struct validity *life, struct lapse_error *error)
+                                     struct validity *validity, struct lapse_error *error)
 {
     int64_t now_s = tls_time_ms() / 1000, until_s = terms->until_ms / 1000, login_s = terms->login_until_ms / 1000;
     until_s = until_s < login_s ? until_s : login_s;
@@ -165,17 +165,17 @@ static lapse_result compute_validity(const struct login_signer *signer, const st
     if (until_s <= now_s)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot issue a certificate: %s has expired",
                           signer->validity.until_s <= now_s ? "this node's login signer" : "the login");
-    *life = (struct validity){now_s - BACKDATE_S, until_s};
+    *validity = (struct validity){now_s - BACKDATE_S, until_s};
     return lapse_ok();
 }
 
 /* The identity appears only in the URI name. There is no common name that other programs could take for a second
  * identity. */
 static bool build_certificate(X509 *leaf, const struct login_signer *signer, EVP_PKEY *key, const char *uri,
-                              struct validity life, int64_t login_end_s)
+                              struct validity validity, int64_t login_end_s)
 {
     X509 *issuer = signer->certificate;
-    return pki_certificate_begin(leaf, key, NULL, life) &&
+    return pki_certificate_begin(leaf, key, NULL, validity) &&
            pki_certificate_extend(leaf, issuer, NID_basic_constraints, "critical,CA:FALSE") &&
            pki_certificate_extend(leaf, issuer, NID_key_usage, "critical,digitalSignature") &&
            pki_certificate_extend(leaf, issuer, NID_ext_key_usage, "clientAuth") &&
@@ -205,17 +205,17 @@ lapse_result login_sign(const struct login_signer *signer, const struct login_te
                         struct lapse_error *error)
 {
     char uri[LIMIT_PRINCIPAL + 1];
-    struct validity life;
+    struct validity validity;
     EVP_PKEY *key = NULL;
     X509 *leaf = NULL;
     lapse_result result = login_uri_make(terms->principal, signer->domain, uri, error);
     if (lapse_is_ok(result))
-        result = compute_validity(signer, terms, &life, error);
+        result = compute_validity(signer, terms, &validity, error);
     if (lapse_is_ok(result))
         result = read_request(terms->request, &key, error);
     if (lapse_is_ok(result)) {
         leaf = X509_new();
-        if (leaf == NULL || !build_certificate(leaf, signer, key, uri, life, terms->login_until_ms / 1000))
+        if (leaf == NULL || !build_certificate(leaf, signer, key, uri, validity, terms->login_until_ms / 1000))
             result = pki_failed(error, "cannot create the login certificate");
         else
             result = append_chain(signer, leaf, chain, error);

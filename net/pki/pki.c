@@ -95,9 +95,9 @@ static bool fill_authority(X509 *certificate, EVP_PKEY *key, const struct pki_ki
  * confusing message about the CA. */
 static struct validity clamp_validity(const struct pki_authority *authority, uint32_t days)
 {
-    struct validity life = days_from_now(days);
+    struct validity validity = days_from_now(days);
     int64_t end_s = certificate_validity(authority->certificate).until_s;
-    return (struct validity){life.from_s, life.until_s < end_s ? life.until_s : end_s};
+    return (struct validity){validity.from_s, validity.until_s < end_s ? validity.until_s : end_s};
 }
 
 static bool fill_leaf(X509 *leaf, EVP_PKEY *key, const struct pki_authority *authority, const char *uri,

@@ -58,7 +58,7 @@ lapse_result recovery_key_make(const char *dir, const char *passphrase, struct l
     return result;
 }
 
-typedef EVP_PKEY *(*pem_reader)(BIO *bio, EVP_PKEY **key, pem_password_cb *ask, void *arg);
+typedef EVP_PKEY *(*pem_reader)(BIO *bio, EVP_PKEY **key, pem_password_cb *get_passphrase, void *arg);
 
 static lapse_result read_key(const char *path, pem_reader read, const char *kind, const char *passphrase,
                              EVP_PKEY **out, struct lapse_error *error)

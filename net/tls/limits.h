@@ -4,7 +4,7 @@
 
 /* Maximum number of bytes that one TLS connection reads or encrypts per event loop iteration, which takes about 0.3
  * ms. */
-#define LIMIT_STREAM_TURN (512u * 1024)
+#define LIMIT_STREAM_ITERATION_BYTES (512u * 1024)
 /* Maximum number of TLS handshake steps per event loop iteration. Each step costs 0.1 to 0.4 ms, or several
  * milliseconds with P-384, and unauthenticated peers can trigger steps. */
 #define LIMIT_HANDSHAKE_STEPS 8u

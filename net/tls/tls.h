@@ -90,10 +90,10 @@ uint64_t spiffe_node_id(const char *principal);
 
 /* The callback for a cleartext exchange before TLS begins (STARTTLS). It consumes the bytes of that exchange from the
  * front of `bytes`, and must consume all of them if the exchange continues. It appends its cleartext response to
- * `answer`. If it refuses the client, the connection is closed after the response. The loop calls it until the exchange
- * is complete, and the stream must not be written to or closed in the meantime. */
+ * `response`. If it refuses the client, the connection is closed after the response. The loop calls it until the
+ * exchange is complete, and the stream must not be written to or closed in the meantime. */
 enum tls_opening { TLS_OPENING_CONTINUES, TLS_OPENING_IS_OVER, TLS_OPENING_REFUSED };
-typedef enum tls_opening (*tls_opening_cb)(struct stream *stream, struct slice *bytes, struct buf *answer);
+typedef enum tls_opening (*tls_opening_cb)(struct stream *stream, struct slice *bytes, struct buf *response);
 
 struct tls_options {
     const char *alpn; /* For example, "h2" or "lapse-peer/1". */
@@ -123,14 +123,14 @@ struct tls_options {
     uint32_t linger_ms;
     size_t send_max; /* Maximum number of queued bytes. 0 selects LIMIT_STREAM_SEND. */
     /* Maximum number of pending connections: accepted connections, including handshakes, for which the owner has not
-     * yet called tls_stream_welcome. At the limit, a new connection evicts a pending one. A pending connection is
+     * yet called tls_stream_mark_known. At the limit, a new connection evicts a pending one. A pending connection is
      * closed LIMIT_PENDING_CONNECTION_MS after its handshake. 0 disables both rules. */
     uint32_t pending_max;
     /* Time after accept during which a pending connection that has sent data is not evicted. 0 selects 250. */
     uint32_t pending_grace_ms;
     /* If set, the stream's input is processed immediately. Streams without this flag share a time budget of
-     * LIMIT_TURN_NS per loop iteration and are served round-robin. Urgent streams should be few and busy, because they
-     * keep their buffers. */
+     * LIMIT_ITERATION_NS per loop iteration and are served round-robin. Urgent streams should be few and busy, because
+     * they keep their buffers. */
     bool urgent;
     /* Optional callback for outgoing connections. The loop calls it when TCP has connected, before anything is sent.
      * Returning false closes the stream without a handshake, and on_close then reports OK. */
@@ -174,7 +174,7 @@ int tls_stream_socket(const struct stream *stream);
 
 /* Marks the peer of an open, accepted stream as known. The stream no longer counts against `pending_max`, and the owner
  * must apply its own limits to it. */
-void tls_stream_welcome(struct stream *stream);
+void tls_stream_mark_known(struct stream *stream);
 
 /* Starts connecting to `host`, which is a name or an address, and reports the outcome through on_open or on_close.
  * `expect` is the principal that the server must have, or a prefix followed by "*". With NULL, any node of the trust

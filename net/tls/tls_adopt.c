@@ -23,12 +23,12 @@ struct adopted {
     void (*release)(void *arg);
     void *arg;
     uv_poll_t poll;
-    uv_idle_t turn; /* Active while there is work that no socket event will trigger. */
+    uv_idle_t deferred; /* Active while there is work that no socket event will trigger. */
     uint8_t handles;
     struct buf out;
     bool full; /* The socket's send buffer is full. */
     bool paused, above_mark;
-    struct lapse_error why;
+    struct lapse_error close_reason;
 };
 
 static void service_stream(struct adopted *adopted);
@@ -38,15 +38,15 @@ static struct adopted *of_stream(const struct stream *stream)
     return (struct adopted *)stream;
 }
 
-static void on_turn(uv_idle_t *turn)
+static void on_deferred(uv_idle_t *deferred)
 {
-    CHECK(uv_idle_stop(turn) == 0);
-    service_stream(turn->data);
+    CHECK(uv_idle_stop(deferred) == 0);
+    service_stream(deferred->data);
 }
 
-static void schedule_turn(struct adopted *adopted)
+static void schedule_deferred(struct adopted *adopted)
 {
-    CHECK(uv_idle_start(&adopted->turn, on_turn) == 0);
+    CHECK(uv_idle_start(&adopted->deferred, on_deferred) == 0);
 }
 
 /* --- Closing ------------------------------------------------------------------------------------------------------ */
@@ -58,20 +58,20 @@ static void on_handle_closed(uv_handle_t *handle)
         return;
     adopted->release(adopted->arg);
     if (adopted->stream.handler.on_close != NULL)
-        adopted->stream.handler.on_close(&adopted->stream, &adopted->why);
+        adopted->stream.handler.on_close(&adopted->stream, &adopted->close_reason);
     buf_free(&adopted->out);
     free(adopted);
 }
 
-static void close_handles(struct adopted *adopted, const char *why)
+static void close_handles(struct adopted *adopted, const char *reason)
 {
     if (adopted->state == ADOPTED_CLOSED)
         return;
-    if (adopted->why.code == LAPSE_OK && adopted->state != ADOPTED_CLOSING)
-        (void)lapse_fail(&adopted->why, LAPSE_UNAVAILABLE, "%s", why);
+    if (adopted->close_reason.code == LAPSE_OK && adopted->state != ADOPTED_CLOSING)
+        (void)lapse_fail(&adopted->close_reason, LAPSE_UNAVAILABLE, "%s", reason);
     adopted->state = ADOPTED_CLOSED;
     uv_close((uv_handle_t *)&adopted->poll, on_handle_closed);
-    uv_close((uv_handle_t *)&adopted->turn, on_handle_closed);
+    uv_close((uv_handle_t *)&adopted->deferred, on_handle_closed);
 }
 
 /* --- Reading and writing ------------------------------------------------------------------------------------------ */
@@ -105,7 +105,7 @@ static void flush_output(struct adopted *adopted)
         buf_free(&adopted->out); /* An idle stream holds no buffer. */
 }
 
-/* Reads one record, so that other streams can run. It schedules another turn, because data that OpenSSL has buffered
+/* Reads one record, so that other streams can run. It schedules another step, because data that OpenSSL has buffered
  * causes no socket event. */
 static void receive_record(struct adopted *adopted)
 {
@@ -116,7 +116,7 @@ static void receive_record(struct adopted *adopted)
     int n = SSL_read(adopted->ssl, input, sizeof input);
     if (!check_io_result(adopted, n))
         return;
-    schedule_turn(adopted);
+    schedule_deferred(adopted);
     if (adopted->stream.handler.on_data != NULL)
         adopted->stream.handler.on_data(&adopted->stream, slice_of(input, (size_t)n));
 }
@@ -159,7 +159,7 @@ static lapse_result adopted_write(struct stream *stream, struct slice bytes)
     if (!lapse_is_ok(result))
         return result;
     adopted->above_mark = adopted->above_mark || adopted->out.len >= LIMIT_STREAM_LOW_WATER;
-    schedule_turn(adopted);
+    schedule_deferred(adopted);
     return result;
 }
 
@@ -173,21 +173,21 @@ static void adopted_pause_reading(struct stream *stream, bool paused)
     struct adopted *adopted = of_stream(stream);
     adopted->paused = paused;
     if (adopted->state == ADOPTED_OPEN)
-        schedule_turn(adopted);
+        schedule_deferred(adopted);
 }
 
-static void adopted_close(struct stream *stream, const struct lapse_error *why)
+static void adopted_close(struct stream *stream, const struct lapse_error *cause)
 {
     struct adopted *adopted = of_stream(stream);
     if (adopted->state >= ADOPTED_CLOSING)
         return;
-    if (why != NULL)
-        adopted->why = *why;
+    if (cause != NULL)
+        adopted->close_reason = *cause;
     adopted->state = ADOPTED_CLOSING;
-    if (why != NULL && why->code != LAPSE_OK)
+    if (cause != NULL && cause->code != LAPSE_OK)
         close_handles(adopted, "");
     else
-        schedule_turn(adopted);
+        schedule_deferred(adopted);
 }
 
 static const struct stream_ops ops = {adopted_write, adopted_pending, adopted_pause_reading, adopted_close, NULL};
@@ -201,17 +201,17 @@ lapse_result tls_adopt(uv_loop_t *loop, void *ssl, int fd, void (*release)(void 
         free(adopted);
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot use the socket: %s", uv_strerror(status));
     }
-    CHECK(uv_idle_init(loop, &adopted->turn) == 0);
+    CHECK(uv_idle_init(loop, &adopted->deferred) == 0);
     adopted->stream.ops = &ops;
     adopted->ssl = ssl;
     adopted->release = release;
     adopted->arg = arg;
     adopted->handles = 2;
-    adopted->poll.data = adopted->turn.data = adopted;
+    adopted->poll.data = adopted->deferred.data = adopted;
     buf_init(&adopted->out, LIMIT_STREAM_SEND);
     (void)SSL_set_mode(ssl, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     stream_set_handler(&adopted->stream, handler, owner);
-    schedule_turn(adopted);
+    schedule_deferred(adopted);
     *stream = &adopted->stream;
     return lapse_ok();
 }

@@ -332,7 +332,7 @@ void tls_dial_cancel(struct tls_stream *stream)
         close_wake_handle(dial);
     }
     cancel_attempts(dial);
-    if (dial->connected_address == NULL || stream->why.code == LAPSE_OK)
+    if (dial->connected_address == NULL || stream->close_reason.code == LAPSE_OK)
         return;
     /* The handshake has failed, so move this address to the end of the list. The kernel of a frozen server still
      * accepts connections, so the next connection would otherwise choose the same address. */
@@ -341,7 +341,7 @@ void tls_dial_cancel(struct tls_stream *stream)
     /* An address from the DNS cache file may belong to another server by now, so the caller should retry until the
      * lookup completes. */
     if (dial->addresses.is_unconfirmed)
-        stream->why.code = LAPSE_UNAVAILABLE;
+        stream->close_reason.code = LAPSE_UNAVAILABLE;
 }
 
 void tls_dial_free(struct tls_dial *dial)

@@ -42,7 +42,7 @@ static bool explain_known(struct tls_stream *stream, int reason)
     for (size_t i = 0; i < ARRAY_LEN(reasons); i++) {
         if (reasons[i].reason != reason)
             continue;
-        (void)lapse_fail(&stream->why, reasons[i].code, "%s %s", stream->peer.address, reasons[i].text);
+        (void)lapse_fail(&stream->close_reason, reasons[i].code, "%s %s", stream->peer.address, reasons[i].text);
         return true;
     }
     return false;
@@ -54,11 +54,11 @@ void tls_explain(struct tls_stream *stream)
     const char *text = ERR_reason_error_string(last);
     bool open = stream->state >= TLS_OPEN;
     if (stream->flooded)
-        (void)lapse_fail(&stream->why, LAPSE_RESOURCE_EXHAUSTED,
+        (void)lapse_fail(&stream->close_reason, LAPSE_RESOURCE_EXHAUSTED,
                          "%s sent more than %u TLS control messages within 10 s", stream->peer.address,
                          LIMIT_TLS_CONTROL_MESSAGES);
-    if (stream->why.code == LAPSE_OK && !explain_known(stream, ERR_GET_REASON(last)))
-        (void)lapse_fail(&stream->why, open ? LAPSE_UNAVAILABLE : LAPSE_UNAUTHENTICATED, "TLS with %s failed: %s",
-                         stream->peer.address, text == NULL ? "no reason given" : text);
+    if (stream->close_reason.code == LAPSE_OK && !explain_known(stream, ERR_GET_REASON(last)))
+        (void)lapse_fail(&stream->close_reason, open ? LAPSE_UNAVAILABLE : LAPSE_UNAUTHENTICATED,
+                         "TLS with %s failed: %s", stream->peer.address, text == NULL ? "no reason given" : text);
     ERR_clear_error();
 }

@@ -20,7 +20,7 @@
 
 /* While open streams use up their time budget, they get this many times the CPU time of handshakes. */
 #define OPEN_STREAM_WEIGHT 3
-#define CREDIT_NS_MAX ((int64_t)(LIMIT_HANDSHAKE_STEPS * LIMIT_TURN_NS))
+#define CREDIT_NS_MAX ((int64_t)(LIMIT_HANDSHAKE_STEPS * LIMIT_ITERATION_NS))
 
 void tls_handshakes_init(struct tls_handshakes *handshakes)
 {
@@ -114,7 +114,7 @@ void tls_handshakes_serve(struct tls_handshakes *handshakes, bool is_busy)
         return;
     int64_t now_ns = thread_cpu_ns();
     int64_t credit_ns = handshakes->credit_ns + (now_ns - handshakes->served_at_ns) / OPEN_STREAM_WEIGHT;
-    credit_ns = min_i64(is_busy ? credit_ns : max_i64(credit_ns, (int64_t)LIMIT_TURN_NS), CREDIT_NS_MAX);
+    credit_ns = min_i64(is_busy ? credit_ns : max_i64(credit_ns, (int64_t)LIMIT_ITERATION_NS), CREDIT_NS_MAX);
     for (unsigned steps = 0;
          steps < LIMIT_HANDSHAKE_STEPS && credit_ns > 0 && tls_handshakes_are_waiting(handshakes);) {
         struct fair_entry *entry = fair_queue_take(&handshakes->queues[find_next_kind(handshakes)]);

@@ -83,7 +83,7 @@ struct tls_stream {
     unsigned handles; /* Number of libuv handles that are not closed yet. */
     uv_shutdown_t shutdown;
     struct stream_peer peer;
-    struct lapse_error why;
+    struct lapse_error close_reason;
     bool refused;                               /* Every address of the server refused the connection. */
     bool opened;                                /* The cleartext exchange before TLS is complete. */
     struct proxy_protocol_reader *proxy_header; /* NULL unless a PROXY protocol header can still arrive. */
@@ -91,9 +91,9 @@ struct tls_stream {
     /* State of a pending connection (tls_pending.c). */
     struct tls_pending_set *pending; /* NULL unless the connection is pending. */
     uint32_t network;
-    uint64_t accepted_at, accepted_turn; /* Values of uv_now and of the loop's iteration counter at accept. */
-    bool has_sent_data;                  /* The peer has sent data. */
-    uint32_t grace_extension_ms;         /* Addition to the grace period, after the handshake had to wait. */
+    uint64_t accepted_at, accepted_iteration; /* Values of uv_now and of the loop's iteration counter at accept. */
+    bool has_sent_data;                       /* The peer has sent data. */
+    uint32_t grace_extension_ms;              /* Addition to the grace period, after the handshake had to wait. */
     TAILQ_ENTRY(tls_stream) pending_entry;
 
     /* State of an accepted connection's handshake (tls_handshakes.c). */
@@ -108,9 +108,9 @@ struct tls_stream {
     struct buf held;
     bool reading;
     bool paused;       /* The owner has paused reading. */
-    bool is_throttled; /* The stream has read LIMIT_STREAM_TURN bytes in this loop iteration. */
-    uint64_t turn;
-    size_t turn_bytes;
+    bool is_throttled; /* The stream has read LIMIT_STREAM_ITERATION_BYTES bytes in this loop iteration. */
+    uint64_t iteration;
+    size_t iteration_bytes;
     int end; /* libuv's status if the peer has closed the connection and the close is not handled yet, or 0. */
 
     /* Writing. */
@@ -181,7 +181,7 @@ struct tls_loop {
     unsigned handles;
     struct tls_stream_list dirty;
     struct fair_queue queue; /* Non-urgent streams whose input did not fit into the time budget of a loop iteration. */
-    uint64_t turn;           /* Number of the current loop iteration. */
+    uint64_t iteration;      /* Number of the current loop iteration. */
     uint64_t read_ns;        /* Time spent on the input of non-urgent streams in this loop iteration. */
     unsigned accepts;        /* Accepts that are still allowed in this loop iteration. */
     struct tls_handshakes handshakes;
@@ -226,7 +226,7 @@ struct tls_stream *tls_stream_new(uv_loop_t *loop, struct tls_identity *identity
                                   bool server);
 void tls_stream_service(struct tls_stream *stream);
 /* Processes a stream that has been taken from the loop's queue. */
-void tls_stream_take_turn(struct tls_stream *stream);
+void tls_stream_process(struct tls_stream *stream);
 /* Passes the buffered input of an accepted stream to OpenSSL's handshake. */
 void tls_stream_step_handshake(struct tls_stream *stream);
 /* Starts the handshake once the TCP connection is established. */

@@ -1,7 +1,6 @@
 /* Buffers and scheduling that the TLS streams of one loop share.
  *
- * A *turn* is one iteration of the loop. Streams with pending work are marked, and marked streams are served twice per
- * turn:
+ * Streams with pending work are marked, and marked streams are served twice per loop iteration:
  *
  *   timers  pending  idle  PREPARE  poll  CHECK  closing
  *     \________writes______^          \___^
@@ -11,11 +10,11 @@
  * later prepare and check handles, and from outside the loop.
  *
  * The amount of input is a poor measure of the work that it causes, because a few KiB may contain a thousand messages.
- * The same loop may also send a leader's heartbeats. Reading therefore has a time budget per turn, which all streams
- * share. When it is exhausted, streams with remaining input are queued. Each CHECK resets the budget and serves the
- * queue first, round-robin by principal regardless of its number of connections. A connection that closes uses up the
- * rest of the budget, because it may end a hundred calls and all connections of a process close at once. The cluster's
- * own streams are urgent and exempt from the budget.
+ * The same loop may also send a leader's heartbeats. Reading therefore has a time budget per iteration, which all
+ * streams share. When it is exhausted, streams with remaining input are queued. Each CHECK resets the budget and serves
+ * the queue first, round-robin by principal regardless of its number of connections. A connection that closes uses up
+ * the rest of the budget, because it may end a hundred calls and all connections of a process close at once. The
+ * cluster's own streams are urgent and exempt from the budget.
  *
  * Handshakes cost more than messages, and a burst of them must not make connected clients lose their leases. Each CHECK
  * therefore runs only a few handshake steps, after it has served the queue (tls_handshakes.c). */
@@ -73,7 +72,7 @@ static void on_prepare(uv_prepare_t *prepare)
 static void on_check(uv_check_t *check)
 {
     struct tls_loop *loop = check->data;
-    loop->turn++;
+    loop->iteration++;
     struct tls_listener *listener = TAILQ_FIRST(&loop->listeners), *next = NULL;
     for (loop->accepts = LIMIT_ACCEPTS; listener != NULL && loop->accepts > 0; listener = next) {
         next = TAILQ_NEXT(listener, waiting);
@@ -83,9 +82,9 @@ static void on_check(uv_check_t *check)
     if (TAILQ_EMPTY(&loop->listeners))
         CHECK(uv_timer_stop(&loop->accept_retry) == 0);
     loop->read_ns = 0;
-    while (!fair_queue_is_empty(&loop->queue) && loop->read_ns < LIMIT_TURN_NS)
-        tls_stream_take_turn(CONTAINER_OF(fair_queue_take(&loop->queue), struct tls_stream, queue_entry));
-    tls_handshakes_serve(&loop->handshakes, loop->read_ns >= LIMIT_TURN_NS);
+    while (!fair_queue_is_empty(&loop->queue) && loop->read_ns < LIMIT_ITERATION_NS)
+        tls_stream_process(CONTAINER_OF(fair_queue_take(&loop->queue), struct tls_stream, queue_entry));
+    tls_handshakes_serve(&loop->handshakes, loop->read_ns >= LIMIT_ITERATION_NS);
     serve_marked(loop);
 }
 
@@ -195,11 +194,11 @@ void tls_loop_cancel_accept(struct tls_listener *listener)
 
 bool tls_loop_has_time(const struct tls_stream *stream)
 {
-    return stream->settings.urgent || stream->loop->read_ns < LIMIT_TURN_NS;
+    return stream->settings.urgent || stream->loop->read_ns < LIMIT_ITERATION_NS;
 }
 
 void tls_loop_exhaust_budget(struct tls_stream *stream)
 {
     if (tls_loop_has_time(stream) && !stream->settings.urgent)
-        stream->loop->read_ns = LIMIT_TURN_NS;
+        stream->loop->read_ns = LIMIT_ITERATION_NS;
 }

@@ -1,7 +1,7 @@
 /* Pending connections, whose peer the owner has not identified yet. They share a limited number of slots, each for a
  * short time.
  *
- *   accepted --> handshake --> open --tls_stream_welcome--> known: subject to the owner's limits instead
+ *   accepted --> handshake --> open --tls_stream_mark_known--> known: subject to the owner's limits instead
  *        \___________\___________\____> timed out or evicted
  *
  * A new connection is never refused. If all slots are in use, it evicts a connection of the network that has the most,
@@ -44,7 +44,7 @@ static bool is_past_grace_period(const struct tls_stream *stream)
 {
     uint64_t now = uv_now(stream->loop->loop), age_ms = now - stream->accepted_at;
     uint32_t grace_ms = stream->pending->grace_ms * (now < stream->pending->burst_until ? BURST_GRACE_FACTOR : 1);
-    return stream->held.len == 0 && stream->loop->turn > stream->accepted_turn + 1 &&
+    return stream->held.len == 0 && stream->loop->iteration > stream->accepted_iteration + 1 &&
            age_ms >= (stream->has_sent_data ? grace_ms + stream->grace_extension_ms : grace_ms / SILENT_GRACE_DIVISOR);
 }
 
@@ -85,7 +85,7 @@ void tls_pending_add(struct tls_pending_set *pending, struct tls_stream *stream,
         return;
     stream->pending = pending;
     stream->accepted_at = uv_now(stream->loop->loop);
-    stream->accepted_turn = stream->loop->turn;
+    stream->accepted_iteration = stream->loop->iteration;
     stream->network = peer_network(address) % PEER_NETWORKS;
     pending->by_network[stream->network]++;
     pending->n++;
@@ -137,7 +137,7 @@ void tls_listener_extend_burst(struct tls_listener *listener)
     pending->burst_until = (uint64_t)min_i64(until, now + BURST_PERIODS_MAX * grace_ms);
 }
 
-void tls_stream_welcome(struct stream *stream)
+void tls_stream_mark_known(struct stream *stream)
 {
     struct tls_stream *tls = (struct tls_stream *)stream;
     if (tls->pending == NULL || tls->state != TLS_OPEN)

@@ -38,7 +38,7 @@ void tls_stream_handle_closed(struct tls_stream *stream)
     if (--stream->handles > 0 || stream->state != TLS_CLOSED)
         return;
     if (stream->stream.handler.on_close != NULL)
-        stream->stream.handler.on_close(&stream->stream, &stream->why);
+        stream->stream.handler.on_close(&stream->stream, &stream->close_reason);
     /* Remove the stream from the loop's queues. */
     if (stream->dirty)
         TAILQ_REMOVE(&stream->loop->dirty, stream, dirty_entry);
@@ -76,13 +76,13 @@ void tls_stream_abort(struct tls_stream *stream, enum lapse_code code, const cha
 {
     if (stream->state == TLS_CLOSED)
         return;
-    if (stream->why.code == LAPSE_OK && stream->state < TLS_DRAINING && code != LAPSE_OK) {
+    if (stream->close_reason.code == LAPSE_OK && stream->state < TLS_DRAINING && code != LAPSE_OK) {
         char message[LAPSE_ERROR_MESSAGE_SIZE];
         va_list args;
         va_start(args, format);
         (void)vsnprintf(message, sizeof message, format, args);
         va_end(args);
-        (void)lapse_fail(&stream->why, code, "%s", message);
+        (void)lapse_fail(&stream->close_reason, code, "%s", message);
     }
     close_handles(stream);
 }
@@ -225,7 +225,7 @@ static bool send_batch(struct tls_stream *stream, const uint8_t *bytes, size_t l
 
 static void flush_plaintext(struct tls_stream *stream)
 {
-    size_t budget = LIMIT_STREAM_TURN;
+    size_t budget = LIMIT_STREAM_ITERATION_BYTES;
     while (plain_len(stream) > 0 && budget > 0 && !is_socket_full(stream)) {
         size_t len = plain_len(stream) < TLS_WRITE_BYTES ? plain_len(stream) : TLS_WRITE_BYTES;
         const uint8_t *bytes = stream->plain.data + stream->plain_start;
@@ -303,7 +303,7 @@ static void read_records(struct tls_stream *stream)
         if (SSL_read_ex(stream->ssl, stream->loop->record, TLS_RECORD_BYTES, &len) == 1) {
             send_output(stream);
             /* The time charged to the budget includes both decryption and the owner's callback. */
-            stream->turn_bytes += len;
+            stream->iteration_bytes += len;
             if (stream->stream.handler.on_data != NULL)
                 stream->stream.handler.on_data(&stream->stream, slice_of(stream->loop->record, len));
             if (!stream->settings.urgent)
@@ -337,7 +337,7 @@ static bool alpn_agreed(struct tls_stream *stream)
 static void become_open(struct tls_stream *stream)
 {
     if (!alpn_agreed(stream)) {
-        (void)lapse_fail(&stream->why, LAPSE_UNAUTHENTICATED,
+        (void)lapse_fail(&stream->close_reason, LAPSE_UNAUTHENTICATED,
                          "%s did not negotiate the protocol (ALPN) %s; check the port", stream->peer.address,
                          stream->settings.alpn);
         begin_lingering(stream, true);
@@ -471,16 +471,16 @@ static void on_read(uv_stream_t *tcp, ssize_t n, const uv_buf_t *buffer)
     }
     if (stream->state > TLS_OPEN)
         return; /* The stream is closing, so input is read only to detect the peer's FIN. */
-    if (stream->turn != stream->loop->turn) {
-        stream->turn = stream->loop->turn;
-        stream->turn_bytes = 0;
+    if (stream->iteration != stream->loop->iteration) {
+        stream->iteration = stream->loop->iteration;
+        stream->iteration_bytes = 0;
     }
     CHECK(stream->held.len == 0);
     process_input(stream, slice_of(buffer->base, (size_t)n), false);
     lapse_result result = buf_append(&stream->held, stream->input.data, stream->input.len);
     CHECK(lapse_is_ok(result)); /* The buffer holds at most one read. */
     stream->input = slice_of(NULL, 0);
-    if (stream->state == TLS_OPEN && stream->turn_bytes >= LIMIT_STREAM_TURN) {
+    if (stream->state == TLS_OPEN && stream->iteration_bytes >= LIMIT_STREAM_ITERATION_BYTES) {
         stream->is_throttled = true;
         tls_loop_mark(stream);
     }
@@ -525,15 +525,15 @@ static void tls_pause_reading(struct stream *stream, bool paused)
         tls_loop_mark(tls);
 }
 
-/* --- Turns and deadlines ------------------------------------------------------------------------------------------ */
+/* --- Iterations and deadlines ------------------------------------------------------------------------------------- */
 
 static void drain_stream(struct tls_stream *stream)
 {
-    if (stream->why.code == LAPSE_OK)
+    if (stream->close_reason.code == LAPSE_OK)
         flush_plaintext(stream);
     if (stream->state != TLS_DRAINING)
         return;
-    if (stream->why.code != LAPSE_OK || (plain_len(stream) == 0 && !is_socket_full(stream)))
+    if (stream->close_reason.code != LAPSE_OK || (plain_len(stream) == 0 && !is_socket_full(stream)))
         begin_lingering(stream, true);
     else
         set_reading(stream);
@@ -560,7 +560,7 @@ void tls_stream_service(struct tls_stream *stream)
     set_reading(stream);
 }
 
-void tls_stream_take_turn(struct tls_stream *stream)
+void tls_stream_process(struct tls_stream *stream)
 {
     if (stream->end != 0 && stream->state != TLS_CLOSED)
         on_end_of_file(stream, stream->end);
@@ -583,7 +583,7 @@ static void on_phase_deadline(struct tls_stream *stream)
     if (stream->state <= TLS_CONNECTING) {
         tls_dial_timed_out(stream);
     } else if (stream->state == TLS_OPEN) {
-        (void)lapse_fail(&stream->why, LAPSE_DEADLINE_EXCEEDED,
+        (void)lapse_fail(&stream->close_reason, LAPSE_DEADLINE_EXCEEDED,
                          "%s (%s) was not authorized within %u ms; check that the principal has a role",
                          stream->peer.address, stream->peer.principal, LIMIT_PENDING_CONNECTION_MS);
         begin_lingering(stream, true);
@@ -604,7 +604,7 @@ static void on_stall_check(struct tls_stream *stream)
     unsigned strikes = moved == stream->stall_moved ? stream->stall_strikes + 1 : 0;
     if (strikes >= STALL_STRIKES) {
         if (stream->state == TLS_DRAINING)
-            (void)lapse_fail(&stream->why, LAPSE_DEADLINE_EXCEEDED,
+            (void)lapse_fail(&stream->close_reason, LAPSE_DEADLINE_EXCEEDED,
                              "%s stopped reading before all queued data was sent", stream->peer.address);
         tls_stream_abort(stream, LAPSE_DEADLINE_EXCEEDED, "sending to %s timed out: it read no data for %u ms",
                          stream->peer.address, stream->settings.stall_timeout_ms);
@@ -621,7 +621,7 @@ static void on_expiry_check(struct tls_stream *stream)
         /* The stream is closing. Clear the deadline, which would otherwise make the timer fire endlessly. */
         stream->expiry_check = 0;
     } else if (left_ms <= 0) {
-        (void)lapse_fail(&stream->why, LAPSE_UNAUTHENTICATED,
+        (void)lapse_fail(&stream->close_reason, LAPSE_UNAUTHENTICATED,
                          stream->peer.login ? "the login of %s has expired; log in again on that host"
                                             : "the certificate of %s has expired; issue a new one for that host",
                          stream->peer.address);
@@ -672,13 +672,13 @@ void tls_stream_set_deadline(struct tls_stream *stream, uint64_t delay_ms)
 
 /* --- Setup -------------------------------------------------------------------------------------------------------- */
 
-static void tls_close(struct stream *stream, const struct lapse_error *why)
+static void tls_close(struct stream *stream, const struct lapse_error *cause)
 {
     struct tls_stream *tls = (struct tls_stream *)stream;
     if (tls->state >= TLS_DRAINING)
         return;
-    if (why != NULL && why->code != LAPSE_OK)
-        tls->why = *why;
+    if (cause != NULL && cause->code != LAPSE_OK)
+        tls->close_reason = *cause;
     if (tls->state == TLS_OPEN) {
         tls->state = TLS_DRAINING;
         buf_free(&tls->held);

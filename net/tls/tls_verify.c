@@ -324,7 +324,7 @@ static bool verify_chain(X509_STORE_CTX *store, const struct tls_identity *ident
 
 static lapse_result verify_peer(X509_STORE_CTX *store, const struct tls_identity *identity, struct tls_stream *stream)
 {
-    struct lapse_error *error = &stream->why;
+    struct lapse_error *error = &stream->close_reason;
     bool server = SSL_is_server(stream->ssl) == 0; /* True if the peer is the server. */
     if (!verify_chain(store, identity, tls_time_ms() / 1000))
         return explain_chain(X509_STORE_CTX_get_error(store), stream->peer.address, error);
@@ -356,7 +356,7 @@ int tls_verify_certificate(X509_STORE_CTX *store, void *identity)
     /* Clients such as psql send a default certificate to every server. Treat them as clients without a certificate. */
     if (SSL_is_server(ssl) && stream->settings.foreign_clients && is_unrelated(store, identity)) {
         stream->peer.principal[0] = '\0';
-        stream->why = (struct lapse_error){.code = LAPSE_OK};
+        stream->close_reason = (struct lapse_error){.code = LAPSE_OK};
         X509_STORE_CTX_set_error(store, X509_V_OK);
         ERR_clear_error();
         return 1;

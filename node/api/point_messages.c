@@ -225,7 +225,8 @@ static void advance_sync(struct point_stream *stream)
             (void)point_notify_core(stream,
                                     &(struct core_point_notice){.type = POINT_PING, .sequence = sync->ping_sequence});
         else
-            point_answer_ping(stream, sync->ping_sequence, (struct renewal){0}); /* The point pings again soon. */
+            /* The point pings again soon. */
+            point_respond_to_ping(stream, sync->ping_sequence, (struct lease_renewal){0});
     }
 }
 
@@ -243,9 +244,9 @@ static void renew_lease(struct point_stream *stream, uint64_t sequence, uint64_t
         advance_sync(stream);
         return;
     }
-    const struct renewal renewal = core_point_renew(stream->core);
+    const struct lease_renewal renewal = core_point_renew(stream->core);
     if (renewal.ttl_ms > 0)
-        point_answer_ping(stream, sequence, renewal);
+        point_respond_to_ping(stream, sequence, renewal);
     else if (forward_ack(stream, confirmed, confirmed))
         (void)point_notify_core(stream, &(struct core_point_notice){.type = POINT_PING, .sequence = sequence});
 }
@@ -474,9 +475,9 @@ static lapse_result handle_exposures(struct point_stream *stream, struct slice b
 }
 
 /* Returns the reported time, or 0 if it is out of range. The core substitutes its own time for 0. */
-static int64_t sanitize_time(int64_t told_ms)
+static int64_t sanitize_time(int64_t reported_ms)
 {
-    return told_ms < 0 || told_ms > LIMIT_TIME_MS_MAX ? 0 : told_ms;
+    return reported_ms < 0 || reported_ms > LIMIT_TIME_MS_MAX ? 0 : reported_ms;
 }
 
 /* Handles a point's report that it has denied access. Users can cause any number of denials, so these reports have
@@ -484,17 +485,17 @@ static int64_t sanitize_time(int64_t told_ms)
 static lapse_result handle_refusal(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                                    struct lapse_error *error)
 {
-    const lapse_v1_Refusal *told = &message->kind.refusal;
+    const lapse_v1_Refusal *reported = &message->kind.refusal;
     const struct refusal refusal = {.caller = slice_str(stream->subscription.core_request->principal),
-                                    .subject = slice_str(told->subject),
-                                    .resource = slice_str(told->resource),
-                                    .action = slice_str(told->action),
+                                    .subject = slice_str(reported->subject),
+                                    .resource = slice_str(reported->resource),
+                                    .action = slice_str(reported->action),
                                     .point = slice_str(stream->id),
-                                    .reason = slice_str(told->reason),
-                                    .grant_id = slice_str(told->grant_id),
-                                    .first_ms = sanitize_time(told->first_ms),
-                                    .last_ms = sanitize_time(told->last_ms),
-                                    .count = told->count > UINT32_MAX ? UINT32_MAX : told->count};
+                                    .reason = slice_str(reported->reason),
+                                    .grant_id = slice_str(reported->grant_id),
+                                    .first_ms = sanitize_time(reported->first_ms),
+                                    .last_ms = sanitize_time(reported->last_ms),
+                                    .count = reported->count > UINT32_MAX ? UINT32_MAX : reported->count};
     int64_t now_ms = clock_boot_ms();
     (void)error;
     if (h2_budget_take(&stream->refusals, now_ms) && h2_budget_take(&stream->subscription.edge->refusals, now_ms))

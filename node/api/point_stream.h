@@ -86,7 +86,7 @@ struct point_stream {
     /* While the stream is not writable, only the pong for the newest ping is kept. */
     bool owes_pong;
     uint64_t pong_sequence;
-    struct renewal pong;
+    struct lease_renewal pong;
 
     /* The audit job that verifies the signed head in the point's registration (`check.claim`). */
     struct audit_job check;
@@ -122,7 +122,7 @@ void point_registered(struct point_stream *stream, uint64_t revision);
 void point_not_registered(struct point_stream *stream, const struct lapse_error *error);
 
 /* Sends the pong for a ping as soon as the stream is writable. */
-void point_answer_ping(void *stream, uint64_t sequence, struct renewal renewal);
+void point_respond_to_ping(void *stream, uint64_t sequence, struct lease_renewal renewal);
 
 /* Sends Registered and then the events, if all preconditions are met. */
 void point_serve_when_ready(struct point_stream *stream);

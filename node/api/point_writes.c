@@ -143,7 +143,7 @@ static void enqueue_stream(struct point_stream *stream)
 static void start_writes(struct point_stream *stream);
 static void serve_queue(struct point_reports *reports);
 
-static void on_answer_mail(struct mail *mail)
+static void on_response_mail(struct mail *mail)
 {
     struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
     struct point_write *write = call->owner;
@@ -161,10 +161,10 @@ static void on_answer_mail(struct mail *mail)
     subscription_release(&stream->subscription);
 }
 
-static void on_answered(struct core_call *call)
+static void on_core_response(struct core_call *call)
 {
-    call->mail.run = on_answer_mail;
-    mailbox_answer(call->reply_to, &call->mail);
+    call->mail.run = on_response_mail;
+    mailbox_post_response(call->reply_to, &call->mail);
 }
 
 static void submit_write(struct point_stream *stream, struct point_write *write)
@@ -182,7 +182,7 @@ static void submit_write(struct point_stream *stream, struct point_write *write)
     (void)snprintf(call->request_id, sizeof call->request_id, "%s", id);
     call->owner = write;
     call->reply_to = &stream->subscription.edge->mailbox;
-    call->answered = on_answered;
+    call->on_response = on_core_response;
     if (core_submit(stream->subscription.edge->core, call)) {
         append_write(&stream->submitted, write);
         reports_of(stream)->n_submitted += !write->repeats;

@@ -240,10 +240,10 @@ static void on_core_mail(struct mail *mail)
 }
 
 /* Runs on the core loop. */
-static void on_core_answered(struct core_call *core_request)
+static void on_core_response(struct core_call *core_request)
 {
     core_request->mail.run = on_core_mail;
-    mailbox_answer(core_request->reply_to, &core_request->mail);
+    mailbox_post_response(core_request->reply_to, &core_request->mail);
 }
 
 /* --- Request parsing ---------------------------------------------------------------------------------------------- */
@@ -362,7 +362,7 @@ static struct audit_call *new_call(struct grpc_call *grpc, enum audit_op op)
     struct core_call *core_request = edge_new_call(CORE_AUDIT_OPEN, call->grpc, edge_timeout_of(call->grpc));
     core_request->owner = call;
     core_request->reply_to = &call->edge->mailbox;
-    core_request->answered = on_core_answered;
+    core_request->on_response = on_core_response;
     call->core_request = core_request;
     grpc_call_set_data(grpc, call);
     return call;
@@ -379,7 +379,7 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
         call->entry = connection->entry;
         /* The size of the response is not known yet, so reserve the maximum. */
         uint64_t piece = call->job.op == AUDIT_QUERY ? LIMIT_PAGE_BYTES + LIMIT_SNAPSHOT_CHUNK : LIMIT_SNAPSHOT_CHUNK;
-        uint64_t size = grpc_call_answer_size(call->grpc, piece);
+        uint64_t size = grpc_call_response_size(call->grpc, piece);
         result = admission_hold(call->edge->admission, call->entry, size, &error);
         call->held = lapse_is_ok(result) ? size : 0;
     }

@@ -83,14 +83,15 @@ static bool may_resolve(const struct point_stream *stream, const struct ring_eve
 static bool wants_event(struct subscription *subscription, const struct ring_event *event)
 {
     struct point_stream *stream = stream_of(subscription);
-    bool is_mine = memcmp(&event->instance, &stream->instance, sizeof event->instance) == 0;
-    bool concerns =
-        event->locks || (event->type == STORE_EVENT_POINT_ENDED && !is_mine && may_resolve(stream, event)) ||
-        ((event->type == STORE_EVENT_SESSION_ENDING || event->type == STORE_EVENT_EXPOSURE_OPENED) && is_mine) ||
-        (is_about_use(event) && scope_overlaps(subscription->core_request->scan.scope, event->resource));
+    bool is_own_instance = memcmp(&event->instance, &stream->instance, sizeof event->instance) == 0;
+    bool concerns = event->locks ||
+                    (event->type == STORE_EVENT_POINT_ENDED && !is_own_instance && may_resolve(stream, event)) ||
+                    ((event->type == STORE_EVENT_SESSION_ENDING || event->type == STORE_EVENT_EXPOSURE_OPENED) &&
+                     is_own_instance) ||
+                    (is_about_use(event) && scope_overlaps(subscription->core_request->scan.scope, event->resource));
     bool wanted = !stream->left && concerns;
     if (event->type == STORE_EVENT_POINT_ENDED)
-        stream->gone = stream->gone || is_mine;
+        stream->gone = stream->gone || is_own_instance;
     /* A point must acknowledge the last event of a revoking command. That event may be the end of a child grant, for
      * any cause and outside the point's scope, or the completion of a bulk revocation. If that event is not sent, a
      * progress mark with its revision is sent instead. The resource of the command's first event is the barrier's
@@ -152,8 +153,8 @@ static void on_pumped(struct subscription *subscription)
 static void send_registered(struct point_stream *stream)
 {
     struct subscription *subscription = &stream->subscription;
-    const struct position position = {subscription->epoch, stream->admitted_revision,
-                                      core_time_ms(subscription->edge->core), slice_of(NULL, 0)};
+    const struct response_position position = {subscription->epoch, stream->admitted_revision,
+                                               core_time_ms(subscription->edge->core), slice_of(NULL, 0)};
     struct point_registered registered = {.revision = position.revision,
                                           .time_ms = position.time_ms,
                                           .lease_ms = stream->lease_ms,
@@ -165,7 +166,7 @@ static void send_registered(struct point_stream *stream)
     struct wire_reader reader = wire_reader(buf_slice(&stream->history));
     struct wire_field field;
     while (wire_next(&reader, &field))
-        if (field.number == ANSWER_REGISTERED_EPOCH_START)
+        if (field.number == API_FIELD_REGISTERED_EPOCH_START)
             registered.epoch_start = field.bytes;
         else
             registered.recovery_key = field.bytes;
@@ -265,7 +266,7 @@ static void send_pong(struct point_stream *stream)
         PROTO_ENCODE(&bytes, subscribe_response, .epoch = subscription->epoch, .pong = &pong, .hash = hash), &bytes);
 }
 
-void point_answer_ping(void *owner, uint64_t sequence, struct renewal renewal)
+void point_respond_to_ping(void *owner, uint64_t sequence, struct lease_renewal renewal)
 {
     struct point_stream *stream = owner;
     if (stream->subscription.stage == SUBSCRIPTION_ENDED)
@@ -299,33 +300,34 @@ static const struct {
                             "a newer stream of the same enforcement point instance has replaced this stream"},
 };
 
-static void end_instance(void *owner, enum lease_end why)
+static void end_instance(void *owner, enum lease_end reason)
 {
     struct point_stream *stream = owner;
-    CHECK((size_t)why < ARRAY_LEN(endings) && endings[why].message != NULL);
+    CHECK((size_t)reason < ARRAY_LEN(endings) && endings[reason].message != NULL);
     if (stream->subscription.stage == SUBSCRIPTION_ENDED)
         return;
-    if (stream->left && (why == LEASE_END_EXPIRED || why == LEASE_END_UNKNOWN)) {
+    if (stream->left && (reason == LEASE_END_EXPIRED || reason == LEASE_END_UNKNOWN)) {
         subscription_end(&stream->subscription, LAPSE_OK, NULL);
         return;
     }
-    if (why != LEASE_END_REPLACED) { /* The instance continues on the newer stream. */
+    if (reason != LEASE_END_REPLACED) { /* The instance continues on the newer stream. */
         struct buf bytes;
         buf_init(&bytes, LIMIT_MESSAGE_OUT);
-        subscription_send(&stream->subscription,
-                          PROTO_ENCODE(&bytes, subscribe_response, .epoch = stream->subscription.epoch,
-                                       .ended = &(struct point_ended){(uint32_t)why, slice_str(endings[why].message)}),
-                          &bytes);
+        subscription_send(
+            &stream->subscription,
+            PROTO_ENCODE(&bytes, subscribe_response, .epoch = stream->subscription.epoch,
+                         .ended = &(struct point_ended){(uint32_t)reason, slice_str(endings[reason].message)}),
+            &bytes);
     }
-    subscription_end(&stream->subscription, endings[why].code, endings[why].message);
+    subscription_end(&stream->subscription, endings[reason].code, endings[reason].message);
 }
 
 static const struct core_point_handler point_handler = {
-    .on_admitted = on_admitted, .on_pong = point_answer_ping, .on_ended = end_instance};
+    .on_admitted = on_admitted, .on_pong = point_respond_to_ping, .on_ended = end_instance};
 
 void point_registered(struct point_stream *stream, uint64_t revision)
 {
-    const struct core_point_notice goodbye = {.type = POINT_DEREGISTER, .not_ended = stream->left_open};
+    const struct core_point_notice notice = {.type = POINT_DEREGISTER, .not_ended = stream->left_open};
     const struct core_call *call = stream->subscription.core_request;
     const struct validity certificate = {call->certificate_issued_ms / 1000, call->certificate_expires_ms / 1000};
     struct edge *edge = stream->subscription.edge;
@@ -336,7 +338,7 @@ void point_registered(struct point_stream *stream, uint64_t revision)
         subscription_end(&stream->subscription, LAPSE_RESOURCE_EXHAUSTED,
                          "this node is overloaded: connect to another node");
     else if (stream->left)
-        (void)point_notify_core(stream, &goodbye);
+        (void)point_notify_core(stream, &notice);
 }
 
 void point_not_registered(struct point_stream *stream, const struct lapse_error *error)

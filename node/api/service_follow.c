@@ -64,7 +64,7 @@ static void request_next(struct follow *follow)
         submit_call(follow, CORE_FOLLOW);
 }
 
-static void on_answer(struct follow *follow)
+static void on_response(struct follow *follow)
 {
     const struct core_call *call = follow->core_request;
     follow->waits = false;
@@ -82,18 +82,18 @@ static void on_answer(struct follow *follow)
     request_next(follow);
 }
 
-static void on_answer_mail(struct mail *mail)
+static void on_response_mail(struct mail *mail)
 {
     struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
     struct follow *follow = call->owner;
-    on_answer(follow);
+    on_response(follow);
     release_follow(follow);
 }
 
-static void on_answered(struct core_call *call)
+static void on_core_response(struct core_call *call)
 {
-    call->mail.run = on_answer_mail;
-    mailbox_answer(call->reply_to, &call->mail);
+    call->mail.run = on_response_mail;
+    mailbox_post_response(call->reply_to, &call->mail);
 }
 
 static lapse_result parse_follow_request(struct core_call *call, struct slice bytes, struct lapse_error *error)
@@ -124,7 +124,7 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
     call->open_ended = grpc_call_remaining_ms(grpc) == INT64_MAX;
     call->owner = follow;
     call->reply_to = &follow->edge->mailbox;
-    call->answered = on_answered;
+    call->on_response = on_core_response;
     follow->core_request = call;
     grpc_call_set_data(grpc, follow);
     lapse_result result = admission_begin(follow->edge->admission, connection->entry, &error);

@@ -335,9 +335,9 @@ static lapse_result prepare_put_scim_client(const struct unary_request *request,
  * an empty or a wrong page. */
 static lapse_result check_page_token(const lapse_v1_ListObjectsRequest *message, struct lapse_error *error)
 {
-    bool good =
+    bool ok =
         message->page_token[0] == '\0' || strncmp(message->page_token, message->prefix, strlen(message->prefix)) == 0;
-    return good ? lapse_ok() : lapse_fail(error, LAPSE_INVALID_ARGUMENT, PAGE_TOKEN_ADVICE ", with the same prefix");
+    return ok ? lapse_ok() : lapse_fail(error, LAPSE_INVALID_ARGUMENT, PAGE_TOKEN_ADVICE ", with the same prefix");
 }
 
 static lapse_result prepare_list(const struct unary_request *request, struct core_call *call, struct lapse_error *error)

@@ -92,12 +92,12 @@ static int compare_patterns(const void *a, const void *b)
 /* Sorts the patterns and removes duplicates. Returns the new count. */
 static uint32_t sort_patterns(struct slice *patterns, uint32_t n)
 {
-    uint32_t kept = 0;
+    uint32_t n_retained = 0;
     qsort(patterns, n, sizeof patterns[0], compare_patterns);
     for (uint32_t i = 0; i < n; i++)
-        if (kept == 0 || !slice_equal(patterns[kept - 1], patterns[i]))
-            patterns[kept++] = patterns[i];
-    return kept;
+        if (n_retained == 0 || !slice_equal(patterns[n_retained - 1], patterns[i]))
+            patterns[n_retained++] = patterns[i];
+    return n_retained;
 }
 
 lapse_result parse_scope(struct core_call *call, const char patterns[][LIMIT_RESOURCE + 1], uint32_t n,
@@ -358,12 +358,12 @@ lapse_result parse_revoke(struct core_call *call, const lapse_v1_EndRequest *mes
 lapse_result parse_bulk_revoke(struct core_call *call, const lapse_v1_BulkRevokeRequest *message,
                                struct lapse_error *error)
 {
-    struct command command = {.type = COMMAND_REVOKE_MATCHING, .revoke_matching.reason = slice_str(message->reason)};
+    struct command command = {.type = COMMAND_BULK_REVOKE, .bulk_revoke.reason = slice_str(message->reason)};
     lapse_result result = parse_wait(call, (uint32_t)message->wait, message->wait_ms, error);
     if (lapse_is_ok(result) && message->has_filter)
         result = parse_filter(call, &message->filter, error);
     if (!lapse_is_ok(result))
         return result;
-    command.revoke_matching.filter = call->scan.filter; /* command_validate rejects an empty filter. */
+    command.bulk_revoke.filter = call->scan.filter; /* command_validate rejects an empty filter. */
     return parse_command(call, &command, message->request_id, NULL, error);
 }

@@ -22,7 +22,7 @@ struct unary_call {
     struct admission_entry *entry;
     uint64_t held; /* Bytes reserved for a large response, until this struct is freed. */
     /* Timer that delays the submission of `core` when the caller exceeds its write rate. Open only during the delay. */
-    uv_timer_t turn;
+    uv_timer_t pacing_timer;
 };
 
 static void release_call(struct unary_call *call)
@@ -42,7 +42,7 @@ static lapse_result reserve_response(struct unary_call *call, enum core_op op, s
     uint64_t longest = is_page                  ? LIMIT_PAGE_BYTES + LIMIT_SNAPSHOT_RECORD
                        : op == CORE_BACKUP_READ ? STORAGE_BACKUP_PIECE + LIMIT_SNAPSHOT_RECORD
                                                 : 0;
-    uint64_t bytes = grpc_call_answer_size(call->grpc, longest);
+    uint64_t bytes = grpc_call_response_size(call->grpc, longest);
     if (bytes == 0)
         return lapse_ok();
     lapse_result result = admission_hold(call->admission, call->entry, bytes, error);
@@ -51,13 +51,13 @@ static lapse_result reserve_response(struct unary_call *call, enum core_op op, s
     return result;
 }
 
-static void on_answered_mail(struct mail *mail)
+static void on_response_mail(struct mail *mail)
 {
     struct core_call *core = CONTAINER_OF(mail, struct core_call, mail);
     struct unary_call *call = core->owner;
     edge_log_call(core, &core->error);
     if (call->grpc != NULL) {
-        uint64_t bytes = grpc_call_answer_size(call->grpc, core->response.len);
+        uint64_t bytes = grpc_call_response_size(call->grpc, core->response.len);
         if (core->error.code == LAPSE_OK)
             grpc_call_reply(call->grpc, buf_slice(&core->response));
         else
@@ -73,10 +73,10 @@ static void on_answered_mail(struct mail *mail)
 }
 
 /* Returns the call to its edge. Runs on the core loop. */
-static void on_answered(struct core_call *core)
+static void on_core_response(struct core_call *core)
 {
-    core->mail.run = on_answered_mail;
-    mailbox_answer(core->reply_to, &core->mail);
+    core->mail.run = on_response_mail;
+    mailbox_post_response(core->reply_to, &core->mail);
 }
 
 /* Fails a call that has not reached the core. */
@@ -110,9 +110,9 @@ static void on_delay_timer_closed(uv_handle_t *handle)
     release_call(call);
 }
 
-static void on_turn(uv_timer_t *turn)
+static void on_pacing_timer(uv_timer_t *pacing_timer)
 {
-    uv_close((uv_handle_t *)turn, on_delay_timer_closed);
+    uv_close((uv_handle_t *)pacing_timer, on_delay_timer_closed);
 }
 
 void unary_on_message(struct grpc_call *grpc, struct slice message)
@@ -129,7 +129,7 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
     core->owner = call;
     core->open_ended = grpc_call_remaining_ms(grpc) == INT64_MAX;
     core->reply_to = &edge->mailbox;
-    core->answered = on_answered;
+    core->on_response = on_core_response;
     lapse_result result = admission_begin(call->admission, connection->entry, &error);
     if (lapse_is_ok(result)) {
         call->entry = connection->entry;
@@ -144,15 +144,16 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
         return;
     }
     call->core = core;
-    int64_t wait_ms = method->takes_turns ? admission_write_delay_ms(call->admission, call->entry, clock_boot_ms()) : 0;
+    int64_t wait_ms =
+        method->is_rate_limited ? admission_write_delay_ms(call->admission, call->entry, clock_boot_ms()) : 0;
     grpc_call_set_waited(grpc, wait_ms);
     if (wait_ms == 0) {
         submit_call(call, edge);
         return;
     }
-    CHECK(uv_timer_init(edge->loop, &call->turn) == 0 &&
-          uv_timer_start(&call->turn, on_turn, (uint64_t)wait_ms, 0) == 0);
-    call->turn.data = call;
+    CHECK(uv_timer_init(edge->loop, &call->pacing_timer) == 0 &&
+          uv_timer_start(&call->pacing_timer, on_pacing_timer, (uint64_t)wait_ms, 0) == 0);
+    call->pacing_timer.data = call;
 }
 
 /* A call counts against the caller's limit of calls in flight only while its stream is open. The core's remaining work
@@ -163,8 +164,8 @@ void unary_on_close(struct grpc_call *grpc)
     struct unary_call *call = grpc_call_data(grpc);
     if (call->entry != NULL)
         admission_end(call->admission, call->entry);
-    if (uv_is_active((uv_handle_t *)&call->turn))
-        on_turn(&call->turn);
+    if (uv_is_active((uv_handle_t *)&call->pacing_timer))
+        on_pacing_timer(&call->pacing_timer);
     else if (call->core != NULL && call->core->wait != 0)
         core_call_abandon(call->core);
     call->grpc = NULL;

@@ -27,7 +27,7 @@ struct unary_method {
     unary_prepare prepare;
     enum command_type command; /* Selects the command or the list, if one `prepare` function serves several methods. */
     enum object_kind list;
-    bool takes_turns; /* The method writes without revoking access, so `writes-per-second` limits it. */
+    bool is_rate_limited; /* The method writes without revoking access, so `writes-per-second` limits it. */
 };
 struct unary_request {
     const struct unary_method *method;

@@ -102,7 +102,7 @@ struct audit_status {
     uint64_t corrupt;    /* Number of times that damaged files were set aside since startup. */
     /* Iterations of the writer's loop. There are at least ten iterations per second, unless the disk is stalled or the
      * writer is closing a segment. */
-    uint64_t turns;
+    uint64_t iterations;
     uint64_t queued_bytes; /* Bytes that wait to be written. */
     bool full;             /* The disk is full, so only commands that revoke or deny access should run. */
 };
@@ -146,7 +146,7 @@ struct audit_claim {
     uint8_t public_key[AUDIT_KEY_BYTES];
     uint8_t signature[AUDIT_SIGNATURE_BYTES];
 };
-enum audit_verdict {
+enum audit_head_verdict {
     AUDIT_AGREES = 1,
     AUDIT_UNKNOWN, /* The head is from an older epoch, is not in this database, or has an unknown key. */
     AUDIT_FORGED,  /* The head's signature does not match its key, so the head proves nothing about this cluster. */
@@ -183,7 +183,7 @@ struct audit_job {
      * - HEAD: a HeadResponse. */
     struct lapse_error error;
     struct buf response;
-    enum audit_verdict verdict;
+    enum audit_head_verdict verdict;
     /* TAIL: everything up to this revision was sent or, with OUT_OF_RANGE, is no longer retained. HEAD, EVIDENCE: the
      * revision of the signed head in the response. */
     uint64_t revision;

@@ -299,14 +299,14 @@ static int by_revision(const void *a, const void *b)
 
 static void sort_once(struct revisions *revisions)
 {
-    uint32_t kept = 0;
+    uint32_t n_retained = 0;
     if (revisions->n == 0)
         return;
     qsort(revisions->items, revisions->n, sizeof *revisions->items, by_revision);
     for (uint32_t i = 0; i < revisions->n; i++)
-        if (kept == 0 || revisions->items[i] != revisions->items[kept - 1])
-            revisions->items[kept++] = revisions->items[i];
-    revisions->n = kept;
+        if (n_retained == 0 || revisions->items[i] != revisions->items[n_retained - 1])
+            revisions->items[n_retained++] = revisions->items[i];
+    revisions->n = n_retained;
 }
 
 /* Sets `*exists` if the range of `finding` has a record of the job's grant. */

@@ -37,10 +37,10 @@ static void request_range(struct audit *audit, int64_t now_us)
     const struct audit_gap *gap = &writer->tracker.gaps[newest_gap(&writer->tracker)];
     struct buf frame;
     uint64_t earliest = audit_db_first(writer->db, gap->last); /* A transaction covers only one segment. */
-    fetch->peer = writer->peers[fetch->turn % writer->n_peers];
+    fetch->peer = writer->peers[fetch->next_peer % writer->n_peers];
     fetch->first = earliest > gap->first ? earliest : gap->first;
     fetch->last = gap->last;
-    fetch->sequence = (uint64_t)now_us << 8 | (fetch->turn & 0xff) | 1u << 7;
+    fetch->sequence = (uint64_t)now_us << 8 | (fetch->next_peer & 0xff) | 1u << 7;
     fetch->requested_us = now_us;
     fetch->timeout_us = min_i64(max_i64(fetch->timeout_us, TIMEOUT_US_MIN), TIMEOUT_US_MAX);
     fetch->until_us = now_us + fetch->timeout_us;
@@ -57,7 +57,7 @@ static void skip_peer(struct audit *audit, int64_t now_us)
 {
     struct audit_fetch *fetch = &audit->writer.fetch;
     fetch->sequence = 0;
-    fetch->turn++;
+    fetch->next_peer++;
     fetch->failures++;
     fetch->until_us =
         audit->writer.n_peers > 0 && fetch->failures % audit->writer.n_peers == 0 ? now_us + PAUSE_US : now_us;
@@ -194,7 +194,7 @@ static lapse_result forget_gap(struct audit *audit, const struct audit_gap *gap,
     while (tracker.n_gaps > 0 && tracker.gaps[0].last <= gone.last)
         audit_gaps_shrink(&tracker, 0, tracker.gaps[0].first - 1, &gone.head);
     tracker.oldest = gone.last + 1;
-    lapse_result result = audit_db_set_old_aside(writer->db, tracker.oldest, stamp, error);
+    lapse_result result = audit_db_quarantine_old(writer->db, tracker.oldest, stamp, error);
     if (lapse_is_ok(result))
         result = audit_db_forget(writer->db, tracker.oldest, &gone.head, error);
     if (lapse_is_ok(result))
@@ -204,7 +204,8 @@ static lapse_result forget_gap(struct audit *audit, const struct audit_gap *gap,
     return result;
 }
 
-void audit_fetch_answer(struct audit *audit, uint64_t from, const struct audit_frame_records *frame, int64_t now_us)
+void audit_fetch_handle_response(struct audit *audit, uint64_t from, const struct audit_frame_records *frame,
+                                 int64_t now_us)
 {
     struct audit_writer *writer = &audit->writer;
     struct audit_fetch *fetch = &writer->fetch;

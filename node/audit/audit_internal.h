@@ -8,7 +8,7 @@
  *   audit_fetch.c    the writer fetches missing records from other nodes and verifies them
  *   audit_heads.c    every 5 s, the writer signs and sends its head; it also compares those of other nodes
  *   audit_read.c     the reader thread runs jobs as they become runnable
- *   audit_query.c, audit_evidence.c, audit_answer.c   the jobs themselves
+ *   audit_query.c, audit_evidence.c, audit_response.c   the jobs themselves
  *   db/, audit_frame.c, audit_sign.c   files, frames, keys
  */
 #ifndef LAPSE_NODE_AUDIT_AUDIT_INTERNAL_H
@@ -72,7 +72,7 @@ void audit_gaps_shrink(struct audit_gaps *tracker, uint32_t i, uint64_t last, co
 /* Returns whether both trackers have the same gaps. */
 bool audit_gaps_equal(const struct audit_gaps *a, const struct audit_gaps *b);
 
-struct audit_verify {
+struct audit_verify_progress {
     /* The range of revisions that remain to be verified. The verification is complete when next > end. */
     uint64_t next, end;
     /* The segment in which a reader found damage, or 0. Its indexes are checked in addition to its records. */
@@ -87,7 +87,7 @@ struct audit_fetch {
     uint64_t peer;
     uint64_t first, last;
     int64_t until_us;     /* Timeout of the pending request, or end of the pause before the next one. */
-    uint32_t turn;        /* Selects the next peer, round-robin. */
+    uint32_t next_peer;   /* Selects the next peer, round-robin. */
     uint32_t failures;    /* Consecutive failures. */
     int64_t requested_us; /* Time at which the pending request was sent. */
     int64_t timeout_us;   /* Timeout of the next request, if that exceeds the minimum. */
@@ -121,7 +121,7 @@ struct audit_writer {
     /* The position in the hash chain of the last item from the core that was written. */
     struct audit_position core_position;
     struct audit_items batch; /* Items taken from the queue but not written yet. */
-    struct audit_verify verify;
+    struct audit_verify_progress verify;
     struct audit_fetch fetch;
     struct audit_heads heads;
     struct audit_segments segments;
@@ -198,7 +198,7 @@ struct audit {
     _Atomic(uint64_t) queued_bytes;
     _Atomic(uint64_t) durable, durable_wanted;
     _Atomic(uint64_t) whole, newest, head_revision;
-    _Atomic(uint64_t) gaps_total, corrupt, turns;
+    _Atomic(uint64_t) gaps_total, corrupt, iterations;
     _Atomic(int64_t) time_ms;
     /* A revision in a segment that the reader found damaged, or 0. */
     _Atomic(uint64_t) suspect;
@@ -222,7 +222,7 @@ void *audit_read_main(void *arg);
 
 /* Rolls back a failed transaction, on the writer thread. Damaged data is set aside and fetched again. On a full disk,
  * the file audit.reserve is deleted to free space. Any other failure is retried after a delay. */
-void audit_write_failed(struct audit *audit, const struct lapse_error *why);
+void audit_write_failed(struct audit *audit, const struct lapse_error *cause);
 /* Puts the last chain position that the core reported at the front of the batch, so that the records up to that
  * position become a gap if they are not in the database. */
 void audit_requeue_position(struct audit *audit);
@@ -239,14 +239,16 @@ void audit_segments_step(struct audit *audit, int64_t now_us);
 /* Returns whether a full segment waits to be covered by a signed head. */
 bool audit_segments_want_head(const struct audit_writer *writer);
 /* Starts a verification. `before` is the hash before the oldest record. */
-void audit_verify_begin(struct audit_verify *verify, const struct audit_gaps *tracker, const struct chain_head *before);
-bool audit_verify_is_over(const struct audit_verify *verify);
+void audit_verify_begin(struct audit_verify_progress *verify, const struct audit_gaps *tracker,
+                        const struct chain_head *before);
+bool audit_verify_is_over(const struct audit_verify_progress *verify);
 /* Verifies the segment of `revision` again, even if it was already verified and closed. */
 lapse_result audit_verify_again(struct audit *audit, uint64_t revision, struct lapse_error *error) LAPSE_MUST_USE;
 /* Verifies the next batch of records. Returns DATA_LOSS with a message that names the first bad record. */
 lapse_result audit_verify_step(struct audit *audit, struct lapse_error *error) LAPSE_MUST_USE;
 void audit_fetch_step(struct audit *audit, int64_t now_us);
-void audit_fetch_answer(struct audit *audit, uint64_t from, const struct audit_frame_records *frame, int64_t now_us);
+void audit_fetch_handle_response(struct audit *audit, uint64_t from, const struct audit_frame_records *frame,
+                                 int64_t now_us);
 void audit_heads_step(struct audit *audit, int64_t now_us);
 void audit_heads_receive(struct audit *audit, uint64_t from, struct slice head);
 

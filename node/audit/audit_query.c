@@ -199,11 +199,11 @@ struct page {
 static bool is_wanted(const struct page *page, const struct audit_record *record, struct slice resource)
 {
     const struct audit_job *job = page->job;
-    struct slice asked = job->filter.resource;
+    struct slice requested = job->filter.resource;
     if (job->viewer.len > 0 && !has_grant(&job->filter) && audit_owner_of(record->event, job->viewer) != AUDIT_OWN)
         return false;
-    return !job->filter.covering || asked.len == 0 || slice_equal(resource, asked) ||
-           resource_covers(resource, asked) || resource_covers(asked, resource);
+    return !job->filter.covering || requested.len == 0 || slice_equal(resource, requested) ||
+           resource_covers(resource, requested) || resource_covers(requested, resource);
 }
 
 static lapse_result put_record(struct page *page, const struct audit_record *record)

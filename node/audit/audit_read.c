@@ -58,29 +58,29 @@ static struct audit_job *take_job(struct audit *audit, int64_t now_us)
     return NULL;
 }
 
-struct turn {
+struct reader_work {
     struct audit_inbox_frame *frame;
     struct audit_job *job;
     struct audit_gaps tracker;
 };
 
 /* Waits for a frame or a runnable job. Returns false at shutdown. */
-static bool wait_for_work(struct audit *audit, struct turn *turn)
+static bool wait_for_work(struct audit *audit, struct reader_work *work)
 {
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     for (;;) {
-        turn->frame = audit->closing ? NULL : audit_inbox_take(&audit->for_reader);
-        turn->job = take_job(audit, clock_boot_us());
-        if (turn->frame != NULL || turn->job != NULL || audit->closing)
+        work->frame = audit->closing ? NULL : audit_inbox_take(&audit->for_reader);
+        work->job = take_job(audit, clock_boot_us());
+        if (work->frame != NULL || work->job != NULL || audit->closing)
             break;
         struct timespec until = clock_moment_after(DEADLINE_CHECK_MS);
         int status = audit->jobs == NULL ? pthread_cond_wait(&audit->reader_work, &audit->lock)
                                          : pthread_cond_timedwait(&audit->reader_work, &audit->lock, &until);
         CHECK(status == 0 || status == ETIMEDOUT);
     }
-    turn->tracker = audit->published;
+    work->tracker = audit->published;
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
-    return turn->frame != NULL || turn->job != NULL;
+    return work->frame != NULL || work->job != NULL;
 }
 
 /* --- Running jobs ------------------------------------------------------------------------------------------------- */
@@ -116,7 +116,7 @@ static lapse_result translate_error(lapse_result result, struct lapse_error *err
     return result;
 }
 
-static lapse_result with_database(struct audit *audit, const struct turn *turn, struct lapse_error *error)
+static lapse_result with_database(struct audit *audit, const struct reader_work *work, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     CHECK(pthread_mutex_lock(&audit->file) == 0);
@@ -125,16 +125,16 @@ static lapse_result with_database(struct audit *audit, const struct turn *turn, 
     if (lapse_is_ok(result)) {
         audit->reading->limit =
             (struct sqlite_limit){clock_boot_us() + LIMIT_AUDIT_STATEMENT_MS * 1000, &audit->reader_stops};
-        if (turn->job != NULL) {
-            result = run_job(audit, audit->reading, &turn->tracker, turn->job);
+        if (work->job != NULL) {
+            result = run_job(audit, audit->reading, &work->tracker, work->job);
             if (result.code == LAPSE_DATA_LOSS) /* The writer verifies the segment and fetches it again. */
                 atomic_store(&audit->suspect, audit_db_suspect(audit->reading));
         } else {
             struct audit_frame frame;
-            CHECK(lapse_is_ok(audit_frame_decode(slice_of(turn->frame->bytes, turn->frame->len), &frame, NULL)));
-            audit_serve_range(audit, audit->reading, &turn->tracker, turn->frame->from, &frame.range);
+            CHECK(lapse_is_ok(audit_frame_decode(slice_of(work->frame->bytes, work->frame->len), &frame, NULL)));
+            audit_serve_range(audit, audit->reading, &work->tracker, work->frame->from, &frame.range);
         }
-    } else if (turn->job != NULL) {
+    } else if (work->job != NULL) {
         (void)lapse_fail(error, LAPSE_UNAVAILABLE,
                          "cannot open this node's audit database at present: use another node");
         result = lapse_failed(LAPSE_UNAVAILABLE);
@@ -143,7 +143,7 @@ static lapse_result with_database(struct audit *audit, const struct turn *turn, 
     return result;
 }
 
-static lapse_result answer_late(const struct audit *audit, struct audit_job *job)
+static lapse_result respond_late(const struct audit *audit, struct audit_job *job)
 {
     if (atomic_load(&job->abandoned))
         return lapse_fail(&job->error, LAPSE_CANCELLED, "the client cancelled the request");
@@ -154,37 +154,37 @@ static lapse_result answer_late(const struct audit *audit, struct audit_job *job
                       (unsigned long long)atomic_load(&audit->whole));
 }
 
-static void complete_job(struct audit *audit, const struct turn *turn)
+static void complete_job(struct audit *audit, const struct reader_work *work)
 {
-    struct audit_job *job = turn->job;
+    struct audit_job *job = work->job;
     lapse_result result;
     job->error = (struct lapse_error){.code = LAPSE_OK};
     if (job->op == AUDIT_CHECK && !audit->closing && !atomic_load(&job->abandoned))
         /* A check of a signed head gets a verdict even if the database lags. */
-        result = with_database(audit, turn, &job->error);
+        result = with_database(audit, work, &job->error);
     else if (should_abort(audit, job, clock_boot_us()))
-        result = answer_late(audit, job);
+        result = respond_late(audit, job);
     else
-        result = with_database(audit, turn, &job->error);
+        result = with_database(audit, work, &job->error);
     result = lapse_is_ok(result) ? result : translate_error(result, &job->error);
     job->error.code = result.code;
-    mailbox_answer(job->reply_to, &job->mail);
+    mailbox_post_response(job->reply_to, &job->mail);
 }
 
 void *audit_read_main(void *arg)
 {
     struct audit *audit = arg;
-    struct turn turn;
+    struct reader_work work;
     thread_set_name("audit-read");
-    while (wait_for_work(audit, &turn)) {
-        if (turn.frame != NULL) {
-            const struct turn serve = {.frame = turn.frame, .tracker = turn.tracker};
+    while (wait_for_work(audit, &work)) {
+        if (work.frame != NULL) {
+            const struct reader_work serve = {.frame = work.frame, .tracker = work.tracker};
             struct lapse_error error;
             (void)with_database(audit, &serve, &error).code;
-            free(turn.frame);
+            free(work.frame);
         }
-        if (turn.job != NULL)
-            complete_job(audit, &turn);
+        if (work.job != NULL)
+            complete_job(audit, &work);
     }
     audit_db_close(audit->reading);
     audit->reading = NULL;

@@ -44,11 +44,11 @@ bool audit_segments_want_head(const struct audit_writer *writer)
 }
 
 /* Defers closing a segment that another program, such as a backup, has open. New events are still written. */
-static lapse_result close_later(struct audit_writer *writer, const struct lapse_error *why)
+static lapse_result close_later(struct audit_writer *writer, const struct lapse_error *cause)
 {
     if (writer->segments.close_us == 0)
         log_warn("cannot close a full audit segment yet: stop the program that has the file open",
-                 LOG_STR("error", why->message));
+                 LOG_STR("error", cause->message));
     writer->segments.close_us = clock_boot_us() + CLOSE_AGAIN_US;
     return lapse_ok();
 }

@@ -13,12 +13,14 @@
 
 #define SLICE_RECORDS 2048
 
-void audit_verify_begin(struct audit_verify *verify, const struct audit_gaps *tracker, const struct chain_head *before)
+void audit_verify_begin(struct audit_verify_progress *verify, const struct audit_gaps *tracker,
+                        const struct chain_head *before)
 {
-    *verify = (struct audit_verify){.next = tracker->oldest, .end = tracker->newest, .anchored = true, .head = *before};
+    *verify = (struct audit_verify_progress){
+        .next = tracker->oldest, .end = tracker->newest, .anchored = true, .head = *before};
 }
 
-bool audit_verify_is_over(const struct audit_verify *verify)
+bool audit_verify_is_over(const struct audit_verify_progress *verify)
 {
     return verify->next > verify->end;
 }
@@ -33,7 +35,8 @@ static bool columns_agree(struct sqlite3_stmt *row, const struct audit_fields *f
            slice_equal(sqlite_column_slice(row, 9), fields->resource);
 }
 
-static lapse_result verify_record(struct audit_verify *verify, struct sqlite3_stmt *row, struct lapse_error *error)
+static lapse_result verify_record(struct audit_verify_progress *verify, struct sqlite3_stmt *row,
+                                  struct lapse_error *error)
 {
     struct audit_record record;
     struct audit_fields fields;
@@ -52,13 +55,13 @@ static lapse_result verify_record(struct audit_verify *verify, struct sqlite3_st
     return lapse_ok();
 }
 
-static lapse_result report_missing(const struct audit_verify *verify, struct lapse_error *error)
+static lapse_result report_missing(const struct audit_verify_progress *verify, struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " is missing", verify->next);
 }
 
 /* Advances to `revision` across gaps. Returns false if a record outside a gap is missing. */
-static bool skip_gaps(struct audit_verify *verify, const struct audit_gaps *tracker, uint64_t revision)
+static bool skip_gaps(struct audit_verify_progress *verify, const struct audit_gaps *tracker, uint64_t revision)
 {
     for (uint32_t i = 0; i < tracker->n_gaps && verify->next < revision; i++) {
         if (tracker->gaps[i].first <= verify->next && verify->next <= tracker->gaps[i].last) {
@@ -71,7 +74,7 @@ static bool skip_gaps(struct audit_verify *verify, const struct audit_gaps *trac
 }
 
 /* Verifies at most SLICE_RECORDS records, up to `end`. */
-static lapse_result verify_slice(struct audit_verify *verify, const struct audit_gaps *tracker,
+static lapse_result verify_slice(struct audit_verify_progress *verify, const struct audit_gaps *tracker,
                                  struct sqlite_file *file, uint64_t end, struct lapse_error *error)
 {
     uint32_t n = 0;
@@ -105,8 +108,8 @@ static lapse_result check_indexes(struct audit_db *db, uint64_t first, struct la
 
 /* A closed segment is verified only once. Later verifications skip its records and trust the hash of its last
  * record. */
-static lapse_result end_segment(struct audit_verify *verify, struct audit_db *db, struct audit_catalog_segment *segment,
-                                struct lapse_error *error)
+static lapse_result end_segment(struct audit_verify_progress *verify, struct audit_db *db,
+                                struct audit_catalog_segment *segment, struct lapse_error *error)
 {
     if (!segment->is_closed)
         return lapse_ok();
@@ -120,8 +123,8 @@ static lapse_result end_segment(struct audit_verify *verify, struct audit_db *db
     return audit_catalog_put(&db->catalog, segment, error);
 }
 
-static lapse_result verify_segment(struct audit_verify *verify, const struct audit_gaps *tracker, struct audit_db *db,
-                                   struct audit_catalog_segment *known, struct lapse_error *error)
+static lapse_result verify_segment(struct audit_verify_progress *verify, const struct audit_gaps *tracker,
+                                   struct audit_db *db, struct audit_catalog_segment *known, struct lapse_error *error)
 {
     struct audit_segment *segment = NULL;
     uint64_t last = audit_db_last(db, known->first);
@@ -131,8 +134,8 @@ static lapse_result verify_segment(struct audit_verify *verify, const struct aud
     return lapse_is_ok(result) && verify->next == last + 1 ? end_segment(verify, db, known, error) : result;
 }
 
-static lapse_result verify_next(struct audit_verify *verify, const struct audit_gaps *tracker, struct audit_db *db,
-                                struct lapse_error *error)
+static lapse_result verify_next(struct audit_verify_progress *verify, const struct audit_gaps *tracker,
+                                struct audit_db *db, struct lapse_error *error)
 {
     struct audit_catalog_segment known = {.first = 0};
     uint64_t first = audit_db_first(db, verify->next);

@@ -115,15 +115,15 @@ void audit_resume_reader(struct audit *audit)
 void audit_publish(struct audit *audit)
 {
     const struct audit_gaps *tracker = &audit->writer.tracker;
-    struct audit_gaps shown = *tracker;
+    struct audit_gaps visible = *tracker;
     /* An earlier process may have left records beyond the core's position. They are published and signed only after the
      * Raft log has replayed them. */
-    if (shown.newest > audit->writer.core_position.revision)
-        shown.newest = audit->writer.core_position.revision;
-    while (shown.n_gaps > 0 && shown.gaps[shown.n_gaps - 1].first > shown.newest)
-        shown.n_gaps--;
+    if (visible.newest > audit->writer.core_position.revision)
+        visible.newest = audit->writer.core_position.revision;
+    while (visible.n_gaps > 0 && visible.gaps[visible.n_gaps - 1].first > visible.newest)
+        visible.n_gaps--;
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
-    audit->published = shown;
+    audit->published = visible;
     if (audit->jobs != NULL)
         CHECK(pthread_cond_broadcast(&audit->reader_work) == 0);
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
@@ -131,29 +131,29 @@ void audit_publish(struct audit *audit)
     atomic_store(&audit->newest, tracker->newest);
 }
 
-static lapse_result move_aside(struct audit *audit, int64_t stamp, struct lapse_error *error)
+static lapse_result quarantine_files(struct audit *audit, int64_t stamp, struct lapse_error *error)
 {
     struct audit_writer *writer = &audit->writer;
     if (writer->db != NULL && writer->db->damage.revision != 0)
-        return audit_db_set_aside(writer->db, stamp, error);
+        return audit_db_quarantine(writer->db, stamp, error);
     audit_db_close(writer->db);
     writer->db = NULL;
-    return audit_db_set_catalog_aside(audit->dir, stamp, error);
+    return audit_db_quarantine_catalog(audit->dir, stamp, error);
 }
 
-static void set_aside(struct audit *audit, const struct lapse_error *why)
+static void quarantine(struct audit *audit, const struct lapse_error *cause)
 {
     struct audit_writer *writer = &audit->writer;
     struct lapse_error error;
     int64_t stamp = clock_wall_ms();
     log_error(
         "the audit database failed verification: moving the damaged part aside and fetching it again from other nodes",
-        LOG_STR("error", why->message), LOG_I64("aside", stamp), LOG_STR("directory", audit->dir));
+        LOG_STR("error", cause->message), LOG_I64("aside", stamp), LOG_STR("directory", audit->dir));
     /* Interrupt the reader, which may be reading damaged data. */
     atomic_store(&audit->reader_stops, true);
     CHECK(pthread_mutex_lock(&audit->file) == 0);
     close_reader(audit);
-    if (!lapse_is_ok(move_aside(audit, stamp, &error)))
+    if (!lapse_is_ok(quarantine_files(audit, stamp, &error)))
         log_error("audit", LOG_STR("error", error.message));
     audit_db_close(writer->db);
     writer->db = NULL;
@@ -167,7 +167,7 @@ static void set_aside(struct audit *audit, const struct lapse_error *why)
     atomic_fetch_add(&audit->corrupt, 1);
 }
 
-static void report_failure(struct audit *audit, const struct lapse_error *why)
+static void report_failure(struct audit *audit, const struct lapse_error *cause)
 {
     audit->writer.retry_us = clock_boot_us() + RETRY_US;
     atomic_store(&audit->stuck, true);
@@ -175,21 +175,21 @@ static void report_failure(struct audit *audit, const struct lapse_error *why)
         return;
     audit->writer.is_failure_logged = true;
     log_error("cannot write to the audit database; new records are delayed until a retry succeeds",
-              LOG_STR("error", why->message));
+              LOG_STR("error", cause->message));
 }
 
-void audit_write_failed(struct audit *audit, const struct lapse_error *why)
+void audit_write_failed(struct audit *audit, const struct lapse_error *cause)
 {
     struct audit_writer *writer = &audit->writer;
     if (writer->db != NULL)
         audit_db_rollback(writer->db);
-    if (why->code == LAPSE_DATA_LOSS) {
-        set_aside(audit, why);
-    } else if (why->code == LAPSE_RESOURCE_EXHAUSTED) {
+    if (cause->code == LAPSE_DATA_LOSS) {
+        quarantine(audit, cause);
+    } else if (cause->code == LAPSE_RESOURCE_EXHAUSTED) {
         if (!release_reserve(audit))
-            report_failure(audit, why);
+            report_failure(audit, cause);
     } else {
-        report_failure(audit, why);
+        report_failure(audit, cause);
     }
 }
 
@@ -218,7 +218,7 @@ static void open_database(struct audit *audit, int64_t now_us)
         if (writer->core_position.revision > 0) /* If files were lost, the earlier records must be fetched. */
             audit_requeue_position(audit);
     } else if (result.code == LAPSE_DATA_LOSS) {
-        set_aside(audit, &error);
+        quarantine(audit, &error);
     } else {
         audit_db_close(writer->db);
         writer->db = NULL;
@@ -327,7 +327,7 @@ static void handle_frame(struct audit *audit, struct audit_inbox_frame *inbox, i
     struct audit_frame frame;
     if (lapse_is_ok(audit_frame_decode(slice_of(inbox->bytes, inbox->len), &frame, NULL))) {
         if (frame.kind == AUDIT_RECORDS)
-            audit_fetch_answer(audit, inbox->from, &frame.records, now_us);
+            audit_fetch_handle_response(audit, inbox->from, &frame.records, now_us);
         else
             audit_heads_receive(audit, inbox->from, frame.head_announcement.signed_head);
     }
@@ -420,7 +420,7 @@ void *audit_write_main(void *arg)
     audit->writer.reserve_there = stat(path, &file) == 0 && (uint64_t)file.st_size == audit->reserve_bytes;
     while (wait_for_work(audit, &frame)) {
         int64_t now_us = clock_boot_us();
-        atomic_fetch_add_explicit(&audit->turns, 1, memory_order_relaxed);
+        atomic_fetch_add_explicit(&audit->iterations, 1, memory_order_relaxed);
         open_database(audit, now_us);
         write_batch(audit, now_us);
         if (frame != NULL)

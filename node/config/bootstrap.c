@@ -34,10 +34,10 @@ lapse_result node_id_parse(const char *text, uint64_t *id, struct lapse_error *e
 
 static lapse_result parse_cluster_name(const char *name, struct cluster_plan *plan, struct lapse_error *error)
 {
-    bool good = name[0] != '\0' && name[0] != '-' && strlen(name) <= CLUSTER_NAME_MAX;
-    for (size_t i = 0; good && name[i] != '\0'; i++)
-        good = islower((unsigned char)name[i]) || isdigit((unsigned char)name[i]) || name[i] == '-';
-    if (!good)
+    bool ok = name[0] != '\0' && name[0] != '-' && strlen(name) <= CLUSTER_NAME_MAX;
+    for (size_t i = 0; ok && name[i] != '\0'; i++)
+        ok = islower((unsigned char)name[i]) || isdigit((unsigned char)name[i]) || name[i] == '-';
+    if (!ok)
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
             "--cluster: invalid name \"%s\": use 1 to %d characters from a-z, 0-9 and '-', and do not start with '-'",

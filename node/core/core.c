@@ -148,12 +148,12 @@ static void on_event(void *arg, const struct store_event *event)
     buf_clear(&core->encoded_event);
     CHECK(lapse_is_ok(proto_encode_watch_event(
         epoch, event->encoded, slice_of(event->head->hash, sizeof event->head->hash), &core->encoded_event)));
-    struct ring_event *told = ring_event_new(event, blob_new(buf_slice(&core->encoded_event)));
-    told->applied_us = clock_boot_us();
-    ring_append(core->ring, told);
-    core_audit_event(core, event, told->payload);
-    if (told->is_paced)
-        core_lease_on_paced_event(core, told);
+    struct ring_event *published = ring_event_new(event, blob_new(buf_slice(&core->encoded_event)));
+    published->applied_us = clock_boot_us();
+    ring_append(core->ring, published);
+    core_audit_event(core, event, published->payload);
+    if (published->is_paced)
+        core_lease_on_paced_event(core, published);
     count_event(core, event);
     core_barriers_event(core, event);
     core_sessions_event(core, event);
@@ -205,13 +205,13 @@ static void dial_members(struct core *core, const struct replica_member *members
 
 static void disconnect_nonmembers(struct core *core)
 {
-    uint32_t kept = 0;
+    uint32_t n_retained = 0;
     for (uint32_t i = 0; i < core->n_dialled; i++)
-        if (replica_is_welcome(core->replica, core->dialled[i]))
-            core->dialled[kept++] = core->dialled[i];
+        if (replica_accepts_peer(core->replica, core->dialled[i]))
+            core->dialled[n_retained++] = core->dialled[i];
         else
             peers_remove(core->peers, core->dialled[i]);
-    core->n_dialled = kept;
+    core->n_dialled = n_retained;
 }
 
 /* Connects to the current members and disconnects from former ones. */
@@ -338,7 +338,7 @@ static void on_members_reported(void *arg, uint64_t by, uint64_t index, struct s
             dial_members(core, &members.list[i], 1);
 }
 
-static void on_turned_away(void *arg, uint64_t by, bool removed)
+static void on_rejected(void *arg, uint64_t by, bool removed)
 {
     struct lapse_error error;
     if (core_record_rejection(arg, by, removed, &error))
@@ -356,7 +356,7 @@ static void on_put_back(void *arg, uint64_t by)
         " has seen a newer state of this data directory: the directory was rolled back, or the disk has lost writes. "
         "Replace this node with a new one (lapsed join). If too few other nodes remain, see lapsed recover --help",
         by);
-    if (replica_is_welcome(core->replica, by))
+    if (replica_accepts_peer(core->replica, by))
         on_fatal(arg, &error);
 }
 
@@ -369,7 +369,7 @@ static const struct peers_handler peers_handler = {.on_frame = on_frame,
                                                    .was_removed = was_removed,
                                                    .members = get_configuration,
                                                    .on_members = on_members_reported,
-                                                   .on_turned_away = on_turned_away,
+                                                   .on_rejected = on_rejected,
                                                    .on_put_back = on_put_back};
 
 /* --- Loop --------------------------------------------------------------------------------------------------------- */
@@ -387,7 +387,7 @@ static void flush_iteration(struct core *core)
     /* Let the lease protocol process the applied entries, and send its output at once. On the leader's own node, a
      * lease request and its response take two rounds of this loop. Remaining work continues in the next iteration of
      * the event loop, which starts immediately. */
-    uint64_t until_ns = uv_hrtime() + LIMIT_TURN_NS;
+    uint64_t until_ns = uv_hrtime() + LIMIT_ITERATION_NS;
     core->leases_gave = true;
     for (int round = 0; core->leases_gave && (round == 0 || (round < FLUSH_ROUNDS && uv_hrtime() < until_ns));
          round++) {
@@ -448,7 +448,7 @@ static lapse_result open_log(struct core *core, struct log_state *state, struct 
         result = log_open(core->disk, &options, &core->log, state, error);
     if (!lapse_is_ok(result))
         return result;
-    if (state->torn_tail_cut)
+    if (state->torn_tail_truncated)
         log_info("log recovered", LOG_STR("note", state->note));
     if (strcmp(state->identity.cluster, CLUSTER_ID_UNFINISHED) == 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,

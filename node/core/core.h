@@ -81,8 +81,8 @@ void core_on_try_issuer(struct core *core, core_issuer_trial trial, void *arg);
 void core_issuer_tried(struct core_call *call, const char *fault);
 /* Sets the login port's certificates, whose expiry is monitored together with the node's. May be called before the loop
  * runs. */
-void core_set_login_certificates(struct core *core, struct validity signer, struct validity shown);
-void core_set_scim_certificate(struct core *core, struct validity shown);
+void core_set_login_certificates(struct core *core, struct validity signer, struct validity presented);
+void core_set_scim_certificate(struct core *core, struct validity presented);
 enum core_certificate { CORE_NODE_CERTIFICATE, CORE_LOGIN_CERTIFICATES, CORE_SCIM_CERTIFICATE, CORE_CERTIFICATES };
 /* Records why changed certificate files were rejected, for the metrics and the status. "" clears the error. */
 void core_set_reload_error(struct core *core, enum core_certificate which, const char *error);

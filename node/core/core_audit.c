@@ -47,7 +47,7 @@ static void io_send(void *arg, uint64_t to, struct slice bytes)
 
 static const struct audit_handler audit_handler = {.send = io_send};
 
-static struct audit_position place_of(const struct store *store)
+static struct audit_position position_of(const struct store *store)
 {
     return (struct audit_position){
         .epoch = store_epoch(store), .revision = store_revision(store), .head = *store_chain_head(store)};
@@ -75,7 +75,7 @@ lapse_result core_audit_open(struct core *core, const struct store *store, struc
                                     .cache_bytes = core_memory_part(core)};
     struct audit *audit = NULL;
     if (store != NULL)
-        options.start = place_of(store);
+        options.start = position_of(store);
     lapse_result result = audit_open(&options, &audit_handler, core, &audit, error);
     if (!lapse_is_ok(result))
         return result;
@@ -134,7 +134,7 @@ void core_audit_event(struct core *core, const struct store_event *event, struct
 
 void core_audit_replaced(struct core *core)
 {
-    const struct audit_position log_position = place_of(replica_store(core->replica));
+    const struct audit_position log_position = position_of(replica_store(core->replica));
     audit_replaced(core->audit->audit, &log_position);
 }
 
@@ -181,7 +181,7 @@ bool core_audit_is_full(const struct core *core)
 static void check_writer(struct core *core, const struct audit_status *status)
 {
     struct core_audit *audit = core->audit;
-    bool has_progressed = status->turns != audit->seen.turns;
+    bool has_progressed = status->iterations != audit->seen.iterations;
     if (has_progressed && audit->stalled_checks >= STALLED_CHECKS_MAX)
         log_info("writes to the audit database have resumed");
     audit->stalled_checks = has_progressed ? 0 : audit->stalled_checks + 1;
@@ -212,5 +212,5 @@ void core_audit_set_gauges(struct core *core)
 
 void core_audit_opened(struct core_call *call)
 {
-    core_call_answer(call);
+    core_call_respond(call);
 }

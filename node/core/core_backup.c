@@ -45,9 +45,9 @@ struct core_backup {
     int64_t requested_us;
     int64_t begun_ms; /* In cluster time. */
     struct side_file file;
-    /* `kept_ms` is the time of the newest confirmed backup. `saved_ms` is the value of `kept_ms` in the file
+    /* `backup_ms` is the time of the newest confirmed backup. `saved_ms` is the value of `backup_ms` in the file
      * `backup`. */
-    int64_t kept_ms, saved_ms;
+    int64_t backup_ms, saved_ms;
 };
 
 static void end_backup(struct core_backup *backup)
@@ -58,7 +58,7 @@ static void end_backup(struct core_backup *backup)
 
 /* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-static void answer_chunk(struct core_backup *backup, struct core_call *call, uint64_t offset, struct slice data)
+static void respond_with_chunk(struct core_backup *backup, struct core_call *call, uint64_t offset, struct slice data)
 {
     struct wire_writer writer = wire_writer(&call->response);
     wire_put_uint(&writer, lapse_v1_BackupChunk_offset_tag, offset);
@@ -106,7 +106,7 @@ static void on_chunk(struct core_backup *backup, const struct storage_job *job)
         log_info("backup sent to the client", LOG_STR("by", backup->call->principal),
                  LOG_U64("revision", backup->replica.revision), LOG_U64("bytes", backup->size));
     backup->was_read = backup->was_read || job->last;
-    answer_chunk(backup, take_call(backup), job->offset, blob_slice(job->chunk));
+    respond_with_chunk(backup, take_call(backup), job->offset, blob_slice(job->chunk));
 }
 
 static void on_done(struct replica_backup *replica, const struct storage_job *job)
@@ -152,7 +152,7 @@ void core_backup_begin(struct core_call *call)
     if (is_silent(backup, backup->was_read ? 0 : SILENT_US))
         end_backup(backup);
     if (!lapse_is_ok(replica_backup_begin(call->core->replica, &backup->replica, &call->error))) {
-        core_call_answer(call);
+        core_call_respond(call);
         return;
     }
     backup->saved = backup->reading = backup->was_read = false;
@@ -160,7 +160,7 @@ void core_backup_begin(struct core_call *call)
     backup->size = 0;
     backup->begun_ms = call->time_ms; /* Use the current cluster time, because the store's last change may be old. */
     random_bytes(&backup->id, sizeof backup->id);
-    answer_chunk(backup, call, 0, slice_of(NULL, 0));
+    respond_with_chunk(backup, call, 0, slice_of(NULL, 0));
 }
 
 void core_backup_read(struct core_call *call)
@@ -187,9 +187,9 @@ static lapse_result confirm_state_backup(struct core_call *call)
     if (call->confirmed.time_ms > call->time_ms + TIME_TOLERANCE_MS)
         return lapse_fail(&call->error, LAPSE_INVALID_ARGUMENT,
                           "invalid time_ms: the time of the backup is in the future");
-    if (call->confirmed.time_ms > backup->kept_ms)
-        backup->kept_ms = call->confirmed.time_ms;
-    metric_set(METRIC_LAST_BACKUP_S, backup->kept_ms / 1000);
+    if (call->confirmed.time_ms > backup->backup_ms)
+        backup->backup_ms = call->confirmed.time_ms;
+    metric_set(METRIC_LAST_BACKUP_S, backup->backup_ms / 1000);
     return lapse_ok();
 }
 
@@ -213,7 +213,7 @@ void core_backup_confirm(struct core_call *call)
     if (lapse_is_ok(call->confirmed.audit_epoch != 0 ? confirm_audit_backup(call) : confirm_state_backup(call)))
         core_call_finish(call, proto_encode(lapse_v1_ConfirmBackupResponse_fields, &message, &call->response));
     else
-        core_call_answer(call);
+        core_call_respond(call);
 }
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
@@ -226,9 +226,9 @@ void core_backup_open(struct core *core)
     side_file_open(&backup->file, core->disk, "backup", FILE_BYTES_MAX);
     if (lapse_is_ok(side_file_read(&backup->file, NULL)) &&
         slice_to_cstr(buf_slice(&backup->file.image), text, sizeof text) &&
-        sscanf(text, "lapse backup 1 %" SCNd64, &backup->kept_ms) == 1)
-        backup->saved_ms = backup->kept_ms;
-    metric_set(METRIC_LAST_BACKUP_S, backup->kept_ms / 1000);
+        sscanf(text, "lapse backup 1 %" SCNd64, &backup->backup_ms) == 1)
+        backup->saved_ms = backup->backup_ms;
+    metric_set(METRIC_LAST_BACKUP_S, backup->backup_ms / 1000);
     core->backup = backup;
 }
 
@@ -239,13 +239,13 @@ void core_backup_housekeep(struct core *core)
         end_backup(backup);
     if (backup->call != NULL && !backup->saved && clock_boot_us() - backup->requested_us > WAIT_US)
         /* Respond without data, so that the client requests the chunk again. */
-        answer_chunk(backup, take_call(backup), 0, slice_of(NULL, 0));
-    if (backup->kept_ms == backup->saved_ms || !side_file_is_free(&backup->file))
+        respond_with_chunk(backup, take_call(backup), 0, slice_of(NULL, 0));
+    if (backup->backup_ms == backup->saved_ms || !side_file_is_free(&backup->file))
         return;
     buf_clear(&backup->file.image);
-    CHECK(lapse_is_ok(buf_printf(&backup->file.image, "lapse backup 1 %" PRId64 "\n", backup->kept_ms)));
+    CHECK(lapse_is_ok(buf_printf(&backup->file.image, "lapse backup 1 %" PRId64 "\n", backup->backup_ms)));
     side_file_write(&backup->file);
-    backup->saved_ms = backup->kept_ms;
+    backup->saved_ms = backup->backup_ms;
 }
 
 void core_backup_close(struct core *core)

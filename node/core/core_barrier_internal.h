@@ -1,4 +1,4 @@
-/* Private declarations shared by core_barrier.c (waiting calls and their timeouts) and core_barrier_answer.c (their
+/* Private declarations shared by core_barrier.c (waiting calls and their timeouts) and core_barrier_response.c (their
  * responses). */
 #ifndef LAPSE_NODE_CORE_CORE_BARRIER_INTERNAL_H
 #define LAPSE_NODE_CORE_CORE_BARRIER_INTERNAL_H
@@ -10,10 +10,10 @@
 #define NAMED_MAX 8u
 
 /* A barrier that calls on this node wait for. */
-struct tracked {
-    struct tracked *next, *prev; /* List of all tracked barriers. */
-    struct tracked *next_in_bucket;
-    struct tracked *next_changed;
+struct barrier_waiters {
+    struct barrier_waiters *next, *prev; /* List of all tracked barriers. */
+    struct barrier_waiters *next_in_bucket;
+    struct barrier_waiters *next_changed;
     bool changed; /* The barrier is in the `next_changed` list. */
     uint64_t barrier;
     struct core_call *waits;
@@ -28,16 +28,16 @@ struct tracked {
     struct lease_progress_point *points;
 };
 
-/* Each of these functions sets call->error. `barrier` comes from the store, and `tracked` may be NULL. */
-void answer_exposed(struct core_call *call, const struct barrier *barrier);
-void answer_pending(struct core_call *call, const struct barrier *barrier, const struct tracked *tracked,
-                    int64_t now_us);
-void answer_untracked(struct core_call *call);
-void answer_forgotten(struct core_call *call);
-void answer_too_many(struct core_call *call);
+/* Each of these functions sets call->error. `barrier` comes from the store, and `waiters` may be NULL. */
+void barrier_respond_exposed(struct core_call *call, const struct barrier *barrier);
+void barrier_respond_pending(struct core_call *call, const struct barrier *barrier,
+                             const struct barrier_waiters *waiters, int64_t now_us);
+void barrier_respond_untracked(struct core_call *call);
+void barrier_respond_forgotten(struct core_call *call);
+void barrier_respond_too_many(struct core_call *call);
 
 /* Writes a RevokeProgress to call->response. `barrier` is NULL if it is no longer in the store. */
-lapse_result answer_progress(struct core_call *call, const struct barrier *barrier, const struct tracked *tracked,
-                             int64_t now_us) LAPSE_MUST_USE;
+lapse_result barrier_respond_progress(struct core_call *call, const struct barrier *barrier,
+                                      const struct barrier_waiters *waiters, int64_t now_us) LAPSE_MUST_USE;
 
 #endif

@@ -2,7 +2,7 @@
  * as a lapse.v1 message.
  *
  *   run --> [allowed?] --> write: replica_write --> on_written --+
- *                      \-> read:  replica_read  --> on_read    --+--> core_call_answer
+ *                      \-> read:  replica_read  --> on_read    --+--> core_call_respond
  *                      \-> at once (STATUS, SCAN, TRANSFER)    --+
  *
  * Responses are encoded directly from the store with base/wire.h, so that the core loop fills no generated struct of
@@ -41,25 +41,25 @@ const struct store *core_call_store(const struct core_call *call)
     return replica_store(call->core->replica);
 }
 
-void core_call_answer(struct core_call *call)
+void core_call_respond(struct core_call *call)
 {
     if (call->error.code != LAPSE_OK)
         core_refusals_call(call);
     call->mail.run = NULL;
-    call->answered(call);
+    call->on_response(call);
 }
 
 void core_call_refuse(struct core_call *call, enum lapse_code code, const char *message)
 {
     (void)lapse_fail(&call->error, code, "%s", message);
-    core_call_answer(call);
+    core_call_respond(call);
 }
 
 /* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-struct position core_call_position(const struct core_call *call)
+struct response_position core_call_position(const struct core_call *call)
 {
-    return (struct position){.epoch = call->epoch, .revision = call->revision, .time_ms = call->time_ms};
+    return (struct response_position){.epoch = call->epoch, .revision = call->revision, .time_ms = call->time_ms};
 }
 
 void core_call_set_now(struct core_call *call, int64_t time_ms)
@@ -75,7 +75,7 @@ void core_call_finish(struct core_call *call, lapse_result encoded)
     if (!lapse_is_ok(encoded))
         (void)lapse_fail(&call->error, LAPSE_RESOURCE_EXHAUSTED,
                          "the response is too large: request a smaller page size");
-    core_call_answer(call);
+    core_call_respond(call);
 }
 
 /* --- Reads -------------------------------------------------------------------------------------------------------- */
@@ -84,7 +84,7 @@ static void run_get(struct core_call *call)
 {
     char id[GRANT_ID_TEXT_SIZE];
     struct grant grant;
-    struct position position = core_call_position(call);
+    struct response_position position = core_call_position(call);
     /* A grant that the caller may not see gets the same response as one that does not exist. */
     if (store_get(core_call_store(call), call->grant, &grant) && core_call_may_see(call, &grant)) {
         core_call_finish(call, PROTO_ENCODE(&call->response, get_response, PROTO_POINT(position), .grant = &grant,
@@ -96,7 +96,7 @@ static void run_get(struct core_call *call)
         &call->error, LAPSE_NOT_FOUND,
         "grant %s not found: it does not exist, ended long ago, or you do not have permission to view it. Check the ID",
         id);
-    core_call_answer(call);
+    core_call_respond(call);
 }
 
 static bool add_to_page(void *arg, const struct grant *grant)
@@ -104,14 +104,14 @@ static bool add_to_page(void *arg, const struct grant *grant)
     struct core_page *page = arg;
     if (!core_call_may_see(page->call, grant))
         return true;
-    page->result = PROTO_ENCODE_ITEM(&page->call->response, grant, ANSWER_LIST_RESPONSE_GRANTS, grant);
+    page->result = PROTO_ENCODE_ITEM(&page->call->response, grant, API_FIELD_LIST_RESPONSE_GRANTS, grant);
     return core_page_count_item(page);
 }
 
 static void run_list(struct core_call *call)
 {
     struct core_page page = {.call = call};
-    struct position position = core_call_position(call);
+    struct response_position position = core_call_position(call);
     char token[PAGE_TOKEN_SIZE] = "";
     /* Each in-memory store numbers its grants differently, so a cursor from another node, process or snapshot would
      * silently skip grants. */
@@ -130,9 +130,9 @@ static void run_list(struct core_call *call)
     core_call_finish(call, page.result);
 }
 
-static void answer_check(struct core_call *call)
+static void respond_to_check(struct core_call *call)
 {
-    struct position position = core_call_position(call);
+    struct response_position position = core_call_position(call);
     struct grant grant;
     bool found = false;
     enum grant_verdict verdict = store_check(core_call_store(call), &call->check, call->time_ms, &grant, &found);
@@ -143,7 +143,7 @@ static void answer_check(struct core_call *call)
     }
     if (!allowed &&
         !lapse_is_ok(store_confirm_denial(core_call_store(call), &call->check, call->time_ms, &call->error))) {
-        core_call_answer(call);
+        core_call_respond(call);
         return;
     }
     if (!allowed)
@@ -168,26 +168,27 @@ static void run_check(struct core_call *call)
                          "other principals: ask an operator to assign the role");
         return;
     }
-    answer_check(call);
+    respond_to_check(call);
 }
 
 static void run_preview(struct core_call *call)
 {
     const struct store_previewer previewer = {slice_str(call->principal), core_call_login(call),
                                               call->preview.presenter};
-    struct position position = core_call_position(call);
+    struct response_position position = core_call_position(call);
     struct slice items = call->preview.items, resource, action;
     lapse_result result = PROTO_ENCODE(&call->response, preview_response, PROTO_POINT(position));
-    for (uint32_t looked = 0; looked < LIMIT_POLICY_GRANT_SCAN && lapse_is_ok(result) &&
-                              scope_next(&items, &resource) && scope_next(&items, &action);) {
+    for (uint32_t n_examined = 0; n_examined < LIMIT_POLICY_GRANT_SCAN && lapse_is_ok(result) &&
+                                  scope_next(&items, &resource) && scope_next(&items, &action);) {
         struct access_preview access_preview;
-        struct lapse_error why;
+        struct lapse_error cause;
         if (!lapse_is_ok(store_preview(core_call_store(call), &previewer, resource, action, call->time_ms,
-                                       &access_preview, &looked, &why))) {
-            core_call_refuse(call, why.code, why.message);
+                                       &access_preview, &n_examined, &cause))) {
+            core_call_refuse(call, cause.code, cause.message);
             return;
         }
-        result = PROTO_ENCODE_ITEM(&call->response, access_preview, ANSWER_PREVIEW_RESPONSE_PREVIEWS, &access_preview);
+        result =
+            PROTO_ENCODE_ITEM(&call->response, access_preview, API_FIELD_PREVIEW_RESPONSE_PREVIEWS, &access_preview);
     }
     core_call_finish(call, result);
 }
@@ -214,7 +215,7 @@ static void run_watch_open(struct core_call *call)
     /* Record that the event ring is current. After an outage, this read can complete before the next readiness check
      * does. */
     ring_confirm(call->core->ring, call->requested_us / 1000);
-    core_call_answer(call);
+    core_call_respond(call);
 }
 
 static void run_guard_open(struct core_call *call)
@@ -306,7 +307,7 @@ static void begin_seed(struct core_call *call)
 static void run_store_callback(struct core_call *call)
 {
     call->read_store(call, core_call_store(call));
-    core_call_answer(call);
+    core_call_respond(call);
 }
 
 static void begin_system_write(struct core_call *call)
@@ -339,7 +340,7 @@ static const struct {
     [CORE_OFFERS] = {core_offers_list, .quorum = true, .stale = true, .is_long = true},
     [CORE_FIND_OFFER] = {core_offers_find, .quorum = true, .is_long = true},
     [CORE_EXPLAIN] = {core_explain, .quorum = true, .is_long = true},
-    [CORE_CALLER] = {core_call_answer},
+    [CORE_CALLER] = {core_call_respond},
     [CORE_MEMBERS] = {core_membership_list, .is_internal = true},
     [CORE_MEMBERS_LINEARIZABLE] = {core_membership_list, .quorum = true, .is_internal = true},
     [CORE_AWAITED_POINTS] = {core_failover_list_awaited, .is_internal = true},
@@ -396,7 +397,7 @@ static bool may_write(const struct core_call *call)
 static void refuse_caller(struct core_call *call)
 {
     if (!lapse_is_ok(store_is_enabled(core_call_store(call), slice_str(call->principal), &call->error))) {
-        core_call_answer(call);
+        core_call_respond(call);
         return;
     }
     if (!store_login_is_live(core_call_store(call), slice_str(call->principal), core_call_login(call))) {
@@ -408,7 +409,7 @@ static void refuse_caller(struct core_call *call)
                      locked ? "%s is locked: see `lapse locks` for the reason, and ask an operator to remove the lock"
                             : "%s has no role: an operator can assign one with `lapse cluster roles set`",
                      call->principal);
-    core_call_answer(call);
+    core_call_respond(call);
 }
 
 /* Returns whether the local domains have changed since the call's names were canonicalized. The caller's own name may
@@ -471,7 +472,7 @@ static void on_written(struct replica_write *write, const struct store_outcome *
         if (call->op == CORE_LOG_IN)
             core_login_refused(call);
         else
-            core_call_answer(call);
+            core_call_respond(call);
         return;
     }
     metric_took(HISTOGRAM_COMMIT, clock_boot_us() - call->write_begun_us);
@@ -483,9 +484,9 @@ static void on_written(struct replica_write *write, const struct store_outcome *
     if (call->op == CORE_END_SESSION)
         core_session_wait(call, outcome->grant);
     else if (call->op == CORE_LOG_IN)
-        core_login_answer(call);
+        core_login_respond(call);
     else if (call->op == CORE_SYSTEM_WRITE)
-        core_call_answer(call);
+        core_call_respond(call);
     else if (call->op == CORE_SET_ROLES || call->op == CORE_SEED_ROLES || call->op == CORE_PREFER)
         core_call_finish(call, proto_encode(lapse_v1_CommitResponse_fields, &message, &call->response));
     else
@@ -516,21 +517,23 @@ static bool reaches_majority(const struct core *core)
 
 static void refuse_without_quorum(struct core_call *call)
 {
-    const char *why = "no leader yet: an election requires more than half of the nodes to be running and connected. "
-                      "Start the missing nodes, or retry";
+    const char *reason = "no leader yet: an election requires more than half of the nodes to be running and connected. "
+                         "Start the missing nodes, or retry";
     if (call->core->n_rejecting_nodes > 0)
-        why = "at least one other node rejects this node because this node was removed or its version is too old: use "
-              "another node";
+        reason =
+            "at least one other node rejects this node because this node was removed or its version is too old: use "
+            "another node";
     else if (core_is_disk_stalled(call->core))
-        why = "this node's disk is stalled: use another node";
+        reason = "this node's disk is stalled: use another node";
     else if (has_leader(call))
-        why = "timeout: no quorum responded. Retry, or check `lapse cluster status`";
+        reason = "timeout: no quorum responded. Retry, or check `lapse cluster status`";
     else if (call->core->closing) /* The connections to the other nodes are already freed. */
-        why = "this node is stopping: use another node";
+        reason = "this node is stopping: use another node";
     else if (reaches_majority(call->core))
-        why = "no leader yet, although this node reaches more than half of the nodes. Retry, or check `lapse cluster "
-              "status` for slow disks, pauses and network problems";
-    core_call_refuse(call, LAPSE_UNAVAILABLE, why);
+        reason =
+            "no leader yet, although this node reaches more than half of the nodes. Retry, or check `lapse cluster "
+            "status` for slow disks, pauses and network problems";
+    core_call_refuse(call, LAPSE_UNAVAILABLE, reason);
 }
 
 static void on_read(struct replica_read *read, lapse_result result, int64_t time_ms)

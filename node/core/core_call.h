@@ -1,8 +1,8 @@
 /* A call is a request from an edge to the core, together with its response.
  *
- *   edge: fill, core_submit() --mail--> core: run, perhaps wait for a commit or a quorum --mail--> edge: answered()
+ *   edge: fill, core_submit() --mail--> core: run, perhaps wait for a commit or a quorum --mail--> edge: on_response()
  *
- * The edge owns the struct before core_submit, and again once the `answered` callback is called. */
+ * The edge owns the struct before core_submit, and again once the `on_response` callback is called. */
 #ifndef LAPSE_NODE_CORE_CORE_CALL_H
 #define LAPSE_NODE_CORE_CORE_CALL_H
 
@@ -67,7 +67,7 @@ enum core_op {
     CORE_OPS
 };
 
-struct tracked;
+struct barrier_waiters;
 struct core_string;
 
 /* The filter and the current position of a scan. A subscription keeps it for its whole lifetime. */
@@ -151,8 +151,8 @@ struct core_call {
     struct mail mail;
     struct core *core;
     struct mailbox *reply_to;
-    void (*answered)(struct core_call *call); /* Runs on the core loop and mails the call to reply_to. */
-    void *owner;                              /* For use by the edge. */
+    void (*on_response)(struct core_call *call); /* Runs on the core loop and mails the call to reply_to. */
+    void *owner;                                 /* For use by the edge. */
 
     enum core_op op;
     const char *method;                    /* Static string with the gRPC method's path, or NULL. */
@@ -228,8 +228,8 @@ struct core_call {
     int64_t write_begun_us;
     struct replica_read read;
     struct paced_entry queued;
-    bool repeated;           /* The call is a retry, and its outcome is the stored outcome of the first attempt. */
-    struct tracked *tracked; /* The barrier that the call waits for, or NULL. */
+    bool repeated; /* The call is a retry, and its outcome is the stored outcome of the first attempt. */
+    struct barrier_waiters *waiters; /* The barrier that the call waits for, or NULL. */
     struct core_call *next_wait, *prev_wait;
     int64_t not_before_us; /* FOLLOW: earliest time of the next response. */
     _Atomic(bool) abandoned;

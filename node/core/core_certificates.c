@@ -13,15 +13,15 @@ static int64_t left_s(struct validity certificate)
     return certificate.until_s - tls_time_ms() / 1000;
 }
 
-void core_set_login_certificates(struct core *core, struct validity signer, struct validity shown)
+void core_set_login_certificates(struct core *core, struct validity signer, struct validity presented)
 {
     core->login_signer = signer;
-    core->login_shown = shown;
+    core->login_presented = presented;
 }
 
-void core_set_scim_certificate(struct core *core, struct validity shown)
+void core_set_scim_certificate(struct core *core, struct validity presented)
 {
-    core->scim_shown = shown;
+    core->scim_presented = presented;
 }
 
 const char *core_reload_error(const struct core *core)
@@ -42,12 +42,12 @@ void core_set_reload_error(struct core *core, enum core_certificate which, const
  * ports. */
 static int64_t soonest_left_s(const struct core *core, struct validity own)
 {
-    const struct validity more[] = {core->login_signer, core->login_shown};
+    const struct validity more[] = {core->login_signer, core->login_presented};
     int64_t soonest_s = left_s(own);
     for (size_t i = 0; i < ARRAY_LEN(more) && core->config.login.host[0] != '\0'; i++)
         soonest_s = left_s(more[i]) < soonest_s ? left_s(more[i]) : soonest_s;
-    return core->config.scim.host[0] != '\0' && left_s(core->scim_shown) < soonest_s ? left_s(core->scim_shown)
-                                                                                     : soonest_s;
+    return core->config.scim.host[0] != '\0' && left_s(core->scim_presented) < soonest_s ? left_s(core->scim_presented)
+                                                                                         : soonest_s;
 }
 
 static void check_login_certificates(const struct core *core)
@@ -57,7 +57,7 @@ static void check_login_certificates(const struct core *core)
         return;
     expiry_warn_if_near(EXPIRY_OWN, config->login_signer, core->login_signer);
     if (config->login_certificate[0] != '\0')
-        expiry_warn_if_near(EXPIRY_OWN, config->login_certificate, core->login_shown);
+        expiry_warn_if_near(EXPIRY_OWN, config->login_certificate, core->login_presented);
 }
 
 static void check_peer_certificates(const struct core *core)
@@ -90,7 +90,7 @@ void core_certificates_check(struct core *core)
     expiry_warn_if_near(EXPIRY_OWN, core->config.certificate, own);
     check_login_certificates(core);
     if (core->config.scim.host[0] != '\0' && core->config.scim_certificate[0] != '\0')
-        expiry_warn_if_near(EXPIRY_OWN, core->config.scim_certificate, core->scim_shown);
+        expiry_warn_if_near(EXPIRY_OWN, core->config.scim_certificate, core->scim_presented);
     expiry_warn_if_near(EXPIRY_CA, core->config.ca_file, ca);
     check_peer_certificates(core);
     metric_set(METRIC_CLIENTS_LEFT_S, expiry_clients_left_s());

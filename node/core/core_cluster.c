@@ -170,10 +170,11 @@ void core_cluster_status(struct core_call *call)
     if (replica_short_of_space(call->core->replica, full_nodes, sizeof full_nodes))
         (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
                        "new grants are refused until most nodes have free disk space: %s", full_nodes);
-    const char *why = core_lease_loss_reason(call->core);
-    if (why != NULL)
+    const char *reason = core_lease_loss_reason(call->core);
+    if (reason != NULL)
         (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
-                       "enforcement points at node %" PRIu64 " deny all access: %s", call->core->config.node_id, why);
+                       "enforcement points at node %" PRIu64 " deny all access: %s", call->core->config.node_id,
+                       reason);
     const char *rejected = core_reload_error(call->core);
     if (rejected != NULL && (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0)
         (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
@@ -192,7 +193,7 @@ void core_cluster_status(struct core_call *call)
 
 void core_cluster_roles(struct core_call *call)
 {
-    struct position position = core_call_position(call);
+    struct response_position position = core_call_position(call);
     struct role_binding binding;
     if ((call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0) {
         core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators and auditors may list roles");
@@ -200,7 +201,7 @@ void core_cluster_roles(struct core_call *call)
     }
     lapse_result result = PROTO_ENCODE(&call->response, list_roles_response, PROTO_POSITION(position));
     for (uint32_t i = 0; lapse_is_ok(result) && store_role_at(core_call_store(call), i, &binding); i++)
-        result = PROTO_ENCODE_ITEM(&call->response, role_binding, ANSWER_LIST_ROLES_RESPONSE_BINDINGS, &binding);
+        result = PROTO_ENCODE_ITEM(&call->response, role_binding, API_FIELD_LIST_ROLES_RESPONSE_BINDINGS, &binding);
     core_call_finish(call, result);
 }
 
@@ -239,12 +240,12 @@ static bool may_change_members(struct core_call *call)
 }
 
 /* Responds to a membership change. `begun` is the replica's result, whose error message is already in call->error. */
-static void answer_change(struct core_call *call, lapse_result begun, const pb_msgdesc_t *type, const void *message)
+static void respond_to_change(struct core_call *call, lapse_result begun, const pb_msgdesc_t *type, const void *message)
 {
     if (lapse_is_ok(begun))
         core_call_finish(call, proto_encode(type, message, &call->response));
     else
-        core_call_answer(call);
+        core_call_respond(call);
 }
 
 /* A transfer takes a round trip and an election. libraft aborts it after an election timeout. */
@@ -252,7 +253,7 @@ void core_cluster_transfer(struct core_call *call)
 {
     struct core *core = call->core;
     if (!core_may_change_cluster(call)) {
-        core_call_answer(call);
+        core_call_respond(call);
     } else if (core->transfer != NULL) {
         core_call_refuse(call, LAPSE_FAILED_PRECONDITION,
                          "a leadership transfer is already in progress: check `lapse cluster status`");
@@ -260,7 +261,7 @@ void core_cluster_transfer(struct core_call *call)
         const lapse_v1_TransferLeadershipResponse message = {call->node.id};
         core_call_finish(call, proto_encode(lapse_v1_TransferLeadershipResponse_fields, &message, &call->response));
     } else if (!lapse_is_ok(replica_transfer(core->replica, call->node.id, &call->error))) {
-        core_call_answer(call);
+        core_call_respond(call);
     } else {
         core->transfer = call;
         core->transfer_until_ms = core_handover_until_ms(core);
@@ -304,7 +305,7 @@ void core_cluster_prefer(struct core_call *call)
                              preference.nodes[i].id);
     }
     if (!may) {
-        core_call_answer(call);
+        core_call_respond(call);
         return;
     }
     call->write_begun_us = clock_boot_us();
@@ -326,7 +327,7 @@ void core_cluster_add_node(struct core_call *call)
     const lapse_v1_AddNodeResponse message = {.started = true};
     char address[HOST_PORT_SIZE];
     if (!may_change_members(call)) {
-        core_call_answer(call);
+        core_call_respond(call);
         return;
     }
     CHECK(slice_to_cstr(call->node.address, address, sizeof address));
@@ -343,7 +344,7 @@ void core_cluster_add_node(struct core_call *call)
                            call->node.id);
     else
         begun = replica_add(call->core->replica, call->node.id, address, &call->error);
-    answer_change(call, begun, lapse_v1_AddNodeResponse_fields, &message);
+    respond_to_change(call, begun, lapse_v1_AddNodeResponse_fields, &message);
 }
 
 /* Returns whether a majority of the voters that remain without node `id` is connected, and otherwise refuses the call.
@@ -355,12 +356,12 @@ static bool leaves_majority(struct core_call *call, uint64_t id)
     uint32_t n = replica_members(core->replica, &members), voters = 0, up = 0;
     bool votes = false;
     for (uint32_t i = 0; i < n; i++) {
-        bool answers = members[i].id == core->config.node_id || peers_is_up(core->peers, members[i].id, true);
+        bool is_reachable = members[i].id == core->config.node_id || peers_is_up(core->peers, members[i].id, true);
         if (members[i].role != REPLICA_VOTER)
             continue;
         votes = votes || members[i].id == id;
         voters += members[i].id != id;
-        up += members[i].id != id && answers;
+        up += members[i].id != id && is_reachable;
     }
     if (!votes || voters == 0 || 2 * up > voters)
         return true;
@@ -369,7 +370,7 @@ static bool leaves_majority(struct core_call *call, uint64_t id)
         "without node %" PRIu64 ", only %" PRIu32 " of %" PRIu32
         " voters would be reachable and the cluster would lose its quorum: recover an unreachable node first",
         id, up, voters);
-    core_call_answer(call);
+    core_call_respond(call);
     return false;
 }
 
@@ -377,8 +378,8 @@ void core_cluster_remove_node(struct core_call *call)
 {
     const lapse_v1_RemoveNodeResponse message = {.started = true};
     if (!may_change_members(call))
-        core_call_answer(call);
+        core_call_respond(call);
     else if (leaves_majority(call, call->node.id))
-        answer_change(call, replica_remove(call->core->replica, call->node.id, &call->error),
-                      lapse_v1_RemoveNodeResponse_fields, &message);
+        respond_to_change(call, replica_remove(call->core->replica, call->node.id, &call->error),
+                          lapse_v1_RemoveNodeResponse_fields, &message);
 }

@@ -28,13 +28,13 @@ struct search {
     uint32_t n_near;
 };
 
-/* Returns whether the stored name `shown` matches the name that is searched for. `shown` may be a principal pattern,
+/* Returns whether the stored name `stored` matches the name that is searched for. `stored` may be a principal pattern,
  * which does not count as a match for each name that it covers. */
-static bool is_match(const struct search *search, struct slice shown)
+static bool is_match(const struct search *search, struct slice stored)
 {
     if (search->kind == LOCK_RESOURCE)
-        return resource_overlaps(search->name, shown);
-    return principal_matches(search->name, shown);
+        return resource_overlaps(search->name, stored);
+    return principal_matches(search->name, stored);
 }
 
 static void keep_near(struct search *search, const char *name, size_t distance)
@@ -54,20 +54,20 @@ static void keep_near(struct search *search, const char *name, size_t distance)
     CHECK(slice_to_cstr(slice_str(name), search->near[at].name, sizeof search->near[at].name));
 }
 
-static void visit_name(void *arg, struct slice shown)
+static void visit_name(void *arg, struct slice stored)
 {
     struct search *search = arg;
     struct suggestion suggestion = {.typed = search->typed};
     char name[LIMIT_PRINCIPAL + 1];
-    search->known = search->known || is_match(search, shown);
-    if (search->known || !slice_to_cstr(shown, name, sizeof name) || shown.data[shown.len - 1] == '*')
+    search->known = search->known || is_match(search, stored);
+    if (search->known || !slice_to_cstr(stored, name, sizeof name) || stored.data[stored.len - 1] == '*')
         return;
     suggest_offer(&suggestion, name);
     if (suggest_name(&suggestion) != NULL)
         keep_near(search, name, suggestion.distance);
 }
 
-static void answer_search(struct core_call *call, const struct search *search)
+static void respond_to_search(struct core_call *call, const struct search *search)
 {
     lapse_v1_FindResponse *message = mem_calloc(1, sizeof *message);
     uint32_t roles = search->kind == LOCK_SUBJECT ? store_roles_of(core_call_store(call), search->name) : 0;
@@ -108,7 +108,7 @@ void core_find(struct core_call *call)
             while (scope_next(&point.scope, &pattern))
                 search.known = search.known || resource_covers(search.name, pattern);
     }
-    answer_search(call, &search);
+    respond_to_search(call, &search);
 }
 
 /* Enforcers may call this, because enforcement points receive all locks anyway. */

@@ -96,8 +96,8 @@ static bool measure_member(struct core *core, uint64_t id, struct health_peer *p
 {
     const struct replica_peer_status status = replica_get_peer_status(core->replica, id);
     struct peer_last_hello hello = {0};
-    if (peer->id != id || peer->life != status.life)
-        *peer = (struct health_peer){.id = id, .life = status.life, .started_ms = core->health.round_ms};
+    if (peer->id != id || peer->incarnation != status.incarnation)
+        *peer = (struct health_peer){.id = id, .incarnation = status.incarnation, .started_ms = core->health.round_ms};
     /* A response may have arrived unread during a pause of this node, so a late round adds no waiting time. */
     if (status.awaited_us != peer->awaited_us)
         peer->waited_ms = core->health.was_late ? 0 : core->health.round_ms - status.awaited_us / 1000;
@@ -149,7 +149,8 @@ static void fill_peer(const struct core *core, uint64_t term, const struct healt
     member->is_connected = peers_last_hello(core->peers, member->id, &hello);
     if (!member->is_connected)
         return;
-    member->is_new = peer->life != status.life || core->health.round_ms - peer->started_ms < NEW_MEMBER_MS;
+    member->is_new =
+        peer->incarnation != status.incarnation || core->health.round_ms - peer->started_ms < NEW_MEMBER_MS;
     member->overdue_ms = compute_overdue_ms(peer, &status);
     member->round_trip_us = status.round_trip_us;
     member->health = hello.health;

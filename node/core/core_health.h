@@ -16,8 +16,8 @@ struct core;
 
 /* The response times of another member. */
 struct health_peer {
-    uint64_t id, life;
-    int64_t started_ms;      /* Boot time at which its process `life` was first observed. */
+    uint64_t id, incarnation;
+    int64_t started_ms;      /* Boot time at which its process `incarnation` was first observed. */
     int64_t awaited_us;      /* replica_peer_status.awaited_us in the last round. */
     int64_t waited_ms;       /* Time for which that response has been awaited, without the pauses of this node. */
     uint64_t overdue_rounds; /* Bit i is set if its response was overdue i rounds ago. */

@@ -46,8 +46,8 @@ struct hook {
     uint64_t start; /* Start revision for a webhook without a committed cursor, or 0 if not set yet. */
     /* Revision of the newest signed head that the audit query has returned. Signed heads are not delivered. */
     uint64_t head;
-    uint64_t taken;    /* This leader has delivered or skipped all revisions up to this one. */
-    uint64_t asked;    /* Last revision that the batch covers. */
+    uint64_t taken;          /* This leader has delivered or skipped all revisions up to this one. */
+    uint64_t batch_revision; /* Last revision that the batch covers. */
     struct buf batch;  /* The audit records to deliver: a list of TailResponse messages, each encoded as field 1. */
     size_t at;         /* Read offset in `batch`. */
     bool has_advanced; /* An event was delivered or dropped since the last commit. */
@@ -117,7 +117,7 @@ static void on_committed(struct replica_write *write, const struct store_outcome
         if (!hook->comes_again && !hook->core->closing) {
             hook->comes_again = true;
             hook->again.run = on_again;
-            mailbox_answer(&hook->core->mailbox, &hook->again);
+            mailbox_post_response(&hook->core->mailbox, &hook->again);
         }
         return;
     }
@@ -264,12 +264,12 @@ static const char unreadable[] = "cannot format the audit record: it is damaged 
 /* Starts the delivery of a record. Returns false if the record is skipped. */
 static bool deliver_record(struct hook *hook, const struct record *record)
 {
-    const struct hook_record told = {
+    const struct hook_record hook_record = {
         .cluster = hook->core->cluster, .epoch = record->epoch, .revision = record->revision, .event = record->event};
     hook->current = record->revision;
     hook->current_ms = time_of(record->event);
-    switch (
-        hook_body_make(hook->options, &told, clock_wall_ms() / 1000, &hook->delivery.headers, &hook->delivery.body)) {
+    switch (hook_body_make(hook->options, &hook_record, clock_wall_ms() / 1000, &hook->delivery.headers,
+                           &hook->delivery.body)) {
     case HOOK_BODY_READY:
         start_delivery(hook);
         return true;
@@ -321,7 +321,7 @@ static bool deliver_digest(struct hook *hook)
         return false;
     if (hook->gather_until_revision == 0)
         hook->gather_until_revision = store_revision(replica_store(hook->core->replica));
-    if (hook->asked < hook->gather_until_revision)
+    if (hook->batch_revision < hook->gather_until_revision)
         return false;
     hook_digest_write(&hook->digest, hook->options, &hook->delivery.headers, &hook->delivery.body);
     start_delivery(hook);
@@ -330,7 +330,7 @@ static bool deliver_digest(struct hook *hook)
 
 /* --- Database ----------------------------------------------------------------------------------------------------- */
 
-static void on_answered(struct mail *mail)
+static void on_core_response(struct mail *mail)
 {
     struct hook *hook = CONTAINER_OF(mail, struct hook, job.mail);
     hook->stage = HOOK_IDLE;
@@ -339,13 +339,13 @@ static void on_answered(struct mail *mail)
     hook->at = 0;
     if (hook->job.error.code == LAPSE_OK) {
         CHECK(lapse_is_ok(buf_append(&hook->batch, hook->job.response.data, hook->job.response.len)));
-        hook->asked = hook->job.revision;
+        hook->batch_revision = hook->job.revision;
         hook->stalls = 0;
     } else if (hook->job.error.code == LAPSE_OUT_OF_RANGE) {
         log_error("webhook: skipping undelivered events that the audit database no longer retains",
                   LOG_STR("webhook", hook->options->name), LOG_U64("first", hook->job.cursor),
                   LOG_U64("last", hook->job.revision));
-        hook->asked = hook->job.revision;
+        hook->batch_revision = hook->job.revision;
     } else {
         /* A timeout without new events is normal. A database that lags or lacks records is reported. */
         bool lacks = store_revision(replica_store(hook->core->replica)) >= hook->job.cursor;
@@ -361,14 +361,14 @@ static void query_database(struct hook *hook)
 {
     struct lapse_error error;
     audit_job_init(&hook->job, AUDIT_TAIL);
-    hook->job.mail.run = on_answered;
+    hook->job.mail.run = on_core_response;
     hook->job.reply_to = &hook->core->mailbox;
     hook->job.filter.types = hook->options->types;
     hook->job.cursor = hook->taken + 1;
     hook->job.head_seen = hook->head;
     hook->job.page = BATCH;
     hook->job.deadline_us = clock_boot_us() + QUERY_TIMEOUT_US;
-    hook->asked = hook->taken;
+    hook->batch_revision = hook->taken;
     if (audit_submit(core_audit(hook->core), &hook->job)) {
         hook->stage = HOOK_QUERYING;
         return;
@@ -386,7 +386,7 @@ static void reset_hook(struct hook *hook)
         audit_abandon(core_audit(hook->core), &hook->job);
     buf_clear(&hook->batch);
     hook->at = 0;
-    hook->taken = hook->asked = hook->start = 0;
+    hook->taken = hook->batch_revision = hook->start = 0;
     hook_digest_clear(&hook->digest);
     hook->gather_until_revision = 0;
     hook->has_advanced = false;
@@ -399,7 +399,7 @@ static void finish_batch(struct hook *hook)
 {
     bool known = false;
     uint64_t done = get_committed_cursor(hook, &known);
-    hook->taken = hook->taken > hook->asked ? hook->taken : hook->asked;
+    hook->taken = hook->taken > hook->batch_revision ? hook->taken : hook->batch_revision;
     if (!known) {
         commit_cursor(hook, hook->start);
     } else if (hook->digest.n == 0 && hook->taken > done &&
@@ -537,14 +537,14 @@ static void replace_when_idle(struct core *core)
 
 void core_hooks_housekeep(struct core *core)
 {
-    int64_t in_place = 0;
+    int64_t installed = 0;
     for (uint32_t i = 0; i < core->hooks->config.n; i++) {
         bool known = false;
         step_hook(&core->hooks->hooks[i]);
         (void)get_committed_cursor(&core->hooks->hooks[i], &known);
-        in_place += known;
+        installed += known;
     }
-    metric_set(METRIC_WEBHOOKS, in_place);
+    metric_set(METRIC_WEBHOOKS, installed);
     if (core->hooks->replaced && !core->closing)
         replace_when_idle(core);
 }

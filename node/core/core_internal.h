@@ -46,8 +46,8 @@ struct core {
     uint64_t list_salt; /* Random. Distinguishes this process's page tokens from those of other nodes and runs. */
     struct peers *peers;
     /* Validity periods of the login port's signing certificate and server certificate. */
-    struct validity login_signer, login_shown;
-    struct validity scim_shown;
+    struct validity login_signer, login_presented;
+    struct validity scim_presented;
     char reload_errors[CORE_CERTIFICATES][LAPSE_ERROR_MESSAGE_SIZE]; /* See core_set_reload_error. */
     core_scim_clients_cb on_scim_clients;                            /* NULL if there is no SCIM port. */
     void *on_scim_clients_arg;
@@ -172,8 +172,8 @@ int64_t core_handover_until_ms(const struct core *core);
 /* Returns false if no quorum has responded for longer than an election takes. Calls that need a quorum are then refused
  * at once, so that clients move to another node. */
 bool core_has_quorum(const struct core *core);
-/* Updates readiness. `answered` means that a quorum has responded. A node with a stalled disk is never ready. */
-void core_set_ready(const struct core *core, bool answered);
+/* Updates readiness. `has_quorum` means that a quorum has responded. A node with a stalled disk is never ready. */
+void core_set_ready(const struct core *core, bool has_quorum);
 
 /* core_disk.c: checks whether the log's disk is stalled. Called every 100 ms. */
 void core_disk_check(struct core *core);
@@ -230,14 +230,14 @@ void core_issuer_try(struct core_call *call);
 void core_call_run(struct mail *mail);
 /* Runs a queued call, with `call->time_ms` as the current cluster time. */
 void core_call_run_now(struct core_call *call);
-/* core_call_answer is the only function that returns a call to its edge. core_call_refuse and core_call_finish fill in
+/* core_call_respond is the only function that returns a call to its edge. core_call_refuse and core_call_finish fill in
  * the response and then call it. `encoded` is the encoder's result. Do not access the call afterwards, because another
  * thread may have freed it. */
-void core_call_answer(struct core_call *call);
+void core_call_respond(struct core_call *call);
 void core_call_refuse(struct core_call *call, enum lapse_code code, const char *message);
 void core_call_finish(struct core_call *call, lapse_result encoded);
 const struct store *core_call_store(const struct core_call *call);
-struct position core_call_position(const struct core_call *call);
+struct response_position core_call_position(const struct core_call *call);
 /* Stamps the response with the store's current epoch and revision, and with `time_ms`. */
 void core_call_set_now(struct core_call *call, int64_t time_ms);
 
@@ -245,7 +245,7 @@ void core_call_set_now(struct core_call *call, int64_t time_ms);
 void core_issuers_list(struct core_call *call);
 void core_login_find(struct core_call *call);
 void core_login_begin(struct core_call *call);
-void core_login_answer(struct core_call *call);
+void core_login_respond(struct core_call *call);
 void core_login_refused(struct core_call *call);
 
 /* Runs a call's command as `principal`, or as the cluster itself if `principal` is empty. */

@@ -90,10 +90,10 @@ static void io_admitted(void *arg, void *owner, uint64_t revision, bool again)
     core_point_on_admitted(owner, revision);
 }
 
-static void io_ended(void *arg, void *owner, enum lease_end why)
+static void io_ended(void *arg, void *owner, enum lease_end reason)
 {
     (void)arg;
-    core_point_on_ended(owner, why);
+    core_point_on_ended(owner, reason);
 }
 
 static const struct lease_node_io node_io = {.send = io_send,
@@ -111,7 +111,8 @@ void core_lease_open(struct core *core)
     int64_t now_us = clock_boot_us();
     core->lease = mem_calloc(1, sizeof *core->lease);
     core->lease->held_us = now_us;
-    core->lease->node = lease_node_new(core->config.node_id, replica_life(core->replica), NULL, now_us, &node_io, core);
+    core->lease->node =
+        lease_node_new(core->config.node_id, replica_incarnation(core->replica), NULL, now_us, &node_io, core);
     renewal_source_init(&core->points.renewals, read_clock, NULL);
     lease_node_share(core->lease->node, &core->points.renewals);
     core->lease->leader = lease_leader_new(NULL, now_us, LEASE_BROKEN_NOTHING, &leader_io, core);
@@ -162,11 +163,11 @@ void core_lease_on_members(struct core *core, const struct replica_member *membe
     lease_leader_set_members(core->lease->leader, ids, n, clock_boot_us());
 }
 
-void core_lease_on_frame(void *arg, uint64_t from, uint64_t life, uint64_t term, struct slice frame)
+void core_lease_on_frame(void *arg, uint64_t from, uint64_t incarnation, uint64_t term, struct slice frame)
 {
     const struct core *core = arg;
     if (lease_frame_for_leader(frame))
-        lease_leader_receive(core->lease->leader, from, life, term, frame, clock_boot_us());
+        lease_leader_receive(core->lease->leader, from, incarnation, term, frame, clock_boot_us());
     else
         lease_node_receive(core->lease->node, from, term, frame, clock_boot_us());
 }
@@ -306,11 +307,11 @@ static void log_missing_lease(struct core *core, const struct lease_node_status 
 {
     struct core_lease *lease = core->lease;
     lease->held_us = node->holds_lease ? now_us : lease->held_us;
-    const char *why = core_lease_loss_reason(core);
-    if (why != NULL && !lease->is_loss_logged && node->streams > 0) {
+    const char *reason = core_lease_loss_reason(core);
+    if (reason != NULL && !lease->is_loss_logged && node->streams > 0) {
         lease->is_loss_logged = true;
         log_warn("enforcement points at this node deny all access because the node cannot renew their leases",
-                 LOG_STR("reason", why));
+                 LOG_STR("reason", reason));
     } else if (node->holds_lease && lease->is_loss_logged) {
         lease->is_loss_logged = false;
         log_info("this node renews the leases of its enforcement points again");

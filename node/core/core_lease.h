@@ -23,7 +23,7 @@ void core_lease_free(struct core *core);
 /* Callbacks from the replica's observer. */
 void core_lease_on_leadership(struct core *core, enum replica_state state, uint64_t leader, uint64_t term);
 void core_lease_on_members(struct core *core, const struct replica_member *members, uint32_t n);
-void core_lease_on_frame(void *core, uint64_t from, uint64_t life, uint64_t term, struct slice frame);
+void core_lease_on_frame(void *core, uint64_t from, uint64_t incarnation, uint64_t term, struct slice frame);
 void core_lease_on_applied(void *core, uint64_t index, const struct command *command,
                            const struct store_outcome *outcome);
 void core_lease_on_store_replaced(struct core *core);
@@ -53,7 +53,7 @@ int64_t core_lease_time_us(const struct core *core);
 /* core_point.c: these functions handle lease_node's callbacks for a stream, send the admissions that waited for the
  * store to apply a revision, and close all streams. */
 void core_point_on_admitted(struct core_point *point, uint64_t revision);
-void core_point_on_ended(struct core_point *point, enum lease_end why);
+void core_point_on_ended(struct core_point *point, enum lease_end reason);
 void core_points_applied(struct core *core);
 void core_points_end(struct core *core);
 

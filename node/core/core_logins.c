@@ -19,21 +19,21 @@ void core_issuers_list(struct core_call *call)
     core_objects_list(call);
 }
 
-static void answer_with(struct core_call *call, const struct object *object)
+static void respond_with(struct core_call *call, const struct object *object)
 {
     struct login login;
-    bool lives = object != NULL && lapse_is_ok(login_decode(object->value, true, &login, NULL)) &&
-                 store_login_is_live(core_call_store(call), login.subject, login.key);
-    if (lives)
+    bool is_live = object != NULL && lapse_is_ok(login_decode(object->value, true, &login, NULL)) &&
+                   store_login_is_live(core_call_store(call), login.subject, login.key);
+    if (is_live)
         CHECK(lapse_is_ok(buf_append(&call->response, object->value.data, object->value.len)));
     else
         (void)lapse_fail(&call->error, LAPSE_UNAUTHENTICATED, LOGIN_HAS_ENDED);
-    core_call_answer(call);
+    core_call_respond(call);
 }
 
 void core_login_find(struct core_call *call)
 {
-    answer_with(call, store_object(core_call_store(call), OBJECT_LOGIN, call->scan.prefix));
+    respond_with(call, store_object(core_call_store(call), OBJECT_LOGIN, call->scan.prefix));
 }
 
 /* --- Names that already have roles -------------------------------------------------------------------------------- */
@@ -63,7 +63,7 @@ static void refuse_name(struct core_call *call, const struct login *login, uint3
     log_warn("login refused: the name has roles, so an operator must first assign it to this identity",
              LOG_SLICE("principal", login->subject), LOG_STR("roles", names), LOG_SLICE("issuer", login->issuer),
              LOG_SLICE("account", login->issuer_subject));
-    core_call_answer(call);
+    core_call_respond(call);
 }
 
 /* --- Workload tokens ---------------------------------------------------------------------------------------------- */
@@ -73,20 +73,20 @@ static const struct object *find_existing_login(const struct core_call *call, co
 {
     const struct store *store = core_call_store(call);
     char name[LOGIN_NAME_SIZE];
-    struct login living;
-    bool lives = login->token.len > 0 && store_login(store, login->subject, login->key, &living) &&
-                 slice_equal(living.token, login->token);
-    return lives ? store_object(store, OBJECT_LOGIN, login_name(login->subject, login->key, name)) : NULL;
+    struct login live_login;
+    bool is_live = login->token.len > 0 && store_login(store, login->subject, login->key, &live_login) &&
+                   slice_equal(live_login.token, login->token);
+    return is_live ? store_object(store, OBJECT_LOGIN, login_name(login->subject, login->key, name)) : NULL;
 }
 
 static void begin_login(struct core_call *call, const struct login *login)
 {
-    const struct object *living = find_existing_login(call, login);
+    const struct object *live_login = find_existing_login(call, login);
     uint32_t roles = roles_of_claimed_name(call, login->subject);
     if (roles != 0) {
         refuse_name(call, login, roles);
-    } else if (living != NULL) {
-        answer_with(call, living);
+    } else if (live_login != NULL) {
+        respond_with(call, live_login);
     } else {
         core_call_write_as(call, (struct slice){0});
     }
@@ -103,14 +103,14 @@ static int by_name(const void *a, const void *b)
 static struct slice *groups_of(struct slice joined, uint32_t *n)
 {
     struct slice *groups = NULL, group;
-    uint32_t capacity = 0, kept = 0;
+    uint32_t capacity = 0, n_unique = 0;
     for (*n = 0; scope_next(&joined, &group); groups[(*n)++] = group)
         ARRAY_GROW(groups, *n, capacity);
     qsort(groups, *n, sizeof *groups, by_name);
     for (uint32_t i = 0; i < *n; i++)
-        if (kept == 0 || !slice_equal(groups[kept - 1], groups[i]))
-            groups[kept++] = groups[i];
-    *n = kept;
+        if (n_unique == 0 || !slice_equal(groups[n_unique - 1], groups[i]))
+            groups[n_unique++] = groups[i];
+    *n = n_unique;
     return groups;
 }
 
@@ -140,14 +140,14 @@ static bool choose_groups(const struct core_call *call, struct login *login)
 /* Selects the groups for a renewal: the login keeps its current groups, except for those that the person has left. */
 static bool keep_groups(const struct core_call *call, struct login *login)
 {
-    struct login living;
+    struct login live_login;
     uint32_t n;
-    if (!store_login(core_call_store(call), store_login_subject(core_call_store(call), login), login->key, &living))
+    if (!store_login(core_call_store(call), store_login_subject(core_call_store(call), login), login->key, &live_login))
         return false;
     struct slice *groups = groups_of(call->groups, &n);
     login->n_groups = 0;
-    for (uint32_t i = 0; i < living.n_groups; i++) {
-        const struct slice *still = bsearch(&living.groups[i], groups, n, sizeof *groups, by_name);
+    for (uint32_t i = 0; i < live_login.n_groups; i++) {
+        const struct slice *still = bsearch(&live_login.groups[i], groups, n, sizeof *groups, by_name);
         if (still != NULL)
             login->groups[login->n_groups++] = *still;
     }
@@ -186,7 +186,7 @@ void core_login_begin(struct core_call *call)
         CHECK(lapse_is_ok(login_decode(command_get_object(&command), false, &login, NULL)));
     if (command.type != COMMAND_LOG_OUT && call->groups.len > 0 &&
         !lapse_is_ok(replace_groups(call, &command, &login))) {
-        core_call_answer(call);
+        core_call_respond(call);
         return;
     }
     if (command.type == COMMAND_LOG_IN)
@@ -208,23 +208,23 @@ void core_login_refused(struct core_call *call)
         log_warn("login refused", LOG_SLICE("principal", login.subject), LOG_SLICE("issuer", login.issuer),
                  LOG_SLICE("account", login.issuer_subject), LOG_STR("reason", call->error.message));
     }
-    core_call_answer(call);
+    core_call_respond(call);
 }
 
 /* Responds to a committed command with the login as stored, which includes its expiry. */
-void core_login_answer(struct core_call *call)
+void core_login_respond(struct core_call *call)
 {
     char name[LOGIN_NAME_SIZE];
     struct command command;
     struct login login;
     CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), &command)));
     if (command.type == COMMAND_LOG_OUT) {
-        core_call_answer(call);
+        core_call_respond(call);
         return;
     }
     CHECK(lapse_is_ok(login_decode(command_get_object(&command), false, &login, NULL)));
     struct slice subject = store_login_subject(core_call_store(call), &login);
-    answer_with(call, store_object(core_call_store(call), OBJECT_LOGIN, login_name(subject, login.key, name)));
+    respond_with(call, store_object(core_call_store(call), OBJECT_LOGIN, login_name(subject, login.key, name)));
 }
 
 /* --- Testing an issuer -------------------------------------------------------------------------------------------- */
@@ -235,7 +235,7 @@ void core_on_try_issuer(struct core *core, core_issuer_trial trial, void *arg)
     core->try_issuer_arg = arg;
 }
 
-static void answer_trial(struct core_call *call, bool login, const char *fault)
+static void respond_to_trial(struct core_call *call, bool login, const char *fault)
 {
     lapse_v1_TryIssuerResponse message = {.node_id = call->core->config.node_id, .login = login};
     (void)snprintf(message.error, sizeof message.error, "%s", fault);
@@ -244,20 +244,20 @@ static void answer_trial(struct core_call *call, bool login, const char *fault)
 
 void core_issuer_tried(struct core_call *call, const char *fault)
 {
-    answer_trial(call, true, fault);
+    respond_to_trial(call, true, fault);
 }
 
 /* Returns whether an issuer of this name exists with a different URL. A node finds the client secret by the issuer's
  * name, so testing a changed URL would send the secret to that address without leaving an audit record. */
 static bool has_another_url(const struct store *store, const struct issuer *issuer)
 {
-    struct issuer *in_place;
+    struct issuer *was_installed;
     const struct object *object = store_object(store, OBJECT_ISSUER, issuer->name);
     if (object == NULL)
         return false;
-    CHECK(lapse_is_ok(issuer_decode(object->value, &in_place, NULL)));
-    bool another = !slice_equal(in_place->url, issuer->url);
-    issuer_free(in_place);
+    CHECK(lapse_is_ok(issuer_decode(object->value, &was_installed, NULL)));
+    bool another = !slice_equal(was_installed->url, issuer->url);
+    issuer_free(was_installed);
     return another;
 }
 
@@ -273,13 +273,14 @@ void core_issuer_try(struct core_call *call)
     }
     lapse_result result = issuer_decode(call->issuer, &issuer, &call->error);
     if (!lapse_is_ok(result))
-        core_call_answer(call);
+        core_call_respond(call);
     else if (core->try_issuer == NULL)
-        answer_trial(call, false, "");
+        respond_to_trial(call, false, "");
     else if (has_another_url(core_call_store(call), issuer))
-        answer_trial(call, true,
-                     "not tested: an issuer with this name already exists with a different url and may have a client "
-                     "secret. Use a different name");
+        respond_to_trial(
+            call, true,
+            "not tested: an issuer with this name already exists with a different url and may have a client "
+            "secret. Use a different name");
     else
         core->try_issuer(core->try_issuer_arg, issuer, call);
     issuer_free(issuer);

@@ -121,13 +121,13 @@ static lapse_result add_lifecycle(struct core_call *call)
 {
     const struct lifecycle_settings settings = store_lifecycle(core_call_store(call));
     struct wire_writer writer = wire_writer(&call->response);
-    lifecycle_settings_put(&writer, ANSWER_GET_LIFECYCLE_RESPONSE_SETTINGS, &settings);
+    lifecycle_settings_put(&writer, API_FIELD_GET_LIFECYCLE_RESPONSE_SETTINGS, &settings);
     return proto_written(&writer);
 }
 
 void core_objects_list(struct core_call *call)
 {
-    struct position position = core_call_position(call);
+    struct response_position position = core_call_position(call);
     struct slice last = {0};
     if (!sees_all(call) && call->scan.kind != OBJECT_POLICY && call->scan.kind != OBJECT_TASK && !list_own(call)) {
         core_call_refuse(call, LAPSE_PERMISSION_DENIED,

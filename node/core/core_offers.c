@@ -12,13 +12,13 @@ static void add_offer(void *arg, const struct offer *offer)
 {
     struct core_page *page = arg;
     if (lapse_is_ok(page->result))
-        page->result = PROTO_ENCODE_ITEM(&page->call->response, offer, ANSWER_LIST_OFFERS_RESPONSE_OFFERS, offer);
+        page->result = PROTO_ENCODE_ITEM(&page->call->response, offer, API_FIELD_LIST_OFFERS_RESPONSE_OFFERS, offer);
 }
 
 void core_offers_list(struct core_call *call)
 {
     const struct store_previewer previewer = {slice_str(call->principal), core_call_login(call)};
-    struct position position = core_call_position(call);
+    struct response_position position = core_call_position(call);
     struct core_page page = {.call = call};
     char token[sizeof((lapse_v1_ListOffersRequest *)0)->page_token] = "";
     page.result = PROTO_ENCODE(&call->response, list_offers_response, PROTO_POINT(position));
@@ -32,13 +32,13 @@ void core_offers_list(struct core_call *call)
 void core_offers_find(struct core_call *call)
 {
     const struct store_previewer previewer = {slice_str(call->principal), core_call_login(call)};
-    struct offer_result answer;
-    store_find_offer(core_call_store(call), &previewer, call->time_ms, &call->offer, &answer);
-    lapse_v1_FindOfferResponse message = {call->epoch, call->revision, call->time_ms, answer.missing};
-    message.uncovered = answer.uncovered;
-    (void)snprintf(message.message, sizeof message.message, "%s", answer.message);
-    for (; message.actions_count < answer.n_actions; message.actions_count++)
-        CHECK(slice_to_cstr(answer.actions[message.actions_count], message.actions[message.actions_count],
+    struct offer_result offers;
+    store_find_offer(core_call_store(call), &previewer, call->time_ms, &call->offer, &offers);
+    lapse_v1_FindOfferResponse message = {call->epoch, call->revision, call->time_ms, offers.missing};
+    message.uncovered = offers.uncovered;
+    (void)snprintf(message.message, sizeof message.message, "%s", offers.message);
+    for (; message.actions_count < offers.n_actions; message.actions_count++)
+        CHECK(slice_to_cstr(offers.actions[message.actions_count], message.actions[message.actions_count],
                             sizeof message.actions[0]));
     core_call_finish(call, proto_encode(lapse_v1_FindOfferResponse_fields, &message, &call->response));
 }

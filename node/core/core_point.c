@@ -32,7 +32,7 @@ struct core_point {
     void *owner;
     bool closed; /* No further callbacks are made. */
     struct mail open_mail, ended_mail, close_mail;
-    enum lease_end why;
+    enum lease_end reason;
 
     /* Owned by the core. */
     struct lease_stream *stream; /* NULL before the stream is opened and after it is closed. */
@@ -97,7 +97,7 @@ static void send_admitted(struct core_point *point)
     struct admitted *admitted = mem_alloc(sizeof *admitted);
     *admitted = (struct admitted){{.run = run_admitted}, point, point->admitted, point->was_admitted};
     point->was_admitted = true;
-    mailbox_answer(point->reply_to, &admitted->mail);
+    mailbox_post_response(point->reply_to, &admitted->mail);
 }
 
 static bool is_applied(const struct core_point *point)
@@ -142,15 +142,15 @@ static void run_ended(struct mail *mail)
 {
     struct core_point *point = CONTAINER_OF(mail, struct core_point, ended_mail);
     if (!point->closed)
-        point->handler.on_ended(point->owner, point->why);
+        point->handler.on_ended(point->owner, point->reason);
 }
 
-void core_point_on_ended(struct core_point *point, enum lease_end why)
+void core_point_on_ended(struct core_point *point, enum lease_end reason)
 {
     unlink_point(point);
-    point->why = why;
+    point->reason = reason;
     point->ended_mail.run = run_ended;
-    mailbox_answer(point->reply_to, &point->ended_mail);
+    mailbox_post_response(point->reply_to, &point->ended_mail);
 }
 
 /* Unlinks all points at shutdown, without notification. The edges have either closed their streams or never will. */
@@ -211,7 +211,7 @@ static void run_close(struct mail *mail)
         lease_node_close(node, stream, clock_boot_us());
     }
     point->close_mail.run = run_closed;
-    mailbox_answer(point->reply_to, &point->close_mail);
+    mailbox_post_response(point->reply_to, &point->close_mail);
 }
 
 void core_point_close(struct core_point *point)
@@ -219,7 +219,7 @@ void core_point_close(struct core_point *point)
     CHECK(!point->closed);
     point->closed = true;
     point->close_mail.run = run_close;
-    mailbox_answer(core_mailbox(point->core), &point->close_mail);
+    mailbox_post_response(core_mailbox(point->core), &point->close_mail);
 }
 
 /* --- Messages from a point ---------------------------------------------------------------------------------------- */
@@ -227,8 +227,8 @@ void core_point_close(struct core_point *point)
 struct queued {
     struct mail mail;
     struct core_point *point;
-    struct core_point_notice tell;
-    struct renewal pong;
+    struct core_point_notice notice;
+    struct lease_renewal pong;
 };
 
 static void run_pong(struct mail *mail)
@@ -237,14 +237,14 @@ static void run_pong(struct mail *mail)
     struct core_point *point = queued->point;
     atomic_fetch_sub(&point->n_in_flight, 1);
     if (!point->closed)
-        point->handler.on_pong(point->owner, queued->tell.sequence, queued->pong);
+        point->handler.on_pong(point->owner, queued->notice.sequence, queued->pong);
     free(queued);
 }
 
 static void run_point_message(struct mail *mail)
 {
     struct queued *queued = CONTAINER_OF(mail, struct queued, mail);
-    const struct core_point_notice *notice = &queued->tell;
+    const struct core_point_notice *notice = &queued->notice;
     struct lease_node *node = core_lease_node(queued->point->core); /* This may close the stream. */
     struct lease_stream *stream = queued->point->stream;
     if (stream != NULL && notice->type == POINT_PING) {
@@ -255,7 +255,7 @@ static void run_point_message(struct mail *mail)
         queued->pong.ttl_ms = point->waits ? 0 : lease_node_renew(node, point->stream, clock_boot_us());
         queued->pong.time_us = core_lease_time_us(point->core);
         queued->mail.run = run_pong;
-        mailbox_answer(point->reply_to, &queued->mail);
+        mailbox_post_response(point->reply_to, &queued->mail);
         return;
     }
     if (stream != NULL && notice->type == POINT_ACK)
@@ -266,9 +266,9 @@ static void run_point_message(struct mail *mail)
     free(queued);
 }
 
-struct renewal core_point_renew(struct core_point *point)
+struct lease_renewal core_point_renew(struct core_point *point)
 {
-    return atomic_load(&point->n_in_flight) == 0 ? renewal_gate_issue(&point->gate) : (struct renewal){0};
+    return atomic_load(&point->n_in_flight) == 0 ? renewal_gate_issue(&point->gate) : (struct lease_renewal){0};
 }
 
 bool core_point_notify(struct core_point *point, const struct core_point_notice *notice)
@@ -276,7 +276,7 @@ bool core_point_notify(struct core_point *point, const struct core_point_notice 
     struct queued *queued = mem_calloc(1, sizeof *queued);
     queued->mail.run = run_point_message;
     queued->point = point;
-    queued->tell = *notice;
+    queued->notice = *notice;
     atomic_fetch_add(&point->n_in_flight, 1);
     if (mailbox_add(core_mailbox(point->core), &queued->mail))
         return true;

@@ -25,8 +25,8 @@ struct core_point;
 
 struct core_point_handler {
     void (*on_admitted)(void *owner, uint64_t revision, bool again);
-    void (*on_pong)(void *owner, uint64_t sequence, struct renewal renewal);
-    void (*on_ended)(void *owner, enum lease_end why);
+    void (*on_pong)(void *owner, uint64_t sequence, struct lease_renewal renewal);
+    void (*on_ended)(void *owner, enum lease_end reason);
 };
 
 /* Opens a stream. Returns NULL if the core's mailbox is full. */
@@ -36,7 +36,7 @@ struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, 
 /* Renews the point's lease on the edge, in response to a ping (renewal_gate.h). If it returns no renewal, forward the
  * ping to the core. This function returns no renewal while an earlier message is in flight, because a pong confirms to
  * the point that everything before its ping has been processed. */
-struct renewal core_point_renew(struct core_point *point);
+struct lease_renewal core_point_renew(struct core_point *point);
 
 enum core_point_notice_type { POINT_PING, POINT_ACK, POINT_DEREGISTER };
 struct core_point_notice {

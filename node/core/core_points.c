@@ -38,7 +38,7 @@ static lapse_result add_points(struct core_call *call, char token[TOKEN_SIZE])
     for (; i < end && lapse_is_ok(result) && call->response.len < LIMIT_PAGE_BYTES; i++) {
         CHECK(store_point_at(store, i, &point));
         add_certificate(call->core, &point);
-        result = PROTO_ENCODE_ITEM(&call->response, point, ANSWER_LIST_POINTS_RESPONSE_POINTS, &point);
+        result = PROTO_ENCODE_ITEM(&call->response, point, API_FIELD_LIST_POINTS_RESPONSE_POINTS, &point);
     }
     token[0] = '\0';
     if (i > 0 && i < store_points(store))
@@ -63,13 +63,13 @@ static bool add_absent_point(void *arg, const struct exposure *exposure, struct 
                            .scope = exposure->scope,
                            .termination = TERMINATION_WHILE_RUNNING,
                            .absent_since_ms = exposure->since_ms};
-    page->result = PROTO_ENCODE_ITEM(&page->call->response, point, ANSWER_LIST_POINTS_RESPONSE_POINTS, &point);
+    page->result = PROTO_ENCODE_ITEM(&page->call->response, point, API_FIELD_LIST_POINTS_RESPONSE_POINTS, &point);
     return core_page_count_item(page);
 }
 
 void core_points_list(struct core_call *call)
 {
-    struct position position = core_call_position(call);
+    struct response_position position = core_call_position(call);
     char token[TOKEN_SIZE] = "";
     if ((call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0) {
         core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators and auditors may list enforcement points");
@@ -112,11 +112,11 @@ static bool add_exposure(void *arg, const struct exposure *exposure, struct slic
 {
     struct exposure_page *list = arg;
     if (list->is_restricted)
-        return add_summary_to(&list->page, ANSWER_LIST_EXPOSURES_RESPONSE_EXPOSURES, exposure);
+        return add_summary_to(&list->page, API_FIELD_LIST_EXPOSURES_RESPONSE_EXPOSURES, exposure);
     if (list->principal.len > 0 && !slice_equal(list->principal, exposure->principal))
         return true;
     list->page.result =
-        PROTO_ENCODE_ITEM(&list->page.call->response, exposure, ANSWER_LIST_EXPOSURES_RESPONSE_EXPOSURES, exposure);
+        PROTO_ENCODE_ITEM(&list->page.call->response, exposure, API_FIELD_LIST_EXPOSURES_RESPONSE_EXPOSURES, exposure);
     if (core_page_count_item(&list->page))
         return true;
     CHECK(slice_to_cstr(cursor, list->cursor, sizeof list->cursor));
@@ -125,7 +125,7 @@ static bool add_exposure(void *arg, const struct exposure *exposure, struct slic
 
 void core_exposures_list(struct core_call *call)
 {
-    struct position position = core_call_position(call);
+    struct response_position position = core_call_position(call);
     const bool sees_all = (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0;
     /* An enforcer may select exposures only by resource. A selector for a grant or a person would reveal which grants
      * and people are related. */
@@ -157,7 +157,7 @@ void core_exposures_list(struct core_call *call)
 /* Returns the requested part of the grant's resource. On a refusal, sets call->error and returns an empty slice. */
 static struct slice find_resource(struct core_call *call)
 {
-    struct slice asked = call->scan.filter.resource;
+    struct slice requested = call->scan.filter.resource;
     struct grant grant;
     struct lapse_error *error = &call->error;
     if (!store_get(core_call_store(call), call->grant, &grant) || !core_call_may_see(call, &grant))
@@ -167,12 +167,12 @@ static struct slice find_resource(struct core_call *call)
         (void)lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                          "the grant is %s: connection details are available only while a grant is ACTIVE",
                          grant_state_name(grant.state));
-    else if (asked.len > 0 && !resource_covers(grant.resource, asked))
+    else if (requested.len > 0 && !resource_covers(grant.resource, requested))
         (void)lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                          "the grant is for %.*s: specify a resource that it covers, or omit the resource",
                          (int)grant.resource.len, (const char *)grant.resource.data);
     else
-        return asked.len > 0 ? asked : grant.resource;
+        return requested.len > 0 ? requested : grant.resource;
     return (struct slice){0};
 }
 
@@ -188,16 +188,17 @@ static bool add_address(void *arg, const struct point *point)
     struct found *found = arg;
     if (point->address.len == 0 || point->fenced || point->synchronizing != found->synchronizing)
         return true;
-    found->result = PROTO_ENCODE_ITEM(&found->call->response, point_address, ANSWER_FIND_POINTS_RESPONSE_POINTS, point);
+    found->result =
+        PROTO_ENCODE_ITEM(&found->call->response, point_address, API_FIELD_FIND_POINTS_RESPONSE_POINTS, point);
     return lapse_is_ok(found->result) && ++found->n < LIMIT_POINTS_FOUND;
 }
 
 void core_points_find(struct core_call *call)
 {
-    struct position position = core_call_position(call);
+    struct response_position position = core_call_position(call);
     struct slice resource = find_resource(call);
     if (resource.len == 0) {
-        core_call_answer(call);
+        core_call_respond(call);
         return;
     }
     struct found found = {.call = call,
@@ -225,7 +226,7 @@ static void add_message(struct receipts *receipts, const struct receipt *message
 {
     if (receipts->n++ < LIMIT_PAGE && lapse_is_ok(receipts->result))
         receipts->result =
-            PROTO_ENCODE_ITEM(&receipts->call->response, receipt, ANSWER_GET_BARRIER_RESPONSE_RECEIPTS, message);
+            PROTO_ENCODE_ITEM(&receipts->call->response, receipt, API_FIELD_GET_BARRIER_RESPONSE_RECEIPTS, message);
 }
 
 static void add_receipt(void *arg, const struct receipt *receipt, struct slice point)
@@ -272,12 +273,12 @@ static void add_waiting(struct receipts *receipts, const struct barrier *barrier
 static bool add_summary(void *arg, const struct exposure *exposure, struct slice cursor)
 {
     (void)cursor;
-    return add_summary_to(arg, ANSWER_GET_BARRIER_RESPONSE_EXPOSURES, exposure);
+    return add_summary_to(arg, API_FIELD_GET_BARRIER_RESPONSE_EXPOSURES, exposure);
 }
 
 static lapse_result encode_barrier(struct core_call *call, const struct barrier *barrier)
 {
-    struct position position = core_call_position(call);
+    struct response_position position = core_call_position(call);
     struct receipts receipts = {.call = call, .result = lapse_ok()};
     lapse_result result =
         PROTO_ENCODE(&call->response, get_barrier_response, PROTO_POSITION(position), .barrier = barrier);
@@ -312,8 +313,8 @@ static bool may_see_barrier(const struct core_call *call, const struct barrier *
     struct grant grant;
     if (core_call_sees_all(call))
         return true;
-    struct grant_id asked = grant_id_is_zero(call->grant) ? barrier->grant : call->grant;
-    return !grant_id_is_zero(asked) && store_get(core_call_store(call), asked, &grant) &&
+    struct grant_id requested = grant_id_is_zero(call->grant) ? barrier->grant : call->grant;
+    return !grant_id_is_zero(requested) && store_get(core_call_store(call), requested, &grant) &&
            core_call_may_see(call, &grant);
 }
 

@@ -211,13 +211,13 @@ void core_refusals_at_edge(const struct core_call *rejected, const char *message
 
 /* --- Explain ------------------------------------------------------------------------------------------------------ */
 
-static void answer_explain(struct core_call *call)
+static void respond_to_explain(struct core_call *call)
 {
     const struct grant_query *rejected = &call->explain.query;
     int64_t at_ms = call->explain.at_ms, now_ms = call->time_ms;
     if (at_ms <= 0) /* The time is relative to now. */
         at_ms = at_ms < -now_ms ? 0 : now_ms + at_ms;
-    const struct refusals_query question = {rejected->subject, rejected->resource, rejected->action, at_ms};
+    const struct refusals_query query = {rejected->subject, rejected->resource, rejected->action, at_ms};
     struct explain_response head = {.epoch = call->epoch,
                                     .revision = call->revision,
                                     .time_ms = call->time_ms,
@@ -234,9 +234,9 @@ static void answer_explain(struct core_call *call)
     }
     struct wire_writer writer = wire_writer(&call->response);
     explain_response_write(&writer, &head);
-    uint32_t n = refusals_find(call->core->refusals->table, &question, found);
+    uint32_t n = refusals_find(call->core->refusals->table, &query, found);
     for (uint32_t i = 0; i < n; i++)
-        refusal_put(&writer, ANSWER_EXPLAIN_RESPONSE_REFUSALS, &found[i]);
+        refusal_put(&writer, API_FIELD_EXPLAIN_RESPONSE_REFUSALS, &found[i]);
     free(found);
     core_call_finish(call, proto_written(&writer));
 }
@@ -245,7 +245,7 @@ void core_explain(struct core_call *call)
 {
     bool own = slice_equal(call->explain.query.subject, slice_str(call->principal));
     if (own || (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0)
-        answer_explain(call);
+        respond_to_explain(call);
     else
         core_call_refuse(call, LAPSE_PERMISSION_DENIED,
                          "only operators and auditors may view the refusals of other principals: ask one of them, or "

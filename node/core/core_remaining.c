@@ -43,7 +43,7 @@ static void put_grant(struct wire_writer *writer, const struct grant *grant, str
         append_string(&actions, grant->actions[i]);
     }
     format_command(id, to_lock, &command);
-    remaining_grant_put(writer, ANSWER_REMAINING_ACCESS_GRANTS,
+    remaining_grant_put(writer, API_FIELD_REMAINING_ACCESS_GRANTS,
                         &(struct remaining_grant){.grant_id = slice_str(id),
                                                   .subject = grant->subject,
                                                   .resource = grant->resource,
@@ -90,7 +90,7 @@ lapse_result core_remaining_add(struct core_call *call, const struct barrier *ba
         [REMAINING_OTHER_POINTS] = "the lock revokes no grant, and does not affect other enforcement points",
     };
     struct remaining_list list = {.call = call, .writer = wire_writer(&call->response)};
-    const size_t mark = wire_begin(&list.writer, ANSWER_GET_BARRIER_RESPONSE_REMAINING);
+    const size_t mark = wire_begin(&list.writer, API_FIELD_GET_BARRIER_RESPONSE_REMAINING);
     const enum remaining_result result =
         store_barrier_remaining(core_call_store(call), barrier->id, call->time_ms, add_grant, &list);
     const struct slice reason =

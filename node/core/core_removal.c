@@ -58,11 +58,11 @@ bool core_was_removed(const struct core *core, uint64_t id, uint64_t directory_i
 
 void core_record_acceptance(struct core *core, uint64_t by)
 {
-    uint32_t kept = 0;
+    uint32_t n_retained = 0;
     for (uint32_t i = 0; i < core->n_rejecting_nodes; i++)
         if (core->rejecting_nodes[i] != by)
-            core->rejecting_nodes[kept++] = core->rejecting_nodes[i];
-    core->n_rejecting_nodes = kept;
+            core->rejecting_nodes[n_retained++] = core->rejecting_nodes[i];
+    core->n_rejecting_nodes = n_retained;
 }
 
 static bool is_rejected_by_majority(const struct core *core)

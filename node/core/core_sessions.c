@@ -38,14 +38,14 @@ static bool add_to_page(void *arg, const struct session *open)
     struct session session = *open;
     session.subject = grant.subject;
     session.resource = grant.resource;
-    page->result = PROTO_ENCODE_ITEM(&call->response, session, ANSWER_LIST_SESSIONS_RESPONSE_SESSIONS, &session);
+    page->result = PROTO_ENCODE_ITEM(&call->response, session, API_FIELD_LIST_SESSIONS_RESPONSE_SESSIONS, &session);
     return core_page_count_item(page);
 }
 
 void core_sessions_list(struct core_call *call)
 {
     struct core_page page = {.call = call};
-    struct position position = core_call_position(call);
+    struct response_position position = core_call_position(call);
     struct session_cursor cursor = {call->scan.cursor, call->scan.instance};
     char token[PAGE_TOKEN_SIZE] = "";
     page.result = PROTO_ENCODE(&call->response, list_sessions_response, PROTO_POINT(position));
@@ -74,21 +74,21 @@ static void stop_waiting(struct core_call *call)
 
 /* `detail` explains an outcome other than OUTCOME_ENFORCED. Those outcomes are returned as errors, unless the caller
  * has set `returns_outcome`. */
-static void answer_outcome(struct core_call *call, enum outcome outcome, const char *detail)
+static void respond_with_outcome(struct core_call *call, enum outcome outcome, const char *detail)
 {
-    struct position position = core_call_position(call);
+    struct response_position position = core_call_position(call);
     if (outcome == OUTCOME_ENFORCED || call->ending.returns_outcome) {
         core_call_finish(call, PROTO_ENCODE(&call->response, end_session_response, PROTO_POINT(position),
                                             .outcome = outcome, .detail = slice_str(detail)));
         return;
     }
     (void)lapse_fail(&call->error, LAPSE_ABORTED, "%s: %s", outcome == OUTCOME_FAILED ? "FAILED" : "NOT ENDED", detail);
-    core_call_answer(call);
+    core_call_respond(call);
 }
 
-static void answer_terminated(struct core_call *call)
+static void respond_terminated(struct core_call *call)
 {
-    answer_outcome(call, OUTCOME_ENFORCED, "");
+    respond_with_outcome(call, OUTCOME_ENFORCED, "");
 }
 
 static void refuse_to_wait(struct core_call *call)
@@ -100,21 +100,21 @@ static void refuse_to_wait(struct core_call *call)
 
 /* Responds for a session that is not in the store. The call may be a retry, or this node may have installed a snapshot
  * without the session. */
-static void answer_unknown(struct core_call *call)
+static void respond_unknown(struct core_call *call)
 {
     char id[GRANT_ID_TEXT_SIZE];
     grant_id_format(call->grant, id);
     (void)lapse_fail(&call->error, LAPSE_ABORTED,
                      "the session is no longer open, but this node has not seen how it ended: see `lapse evidence %s`",
                      id);
-    core_call_answer(call);
+    core_call_respond(call);
 }
 
-static void answer_unverified(struct core_call *call, enum outcome outcome, struct slice point, struct slice reason)
+static void respond_unverified(struct core_call *call, enum outcome outcome, struct slice point, struct slice reason)
 {
     struct lapse_error detail; /* lapse_fail truncates at a character boundary. */
     (void)lapse_fail(&detail, LAPSE_ABORTED, "%.*s: %.*s", (int)point.len, point.data, (int)reason.len, reason.data);
-    answer_outcome(call, outcome, detail.message);
+    respond_with_outcome(call, outcome, detail.message);
 }
 
 void core_session_wait(struct core_call *call, struct grant_id grant)
@@ -124,11 +124,11 @@ void core_session_wait(struct core_call *call, struct grant_id grant)
     const struct exposure *exposure;
     call->grant = grant;
     if (store_session_exposure(core_call_store(call), call->ending.session, &exposure)) {
-        answer_unverified(call, exposure_outcome(exposure->kind), exposure->point, exposure->reason);
+        respond_unverified(call, exposure_outcome(exposure->kind), exposure->point, exposure->reason);
         return;
     }
     if (!store_session_get(core_call_store(call), call->ending.session, &session)) {
-        answer_unknown(call);
+        respond_unknown(call);
         return;
     }
     if (core->endings.ended || core->endings.n == LIMIT_BARRIER_WAITS) {
@@ -147,13 +147,13 @@ static void handle_point_ended(struct core_call *call, const struct point *point
 {
     stop_waiting(call);
     if (!point_leaves_open(point->termination, point->ended)) {
-        answer_terminated(call);
+        respond_terminated(call);
         return;
     }
     char detail[LAPSE_ERROR_MESSAGE_SIZE];
     (void)snprintf(detail, sizeof detail, "%.*s is no longer registered, and the session may still be open there",
                    (int)point->id.len, (const char *)point->id.data);
-    answer_outcome(call, OUTCOME_NOT_ENDED, detail);
+    respond_with_outcome(call, OUTCOME_NOT_ENDED, detail);
 }
 
 /* A session that continues under another grant is still open. */
@@ -168,16 +168,16 @@ void core_sessions_event(struct core *core, const struct store_event *event)
         if (is_exposed && random_id_equal(&exposure.session.id, &call->ending.session) &&
             random_id_equal(&exposure.instance, &call->ending.instance)) {
             stop_waiting(call);
-            answer_unverified(call, exposure_outcome(exposure.kind), exposure.point, exposure.reason);
+            respond_unverified(call, exposure_outcome(exposure.kind), exposure.point, exposure.reason);
         } else if (ended && random_id_equal(&event->session->id, &call->ending.session)) {
             stop_waiting(call);
             if (event->session->failure.len > 0)
-                answer_unverified(call,
-                                  event->session->tool_call_outcome == TOOL_CALL_CANCEL_REQUESTED ? OUTCOME_NOT_ENDED
-                                                                                                  : OUTCOME_FAILED,
-                                  event->session->point, event->session->failure);
+                respond_unverified(call,
+                                   event->session->tool_call_outcome == TOOL_CALL_CANCEL_REQUESTED ? OUTCOME_NOT_ENDED
+                                                                                                   : OUTCOME_FAILED,
+                                   event->session->point, event->session->failure);
             else
-                answer_terminated(call);
+                respond_terminated(call);
         } else if (event->type == STORE_EVENT_POINT_ENDED &&
                    random_id_equal(&event->point->instance, &call->ending.instance)) {
             handle_point_ended(call, event->point);
@@ -185,19 +185,19 @@ void core_sessions_event(struct core *core, const struct store_event *event)
     }
 }
 
-static void answer_timeout(struct core_call *call)
+static void respond_timeout(struct core_call *call)
 {
     struct session session;
     stop_waiting(call);
     if (!store_session_get(core_call_store(call), call->ending.session, &session)) {
-        answer_unknown(call);
+        respond_unknown(call);
         return;
     }
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                      "PENDING: %.*s has not confirmed that it terminated the session. It may be disconnected or unable "
                      "to terminate it. Revoke the grant to deny further access",
                      (int)session.point.len, (const char *)session.point.data);
-    core_call_answer(call);
+    core_call_respond(call);
 }
 
 void core_sessions_flush(struct core *core)
@@ -209,7 +209,7 @@ void core_sessions_flush(struct core *core)
     for (struct core_call *next, *call = core->endings.first; call != NULL; call = next) {
         next = call->next_wait;
         if (now_us >= call->wait_until_us)
-            answer_timeout(call);
+            respond_timeout(call);
         else if (call->wait_until_us < core->endings.due_us)
             core->endings.due_us = call->wait_until_us;
     }

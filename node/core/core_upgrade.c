@@ -48,7 +48,7 @@ static lapse_result add_old_nodes(struct core_call *call, uint32_t *n_old)
                                          .address = slice_str(members[i].address),
                                          .version = slice_str(program.release),
                                          .level = program.level};
-        result = PROTO_ENCODE_ITEM(&call->response, node_status, ANSWER_UPGRADE_RESPONSE_NODES, &node);
+        result = PROTO_ENCODE_ITEM(&call->response, node_status, API_FIELD_UPGRADE_RESPONSE_NODES, &node);
     }
     return result;
 }
@@ -72,7 +72,7 @@ static lapse_result add_old_points(struct core_call *call, uint32_t *n_old)
         if (known >= call->upgrade.level || point.fenced || is_point_skipped(call, point.id))
             continue;
         if (n++ < LIMIT_PAGE)
-            result = PROTO_ENCODE_ITEM(&call->response, point, ANSWER_UPGRADE_RESPONSE_POINTS, &point);
+            result = PROTO_ENCODE_ITEM(&call->response, point, API_FIELD_UPGRADE_RESPONSE_POINTS, &point);
     }
     *n_old += n;
     return result;
@@ -80,7 +80,7 @@ static lapse_result add_old_points(struct core_call *call, uint32_t *n_old)
 
 /* Starts the response. The nodes and points that block the upgrade are appended to it. Once the level has been raised,
  * nothing is appended. */
-static lapse_result begin_answer(struct core_call *call)
+static lapse_result begin_response(struct core_call *call)
 {
     return PROTO_ENCODE(&call->response, upgrade_response, .level = store_level(core_call_store(call)),
                         .requested_level = call->upgrade.level);
@@ -92,22 +92,22 @@ static void on_raised(struct replica_write *write, const struct store_outcome *o
     call->core->raising--;
     call->error = outcome->error;
     if (outcome->error.code != LAPSE_OK) {
-        core_call_answer(call);
+        core_call_respond(call);
         return;
     }
     buf_clear(&call->response);
-    core_call_finish(call, begin_answer(call));
+    core_call_finish(call, begin_response(call));
 }
 
 void core_upgrade(struct core_call *call)
 {
     uint32_t n_old = 0;
     if (!core_may_change_cluster(call)) {
-        core_call_answer(call);
+        core_call_respond(call);
         return;
     }
     bool is_reached = store_level(core_call_store(call)) >= call->upgrade.level;
-    lapse_result result = begin_answer(call);
+    lapse_result result = begin_response(call);
     if (lapse_is_ok(result) && !is_reached)
         result = add_old_nodes(call, &n_old);
     if (lapse_is_ok(result) && !is_reached)

@@ -30,9 +30,9 @@ _Static_assert(HOUSEKEEPING_MS == HEALTH_ROUND_MS, "each round of housekeeping i
 #define ELECTIONS_MS(config) (4 * (config)->election_timeout_ms)
 #define SILENCE_MS_MIN 2000
 
-void core_set_ready(const struct core *core, bool answered)
+void core_set_ready(const struct core *core, bool has_quorum)
 {
-    bool ready = answered && !core_is_disk_stalled(core);
+    bool ready = has_quorum && !core_is_disk_stalled(core);
     metric_set(METRIC_READY, ready);
     health_set(ready);
 }
@@ -144,7 +144,7 @@ static void set_gauges(struct core *core)
     store_admin_counts(replica_store(core->replica), status.time_ms, &admin_roles);
     metric_set(METRIC_ROLE_GRANTS, admin_roles.temporary);
     metric_set(METRIC_ADMIN_ROLES_EXPIRING, admin_roles.ending);
-    metric_set(METRIC_ADMIN_ROLES_OVERDUE, admin_roles.kept);
+    metric_set(METRIC_ADMIN_ROLES_OVERDUE, admin_roles.retained);
     core_lease_set_gauges(core);
     core_audit_set_gauges(core);
 }
@@ -185,7 +185,7 @@ static void on_housekeeping(uv_timer_t *timer)
     }
     /* Report a pause of the machine, such as a VM migration. The paused time counts as elapsed, so leases and
      * leadership expire as if only this process had been stopped. */
-    int64_t new_pause_ms = clock_paused_news_ms();
+    int64_t new_pause_ms = clock_unreported_pause_ms();
     metric_set(METRIC_PAUSED_MS, clock_paused_us() / 1000);
     if (new_pause_ms > 0)
         log_warn("this machine and its clock were paused", LOG_I64("ms", new_pause_ms));

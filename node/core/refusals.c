@@ -76,16 +76,16 @@ static uint32_t *find_slot(const struct refusals *refusals, uint64_t hash, struc
 
 static void drop_marked(struct refusals *refusals)
 {
-    uint32_t kept = 0;
+    uint32_t n_retained = 0;
     memset(refusals->index, 0, refusals->index_size * sizeof *refusals->index);
     for (uint32_t i = 0; i < refusals->n; i++) {
         const struct row row = refusals->rows[i];
         if (row.bytes == NULL)
             continue;
-        *find_slot(refusals, row.hash, slice_of(row.bytes, row.len)) = kept + 1;
-        refusals->rows[kept++] = row;
+        *find_slot(refusals, row.hash, slice_of(row.bytes, row.len)) = n_retained + 1;
+        refusals->rows[n_retained++] = row;
     }
-    refusals->n = kept;
+    refusals->n = n_retained;
 }
 
 static void mark_row(struct row *row)
@@ -109,7 +109,7 @@ void refusals_forget(struct refusals *refusals, int64_t before_ms)
 /* --- Eviction ----------------------------------------------------------------------------------------------------- */
 
 /* A row's sort key for eviction. `rank` is the number of rows of the same caller that are evicted later. */
-struct seat {
+struct eviction_key {
     uint64_t caller, subject;
     int64_t last_ms;
     uint32_t rank, row;
@@ -122,7 +122,7 @@ static int compare_u64(uint64_t a, uint64_t b)
 
 static int by_subject(const void *a, const void *b)
 {
-    const struct seat *one = a, *other = b;
+    const struct eviction_key *one = a, *other = b;
     int order = compare_u64(one->caller, other->caller);
     order = order != 0 ? order : compare_u64(one->subject, other->subject);
     return order != 0 ? order : compare_u64((uint64_t)other->last_ms, (uint64_t)one->last_ms);
@@ -130,7 +130,7 @@ static int by_subject(const void *a, const void *b)
 
 static int by_caller(const void *a, const void *b)
 {
-    const struct seat *one = a, *other = b;
+    const struct eviction_key *one = a, *other = b;
     int order = compare_u64(one->caller, other->caller);
     order = order != 0 ? order : compare_u64(one->rank, other->rank);
     return order != 0 ? order : compare_u64((uint64_t)other->last_ms, (uint64_t)one->last_ms);
@@ -138,38 +138,38 @@ static int by_caller(const void *a, const void *b)
 
 static int by_rank(const void *a, const void *b)
 {
-    const struct seat *one = a, *other = b;
+    const struct eviction_key *one = a, *other = b;
     int order = compare_u64(other->rank, one->rank);
     return order != 0 ? order : compare_u64((uint64_t)one->last_ms, (uint64_t)other->last_ms);
 }
 
-static void set_ranks(struct seat *seats, uint32_t n, bool of_subjects)
+static void set_ranks(struct eviction_key *keys, uint32_t n, bool of_subjects)
 {
     uint32_t rank = 0;
     for (uint32_t i = 0; i < n; i++) {
-        bool same = i > 0 && seats[i].caller == seats[i - 1].caller &&
-                    (!of_subjects || seats[i].subject == seats[i - 1].subject);
+        bool same =
+            i > 0 && keys[i].caller == keys[i - 1].caller && (!of_subjects || keys[i].subject == keys[i - 1].subject);
         rank = same ? rank + 1 : 0;
-        seats[i].rank = rank;
+        keys[i].rank = rank;
     }
 }
 
 static void evict_rows(struct refusals *refusals)
 {
-    struct seat *seats = mem_alloc(refusals->n * sizeof *seats);
+    struct eviction_key *keys = mem_alloc(refusals->n * sizeof *keys);
     for (uint32_t i = 0; i < refusals->n; i++) {
         const struct row *row = &refusals->rows[i];
-        seats[i] = (struct seat){row->caller_has_no_role ? 0 : row->caller,
-                                 row->caller_has_no_role ? row->caller : row->subject, row->last_ms, 0, i};
+        keys[i] = (struct eviction_key){row->caller_has_no_role ? 0 : row->caller,
+                                        row->caller_has_no_role ? row->caller : row->subject, row->last_ms, 0, i};
     }
-    qsort(seats, refusals->n, sizeof *seats, by_subject);
-    set_ranks(seats, refusals->n, true);
-    qsort(seats, refusals->n, sizeof *seats, by_caller);
-    set_ranks(seats, refusals->n, false);
-    qsort(seats, refusals->n, sizeof *seats, by_rank);
+    qsort(keys, refusals->n, sizeof *keys, by_subject);
+    set_ranks(keys, refusals->n, true);
+    qsort(keys, refusals->n, sizeof *keys, by_caller);
+    set_ranks(keys, refusals->n, false);
+    qsort(keys, refusals->n, sizeof *keys, by_rank);
     for (uint32_t i = 0; i < refusals->max / PART_TO_DROP; i++)
-        mark_row(&refusals->rows[seats[i].row]);
-    free(seats);
+        mark_row(&refusals->rows[keys[i].row]);
+    free(keys);
     drop_marked(refusals);
 }
 
@@ -241,25 +241,25 @@ void refusals_count(struct refusals *refusals, const struct refusal *refusal)
 static struct refusal refusal_of(const struct row *row)
 {
     struct refusal refusal = {0};
-    bool good = refusal_read(slice_of(row->bytes, row->len), &refusal);
-    CHECK(good); /* Decoding cannot fail, because this module encoded the bytes. */
+    bool ok = refusal_read(slice_of(row->bytes, row->len), &refusal);
+    CHECK(ok); /* Decoding cannot fail, because this module encoded the bytes. */
     refusal.first_ms = row->first_ms;
     refusal.last_ms = row->last_ms;
     refusal.count = row->count;
     return refusal;
 }
 
-static bool matches_query(const struct row *row, const struct refusals_query *question, uint64_t subject)
+static bool matches_query(const struct row *row, const struct refusals_query *query, uint64_t subject)
 {
     if (row->caller != subject && row->subject != subject)
         return false;
     const struct refusal refusal = refusal_of(row);
-    if (!slice_equal(refusal.caller, question->subject) && !slice_equal(refusal.subject, question->subject))
+    if (!slice_equal(refusal.caller, query->subject) && !slice_equal(refusal.subject, query->subject))
         return false;
-    if (question->resource.len == 0 || (refusal.caller_has_no_role && refusal.resource.len == 0))
+    if (query->resource.len == 0 || (refusal.caller_has_no_role && refusal.resource.len == 0))
         return true;
-    return refusal.resource.len > 0 && slice_equal(refusal.action, question->action) &&
-           resource_overlaps(refusal.resource, truncate_string(question->resource, LIMIT_RESOURCE));
+    return refusal.resource.len > 0 && slice_equal(refusal.action, query->action) &&
+           resource_overlaps(refusal.resource, truncate_string(query->resource, LIMIT_RESOURCE));
 }
 
 struct match {
@@ -279,16 +279,15 @@ static int64_t distance_ms(const struct row *row, int64_t at_ms)
     return at_ms < row->first_ms ? row->first_ms - at_ms : at_ms > row->last_ms ? at_ms - row->last_ms : 0;
 }
 
-uint32_t refusals_find(const struct refusals *refusals, const struct refusals_query *question,
+uint32_t refusals_find(const struct refusals *refusals, const struct refusals_query *query,
                        struct refusal found[LIMIT_REFUSALS_FOUND])
 {
-    uint64_t subject = hash_chain_text(0, question->subject);
+    uint64_t subject = hash_chain_text(0, query->subject);
     struct match *matches = mem_alloc((refusals->n + 1) * sizeof *matches);
     uint32_t n = 0;
     for (uint32_t i = 0; i < refusals->n; i++)
-        if (matches_query(&refusals->rows[i], question, subject))
-            matches[n++] =
-                (struct match){distance_ms(&refusals->rows[i], question->at_ms), refusals->rows[i].last_ms, i};
+        if (matches_query(&refusals->rows[i], query, subject))
+            matches[n++] = (struct match){distance_ms(&refusals->rows[i], query->at_ms), refusals->rows[i].last_ms, i};
     qsort(matches, n, sizeof *matches, by_distance);
     n = n < LIMIT_REFUSALS_FOUND ? n : LIMIT_REFUSALS_FOUND;
     for (uint32_t i = 0; i < n; i++)
@@ -307,7 +306,7 @@ lapse_result refusals_save(const struct refusals *refusals, struct buf *out)
         const struct refusal rest = {.first_ms = refusals->rows[i].first_ms,
                                      .last_ms = refusals->rows[i].last_ms,
                                      .count = refusals->rows[i].count};
-        size_t begun = wire_begin(&writer, ANSWER_EXPLAIN_RESPONSE_REFUSALS);
+        size_t begun = wire_begin(&writer, API_FIELD_EXPLAIN_RESPONSE_REFUSALS);
         writer.failed =
             writer.failed || !lapse_is_ok(buf_append(writer.out, refusals->rows[i].bytes, refusals->rows[i].len));
         refusal_write(&writer, &rest);
@@ -322,7 +321,7 @@ bool refusals_load(struct refusals *refusals, struct slice bytes)
     struct wire_field field;
     while (wire_next(&reader, &field)) {
         struct refusal refusal = {0};
-        if (field.number != ANSWER_EXPLAIN_RESPONSE_REFUSALS || field.type != WIRE_BYTES ||
+        if (field.number != API_FIELD_EXPLAIN_RESPONSE_REFUSALS || field.type != WIRE_BYTES ||
             !refusal_read(field.bytes, &refusal))
             return false;
         refusals_count(refusals, &refusal);

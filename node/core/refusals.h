@@ -13,7 +13,7 @@
 #define LAPSE_NODE_CORE_REFUSALS_H
 
 #include "node/limits.h"
-#include "proto/answers.h"
+#include "proto/responses.h"
 
 struct refusals;
 
@@ -35,7 +35,7 @@ struct refusals_query {
 };
 /* Finds the refusals nearest to `at_ms`, nearest first, and returns their number. A refusal for lack of any role
  * matches every resource. The results point into the table and are valid until it changes. */
-uint32_t refusals_find(const struct refusals *refusals, const struct refusals_query *question,
+uint32_t refusals_find(const struct refusals *refusals, const struct refusals_query *query,
                        struct refusal found[LIMIT_REFUSALS_FOUND]);
 
 /* Appends all rows as a lapse.v1.ExplainResponse that contains only refusals. */

@@ -12,7 +12,7 @@
 #include "node/shared/metrics.h"
 
 /* An iteration of the loop starts no further read once its reads have run for this time. */
-#define TURN_US 200
+#define ITERATION_US 200
 /* Time after a write for which expensive reads stay limited to their share of the loop. It covers the time in which
  * enforcement points confirm a revocation. */
 #define AFTER_WRITE_US (10 * 1000ll)
@@ -74,7 +74,7 @@ void core_run_queue_tick(struct core *core)
     if (calls->length == 0)
         return;
     int64_t now_us = clock_boot_us();
-    const int64_t until_us = now_us + TURN_US;
+    const int64_t until_us = now_us + ITERATION_US;
     const bool is_busy = is_writing(core, now_us);
     while (now_us < until_us && paced_queue_run_next(calls, now_us, is_busy, run_call))
         now_us = clock_boot_us();

@@ -145,8 +145,8 @@ struct admission_entry *admission_enter(struct admission *admission, const char 
     return entry;
 }
 
-static lapse_result check_place(const struct admission *admission, const struct admission_entry *entry,
-                                enum slot_kind wanted, struct lapse_error *error)
+static lapse_result check_slot(const struct admission *admission, const struct admission_entry *entry,
+                               enum slot_kind wanted, struct lapse_error *error)
 {
     if (wanted == SLOT_NONE)
         return lapse_ok();
@@ -176,7 +176,7 @@ lapse_result admission_take_slot(struct admission *admission, struct admission_e
 {
     lock_admission(admission);
     count_slot(admission, entry, *slot_kind, (uint32_t)-1);
-    lapse_result result = check_place(admission, entry, wanted, error);
+    lapse_result result = check_slot(admission, entry, wanted, error);
     if (lapse_is_ok(result))
         *slot_kind = wanted;
     count_slot(admission, entry, *slot_kind, 1);

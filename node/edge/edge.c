@@ -245,7 +245,7 @@ static void check_drained(struct edge *edge)
     }
 }
 
-static void on_close(struct grpc_connection *grpc, const struct lapse_error *why)
+static void on_close(struct grpc_connection *grpc, const struct lapse_error *cause)
 {
     struct edge_connection *connection = grpc_connection_owner(grpc);
     struct edge *edge = connection->edge;
@@ -253,12 +253,12 @@ static void on_close(struct grpc_connection *grpc, const struct lapse_error *why
         edge_slot_close(connection);
         admission_leave(edge->admission, connection->entry);
         metric_add(METRIC_CONNECTIONS, -1);
-    } else if (why == NULL || why->code != LAPSE_CANCELLED) { /* Clients cancel handshakes to measure latency. */
+    } else if (cause == NULL || cause->code != LAPSE_CANCELLED) { /* Clients cancel handshakes to measure latency. */
         metric_add(METRIC_CONNECTIONS_REFUSED, 1);
-        log_debug("connection failed", LOG_STR("error", why != NULL ? why->message : ""));
+        log_debug("connection failed", LOG_STR("error", cause != NULL ? cause->message : ""));
         /* The client receives only a TLS alert, and refers its user to this log. */
-        if (why != NULL && why->code == LAPSE_UNAUTHENTICATED)
-            edge_log_refused_connection(connection, why);
+        if (cause != NULL && cause->code == LAPSE_UNAUTHENTICATED)
+            edge_log_refused_connection(connection, cause);
     }
     if (edge->unverified == connection)
         edge->unverified = connection->next;
@@ -350,7 +350,7 @@ lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, stru
     edge->core = options->core;
     edge->admission = options->admission;
     edge->identity = tls_identity_ref(options->identity);
-    TAILQ_INIT(&edge->placed);
+    TAILQ_INIT(&edge->with_slot);
     fair_queue_init(&edge->reports.line);
     /* Accept at most LIMIT_REFUSALS refusal reports per second from points, because the node's table holds no more. */
     h2_budget_init(&edge->refusals, LIMIT_REFUSALS, LIMIT_REFUSALS, clock_boot_ms());

@@ -44,8 +44,8 @@ struct edge_connection {
     enum slot_kind slot_kind;
     struct core_call *role_lookup; /* The pending lookup of the principal's roles, or NULL. */
     int64_t requested_ms;
-    /* Entry in the edge's list `placed`, while the connection holds a slot (admission.h). */
-    TAILQ_ENTRY(edge_connection) placed;
+    /* Entry in the edge's list `with_slot`, while the connection holds a slot (admission.h). */
+    TAILQ_ENTRY(edge_connection) with_slot;
     /* The principal, canonicalized with the local domains of revision `names`. Empty until it is computed. */
     char principal[LIMIT_PRINCIPAL + 1];
     uint64_t names;
@@ -74,7 +74,7 @@ struct edge {
     size_t n_methods;
     struct edge_connection *connections;
     int64_t next_refusal_log_ms;             /* No refused connection is logged before this time. */
-    struct edge_connections placed;          /* Connections with a slot, least recently checked first. */
+    struct edge_connections with_slot;       /* Connections with a slot, least recently checked first. */
     struct subscription_scheduler scheduler; /* Watches and enforcement points. */
     struct standby_table standbys;
     struct point_reports reports;
@@ -109,7 +109,7 @@ struct core_call *edge_new_connection_call(enum core_op op, struct edge_connecti
 void edge_log_call(const struct core_call *call, const struct lapse_error *error);
 
 /* edge_slots.c: logs a refused connection, at most once a second. */
-void edge_log_refused_connection(struct edge_connection *connection, const struct lapse_error *why);
+void edge_log_refused_connection(struct edge_connection *connection, const struct lapse_error *cause);
 /* Called when a connection opens, when it closes, and periodically. */
 void edge_slot_open(struct edge_connection *connection);
 void edge_slot_close(struct edge_connection *connection);

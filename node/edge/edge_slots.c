@@ -20,7 +20,7 @@
  * thirteen seconds. */
 #define CHECKS_PER_TICK 64u
 
-void edge_log_refused_connection(struct edge_connection *connection, const struct lapse_error *why)
+void edge_log_refused_connection(struct edge_connection *connection, const struct lapse_error *cause)
 {
     const struct stream_peer *peer = grpc_connection_peer(connection->grpc);
     struct edge *edge = connection->edge;
@@ -29,22 +29,22 @@ void edge_log_refused_connection(struct edge_connection *connection, const struc
         return;
     edge->next_refusal_log_ms = now_ms + LOG_INTERVAL_MS;
     if (peer->principal[0] == '\0') /* The handshake failed, and the message contains the address. */
-        log_warn("connection refused", LOG_STR("error", why->message));
+        log_warn("connection refused", LOG_STR("error", cause->message));
     else
         log_warn("connection refused", LOG_STR("principal", peer->principal), LOG_STR("address", peer->address),
-                 LOG_STR("error", why->message));
+                 LOG_STR("error", cause->message));
 }
 
 static void dequeue_connection(struct edge_connection *connection)
 {
     if (connection->slot_kind != SLOT_NONE)
-        TAILQ_REMOVE(&connection->edge->placed, connection, placed);
+        TAILQ_REMOVE(&connection->edge->with_slot, connection, with_slot);
 }
 
 static void enqueue_connection(struct edge_connection *connection)
 {
     if (connection->slot_kind != SLOT_NONE)
-        TAILQ_INSERT_TAIL(&connection->edge->placed, connection, placed);
+        TAILQ_INSERT_TAIL(&connection->edge->with_slot, connection, with_slot);
 }
 
 /* Returns whether the points of a node that has exited may be reconnecting, within their leases
@@ -65,7 +65,7 @@ static void assign_slot(struct edge_connection *connection, enum slot_kind wante
     enqueue_connection(connection);
     if (connection->slot_kind != SLOT_NONE) {
         const struct stream_peer *peer = grpc_connection_peer(connection->grpc);
-        tls_stream_welcome(grpc_connection_stream(connection->grpc));
+        tls_stream_mark_known(grpc_connection_stream(connection->grpc));
         if (!had && connection->slot_kind == SLOT_ENFORCER && are_points_reconnecting(connection->edge))
             tls_listener_extend_burst(connection->edge->listener);
         /* Skip the expiry warning for login certificates, because they are short-lived and users log in again. */
@@ -92,7 +92,7 @@ static void on_roles(struct edge_connection *connection, const struct core_call 
         assign_slot(connection, SLOT_OTHER);
 }
 
-static void on_answer_mail(struct mail *mail)
+static void on_response_mail(struct mail *mail)
 {
     struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
     struct edge_connection *connection = call->owner;
@@ -103,10 +103,10 @@ static void on_answer_mail(struct mail *mail)
     core_call_free(call);
 }
 
-static void on_answered(struct core_call *call)
+static void on_core_response(struct core_call *call)
 {
-    call->mail.run = on_answer_mail;
-    mailbox_answer(call->reply_to, &call->mail);
+    call->mail.run = on_response_mail;
+    mailbox_post_response(call->reply_to, &call->mail);
 }
 
 static void look_up_roles(struct edge_connection *connection)
@@ -114,7 +114,7 @@ static void look_up_roles(struct edge_connection *connection)
     struct core_call *call = edge_new_connection_call(CORE_CALLER, connection, LOOKUP_TIMEOUT_MS);
     call->owner = connection;
     call->reply_to = &connection->edge->mailbox;
-    call->answered = on_answered;
+    call->on_response = on_core_response;
     connection->role_lookup = call;
     connection->requested_ms = clock_boot_ms();
     if (core_submit(connection->edge->core, call))
@@ -145,7 +145,7 @@ void edge_slots_recheck(struct edge *edge)
 {
     int64_t now_ms = clock_boot_ms();
     for (unsigned checks = 0; checks < CHECKS_PER_TICK && !edge->draining; checks++) {
-        struct edge_connection *connection = TAILQ_FIRST(&edge->placed);
+        struct edge_connection *connection = TAILQ_FIRST(&edge->with_slot);
         if (connection == NULL || now_ms - connection->requested_ms < RECHECK_INTERVAL_MS)
             return;
         dequeue_connection(connection);

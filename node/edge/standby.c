@@ -100,10 +100,10 @@ static void on_awaited_mail(struct mail *mail)
     core_call_free(query);
 }
 
-static void on_awaited_answered(struct core_call *query)
+static void on_awaited_response(struct core_call *query)
 {
     query->mail.run = on_awaited_mail;
-    mailbox_answer(query->reply_to, &query->mail);
+    mailbox_post_response(query->reply_to, &query->mail);
 }
 
 /* Requests from the core the list of points that open barriers wait for. Returns false if the core's mailbox is
@@ -114,7 +114,7 @@ static bool query_awaited(struct edge *edge, const struct standby *point)
         edge_new_connection_call(CORE_AWAITED_POINTS, edge_connection_of(point->call), QUERY_TIMEOUT_MS);
     query->owner = edge;
     query->reply_to = &edge->mailbox;
-    query->answered = on_awaited_answered;
+    query->on_response = on_awaited_response;
     edge->standbys.is_querying = core_submit(edge->core, query);
     if (!edge->standbys.is_querying)
         core_call_free(query);

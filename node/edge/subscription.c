@@ -36,11 +36,12 @@ void subscription_send(struct subscription *subscription, lapse_result encoded, 
 }
 
 void subscription_mark(struct subscription *subscription, uint64_t revision,
-                       lapse_result (*encode)(const struct position *position, struct buf *out))
+                       lapse_result (*encode)(const struct response_position *position, struct buf *out))
 {
     struct buf bytes;
     struct chain_head head;
-    struct position position = {subscription->epoch, revision, core_time_ms(subscription->edge->core), {NULL, 0}};
+    struct response_position position = {
+        subscription->epoch, revision, core_time_ms(subscription->edge->core), {NULL, 0}};
     if (ring_head(core_ring(subscription->edge->core), subscription->epoch, revision, &head))
         position.hash = slice_of(head.hash, sizeof head.hash);
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
@@ -72,12 +73,12 @@ void subscription_end(struct subscription *subscription, enum lapse_code code, c
 
 /* --- Calls to the core -------------------------------------------------------------------------------------------- */
 
-static void on_answer_mail(struct mail *mail);
+static void on_response_mail(struct mail *mail);
 
-static void on_answered(struct core_call *call)
+static void on_core_response(struct core_call *call)
 {
-    call->mail.run = on_answer_mail;
-    mailbox_answer(call->reply_to, &call->mail);
+    call->mail.run = on_response_mail;
+    mailbox_post_response(call->reply_to, &call->mail);
 }
 
 static void submit_call(struct subscription *subscription, enum core_op op)
@@ -263,7 +264,7 @@ void subscription_stream(struct subscription *subscription)
     subscription->sent_ms = clock_boot_ms();
 }
 
-static void on_answer(struct subscription *subscription)
+static void on_response(struct subscription *subscription)
 {
     const struct lapse_error *error = &subscription->core_request->error;
     if (subscription->stage == SUBSCRIPTION_ENDED)
@@ -284,12 +285,12 @@ static void on_answer(struct subscription *subscription)
     subscription_pump(subscription);
 }
 
-static void on_answer_mail(struct mail *mail)
+static void on_response_mail(struct mail *mail)
 {
     struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
     struct subscription *subscription = call->owner;
     subscription->waits = false;
-    on_answer(subscription);
+    on_response(subscription);
     subscription_release(subscription);
 }
 
@@ -308,7 +309,7 @@ lapse_result subscription_init(struct subscription *subscription, struct grpc_ca
     subscription->core_request = edge_new_call(opening_op, grpc, CALL_TIMEOUT_MS_DEFAULT);
     subscription->core_request->owner = subscription;
     subscription->core_request->reply_to = &subscription->edge->mailbox;
-    subscription->core_request->answered = on_answered;
+    subscription->core_request->on_response = on_core_response;
     subscription_scheduler_join(&subscription->edge->scheduler, subscription);
     lapse_result result = admission_begin(subscription->edge->admission, connection->entry, error);
     if (lapse_is_ok(result))

@@ -110,7 +110,7 @@ void subscription_snapshot(struct subscription *subscription, const char *reason
 /* Sends a progress mark, in order with the events, which states that all wanted events up to `revision` have been
  * sent. */
 void subscription_mark(struct subscription *subscription, uint64_t revision,
-                       lapse_result (*encode)(const struct position *position, struct buf *out));
+                       lapse_result (*encode)(const struct response_position *position, struct buf *out));
 /* Sends any other message, and frees `bytes`. `encoded` is the encoder's result. Use it only for small messages, which
  * always fit. */
 void subscription_send(struct subscription *subscription, lapse_result encoded, struct buf *bytes);

@@ -158,11 +158,11 @@ static void run_if_due(struct subscription_scheduler *scheduler)
 void subscription_scheduler_ring_grew(struct edge *edge)
 {
     struct subscription_scheduler *scheduler = &edge->scheduler;
-    uint64_t news_for_points = ring_news_for_points(core_ring(edge->core));
+    uint64_t urgent_version = ring_urgent_version(core_ring(edge->core));
     scheduler->watches.goal = scheduler->last_queue_order;
-    if (scheduler->news_for_points != news_for_points)
+    if (scheduler->urgent_version != urgent_version)
         scheduler->points.goal = scheduler->last_queue_order;
-    scheduler->news_for_points = news_for_points;
+    scheduler->urgent_version = urgent_version;
     run_if_due(scheduler);
 }
 

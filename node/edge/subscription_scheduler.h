@@ -40,7 +40,7 @@ struct subscription_line {
 struct subscription_scheduler {
     struct subscription_line watches, points;
     uint64_t last_queue_order; /* Last `queue_order` assigned, across both queues. */
-    uint64_t news_for_points;  /* ring_news_for_points when the points were last made due. */
+    uint64_t urgent_version;   /* ring_urgent_version when the points were last made due. */
     /* A timer wheel with one slot per tick, for visiting each subscription independently of the ring. With thousands of
      * subscriptions, scanning a list or maintaining a heap of timers would cost more than sending their messages. */
     struct subscription_queue slots[SUBSCRIPTION_SLOTS];

@@ -60,17 +60,17 @@ static int by_revision(const void *a, const void *b)
 static void open_bulk_revocations(struct lease_leader *leader, int64_t now_us)
 {
     struct barrier barrier;
-    uint32_t kept = 0;
+    uint32_t n_retained = 0;
     for (uint32_t i = 0; i < leader->n_bulk_revocations; i++) {
         if (!store_barrier_get(leader->store, leader->bulk_revocations[i], &barrier) || barrier.done ||
             barrier.untracked)
             continue;
         if (barrier.revision == 0)
-            leader->bulk_revocations[kept++] = leader->bulk_revocations[i];
+            leader->bulk_revocations[n_retained++] = leader->bulk_revocations[i];
         else
             open_barrier(leader, &barrier, now_us);
     }
-    leader->n_bulk_revocations = kept;
+    leader->n_bulk_revocations = n_retained;
 }
 
 static void open_new_barriers(struct lease_leader *leader, int64_t now_us)
@@ -165,7 +165,7 @@ static bool find_missing(struct lease_leader *leader, int64_t now_us)
             CHECK(point != NULL);
             if (barrier->revision > point->settled && barrier->revision > point->blocks) {
                 point->blocks = barrier->revision;
-                lease_watch(leader, point, now_us);
+                lease_schedule_check(leader, point, now_us);
             }
             if (++n == POINTS_AT_ONCE)
                 return false;
@@ -180,14 +180,14 @@ void lease_barriers_tick(struct lease_leader *leader, int64_t now_us)
     if (now_us < leader->scan_due_us)
         return;
     struct barrier barrier;
-    uint32_t kept = 0;
+    uint32_t n_retained = 0;
     for (uint32_t i = 0; i < leader->n_barriers; i++) {
         struct lease_barrier *at = &leader->barriers[i];
         if (store_barrier_get(leader->store, at->id, &barrier) && !barrier.done)
-            leader->barriers[kept++] = *at;
+            leader->barriers[n_retained++] = *at;
     }
-    leader->n_barriers = kept;
-    int64_t pause_us = find_missing(leader, now_us) ? BARRIER_SCAN_AGE_US : WATCH_US;
+    leader->n_barriers = n_retained;
+    int64_t pause_us = find_missing(leader, now_us) ? BARRIER_SCAN_AGE_US : RECHECK_US;
     /* Lengthen the interval in proportion to the cost of the scan. */
     leader->scan_due_us = leader->n_barriers > 0 ? now_us + pause_us + leader->n_barriers : INT64_MAX;
 }

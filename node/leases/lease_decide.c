@@ -25,18 +25,18 @@
 
 static void put_check(struct lease_leader *leader, uint32_t index, struct lease_check check)
 {
-    leader->watch[index] = check;
-    check.point->watched = index;
+    leader->check_heap[index] = check;
+    check.point->check_index = index;
 }
 
 /* Inserts a check at the empty heap position `index`, and sifts it up or down. */
 static void sift_check(struct lease_leader *leader, uint32_t index, struct lease_check check)
 {
-    const struct lease_check *heap = leader->watch;
+    const struct lease_check *heap = leader->check_heap;
     for (; index > 1 && check.due_us < heap[index / 2].due_us; index /= 2)
         put_check(leader, index, heap[index / 2]);
-    for (uint32_t child; (child = 2 * index) <= leader->n_watched; index = child) {
-        child += child < leader->n_watched && heap[child + 1].due_us < heap[child].due_us;
+    for (uint32_t child; (child = 2 * index) <= leader->n_checks; index = child) {
+        child += child < leader->n_checks && heap[child + 1].due_us < heap[child].due_us;
         if (heap[child].due_us >= check.due_us)
             break;
         put_check(leader, index, heap[child]);
@@ -44,23 +44,24 @@ static void sift_check(struct lease_leader *leader, uint32_t index, struct lease
     put_check(leader, index, check);
 }
 
-void lease_watch(struct lease_leader *leader, struct lease_point *point, int64_t due_us)
+void lease_schedule_check(struct lease_leader *leader, struct lease_point *point, int64_t due_us)
 {
-    if (point->watched == 0) {
-        point->watched = ++leader->n_watched;
-        leader->watch = lease_grow(leader->watch, leader->n_watched, &leader->watch_capacity, sizeof *leader->watch);
+    if (point->check_index == 0) {
+        point->check_index = ++leader->n_checks;
+        leader->check_heap =
+            lease_grow(leader->check_heap, leader->n_checks, &leader->checks_capacity, sizeof *leader->check_heap);
     }
-    sift_check(leader, point->watched, (struct lease_check){due_us, point});
+    sift_check(leader, point->check_index, (struct lease_check){due_us, point});
 }
 
-void lease_unwatch(struct lease_leader *leader, struct lease_point *point)
+void lease_cancel_check(struct lease_leader *leader, struct lease_point *point)
 {
-    if (point->watched == 0)
+    if (point->check_index == 0)
         return;
-    const struct lease_check last = leader->watch[leader->n_watched--];
+    const struct lease_check last = leader->check_heap[leader->n_checks--];
     if (last.point != point)
-        sift_check(leader, point->watched, last);
-    point->watched = 0;
+        sift_check(leader, point->check_index, last);
+    point->check_index = 0;
 }
 
 /* --- Deregistration ----------------------------------------------------------------------------------------------- */
@@ -92,15 +93,15 @@ static void record_decision(struct lease_leader *leader, struct lease_point *poi
         slot->ends = lease_grow(slot->ends, slot->n_ends, &slot->ends_capacity, sizeof *slot->ends);
         slot->ends[slot->n_ends++] =
             (struct lease_ending){point->link.id, end == POINT_END_FENCED ? LEASE_END_FENCED : LEASE_END_EXPIRED};
-        slot->answer_due = true;
+        slot->response_due = true;
     }
-    lease_watch(leader, point, now_us + WATCH_US);
+    lease_schedule_check(leader, point, now_us + RECHECK_US);
 }
 
 static void decide_end(struct lease_leader *leader, struct lease_point *point, enum point_end end, int64_t now_us)
 {
     record_decision(leader, point, end, now_us);
-    leader->decided_levels[point->goodbye ? RECEIPT_LEFT : RECEIPT_LEASE_EXPIRED]++;
+    leader->decided_levels[point->is_leaving ? RECEIPT_LEFT : RECEIPT_LEASE_EXPIRED]++;
     propose_end(leader, point, now_us);
 }
 
@@ -122,7 +123,7 @@ static void retry_deregistration(struct lease_leader *leader, struct lease_point
     bool was_refused = leader->refused_us >= point->proposed_us && now_us - leader->refused_us >= REFUSED_US;
     if (was_refused || now_us - point->proposed_us >= PROPOSE_AGAIN_US)
         propose_end(leader, point, now_us);
-    lease_watch(leader, point, now_us + WATCH_US);
+    lease_schedule_check(leader, point, now_us + RECHECK_US);
 }
 
 /* Returns false, and schedules a recheck of the point, if too many deregistrations are in progress. */
@@ -130,7 +131,7 @@ static bool may_end(struct lease_leader *leader, struct lease_point *point, int6
 {
     if (leader->n_ending < ENDS_MAX && leader->n_ending * leader->n_barriers < ENDS_TIMES_BARRIERS_MAX)
         return true;
-    lease_watch(leader, point, now_us + WATCH_US);
+    lease_schedule_check(leader, point, now_us + RECHECK_US);
     return false;
 }
 
@@ -158,17 +159,17 @@ static void evaluate_point(struct lease_leader *leader, struct lease_point *poin
         retry_deregistration(leader, point, now_us);
         return;
     }
-    if (point->goodbye) {
+    if (point->is_leaving) {
         if (may_end(leader, point, now_us))
             decide_end(leader, point, point->not_ended ? POINT_END_LEFT_OPEN : POINT_END_LEFT, now_us);
         return;
     }
     if (!lease_settle_confirmed(leader, point, now_us)) {
-        lease_watch(leader, point, now_us + WATCH_US);
+        lease_schedule_check(leader, point, now_us + RECHECK_US);
         return;
     }
     if (point->enforced > point->settled)
-        due_us = now_us + WATCH_US; /* The leader has not yet applied the revision that the point has confirmed. */
+        due_us = now_us + RECHECK_US; /* The leader has not yet applied the revision that the point has confirmed. */
     if (is_behind(point) && now_us >= point->behind_us + point->lease_us) {
         lease_settle(leader, point, point->behind, RECEIPT_FAILED, now_us);
         point->behind_us = now_us;
@@ -190,27 +191,27 @@ static void evaluate_point(struct lease_leader *leader, struct lease_point *poin
                     point->enforced <= point->settled);
     if (point->present == 0 && !is_absent(point, now_us)) {
         int64_t absent_us = point->absent_us + LIMIT_POINT_ABSENT_MS * 1000ll;
-        lease_watch(leader, point, is_idle || absent_us < due_us ? absent_us : due_us);
+        lease_schedule_check(leader, point, is_idle || absent_us < due_us ? absent_us : due_us);
     } else if (is_idle) {
-        lease_unwatch(leader, point);
+        lease_cancel_check(leader, point);
     } else {
-        lease_watch(leader, point, due_us);
+        lease_schedule_check(leader, point, due_us);
     }
 }
 
 int64_t lease_decide_due_us(const struct lease_leader *leader)
 {
-    if (leader->n_watched == 0)
+    if (leader->n_checks == 0)
         return INT64_MAX;
-    return leader->watch[1].due_us > leader->watch_pause_until_us ? leader->watch[1].due_us
-                                                                  : leader->watch_pause_until_us;
+    return leader->check_heap[1].due_us > leader->checks_pause_until_us ? leader->check_heap[1].due_us
+                                                                        : leader->checks_pause_until_us;
 }
 
 void lease_decide_tick(struct lease_leader *leader, int64_t now_us)
 {
     for (uint32_t n = 1; lease_decide_due_us(leader) <= now_us; n++) {
-        evaluate_point(leader, leader->watch[1].point, now_us);
+        evaluate_point(leader, leader->check_heap[1].point, now_us);
         if (n == POINTS_AT_ONCE)
-            leader->watch_pause_until_us = now_us + WATCH_US;
+            leader->checks_pause_until_us = now_us + RECHECK_US;
     }
 }

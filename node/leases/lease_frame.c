@@ -76,7 +76,7 @@ bool lease_frame_check(const struct lease_frame *frame)
             frame->report.n_items + frame->report.n_follow + frame->report.n_unfollow == 0 && !frame->report.complete;
         return (frame->report.session == 0) == (frame->report.sequence == 0) && (frame->report.session > 0 || is_ping);
     }
-    return frame->kind == LEASE_PROGRESS || (frame->answer.session > 0 && frame->answer.life > 0);
+    return frame->kind == LEASE_PROGRESS || (frame->response.session > 0 && frame->response.incarnation > 0);
 }
 
 bool lease_frame_for_leader(struct slice frame)

@@ -1,7 +1,7 @@
 /* The frames between a node's lease_node and the leader's lease_leader. The schema is proto/lapse/peer/v1/lease.proto.
  *
  *   REPORT     node --> leader   ping, the points' acknowledgements, and the states of their streams
- *   ANSWER     leader --> node   the node lease (or none), admissions, streams to close
+ *   RESPONSE   leader --> node   the node lease (or none), admissions, streams to close
  *   PROGRESS   leader --> node   the progress of a barrier
  *
  * Frames come from authenticated nodes, but their format is not trusted. lease_frame_decode accepts only what this
@@ -18,16 +18,17 @@
 /* Maximum valid duration or time (35 years). The sum of a few such values cannot overflow. */
 #define LEASE_TIME_MAX ((uint64_t)1 << 50)
 
-enum lease_kind { LEASE_REPORT = 1, LEASE_ANSWER = 2, LEASE_PROGRESS = 3 };
+/* In lease.proto, LEASE_RESPONSE is ANSWER and LEASE_SUSPENDED is CUT. */
+enum lease_kind { LEASE_REPORT = 1, LEASE_RESPONSE = 2, LEASE_PROGRESS = 3 };
 
-enum lease_state { LEASE_ADMITTED = 0, LEASE_REQUESTED = 1, LEASE_CUT = 2, LEASE_GONE = 3 };
+enum lease_state { LEASE_ADMITTED = 0, LEASE_REQUESTED = 1, LEASE_SUSPENDED = 2, LEASE_GONE = 3 };
 
 /* lease.proto explains the fields of each kind, and of the items in its lists. Slices borrow from the frame. */
 struct lease_frame {
     enum lease_kind kind;
     union {
         struct lease_frame_report report;
-        struct lease_frame_answer answer;
+        struct lease_frame_response response;
         struct lease_frame_progress progress;
     };
 };

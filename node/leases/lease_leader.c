@@ -1,4 +1,4 @@
-/* The leader's side of the leases: it receives reports and sends answers. The other files listed in
+/* The leader's side of the leases: it receives reports and sends responses. The other files listed in
  * lease_leader_internal.h act on the reports.
  *
  * All state belongs to one term. lease_leader_begin starts with empty tables, and each node reports its complete state
@@ -22,7 +22,7 @@ struct lease_leader *lease_leader_new(const struct store *store, int64_t now_us,
                                     .io = *io,
                                     .arg = arg,
                                     .broken = broken,
-                                    .born_us = now_us,
+                                    .started_us = now_us,
                                     .removed_us = NEVER,
                                     .opened_us = NEVER,
                                     .far_since_us = NEVER};
@@ -38,15 +38,15 @@ static void clear_term_state(struct lease_leader *leader)
     while (!TAILQ_EMPTY(&leader->all))
         lease_table_remove(leader, TAILQ_FIRST(&leader->all));
     lease_index_free(&leader->points);
-    free(leader->watch);
-    leader->watch = NULL;
-    leader->watch_capacity = 0;
+    free(leader->check_heap);
+    leader->check_heap = NULL;
+    leader->checks_capacity = 0;
     for (uint32_t i = 0; i < LIMIT_PEERS; i++)
         lease_slot_clear(&leader->slots[i]);
     free(leader->requests);
     leader->requests = NULL;
     leader->n_requests = leader->requests_capacity = 0;
-    leader->ready = leader->has_far_nodes = leader->has_answers_left = false;
+    leader->ready = leader->has_far_nodes = leader->has_pending_admissions = false;
     leader->evidence_us = leader->far_since_us = NEVER;
 }
 
@@ -105,9 +105,9 @@ void lease_leader_begin(struct lease_leader *leader, uint64_t term, int64_t sinc
     leader->term = term;
     leader->since_us = since_us;
     leader->last_session = 0;
-    leader->unknown_nodes = leader->store_replaced || since_us < leader->born_us + LONGEST_US ||
+    leader->unknown_nodes = leader->store_replaced || since_us < leader->started_us + LONGEST_US ||
                             (leader->removed_us != NEVER && since_us < leader->removed_us + LONGEST_US);
-    leader->watch_pause_until_us = leader->refused_us = NEVER;
+    leader->checks_pause_until_us = leader->refused_us = NEVER;
     leader->progress_due_us = since_us;
     leader->synced_point = leader->synced_change = leader->synced_revision = 0;
 }
@@ -136,7 +136,7 @@ static void check_cluster_opened(struct lease_leader *leader, int64_t now_us)
         return;
     leader->opened_us = now_us;
     TAILQ_FOREACH (point, &leader->all, all)
-        lease_watch(leader, point, now_us);
+        lease_schedule_check(leader, point, now_us);
 }
 
 void lease_leader_applied(struct lease_leader *leader, bool ready, int64_t now_us)
@@ -163,15 +163,15 @@ static void handle_acks(struct lease_leader *leader, struct lease_point *point, 
         point->behind = point->received > point->enforced ? point->received : 0;
         point->behind_us = now_us;
     }
-    if (point->watched || point->enforced > point->settled)
-        lease_watch(leader, point, now_us);
+    if (point->check_index || point->enforced > point->settled)
+        lease_schedule_check(leader, point, now_us);
 }
 
-static void add_end(struct lease_slot *slot, const struct random_id *instance, enum lease_end why)
+static void add_end(struct lease_slot *slot, const struct random_id *instance, enum lease_end reason)
 {
     slot->ends = lease_grow(slot->ends, slot->n_ends, &slot->ends_capacity, sizeof *slot->ends);
-    slot->ends[slot->n_ends++] = (struct lease_ending){*instance, why};
-    slot->answer_due = true;
+    slot->ends[slot->n_ends++] = (struct lease_ending){*instance, reason};
+    slot->response_due = true;
 }
 
 static void handle_item(struct lease_leader *leader, struct lease_slot *slot, const struct lease_item *item,
@@ -188,10 +188,10 @@ static void handle_item(struct lease_leader *leader, struct lease_slot *slot, co
     }
     lease_table_report(leader, point, i, item, now_us);
     handle_acks(leader, point, item, now_us);
-    if (item->goodbye && !point->goodbye) {
-        point->goodbye = true;
+    if (item->is_leaving && !point->is_leaving) {
+        point->is_leaving = true;
         point->not_ended = item->not_ended;
-        lease_watch(leader, point, now_us);
+        lease_schedule_check(leader, point, now_us);
     }
     if (item->request > 0 && !(point->admission_pending & 1u << i)) {
         point->admission_pending |= (uint16_t)(1u << i);
@@ -205,14 +205,14 @@ static void handle_report(struct lease_leader *leader, struct lease_slot *slot, 
                           int64_t now_us)
 {
     uint32_t i = lease_slot_index(leader, slot);
-    int64_t born_us = now_us - drift_least_us((int64_t)frame->age_us);
+    int64_t started_us = now_us - drift_least_us((int64_t)frame->age_us);
     if (frame->sequence == 1) {
         lease_progress_unfollow(leader, slot->id, 0);
         lease_table_begin_report(leader, i);
-        slot->session_born_us = born_us;
+        slot->session_started_us = started_us;
     }
     slot->expected++;
-    slot->session_born_us = born_us < slot->session_born_us ? born_us : slot->session_born_us;
+    slot->session_started_us = started_us < slot->session_started_us ? started_us : slot->session_started_us;
     struct slice items = frame->items, follows = frame->follow, unfollows = frame->unfollow;
     struct lease_item item;
     uint64_t barrier;
@@ -225,9 +225,9 @@ static void handle_report(struct lease_leader *leader, struct lease_slot *slot, 
     if (!frame->complete || slot->reported)
         return;
     lease_table_end_report(leader, i, now_us);
-    slot->born_us = slot->session_born_us;
+    slot->started_us = slot->session_started_us;
     slot->reported = slot->complete = true;
-    slot->answer_due = true;
+    slot->response_due = true;
 }
 
 /* Records a ping. Only the newest one is answered. */
@@ -239,20 +239,20 @@ static void handle_ping(struct lease_slot *slot, const struct lease_frame_report
     slot->echo_us = frame->sent_us;
     slot->applied = frame->applied;
     slot->echo_counts = counts;
-    if (!counts || slot->answered_us == NEVER || now_us - slot->answered_us >= ANSWER_US)
-        slot->answer_due = true;
+    if (!counts || slot->response_us == NEVER || now_us - slot->response_us >= RESPONSE_INTERVAL_US)
+        slot->response_due = true;
 }
 
-void lease_leader_receive(struct lease_leader *leader, uint64_t from, uint64_t life, uint64_t term, struct slice bytes,
-                          int64_t now_us)
+void lease_leader_receive(struct lease_leader *leader, uint64_t from, uint64_t incarnation, uint64_t term,
+                          struct slice bytes, int64_t now_us)
 {
     struct lease_frame frame;
     struct lease_slot *slot = from == 0 ? NULL : lease_slot_of(leader, from);
-    if (!leader->leading || term != leader->term || slot == NULL || life == 0 || !lease_frame_decode(bytes, &frame) ||
-        frame.kind != LEASE_REPORT)
+    if (!leader->leading || term != leader->term || slot == NULL || incarnation == 0 ||
+        !lease_frame_decode(bytes, &frame) || frame.kind != LEASE_REPORT)
         return;
-    if (life != slot->life) {
-        slot->life = life;
+    if (incarnation != slot->incarnation) {
+        slot->incarnation = incarnation;
         slot->echo_us = 0;
         lease_slot_new_session(leader, slot);
     } else if (frame.report.session == slot->session && frame.report.sequence > slot->expected)
@@ -287,10 +287,10 @@ static void admit_point(struct lease_leader *leader, struct lease_slot *slot, st
     slot->admissions[slot->n_admissions++] = (struct lease_admission){point->link.id, point->request[i]};
     point->granted[i] = point->request[i];
     point->request[i] = 0;
-    slot->answer_due = true;
+    slot->response_due = true;
 }
 
-static void answer_request(struct lease_leader *leader, const struct admission_request *request, int64_t now_us)
+static void decide_admission(struct lease_leader *leader, const struct admission_request *request, int64_t now_us)
 {
     struct lease_slot *slot = &leader->slots[request->slot];
     struct lease_point *point = lease_index_find(&leader->points, &request->instance);
@@ -309,23 +309,23 @@ static void answer_request(struct lease_leader *leader, const struct admission_r
         admit_point(leader, slot, point);
 }
 
-/* Answers the admission requests in order of arrival. A node's requests wait until its complete report of all its
+/* Decides the admission requests in order of arrival. A node's requests wait until its complete report of all its
  * points has arrived. */
-static void answer_requests(struct lease_leader *leader, int64_t now_us)
+static void decide_admissions(struct lease_leader *leader, int64_t now_us)
 {
-    uint32_t kept = 0, answered = 0;
+    uint32_t n_retained = 0, n_decided = 0;
     for (uint32_t i = 0; i < leader->n_requests; i++) {
         const struct lease_slot *slot = &leader->slots[leader->requests[i].slot];
-        if ((slot->id == 0 || slot->reported) && answered++ < POINTS_AT_ONCE)
-            answer_request(leader, &leader->requests[i], now_us);
+        if ((slot->id == 0 || slot->reported) && n_decided++ < POINTS_AT_ONCE)
+            decide_admission(leader, &leader->requests[i], now_us);
         else
-            leader->requests[kept++] = leader->requests[i];
+            leader->requests[n_retained++] = leader->requests[i];
     }
-    leader->n_requests = kept;
-    leader->has_answers_left = answered > POINTS_AT_ONCE;
+    leader->n_requests = n_retained;
+    leader->has_pending_admissions = n_decided > POINTS_AT_ONCE;
 }
 
-/* --- Answers --- */
+/* --- Responses --- */
 
 /* Detects that the nodes are far apart. A majority's confirmation of the leader is at least one round trip old, so the
  * maximum age X must be raised if a round trip is too long for it. The change is committed before it is used, because
@@ -369,25 +369,25 @@ static int64_t lease_of(struct lease_leader *leader, const struct lease_slot *sl
     return lease_node_us(now_us - evidence_us, leader->has_far_nodes);
 }
 
-static void send_answer(struct lease_leader *leader, struct lease_slot *slot, int64_t now_us)
+static void send_response(struct lease_leader *leader, struct lease_slot *slot, int64_t now_us)
 {
-    /* The node always counts 500 ms from the ping time that the answer echoes. A shorter or longer node lease is
+    /* The node always counts 500 ms from the ping time that the response echoes. A shorter or longer node lease is
      * therefore encoded by echoing an earlier or later time. */
     enum lease_loss lack;
     int64_t lease_us = lease_of(leader, slot, now_us, &lack);
     int64_t counts_us = (int64_t)slot->echo_us + lease_us - LEASE_NODE_US;
     bool lease = lease_us > 0 && counts_us > 0;
-    struct lease_frame head = {.kind = LEASE_ANSWER,
-                               .answer = {.sent_us = lease ? (uint64_t)counts_us : slot->echo_us,
-                                          .applied = store_revision(leader->store),
-                                          .session = slot->session,
-                                          .life = slot->life,
-                                          .lease = lease}};
+    struct lease_frame head = {.kind = LEASE_RESPONSE,
+                               .response = {.sent_us = lease ? (uint64_t)counts_us : slot->echo_us,
+                                            .applied = store_revision(leader->store),
+                                            .session = slot->session,
+                                            .incarnation = slot->incarnation,
+                                            .lease = lease}};
     if (!lease)
-        head.answer.lack = lack;
+        head.response.lack = lack;
     struct buf out;
     buf_init(&out, LEASE_FRAME_MAX);
-    if (head.answer.lease)
+    if (head.response.lease)
         slot->grant_us = now_us;
     do {
         buf_clear(&out);
@@ -399,14 +399,14 @@ static void send_answer(struct lease_leader *leader, struct lease_slot *slot, in
             lease_frame_put_end(&out, &slot->ends[--slot->n_ends]);
         leader->io.send(leader->arg, slot->id, buf_slice(&out));
     } while (slot->n_admissions > 0 || slot->n_ends > 0);
-    slot->answer_due = false;
-    slot->answered_us = now_us;
+    slot->response_due = false;
+    slot->response_us = now_us;
     buf_free(&out);
 }
 
-static bool owes_answer(const struct lease_slot *slot)
+static bool is_response_due(const struct lease_slot *slot)
 {
-    return slot->id != 0 && slot->answer_due && slot->echo_us != 0;
+    return slot->id != 0 && slot->response_due && slot->echo_us != 0;
 }
 
 /* --- Time --- */
@@ -422,19 +422,19 @@ void lease_leader_tick(struct lease_leader *leader, int64_t now_us)
     lease_progress_tick(leader, now_us);
 }
 
-/* Sends no answer until the leader has applied the first entry of its term. An answer assigns the session number under
- * which a node starts to report. The leader would discard a report about a point whose registration it has not applied
- * yet, and would then be unaware of that point's lease. */
+/* Sends no response until the leader has applied the first entry of its term. A response assigns the session number
+ * under which a node starts to report. The leader would discard a report about a point whose registration it has not
+ * applied yet, and would then be unaware of that point's lease. */
 void lease_leader_flush(struct lease_leader *leader, int64_t now_us)
 {
     if (!leader->leading || !leader->ready)
         return;
     lease_leader_tick(leader, now_us);
-    answer_requests(leader, now_us);
+    decide_admissions(leader, now_us);
     lease_receipts_propose(leader, now_us);
     for (uint32_t i = 0; i < LIMIT_PEERS; i++) {
-        if (owes_answer(&leader->slots[i]))
-            send_answer(leader, &leader->slots[i], now_us);
+        if (is_response_due(&leader->slots[i]))
+            send_response(leader, &leader->slots[i], now_us);
     }
 }
 
@@ -443,10 +443,10 @@ int64_t lease_leader_next_due_us(const struct lease_leader *leader)
     if (!leader->leading || !leader->ready)
         return INT64_MAX;
     for (uint32_t i = 0; i < LIMIT_PEERS; i++) {
-        if (owes_answer(&leader->slots[i]))
+        if (is_response_due(&leader->slots[i]))
             return 0;
     }
-    if (leader->has_answers_left || leader->synced_revision != store_revision(leader->store))
+    if (leader->has_pending_admissions || leader->synced_revision != store_revision(leader->store))
         return 0;
     int64_t due = min_i64(lease_decide_due_us(leader), lease_barriers_due_us(leader));
     due = min_i64(due, lease_pacing_due_us(&leader->pacing));

@@ -40,7 +40,7 @@ enum lease_broken {
     LEASE_BROKEN_NODE,
     LEASE_BROKEN_TERM,
     LEASE_BROKEN_FAR,
-    LEASE_BROKEN_LIFE,
+    LEASE_BROKEN_INCARNATION,
     LEASE_BROKEN_ADMISSION
 };
 
@@ -57,11 +57,11 @@ void lease_leader_end(struct lease_leader *leader);
  * everything committed before it. */
 void lease_leader_applied(struct lease_leader *leader, bool ready, int64_t now_us);
 void lease_leader_set_store(struct lease_leader *leader, const struct store *store);
-/* Handles a frame from the lease_node of node `from`, whose current process has the ID `life`. Frames of other terms
- * are ignored. Read `now_us` after receiving the frame, because the age of the leader's last confirmation by a
+/* Handles a frame from the lease_node of node `from`, whose current process has the ID `incarnation`. Frames of other
+ * terms are ignored. Read `now_us` after receiving the frame, because the age of the leader's last confirmation by a
  * majority, which limits the node lease, is measured at that time. */
-void lease_leader_receive(struct lease_leader *leader, uint64_t from, uint64_t life, uint64_t term, struct slice frame,
-                          int64_t now_us);
+void lease_leader_receive(struct lease_leader *leader, uint64_t from, uint64_t incarnation, uint64_t term,
+                          struct slice frame, int64_t now_us);
 /* Records an applied event of `bytes` that a timer or a bulk revocation has caused. */
 void lease_leader_count_paced_event(struct lease_leader *leader, uint64_t revision, size_t bytes, int64_t now_us);
 /* Returns true if the links to the points have capacity for another batch of such events. Call it after each event and

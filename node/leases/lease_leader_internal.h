@@ -1,6 +1,6 @@
 /* Private declarations shared by the files of lease_leader:
  *
- *   lease_leader.c     lifecycle, reports, admissions, answers
+ *   lease_leader.c     lifecycle, reports, admissions, responses
  *   lease_table.c      points x nodes: the known renewals, and the resulting bounds on lease expiry
  *   lease_barrier.c    open barriers, and receipts that are not applied yet
  *   lease_decide.c     decides when a point's lease has expired
@@ -21,7 +21,7 @@
 #define BARRIER_SCAN_AGE_US (20 * 1000ll)
 /* Interval between checks of a point whose next step waits for the store to apply something. Also the pause after a
  * processing step that left work undone. */
-#define WATCH_US (5 * 1000ll)
+#define RECHECK_US (5 * 1000ll)
 /* Maximum number of points that one processing step loads, scans, checks or admits. A step of this size takes a few
  * milliseconds. */
 #define POINTS_AT_ONCE 2048u
@@ -36,8 +36,8 @@
 /* A proposal is retried after PROPOSE_AGAIN_US if it had no effect, and after REFUSED_US if it was refused. */
 #define PROPOSE_AGAIN_US (1000 * 1000ll)
 #define REFUSED_US (50 * 1000ll)
-/* A node's ping is answered if the last answer to that node is at least this old. */
-#define ANSWER_US (50 * 1000ll)
+/* A node's ping is answered if the last response to that node is at least this old. */
+#define RESPONSE_INTERVAL_US (50 * 1000ll)
 #define PROGRESS_US (20 * 1000ll)
 /* Nearby nodes commit receipts within this time. The progress report that all points have received a barrier is sent
  * after this time, by which the commit has usually made it unnecessary. */
@@ -86,14 +86,14 @@ struct lease_point {
     uint64_t behind;
     int64_t behind_us;
     uint64_t blocks; /* Revision of the newest barrier that was found waiting for the point. */
-    bool goodbye;
-    bool not_ended; /* The point has announced its shutdown (`goodbye`) with sessions still open. */
+    bool is_leaving;
+    bool not_ended; /* The point has announced its shutdown with sessions still open. */
 
     /* The cause for which the instance is deregistered, or 0. The cause stays set for the whole term, because the
      * proposal may still commit. The point is not admitted again. */
     enum point_end decided;
-    int64_t proposed_us; /* When DEREGISTER_POINT was proposed, or NEVER. */
-    uint32_t watched;    /* Index in the leader's `watch` heap, or 0. */
+    int64_t proposed_us;  /* When DEREGISTER_POINT was proposed, or NEVER. */
+    uint32_t check_index; /* Index in the leader's `check_heap` heap, or 0. */
 };
 
 struct lease_check {
@@ -103,21 +103,21 @@ struct lease_check {
 
 /* The leader's state for one member node. Its index in the leader's array is the node's slot. */
 struct lease_slot {
-    uint64_t id;       /* 0 if the slot is unused. */
-    uint64_t life;     /* ID of the node's process, as last seen in this term, or 0. */
-    uint64_t session;  /* Number of the node's current report session, which the leader assigns (lease_report.c). */
-    uint64_t expected; /* Sequence number of the node's next frame. */
-    bool reported;     /* The complete list of the node's points has arrived in this report session. */
-    bool complete;     /* A complete list of the node's points has arrived in this term. */
-    int64_t born_us;   /* The node's process started before this time. Valid once `complete` is set. */
-    int64_t session_born_us;
+    uint64_t id;          /* 0 if the slot is unused. */
+    uint64_t incarnation; /* ID of the node's process, as last seen in this term, or 0. */
+    uint64_t session;     /* Number of the node's current report session, which the leader assigns (lease_report.c). */
+    uint64_t expected;    /* Sequence number of the node's next frame. */
+    bool reported;        /* The complete list of the node's points has arrived in this report session. */
+    bool complete;        /* A complete list of the node's points has arrived in this term. */
+    int64_t started_us;   /* The node's process started before this time. Valid once `complete` is set. */
+    int64_t session_started_us;
     int64_t grant_us; /* When the latest node lease was granted, or NEVER in this term. */
 
-    /* The following members describe the answer to the node's latest ping, until it is sent. */
-    bool answer_due;
+    /* The following members describe the response to the node's latest ping, until it is sent. */
+    bool response_due;
     uint64_t echo_us, applied;
     bool echo_counts; /* The ping belonged to the current report session, so it can get a node lease. */
-    int64_t answered_us;
+    int64_t response_us;
     struct lease_admission *admissions;
     uint32_t n_admissions, admissions_capacity;
     struct lease_ending *ends;
@@ -173,7 +173,7 @@ struct lease_leader {
     struct lease_leader_io io;
     void *arg;
     enum lease_broken broken;
-    int64_t born_us;
+    int64_t started_us;
     int64_t removed_us; /* When this process last saw a member removed, or NEVER. */
     /* A snapshot has replaced the store, so this node may have missed the addition and removal of members. */
     bool store_replaced;
@@ -201,15 +201,15 @@ struct lease_leader {
     uint64_t synced_point, synced_change;
     uint64_t synced_revision; /* The store's revision at the last complete synchronization. */
 
-    struct lease_check *watch; /* A heap ordered by due_us, starting at index 1. */
-    uint32_t n_watched, watch_capacity;
-    int64_t watch_pause_until_us;
+    struct lease_check *check_heap; /* A heap ordered by due_us, starting at index 1. */
+    uint32_t n_checks, checks_capacity;
+    int64_t checks_pause_until_us;
     int64_t refused_us; /* When a proposal was last refused, or NEVER. */
     uint32_t n_ending;  /* Number of deregistrations that are decided but not applied. */
 
     struct admission_request *requests;
     uint32_t n_requests, requests_capacity;
-    bool has_answers_left; /* Admission requests remain to be answered in the next step. */
+    bool has_pending_admissions; /* Admission requests remain to be answered in the next step. */
 
     /* Open barriers, sorted by revision. Completed ones are removed periodically. */
     struct lease_barrier *barriers;
@@ -285,8 +285,8 @@ int64_t lease_barriers_due_us(const struct lease_leader *leader);
 
 /* --- lease_decide.c --- */
 /* Schedules the next check of the point, replacing any scheduled check. */
-void lease_watch(struct lease_leader *leader, struct lease_point *point, int64_t due_us);
-void lease_unwatch(struct lease_leader *leader, struct lease_point *point);
+void lease_schedule_check(struct lease_leader *leader, struct lease_point *point, int64_t due_us);
+void lease_cancel_check(struct lease_leader *leader, struct lease_point *point);
 void lease_decide_tick(struct lease_leader *leader, int64_t now_us);
 int64_t lease_decide_due_us(const struct lease_leader *leader);
 

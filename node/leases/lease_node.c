@@ -1,14 +1,14 @@
 /* Manages streams, entries and lease renewals. An entry is this node's state for one instance of a point, and a stream
  * is one of that instance's connections.
  *
- *   entry: REQUESTED --request admitted--> ADMITTED --cut for a while--> CUT --received--> REQUESTED
- *            |                                |                           |
- *            '---------------- stream closed by either side --------------'--> GONE --expired, reported--> freed
+ *   entry: REQUESTED --request admitted--> ADMITTED --long lag--> SUSPENDED --received--> REQUESTED
+ *            |                                |                      |
+ *            '------------- stream closed by either side ------------'--> GONE --expired, reported--> freed
  *   new session or term: all entries except GONE ones become REQUESTED again
  *
  * In every state except ADMITTED, this node guarantees to its leader that it issues no renewal until the leader admits
  * a later request. A renewal requires ADMITTED, this term's node lease, and that the point has received its activation.
- * It is shortened if the point has not received an applied barrier that concerns it (lease_cut.c).
+ * It is shortened if the point has not received an applied barrier that concerns it (lease_suspend.c).
  *
  * A stream's gate (renewal_gate.h) lets an edge thread renew the lease. The gate is opened where these conditions have
  * just been checked, and closed wherever one of them may cease to hold. An entry that is not ADMITTED has a closed
@@ -20,29 +20,29 @@
 #include "base/check.h"
 #include "base/minmax.h"
 
-struct lease_node *lease_node_new(uint64_t node_id, uint64_t life, const struct store *store, int64_t now_us,
+struct lease_node *lease_node_new(uint64_t node_id, uint64_t incarnation, const struct store *store, int64_t now_us,
                                   const struct lease_node_io *io, void *arg)
 {
     struct lease_node *node = mem_calloc(1, sizeof *node);
-    CHECK(node_id > 0 && life > 0);
+    CHECK(node_id > 0 && incarnation > 0);
     *node = (struct lease_node){.id = node_id,
-                                .life = life,
+                                .incarnation = incarnation,
                                 .store = store,
                                 .io = *io,
                                 .arg = arg,
-                                .born_us = now_us,
-                                .answered_us = now_us,
+                                .started_us = now_us,
+                                .response_us = now_us,
                                 .lease_until_us = INT64_MIN,
                                 .last_lease_until_us = now_us - LEASE_POINT_US_MAX,
-                                .cut_due_us = INT64_MAX,
+                                .suspend_due_us = INT64_MAX,
                                 .ping_pause_us = LEASE_PING_US};
     TAILQ_INIT(&node->all);
-    TAILQ_INIT(&node->news);
+    TAILQ_INIT(&node->dirty_entries);
     for (size_t i = 0; i < ARRAY_LEN(node->in_state); i++)
         TAILQ_INIT(&node->in_state[i]);
     TAILQ_INIT(&node->noted);
     TAILQ_INIT(&node->follows);
-    STAILQ_INIT(&node->follow_news);
+    STAILQ_INIT(&node->follow_updates);
     return node;
 }
 
@@ -57,7 +57,7 @@ static void close_gate(struct lease_entry *entry)
 void lease_node_free(struct lease_node *node)
 {
     struct lease_stream *stream;
-    struct follow *follow;
+    struct lease_follow *follow;
     if (node == NULL)
         return;
     while ((stream = TAILQ_FIRST(&node->noted)) != NULL) {
@@ -96,30 +96,30 @@ void lease_entry_set(struct lease_node *node, struct lease_entry *entry, enum le
     entry->request = 0;
 }
 
-void lease_entry_cut(struct lease_node *node, struct lease_entry *entry, uint64_t received, uint64_t cut)
+void lease_entry_set_revisions(struct lease_node *node, struct lease_entry *entry, uint64_t received, uint64_t awaited)
 {
-    node->n_cut -= entry->received < entry->cut;
-    node->n_cut += received < cut;
+    node->n_lagging -= entry->received < entry->awaited;
+    node->n_lagging += received < awaited;
     entry->received = received;
-    entry->cut = cut;
-    if (received < cut)
+    entry->awaited = awaited;
+    if (received < awaited)
         close_gate(entry);
 }
 
-void lease_entry_news(struct lease_node *node, struct lease_entry *entry, bool urgent)
+void lease_entry_mark_dirty(struct lease_node *node, struct lease_entry *entry, bool urgent)
 {
     node->urgent |= urgent;
     if (entry->dirty)
         return;
     entry->dirty = true;
-    TAILQ_INSERT_TAIL(&node->news, entry, news);
+    TAILQ_INSERT_TAIL(&node->dirty_entries, entry, in_dirty);
 }
 
 void lease_entry_request(struct lease_node *node, struct lease_entry *entry)
 {
     lease_entry_set(node, entry, LEASE_REQUESTED);
     entry->request = ++node->last_request;
-    lease_entry_news(node, entry, true);
+    lease_entry_mark_dirty(node, entry, true);
 }
 
 void lease_entry_free(struct lease_node *node, struct lease_entry *entry)
@@ -129,7 +129,7 @@ void lease_entry_free(struct lease_node *node, struct lease_entry *entry)
     TAILQ_REMOVE(&node->all, entry, all);
     TAILQ_REMOVE(&node->in_state[entry->state], entry, in_state);
     if (entry->dirty)
-        TAILQ_REMOVE(&node->news, entry, news);
+        TAILQ_REMOVE(&node->dirty_entries, entry, in_dirty);
     free(entry);
 }
 
@@ -169,22 +169,22 @@ static void detach_stream(struct lease_node *node, struct lease_stream *stream)
 {
     struct lease_entry *entry = stream->entry;
     lease_entry_set(node, entry, LEASE_GONE);
-    lease_entry_cut(node, entry, entry->received, 0);
+    lease_entry_set_revisions(node, entry, entry->received, 0);
     stream->entry = NULL;
     entry->stream = NULL;
     node->n_streams--;
-    lease_entry_news(node, entry, true);
+    lease_entry_mark_dirty(node, entry, true);
 }
 
-void lease_entry_end(struct lease_node *node, struct lease_entry *entry, enum lease_end why)
+void lease_entry_end(struct lease_node *node, struct lease_entry *entry, enum lease_end reason)
 {
     struct lease_stream *stream = entry->stream;
-    CHECK(stream != NULL && why != 0);
+    CHECK(stream != NULL && reason != 0);
     if (!is_noted(stream))
         TAILQ_INSERT_TAIL(&node->noted, stream, noted);
     stream->admitted_note = false;
-    const bool is_locked = why == LEASE_END_FENCED && store_point_is_locked(node->store, slice_str(entry->point));
-    stream->ended = is_locked ? LEASE_END_LOCKED : why;
+    const bool is_locked = reason == LEASE_END_FENCED && store_point_is_locked(node->store, slice_str(entry->point));
+    stream->ended = is_locked ? LEASE_END_LOCKED : reason;
     detach_stream(node, stream);
 }
 
@@ -194,7 +194,7 @@ static void read_registration(struct lease_node *node, struct lease_entry *entry
     entry->lease_ms = LIMIT_LEASE_MS_MAX;
     entry->hold_us = LEASE_POINT_US_MAX;
     if (!store_point_get(node->store, entry->link.id, &point))
-        return; /* The point was deregistered meanwhile, which lease_cut_registration handles. */
+        return; /* The point was deregistered meanwhile, which lease_suspend_check_registration handles. */
     entry->lease_ms = point.lease_ms;
     entry->hold_us = lease_hold_us(&point);
     entry->registered = point.revision;
@@ -210,7 +210,7 @@ void *lease_node_find_owner(const struct lease_node *node, struct random_id inst
 
 struct lease_stream *lease_node_open(struct lease_node *node, struct random_id instance, void *owner, int64_t now_us)
 {
-    lease_cut_scan(node, now_us);
+    lease_suspend_scan(node, now_us);
     struct lease_entry *entry = entry_of(node, instance);
     struct lease_stream *stream = mem_calloc(1, sizeof *stream);
     if (entry->stream != NULL)
@@ -220,9 +220,9 @@ struct lease_stream *lease_node_open(struct lease_node *node, struct random_id i
     entry->served = false;
     read_registration(node, entry);
     node->n_streams++;
-    lease_cut_entry(node, entry);
+    lease_suspend_find_barriers(node, entry);
     lease_entry_request(node, entry);
-    lease_cut_registration(node, entry);
+    lease_suspend_check_registration(node, entry);
     return stream;
 }
 
@@ -259,11 +259,11 @@ void lease_node_delegate(struct lease_stream *stream, struct renewal_gate *gate)
 static bool allow_renewals(struct lease_node *node, struct lease_entry *entry)
 {
     struct point point;
-    if (entry->state != LEASE_ADMITTED || entry->goodbye || store_revision(node->store) < entry->revision ||
+    if (entry->state != LEASE_ADMITTED || entry->is_leaving || store_revision(node->store) < entry->revision ||
         !store_point_get(node->store, entry->link.id, &point) || point.fenced || point.synchronizing ||
         entry->received < point.activation_revision)
         return false;
-    if (entry->stream->gate != NULL && !entry->stream->is_open && entry->received >= entry->cut) {
+    if (entry->stream->gate != NULL && !entry->stream->is_open && entry->received >= entry->awaited) {
         entry->stream->is_open = true;
         renewal_gate_open(entry->stream->gate, entry->lease_ms, drift_most_us(entry->hold_us));
     }
@@ -272,9 +272,9 @@ static bool allow_renewals(struct lease_node *node, struct lease_entry *entry)
 
 uint32_t lease_node_renew(struct lease_node *node, struct lease_stream *stream, int64_t now_us)
 {
-    lease_cut_scan(node, now_us);
+    lease_suspend_scan(node, now_us);
     struct lease_entry *entry = stream->entry;
-    const uint32_t ttl_ms = entry != NULL ? lease_cut_renewal_ms(node, entry, now_us) : 0;
+    const uint32_t ttl_ms = entry != NULL ? lease_suspend_renewal_ms(node, entry, now_us) : 0;
     if (entry != NULL)
         entry->contact_us = now_us;
     if (ttl_ms == 0 || !allow_renewals(node, entry) || now_us >= node->lease_until_us) {
@@ -301,11 +301,11 @@ void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64
     /* An enforced revision has also been received. */
     received = received > entry->enforced ? received : entry->enforced;
     node->collects |= received >= entry->received + BATCH_REVISIONS;
-    lease_entry_cut(node, entry, received > entry->received ? received : entry->received, entry->cut);
+    lease_entry_set_revisions(node, entry, received > entry->received ? received : entry->received, entry->awaited);
     bool is_awaited = store_barriers_open(node->store) > 0;
     node->collects |= is_awaited;
-    lease_entry_news(node, entry, is_awaited && node->n_cut < COLLECT_FROM);
-    if (entry->state == LEASE_CUT && entry->received >= entry->cut)
+    lease_entry_mark_dirty(node, entry, is_awaited && node->n_lagging < COLLECT_FROM);
+    if (entry->state == LEASE_SUSPENDED && entry->received >= entry->awaited)
         lease_entry_request(node, entry);
     else if (!stream->is_open)
         (void)allow_renewals(node, entry);
@@ -316,16 +316,16 @@ void lease_node_deregister(struct lease_node *node, struct lease_stream *stream,
     if (stream->entry == NULL)
         return;
     close_gate(stream->entry);
-    stream->entry->goodbye = true;
+    stream->entry->is_leaving = true;
     stream->entry->not_ended = not_ended;
-    lease_entry_news(node, stream->entry, true);
+    lease_entry_mark_dirty(node, stream->entry, true);
 }
 
 /* --- Followed barriers --- */
 
-static struct follow *find_follow(struct lease_node *node, uint64_t barrier)
+static struct lease_follow *find_follow(struct lease_node *node, uint64_t barrier)
 {
-    struct follow *follow;
+    struct lease_follow *follow;
     TAILQ_FOREACH (follow, &node->follows, all) {
         if (follow->barrier == barrier)
             break;
@@ -335,7 +335,7 @@ static struct follow *find_follow(struct lease_node *node, uint64_t barrier)
 
 void lease_node_follow(struct lease_node *node, uint64_t barrier)
 {
-    struct follow *follow = find_follow(node, barrier);
+    struct lease_follow *follow = find_follow(node, barrier);
     if (follow == NULL) {
         follow = mem_calloc(1, sizeof *follow);
         follow->barrier = barrier;
@@ -347,7 +347,7 @@ void lease_node_follow(struct lease_node *node, uint64_t barrier)
 
 void lease_node_unfollow(struct lease_node *node, uint64_t barrier)
 {
-    struct follow *follow = find_follow(node, barrier);
+    struct lease_follow *follow = find_follow(node, barrier);
     CHECK(follow != NULL);
     if (--follow->n > 0)
         return;
@@ -380,7 +380,7 @@ void lease_node_set_store(struct lease_node *node, const struct store *store, in
     node->seen_changes = UINT64_MAX;
     node->n_bulk_revocations = 0;
     node->n_barriers = 0;
-    lease_cut_scan(node, now_us);
+    lease_suspend_scan(node, now_us);
 }
 
 /* --- Time --- */
@@ -391,7 +391,7 @@ static void run_callbacks(struct lease_node *node)
     struct lease_stream *stream;
     while ((stream = TAILQ_FIRST(&node->noted)) != NULL) {
         void *owner = stream->owner;
-        enum lease_end why = stream->ended;
+        enum lease_end reason = stream->ended;
         TAILQ_REMOVE(&node->noted, stream, noted);
         stream->admitted_note = false;
         if (stream->entry != NULL) {
@@ -399,7 +399,7 @@ static void run_callbacks(struct lease_node *node)
             continue;
         }
         free(stream);
-        node->io.on_ended(node->arg, owner, why);
+        node->io.on_ended(node->arg, owner, reason);
     }
 }
 
@@ -424,7 +424,7 @@ static void add_receipt(void *arg, const struct receipt *receipt, struct slice p
  * unfollow any barrier. */
 static bool report_one_completed(struct lease_node *node)
 {
-    struct follow *follow;
+    struct lease_follow *follow;
     struct barrier barrier;
     TAILQ_FOREACH (follow, &node->follows, all) {
         if (follow->is_reported || !store_barrier_get(node->store, follow->barrier, &barrier) || !barrier.done)
@@ -456,7 +456,7 @@ static void retry_requests(struct lease_node *node, int64_t now_us)
     struct lease_entry *entry;
     if (node->leader == 0)
         return;
-    /* Retry with a new request number, so that an answer still in flight applies only to the old one. */
+    /* Retry with a new request number, so that a response still in flight applies only to the old one. */
     TAILQ_FOREACH (entry, &node->in_state[LEASE_REQUESTED], in_state) {
         if (!entry->dirty && now_us - entry->requested_us >= REQUEST_AGAIN_US)
             lease_entry_request(node, entry);
@@ -465,18 +465,18 @@ static void retry_requests(struct lease_node *node, int64_t now_us)
 
 void lease_node_applied(struct lease_node *node, int64_t now_us)
 {
-    lease_cut_scan(node, now_us);
+    lease_suspend_scan(node, now_us);
     run_callbacks(node);
 }
 
 void lease_node_tick(struct lease_node *node, int64_t now_us)
 {
-    lease_cut_scan(node, now_us);
-    lease_cut_report(node, now_us);
+    lease_suspend_scan(node, now_us);
+    lease_suspend_report(node, now_us);
     /* This work iterates over many streams, so it runs at most every CHECK_US. */
     if (now_us >= node->check_due_us) {
         node->check_due_us = now_us + CHECK_US;
-        lease_cut_lift(node, now_us);
+        lease_suspend_lift(node, now_us);
         free_closed_entries(node, now_us);
         retry_requests(node, now_us);
     }
@@ -507,7 +507,7 @@ void lease_node_flush(struct lease_node *node, int64_t now_us)
 
 int64_t lease_node_next_due_us(const struct lease_node *node)
 {
-    int64_t due = min_i64(node->cut_due_us, report_due_us(node));
+    int64_t due = min_i64(node->suspend_due_us, report_due_us(node));
     if (!TAILQ_EMPTY(&node->noted))
         return 0;
     if (!TAILQ_EMPTY(&node->all))
@@ -515,17 +515,17 @@ int64_t lease_node_next_due_us(const struct lease_node *node)
     return TAILQ_EMPTY(&node->follows) ? due : min_i64(due, node->scan_due_us);
 }
 
-static enum lease_loss why_no_lease(const struct lease_node *node, int64_t now_us)
+static enum lease_loss find_lease_loss(const struct lease_node *node, int64_t now_us)
 {
     if (node->leader == 0)
         return LEASE_LOSS_NO_LEADER;
-    return now_us - node->answered_us > ANSWERED_US ? LEASE_LOSS_NO_RESPONSE : node->lack;
+    return now_us - node->response_us > LEADER_TIMEOUT_US ? LEASE_LOSS_NO_RESPONSE : node->lack;
 }
 
 void lease_node_get_status(const struct lease_node *node, int64_t now_us, struct lease_node_status *status)
 {
     *status = (struct lease_node_status){.holds_lease = now_us < node->lease_until_us,
-                                         .lack = why_no_lease(node, now_us),
+                                         .lack = find_lease_loss(node, now_us),
                                          .streams = node->n_streams,
                                          .admitted = node->n_in[LEASE_ADMITTED],
                                          .renewals = node->renewals +

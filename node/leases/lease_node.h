@@ -1,11 +1,11 @@
 /* A node's side of the enforcement leases: it renews the leases of the connected points, and reports on them to the
  * leader.
  *
- *   stream:  open --> REQUESTED --leader's answer--> ADMITTED --> pings get renewals --> close
+ *   stream:  open --> REQUESTED --leader responds--> ADMITTED --> pings get renewals --> close
  *                        ^                            |
  *                        '---- another term ----------'
  *   to the leader, at most once per iteration, and at least every LEASE_PING_US:
- *     PING(sent, process age, applied revision) + REPORT(session, sequence, items: requests, acks, cut, gone)
+ *     PING(sent, process age, applied revision) + REPORT(session, sequence, items: requests, acks, suspended, gone)
  *   from the leader:
  *     PONG(echo of sent: node lease, or none) + acknowledgement of the report's sequence + admissions, refusals, ends
  *     + progress of barriers that this node follows
@@ -66,7 +66,7 @@ struct lease_node_io {
      * suspended. The stream then continues. */
     void (*on_admitted)(void *arg, void *owner, uint64_t revision, bool again);
     /* Reports that the stream was closed. lease_node has already freed it. */
-    void (*on_ended)(void *arg, void *owner, enum lease_end why);
+    void (*on_ended)(void *arg, void *owner, enum lease_end reason);
     /* Reports the progress of a barrier passed to lease_node_follow. `progress` is borrowed for the call. */
     void (*on_progress)(void *arg, const struct lease_progress *progress);
     /* Returns an upper bound of the current cluster time in microseconds, or 0 if unknown. Used only with
@@ -74,10 +74,10 @@ struct lease_node_io {
     int64_t (*time_us)(void *arg);
 };
 
-/* Creates the node. `life` identifies this process (replica_life). `now_us` counts as the start of the process. It must
- * not precede the last lease renewal by an earlier process of this node, so lock the data directory before reading the
- * clock. lease_node_set_store replaces `store` when a snapshot is installed. */
-struct lease_node *lease_node_new(uint64_t node_id, uint64_t life, const struct store *store, int64_t now_us,
+/* Creates the node. `incarnation` identifies this process (replica_incarnation). `now_us` counts as the start of the
+ * process. It must not precede the last lease renewal by an earlier process of this node, so lock the data directory
+ * before reading the clock. lease_node_set_store replaces `store` when a snapshot is installed. */
+struct lease_node *lease_node_new(uint64_t node_id, uint64_t incarnation, const struct store *store, int64_t now_us,
                                   const struct lease_node_io *io, void *arg);
 void lease_node_free(struct lease_node *node); /* Frees open streams without a callback. */
 

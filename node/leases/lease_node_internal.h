@@ -1,5 +1,5 @@
-/* Private declarations shared by lease_node.c (streams and renewals), lease_cut.c (suspended renewals), lease_report.c
- * (frames to the leader) and lease_answer.c (frames from the leader). */
+/* Private declarations shared by lease_node.c (streams and renewals), lease_suspend.c (suspended renewals),
+ * lease_report.c (frames to the leader) and lease_response.c (frames from the leader). */
 #ifndef LAPSE_NODE_LEASES_LEASE_NODE_INTERNAL_H
 #define LAPSE_NODE_LEASES_LEASE_NODE_INTERNAL_H
 
@@ -11,8 +11,8 @@
 
 /* Minimum time that a point has to receive a barrier before this node withdraws its admission. The time grows with the
  * number of streams to notify. It is capped at a quarter of the point's lease, so it delays no revocation. */
-#define CUT_REPORT_US (20 * 1000ll)
-#define CUT_REPORT_US_A_STREAM 200
+#define SUSPEND_DELAY_US (20 * 1000ll)
+#define SUSPEND_DELAY_US_PER_STREAM 200
 /* While at least COLLECT_FROM points have yet to confirm a barrier, their acknowledgements are batched for COLLECT_US.
  * This delays no barrier, because only the last acknowledgement completes it. */
 #define COLLECT_FROM 32u
@@ -24,7 +24,7 @@
  * admit the point yet. */
 #define REQUEST_AGAIN_US (1000 * 1000ll)
 /* A leader that has not answered for this long counts as unresponsive. */
-#define ANSWERED_US (2000 * 1000ll)
+#define LEADER_TIMEOUT_US (2000 * 1000ll)
 /* CHECK_INTERVAL_US is the interval between checks of the barriers whose progress this node follows. CHECK_US is the
  * interval between checks of the points that are not admitted. */
 #define CHECK_INTERVAL_US (20 * 1000ll)
@@ -53,56 +53,57 @@ struct lease_entry {
     struct lease_link link;
     struct lease_stream *stream; /* NULL in state GONE. */
     enum lease_state state;
-    uint64_t request;     /* REQUESTED: the request number, which the answer echoes. */
+    uint64_t request;     /* REQUESTED: the request number, which the response echoes. */
     int64_t requested_us; /* When the request was sent. */
     uint64_t revision;    /* ADMITTED: renewals require that the store has applied this revision. */
     /* The time by which the last lease renewal has expired, even if the point's clock is slow, or INT64_MIN if none was
      * issued. */
     int64_t renewed_until_us;
     uint64_t received, enforced;
-    uint64_t cut; /* The revision of the newest applied barrier that waits for the point. */
-    /* While `received` is below `cut`: the oldest barrier that the point has not received. It is advanced lazily. */
+    uint64_t awaited; /* The revision of the newest applied barrier that waits for the point. */
+    /* While `received` is below `awaited`: the oldest barrier that the point has not received. It is advanced
+     * lazily. */
     struct applied_barrier oldest;
     int64_t admitted_us; /* The time of the last admission. */
     int64_t contact_us;  /* The last ping that the core handled, the activation, or the first admission. */
     bool served;         /* on_admitted was called. */
-    bool goodbye, not_ended;
+    bool is_leaving, not_ended;
     bool dirty; /* The entry has changes to report to the leader. */
     /* The point's ID, the revision of its registration, and its lease duration, as stored in the registration. */
     char point[LIMIT_POINT_ID + 1];
     uint64_t registered;
     uint32_t lease_ms;
     int64_t hold_us; /* The point's lease plus its grace period (lease_hold_us). */
-    TAILQ_ENTRY(lease_entry) all, in_state, news;
+    TAILQ_ENTRY(lease_entry) all, in_state, in_dirty;
 };
 
-struct follow {
-    TAILQ_ENTRY(follow) all;
+struct lease_follow {
+    TAILQ_ENTRY(lease_follow) all;
     uint64_t barrier;
     uint32_t n;
     bool is_reported; /* on_progress has reported completion. */
 };
 
 /* A subscription to a barrier's progress, or its cancellation, that has not been sent to the leader yet. */
-struct follow_news {
-    STAILQ_ENTRY(follow_news) next;
+struct follow_update {
+    STAILQ_ENTRY(follow_update) next;
     uint64_t barrier;
     bool begin;
 };
 
 struct lease_node {
-    uint64_t id, life;
+    uint64_t id, incarnation;
     const struct store *store;
     struct lease_node_io io;
     void *arg;
-    int64_t born_us;
+    int64_t started_us;
     struct renewal_source *source; /* NULL without lease_node_share. */
 
     uint64_t term, leader;
     int64_t lease_until_us;      /* Expiry of this term's node lease, or INT64_MIN. */
     int64_t last_lease_until_us; /* Expiry of the last node lease of any term, or a time in the distant past. */
-    int64_t answered_us;         /* When the leader's last answer arrived. */
-    enum lease_loss lack;        /* The reason why the leader's last answer gave this node no usable node lease. */
+    int64_t response_us;         /* When the leader's last response arrived. */
+    enum lease_loss lack;        /* The reason why the leader's last response gave this node no usable node lease. */
     /* Number of this node's report session (lease_report.c), or 0 until the leader has assigned one. */
     uint64_t session;
     uint64_t sequence; /* Sequence number of the last frame that this node sent to the leader in the report session. */
@@ -119,19 +120,19 @@ struct lease_node {
     /* Open barriers of running bulk revocations, for which the revision to confirm is not known yet. */
     uint64_t bulk_revocations[LIMIT_BULK_REVOCATIONS];
     uint32_t n_bulk_revocations;
-    int64_t cut_due_us;    /* When to report to the leader the points whose renewals are still suspended. */
-    uint64_t seen_changes; /* Last value of store_point_changes, or UINT64_MAX after the store was replaced. */
+    int64_t suspend_due_us; /* When to report to the leader the points whose renewals are still suspended. */
+    uint64_t seen_changes;  /* Last value of store_point_changes, or UINT64_MAX after the store was replaced. */
     int64_t check_due_us, scan_due_us;
 
     struct lease_index entries;
     TAILQ_HEAD(entry_list, lease_entry) all;
-    struct entry_list news;
+    struct entry_list dirty_entries;
     struct entry_list in_state[LEASE_GONE + 1];
-    /* Number of connected points that have not received their `cut` revision. */
-    uint32_t n_cut;
+    /* Number of connected points that have not received their `awaited` revision. */
+    uint32_t n_lagging;
     TAILQ_HEAD(, lease_stream) noted;
-    TAILQ_HEAD(, follow) follows;
-    STAILQ_HEAD(, follow_news) follow_news;
+    TAILQ_HEAD(, lease_follow) follows;
+    STAILQ_HEAD(, follow_update) follow_updates;
     uint32_t n_streams, n_in[LEASE_GONE + 1]; /* Number of open streams, and number of entries in each state. */
     uint64_t renewals, refused_renewals;
 };
@@ -139,33 +140,33 @@ struct lease_node {
 /* --- lease_node.c --- */
 /* Changes an entry's state and updates the counts. No other function changes the state. */
 void lease_entry_set(struct lease_node *node, struct lease_entry *entry, enum lease_state state);
-/* Sets `received` and `cut`, and closes the stream's renewal gate if `received` is now below `cut`. No other function
- * changes these members. */
-void lease_entry_cut(struct lease_node *node, struct lease_entry *entry, uint64_t received, uint64_t cut);
+/* Sets `received` and `awaited`, and closes the stream's renewal gate if `received` is now below `awaited`. No other
+ * function changes these members. */
+void lease_entry_set_revisions(struct lease_node *node, struct lease_entry *entry, uint64_t received, uint64_t awaited);
 void lease_entry_request(struct lease_node *node, struct lease_entry *entry);
-void lease_entry_news(struct lease_node *node, struct lease_entry *entry, bool urgent);
+void lease_entry_mark_dirty(struct lease_node *node, struct lease_entry *entry, bool urgent);
 /* Closes the entry's stream. on_ended is called later. */
-void lease_entry_end(struct lease_node *node, struct lease_entry *entry, enum lease_end why);
+void lease_entry_end(struct lease_node *node, struct lease_entry *entry, enum lease_end reason);
 void lease_entry_free(struct lease_node *node, struct lease_entry *entry);
 void lease_note_admitted(struct lease_node *node, struct lease_stream *stream, bool again);
 
-/* --- lease_cut.c --- */
+/* --- lease_suspend.c --- */
 /* Limits the renewals of the points in the scope of new barriers, and closes the streams of points that the store has
  * fenced or deregistered. */
-void lease_cut_scan(struct lease_node *node, int64_t now_us);
+void lease_suspend_scan(struct lease_node *node, int64_t now_us);
 /* Finds the barriers that wait for a point that has just connected. */
-void lease_cut_entry(struct lease_node *node, struct lease_entry *entry);
+void lease_suspend_find_barriers(struct lease_node *node, struct lease_entry *entry);
 /* Returns the longest renewal that rule P5 allows: the point's lease minus its lag, or 0 if the lag is too long. */
-uint32_t lease_cut_renewal_ms(struct lease_node *node, struct lease_entry *entry, int64_t now_us);
+uint32_t lease_suspend_renewal_ms(struct lease_node *node, struct lease_entry *entry, int64_t now_us);
 /* Restarts the delay after which a suspension of the point's renewals is reported. Call it when the point has just been
  * admitted. */
-void lease_cut_admitted(struct lease_node *node, struct lease_entry *entry, int64_t now_us);
+void lease_suspend_restart_delay(struct lease_node *node, struct lease_entry *entry, int64_t now_us);
 /* Removes completed barriers, and requests a new admission for the points that have caught up. */
-void lease_cut_lift(struct lease_node *node, int64_t now_us);
+void lease_suspend_lift(struct lease_node *node, int64_t now_us);
 /* Withdraws the admission of the points that lag for too long, or that are silent and about to lose their lease. */
-void lease_cut_report(struct lease_node *node, int64_t now_us);
+void lease_suspend_report(struct lease_node *node, int64_t now_us);
 /* Closes the entry's stream if its instance is fenced or no longer registered. */
-void lease_cut_registration(struct lease_node *node, struct lease_entry *entry);
+void lease_suspend_check_registration(struct lease_node *node, struct lease_entry *entry);
 
 /* --- lease_report.c --- */
 void lease_report_send(struct lease_node *node, int64_t now_us);

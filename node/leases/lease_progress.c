@@ -60,7 +60,7 @@ struct listing {
     struct barrier barrier;
     struct buf *out;
     uint32_t n;
-    uint32_t looked; /* Number of points examined. */
+    uint32_t n_examined; /* Number of points examined. */
     uint64_t digest;
     int64_t now_us;
 };
@@ -110,7 +110,7 @@ static void list_missing(struct listing *listing)
            store_barrier_next_waiting(leader->store, listing->barrier.id, &scan_position, &instance)) {
         const struct lease_point *point = lease_index_find(&leader->points, &instance);
         CHECK(point != NULL); /* The scan of the barrier has added the point to the table. */
-        listing->looked++;
+        listing->n_examined++;
         if (level_of(listing, point) == LEASE_WAITING)
             put_point(listing, point);
         else if (level_of(listing, point) == LEASE_RECEIVED && n_received < LEASE_PROGRESS_MAX)
@@ -136,7 +136,7 @@ static void list_all(struct listing *listing)
     if (barrier->revision == 0)
         return;
     list_missing(listing);
-    listing->looked += barrier->points / POSITIONS_PER_POINT;
+    listing->n_examined += barrier->points / POSITIONS_PER_POINT;
     if (listing->n < LEASE_PROGRESS_MAX && barrier_receipts(barrier) > barrier->enforced)
         (void)store_barrier_receipts(listing->leader->store, barrier->id, list_receipt, listing);
 }
@@ -153,7 +153,7 @@ static bool is_scanned(const struct lease_leader *leader, uint64_t id)
 
 /* Sends the progress if it has changed, ignoring changes of the remaining time. Returns false if the node's
  * subscription to the barrier can be dropped. */
-static bool send_progress(struct lease_leader *leader, struct lease_follower *follower, uint32_t *looked,
+static bool send_progress(struct lease_leader *leader, struct lease_follower *follower, uint32_t *n_examined,
                           int64_t now_us)
 {
     struct buf list, out;
@@ -168,7 +168,7 @@ static bool send_progress(struct lease_leader *leader, struct lease_follower *fo
     buf_init(&list, LEASE_FRAME_MAX);
     buf_init(&out, LEASE_FRAME_MAX);
     list_all(&listing);
-    *looked += listing.looked;
+    *n_examined += listing.n_examined;
     if (listing.digest != follower->sent_digest) {
         struct lease_frame head = {.kind = LEASE_PROGRESS,
                                    .progress = {.barrier = follower->barrier, .waiting = buf_slice(&list)}};
@@ -188,15 +188,15 @@ void lease_progress_tick(struct lease_leader *leader, int64_t now_us)
     uint32_t n = leader->n_followers < PROGRESS_AT_ONCE ? leader->n_followers : PROGRESS_AT_ONCE;
     if (now_us < leader->progress_due_us || !leader->ready)
         return;
-    uint32_t looked = 0;
-    for (; n > 0 && looked < POINTS_AT_ONCE; n--) {
+    uint32_t n_examined = 0;
+    for (; n > 0 && n_examined < POINTS_AT_ONCE; n--) {
         struct lease_follower *follower = TAILQ_FIRST(&leader->followers);
-        if (!send_progress(leader, follower, &looked, now_us)) {
+        if (!send_progress(leader, follower, &n_examined, now_us)) {
             drop_follower(leader, follower);
             continue;
         }
         TAILQ_REMOVE(&leader->followers, follower, all);
         TAILQ_INSERT_TAIL(&leader->followers, follower, all);
     }
-    leader->progress_due_us = now_us + PROGRESS_US + (int64_t)looked * PAUSE_PER_POINT_US;
+    leader->progress_due_us = now_us + PROGRESS_US + (int64_t)n_examined * PAUSE_PER_POINT_US;
 }

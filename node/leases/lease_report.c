@@ -1,7 +1,7 @@
 /* A node's frames to the leader: pings, and reports about its points. The reports form an ordered sequence, called a
  * report session (rule P6 in docs/design/leases.md).
  *
- *   no session --answer assigns a number--> complete report --> changes, changes, ...
+ *   no session --leader assigns a number--> complete report --> changes, changes, ...
  *      ^                                      ^                    |  |
  *      |                                      '--new number--------'  |   (the leader saw a gap)
  *      '--another term------------------------------------------------'
@@ -12,42 +12,42 @@
 
 #include <stdlib.h>
 
-static void drop_follow_news(struct lease_node *node)
+static void drop_follow_updates(struct lease_node *node)
 {
-    struct follow_news *news;
-    while ((news = STAILQ_FIRST(&node->follow_news)) != NULL) {
-        STAILQ_REMOVE_HEAD(&node->follow_news, next);
-        free(news);
+    struct follow_update *update;
+    while ((update = STAILQ_FIRST(&node->follow_updates)) != NULL) {
+        STAILQ_REMOVE_HEAD(&node->follow_updates, next);
+        free(update);
     }
 }
 
 void lease_report_free(struct lease_node *node)
 {
-    drop_follow_news(node);
+    drop_follow_updates(node);
 }
 
 void lease_report_follow(struct lease_node *node, uint64_t barrier, bool begin)
 {
-    struct follow_news *news = mem_calloc(1, sizeof *news);
-    news->barrier = barrier;
-    news->begin = begin;
-    STAILQ_INSERT_TAIL(&node->follow_news, news, next);
+    struct follow_update *update = mem_calloc(1, sizeof *update);
+    update->barrier = barrier;
+    update->begin = begin;
+    STAILQ_INSERT_TAIL(&node->follow_updates, update, next);
     node->urgent = true;
 }
 
 void lease_report_restart(struct lease_node *node, uint64_t session)
 {
     struct lease_entry *entry;
-    struct follow *follow;
+    struct lease_follow *follow;
     node->session = session;
     node->sequence = 0;
     node->complete_due = session > 0;
     TAILQ_FOREACH (entry, &node->all, all) {
         if (entry->state != LEASE_GONE)
             lease_entry_request(node, entry);
-        lease_entry_news(node, entry, true);
+        lease_entry_mark_dirty(node, entry, true);
     }
-    drop_follow_news(node);
+    drop_follow_updates(node);
     TAILQ_FOREACH (follow, &node->follows, all) {
         if (!follow->is_reported)
             lease_report_follow(node, follow->barrier, true);
@@ -61,7 +61,7 @@ static void put_entry(struct buf *out, struct lease_entry *entry, int64_t now_us
                               .request = entry->request,
                               .received = entry->received,
                               .enforced = entry->enforced,
-                              .goodbye = entry->goodbye,
+                              .is_leaving = entry->is_leaving,
                               .not_ended = entry->not_ended};
     if (entry->state != LEASE_ADMITTED && entry->renewed_until_us > now_us)
         item.left_us = (uint64_t)(entry->renewed_until_us - now_us);
@@ -73,31 +73,31 @@ static void put_entry(struct buf *out, struct lease_entry *entry, int64_t now_us
  * before all unfollows, so a follow that is queued after an unfollow waits for the next frame. */
 static void put_follows(struct lease_node *node, struct buf *out)
 {
-    struct follow_news *news;
+    struct follow_update *update;
     bool begins = true;
-    while (!lease_frame_is_full(out) && (news = STAILQ_FIRST(&node->follow_news)) != NULL) {
-        if (news->begin && !begins)
+    while (!lease_frame_is_full(out) && (update = STAILQ_FIRST(&node->follow_updates)) != NULL) {
+        if (update->begin && !begins)
             break;
-        begins = news->begin;
-        if (news->begin)
-            lease_frame_put_follow(out, news->barrier);
+        begins = update->begin;
+        if (update->begin)
+            lease_frame_put_follow(out, update->barrier);
         else
-            lease_frame_put_unfollow(out, news->barrier);
-        STAILQ_REMOVE_HEAD(&node->follow_news, next);
-        free(news);
+            lease_frame_put_unfollow(out, update->barrier);
+        STAILQ_REMOVE_HEAD(&node->follow_updates, next);
+        free(update);
     }
 }
 
-static bool has_news(const struct lease_node *node)
+static bool has_changes(const struct lease_node *node)
 {
-    return !TAILQ_EMPTY(&node->news) || !STAILQ_EMPTY(&node->follow_news);
+    return !TAILQ_EMPTY(&node->dirty_entries) || !STAILQ_EMPTY(&node->follow_updates);
 }
 
 static void send_frame(struct lease_node *node, struct buf *out, int64_t now_us)
 {
     struct lease_frame head = {.kind = LEASE_REPORT,
                                .report = {.sent_us = (uint64_t)now_us,
-                                          .age_us = (uint64_t)(now_us - node->born_us),
+                                          .age_us = (uint64_t)(now_us - node->started_us),
                                           .applied = store_revision(node->store),
                                           .session = node->session}};
     buf_clear(out);
@@ -105,14 +105,14 @@ static void send_frame(struct lease_node *node, struct buf *out, int64_t now_us)
         head.report.sequence = ++node->sequence;
         lease_frame_begin(out, &head);
         struct lease_entry *entry;
-        while (!lease_frame_is_full(out) && (entry = TAILQ_FIRST(&node->news)) != NULL) {
-            TAILQ_REMOVE(&node->news, entry, news);
+        while (!lease_frame_is_full(out) && (entry = TAILQ_FIRST(&node->dirty_entries)) != NULL) {
+            TAILQ_REMOVE(&node->dirty_entries, entry, in_dirty);
             entry->dirty = false;
             put_entry(out, entry, now_us);
         }
-        if (TAILQ_EMPTY(&node->news))
+        if (TAILQ_EMPTY(&node->dirty_entries))
             put_follows(node, out);
-        if (node->complete_due && !has_news(node)) {
+        if (node->complete_due && !has_changes(node)) {
             lease_frame_put_complete(out);
             node->complete_due = false;
         }
@@ -128,7 +128,7 @@ void lease_report_send(struct lease_node *node, int64_t now_us)
     buf_init(&out, LEASE_FRAME_MAX);
     do
         send_frame(node, &out, now_us);
-    while (node->session > 0 && has_news(node));
+    while (node->session > 0 && has_changes(node));
     node->urgent = node->collects = false;
     node->sent_us = now_us;
     node->ping_due_us = now_us + node->ping_pause_us;

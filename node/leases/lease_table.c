@@ -37,7 +37,7 @@ void lease_slot_clear(struct lease_slot *slot)
 {
     free(slot->admissions);
     free(slot->ends);
-    *slot = (struct lease_slot){.id = slot->id, .grant_us = NEVER, .born_us = NEVER, .answered_us = NEVER};
+    *slot = (struct lease_slot){.id = slot->id, .grant_us = NEVER, .started_us = NEVER, .response_us = NEVER};
 }
 
 void lease_slot_new_session(struct lease_leader *leader, struct lease_slot *slot)
@@ -45,7 +45,7 @@ void lease_slot_new_session(struct lease_leader *leader, struct lease_slot *slot
     slot->session = ++leader->last_session;
     slot->expected = 1;
     slot->reported = slot->echo_counts = false;
-    slot->answer_due = true;
+    slot->response_due = true;
     slot->n_admissions = 0;
 }
 
@@ -71,12 +71,12 @@ static int64_t bound_of_earlier_terms(const struct lease_leader *leader, const s
     return leader->since_us + drift_most_us(lease_total_us(is_far) + point->hold_us);
 }
 
-static int64_t bound_of_earlier_lives(const struct lease_leader *leader, const struct lease_slot *slot,
-                                      const struct lease_point *point)
+static int64_t bound_of_earlier_incarnations(const struct lease_leader *leader, const struct lease_slot *slot,
+                                             const struct lease_point *point)
 {
-    if (leader->broken == LEASE_BROKEN_LIFE || slot->born_us == NEVER)
+    if (leader->broken == LEASE_BROKEN_INCARNATION || slot->started_us == NEVER)
         return NEVER;
-    return slot->born_us + drift_most_us(point->hold_us);
+    return slot->started_us + drift_most_us(point->hold_us);
 }
 
 static int64_t bound_of_node_lease(const struct lease_leader *leader, const struct lease_slot *slot,
@@ -96,7 +96,7 @@ static int64_t bound_at(const struct lease_leader *leader, const struct lease_po
         return NEVER;
     if (!slot->complete)
         return bound_of_earlier_terms(leader, point);
-    int64_t bound = max_i64(bound_of_earlier_lives(leader, slot, point), point->bound_us[i]);
+    int64_t bound = max_i64(bound_of_earlier_incarnations(leader, slot, point), point->bound_us[i]);
     return point->admitted & 1u << i ? max_i64(bound, bound_of_node_lease(leader, slot, point)) : bound;
 }
 
@@ -136,7 +136,7 @@ void lease_table_retire(struct lease_leader *leader, uint32_t slot)
     TAILQ_FOREACH (point, &leader->all, all) {
         point->floor_us = max_i64(point->floor_us, bound_at(leader, point, slot));
         if (point->present == 1u << slot)
-            lease_watch(leader, point, leader->removed_us); /* The point now has no stream at any node. */
+            lease_schedule_check(leader, point, leader->removed_us); /* The point now has no stream at any node. */
         point->present &= others;
         point->admitted &= others;
         point->unmentioned &= others;
@@ -149,7 +149,7 @@ void lease_table_retire(struct lease_leader *leader, uint32_t slot)
 
 void lease_table_remove(struct lease_leader *leader, struct lease_point *point)
 {
-    lease_unwatch(leader, point);
+    lease_cancel_check(leader, point);
     leader->n_ending -= point->decided != 0;
     lease_index_remove(&leader->points, &point->link);
     TAILQ_REMOVE(&leader->all, point, all);
@@ -171,7 +171,7 @@ static struct lease_point *point_new(struct lease_leader *leader, const struct p
     CHECK(fits);
     lease_index_add(&leader->points, &point->link);
     TAILQ_INSERT_TAIL(&leader->all, point, all);
-    lease_watch(leader, point, now_us + LIMIT_POINT_ABSENT_MS * 1000ll);
+    lease_schedule_check(leader, point, now_us + LIMIT_POINT_ABSENT_MS * 1000ll);
     return point;
 }
 
@@ -184,7 +184,7 @@ static struct lease_point *copy_from_store(struct lease_leader *leader, const st
     point->synchronizing = from->synchronizing;
     if (from->fenced && !point->fenced) {
         point->fenced = true;
-        lease_watch(leader, point, now_us);
+        lease_schedule_check(leader, point, now_us);
     }
     return point;
 }
@@ -238,7 +238,7 @@ static void set_present(struct lease_leader *leader, struct lease_point *point, 
     if (point->present != 0 || before == 0)
         return;
     point->absent_us = now_us;
-    lease_watch(leader, point, now_us);
+    lease_schedule_check(leader, point, now_us);
 }
 
 static void set_unadmitted(struct lease_leader *leader, struct lease_point *point, uint32_t slot, uint64_t left_us,
@@ -248,8 +248,8 @@ static void set_unadmitted(struct lease_leader *leader, struct lease_point *poin
     point->bound_us[slot] = NEVER;
     if (left_us > 0 && leader->broken != LEASE_BROKEN_POINT)
         point->bound_us[slot] = now_us + drift_most_us((int64_t)left_us);
-    if (point->watched)
-        lease_watch(leader, point, now_us);
+    if (point->check_index)
+        lease_schedule_check(leader, point, now_us);
 }
 
 void lease_table_report(struct lease_leader *leader, struct lease_point *point, uint32_t slot,

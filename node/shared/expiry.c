@@ -14,7 +14,7 @@
 #define NEAR_S (30 * DAY_S)
 /* Client certificates with a shorter lifetime cause no warning. The certificates of logins and workloads last for hours
  * and are renewed automatically. */
-#define CLIENT_LIFE_S (7 * DAY_S)
+#define CLIENT_LIFETIME_S (7 * DAY_S)
 /* Maximum number of warnings per day, however many clients connect. */
 #define WARNINGS_MAX 256u
 /* Length of one window for tracking the earliest expiry of client certificates. It is twice the 30 seconds in which an
@@ -23,8 +23,8 @@
 
 static struct {
     pthread_mutex_t lock;
-    int64_t told_ms[WARNINGS_MAX]; /* Time of the last warning for a name with this hash, or 0. */
-    int64_t window_ms;             /* Start of the current window. */
+    int64_t logged_ms[WARNINGS_MAX]; /* Time of the last warning for a name with this hash, or 0. */
+    int64_t window_ms;               /* Start of the current window. */
     int64_t soonest_s[2]; /* Earliest client expiry in the current and in the previous window, or 0 without clients. */
 } expiry = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
@@ -39,8 +39,8 @@ static const char *const warnings[] = {
 
 bool expiry_is_near(struct validity certificate, int64_t now_s)
 {
-    int64_t left_s = certificate.until_s - now_s, life_s = certificate.until_s - certificate.from_s;
-    return left_s < NEAR_S && left_s < life_s / 3;
+    int64_t left_s = certificate.until_s - now_s, lifetime_s = certificate.until_s - certificate.from_s;
+    return left_s < NEAR_S && left_s < lifetime_s / 3;
 }
 
 static bool is_valid_at(struct validity certificate, int64_t now_ms)
@@ -59,10 +59,10 @@ static bool may_warn(const char *whose)
 {
     int64_t now_ms = clock_boot_ms();
     CHECK(pthread_mutex_lock(&expiry.lock) == 0);
-    int64_t *told_ms = &expiry.told_ms[XXH3_64bits(whose, strlen(whose)) % WARNINGS_MAX];
-    bool may = *told_ms == 0 || now_ms - *told_ms >= DAY_S * 1000LL;
+    int64_t *logged_ms = &expiry.logged_ms[XXH3_64bits(whose, strlen(whose)) % WARNINGS_MAX];
+    bool may = *logged_ms == 0 || now_ms - *logged_ms >= DAY_S * 1000LL;
     if (may)
-        *told_ms = now_ms;
+        *logged_ms = now_ms;
     CHECK(pthread_mutex_unlock(&expiry.lock) == 0);
     return may;
 }
@@ -91,7 +91,7 @@ void expiry_warn_if_near(enum expiry kind, const char *whose, struct validity ce
         expiry.soonest_s[0] = pick_earlier(expiry.soonest_s[0], certificate.until_s);
         CHECK(pthread_mutex_unlock(&expiry.lock) == 0);
     }
-    if (kind == EXPIRY_CLIENT && certificate.until_s - certificate.from_s < CLIENT_LIFE_S)
+    if (kind == EXPIRY_CLIENT && certificate.until_s - certificate.from_s < CLIENT_LIFETIME_S)
         return;
     if (expiry_is_near(certificate, now_s) && may_warn(whose)) {
         char ends[CLOCK_TEXT_SIZE];

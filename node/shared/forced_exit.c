@@ -14,9 +14,9 @@
 #include "base/log_queue.h"
 #include "base/thread.h"
 
-void forced_exit(const char *why)
+void forced_exit(const char *reason)
 {
-    log_error("forcing the process to exit; acknowledged writes are not lost", LOG_STR("cause", why));
+    log_error("forcing the process to exit; acknowledged writes are not lost", LOG_STR("cause", reason));
     /* The kernel keeps a process and its sockets until its last thread has left the kernel. Shut the sockets down, so
      * that clients and other nodes do not wait for responses. The standard streams may be a socket to the journal. */
     DIR *open = opendir("/proc/self/fd");

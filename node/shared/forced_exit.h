@@ -8,7 +8,7 @@
 
 /* Exits the process after `ms` milliseconds if it is still running. Later calls have no effect. Any thread. */
 void forced_exit_after(uint32_t ms);
-/* Logs `why` and exits immediately, with the exit code for disk faults. */
-_Noreturn void forced_exit(const char *why);
+/* Logs `reason` and exits immediately, with the exit code for disk faults. */
+_Noreturn void forced_exit(const char *reason);
 
 #endif

@@ -36,7 +36,7 @@ static void name_of_all(const char *before, const char *behind, char name[NAME_S
 }
 
 /* Returns the size of the freed pages that are retained for reuse. */
-static uint64_t kept_bytes(void)
+static uint64_t retained_bytes(void)
 {
     char dirty[NAME_SIZE], muzzy[NAME_SIZE];
     name_of_all("stats.arenas", "pdirty", dirty);
@@ -56,7 +56,7 @@ uint64_t heap_unused(void)
 {
     refresh_statistics();
     return read_statistic("stats.mapped") - read_statistic("stats.allocated") + read_statistic("stats.retained") +
-           kept_bytes();
+           retained_bytes();
 }
 
 uint64_t heap_used(void)

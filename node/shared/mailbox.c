@@ -28,7 +28,7 @@ static void run_first(struct mailbox *mailbox)
 static void on_wake(struct async_notify *notify)
 {
     struct mailbox *mailbox = CONTAINER_OF(notify, struct mailbox, wake);
-    uint64_t until_ns = uv_hrtime() + LIMIT_TURN_NS;
+    uint64_t until_ns = uv_hrtime() + LIMIT_ITERATION_NS;
     bool was_left = mailbox->taken != NULL;
     if (!was_left)
         take_all(mailbox);
@@ -87,7 +87,7 @@ void mailbox_wake(struct mailbox *mailbox)
     async_notify_send(&mailbox->wake);
 }
 
-void mailbox_answer(struct mailbox *mailbox, struct mail *mail)
+void mailbox_post_response(struct mailbox *mailbox, struct mail *mail)
 {
     CHECK(post_mail(mailbox, mail, false, true));
 }

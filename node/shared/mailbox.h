@@ -1,5 +1,5 @@
 /* A mailbox is a bounded queue of messages (mails) between loops. The mails run on the receiving loop, in the order in
- * which they were posted. Once mails have run for LIMIT_TURN_NS, the remaining mails wait for the loop's next
+ * which they were posted. Once mails have run for LIMIT_ITERATION_NS, the remaining mails wait for the loop's next
  * iteration, so that its other work can run.
  *
  * Apart from mail, only the event ring, the renewal gates (renewal_gate.h) and the metrics are shared between threads.
@@ -43,7 +43,7 @@ bool mailbox_add(struct mailbox *mailbox, struct mail *mail);
 void mailbox_wake(struct mailbox *mailbox);
 /* Posts a mail without a limit. Use it for responses, whose number is already bounded by the number of requests. Any
  * thread. */
-void mailbox_answer(struct mailbox *mailbox, struct mail *mail);
+void mailbox_post_response(struct mailbox *mailbox, struct mail *mail);
 /* Runs the remaining mails and closes the handle. Call it on the loop's thread, after the last post. */
 void mailbox_close(struct mailbox *mailbox);
 

@@ -33,9 +33,9 @@ static const struct {
 
 void loop_meter_record(struct loop_meter *meter, uint64_t now_ns, uint64_t idle_ns)
 {
-    if (meter->turned_ns != 0)
-        metric_took(HISTOGRAM_CORE_LOOP, (int64_t)((now_ns - meter->turned_ns) - (idle_ns - meter->idle_ns)) / 1000);
-    meter->turned_ns = now_ns;
+    if (meter->iteration_ns != 0)
+        metric_took(HISTOGRAM_CORE_LOOP, (int64_t)((now_ns - meter->iteration_ns) - (idle_ns - meter->idle_ns)) / 1000);
+    meter->iteration_ns = now_ns;
     meter->idle_ns = idle_ns;
 }
 

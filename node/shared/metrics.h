@@ -223,7 +223,7 @@ static inline void metric_took(enum histogram_id histogram, int64_t us)
  * It measures elapsed time rather than CPU time, so waiting for a CPU is included. */
 struct loop_meter {
     /* The current time and the loop's total idle time at the last iteration, or 0 before the first. */
-    uint64_t turned_ns, idle_ns;
+    uint64_t iteration_ns, idle_ns;
 };
 /* Records an iteration in HISTOGRAM_CORE_LOOP. `idle_ns` is the total time that the loop has slept in its poll. */
 void loop_meter_record(struct loop_meter *meter, uint64_t now_ns, uint64_t idle_ns);

@@ -41,8 +41,8 @@ bool paced_queue_push(struct paced_queue *queue, uint32_t owner, struct paced_en
 int64_t paced_queue_ready_us(const struct paced_queue *queue, int64_t now_us, bool is_busy)
 {
     int64_t ready_us = INT64_MAX;
-    for (const struct fair_entry *call = TAILQ_FIRST(&queue->calls.turns); call != NULL && ready_us > now_us;
-         call = TAILQ_NEXT(call, turn))
+    for (const struct fair_entry *call = TAILQ_FIRST(&queue->calls.round_robin); call != NULL && ready_us > now_us;
+         call = TAILQ_NEXT(call, in_round_robin))
         ready_us = min_i64(ready_us, get_ready_us(call, is_busy));
     return max_i64(ready_us, now_us);
 }

@@ -48,16 +48,16 @@ int64_t renewal_gate_close(struct renewal_gate *gate)
     return until_us;
 }
 
-struct renewal renewal_gate_issue(struct renewal_gate *gate)
+struct lease_renewal renewal_gate_issue(struct renewal_gate *gate)
 {
     struct renewal_source *source = gate->source;
-    struct renewal renewal = {0};
+    struct lease_renewal renewal = {0};
     CHECK(pthread_mutex_lock(&gate->lock) == 0);
     int64_t now_us = source->clock_us(source->arg);
     CHECK(pthread_mutex_lock(&source->lock) == 0);
     if (gate->ttl_ms > 0 && now_us < source->lease_until_us && source->time_us != 0) {
         int64_t passed_us = now_us > source->time_at_us ? now_us - source->time_at_us : 0;
-        renewal = (struct renewal){gate->ttl_ms, source->time_us + drift_most_us(passed_us)};
+        renewal = (struct lease_renewal){gate->ttl_ms, source->time_us + drift_most_us(passed_us)};
         gate->until_us = now_us + gate->runs_us;
         source->n_issued++;
     }

@@ -46,7 +46,7 @@ struct renewal_gate {
     int64_t runs_us, until_us;
 };
 
-struct renewal {
+struct lease_renewal {
     /* How long the point may use its cached grants, counted from its ping. 0 if the lease was not renewed. */
     uint32_t ttl_ms;
     int64_t time_us; /* Upper bound of cluster time when the ping was received, or 0 if unknown. */
@@ -62,6 +62,6 @@ void renewal_gate_open(struct renewal_gate *gate, uint32_t ttl_ms, int64_t runs_
 int64_t renewal_gate_close(struct renewal_gate *gate);
 /* Renews the lease, if possible, in response to a ping that has been received. The renewal counts as issued on
  * return. */
-struct renewal renewal_gate_issue(struct renewal_gate *gate);
+struct lease_renewal renewal_gate_issue(struct renewal_gate *gate);
 
 #endif

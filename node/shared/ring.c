@@ -21,18 +21,18 @@ struct ring {
     struct chain_head base_head;
     bool has_base_head;
     uint64_t newest;
-    uint64_t news_for_points;
-    uint64_t news_revision; /* Revision of the newest event that points need at once (see ring_news_for_points). */
-    int64_t confirmed_ms;   /* See ring_confirm. */
+    uint64_t urgent_version;
+    uint64_t urgent_revision; /* Revision of the newest event that points need at once (see ring_urgent_version). */
+    int64_t confirmed_ms;     /* See ring_confirm. */
 };
 
 static struct slice copy_string(uint8_t **at, struct slice text)
 {
     if (text.len > 0)
         memcpy(*at, text.data, text.len);
-    struct slice kept = slice_of(*at, text.len);
+    struct slice copy = slice_of(*at, text.len);
     *at += text.len;
-    return kept;
+    return copy;
 }
 
 struct ring_event *ring_event_new(const struct store_event *event, struct blob *payload)
@@ -149,8 +149,8 @@ void ring_reset(struct ring *ring, uint64_t epoch, uint64_t revision, const stru
     drop_all(ring);
     ring->epoch = epoch;
     ring->base = ring->newest = revision;
-    ring->news_for_points++;
-    ring->news_revision = revision;
+    ring->urgent_version++;
+    ring->urgent_revision = revision;
     ring->has_base_head = head != NULL;
     if (head != NULL)
         ring->base_head = *head;
@@ -176,8 +176,8 @@ void ring_append(struct ring *ring, struct ring_event *event)
         event->type != STORE_EVENT_SESSION_STARTED && event->type != STORE_EVENT_SESSION_ENDED &&
         event->type != STORE_EVENT_USE_RECORDED && event->type != STORE_EVENT_EXPOSURE_RESOLVED &&
         (event->type != STORE_EVENT_EXPOSURE_OPENED || !random_id_is_zero(&event->instance))) {
-        ring->news_for_points++;
-        ring->news_revision = event->revision;
+        ring->urgent_version++;
+        ring->urgent_revision = event->revision;
     }
     *slot_of(ring, event->revision) = event;
     ring->bytes += event_bytes(event);
@@ -218,18 +218,18 @@ bool ring_head(struct ring *ring, uint64_t epoch, uint64_t revision, struct chai
     return found;
 }
 
-uint64_t ring_news_for_points(struct ring *ring)
+uint64_t ring_urgent_version(struct ring *ring)
 {
     CHECK(pthread_mutex_lock(&ring->lock) == 0);
-    uint64_t news = ring->news_for_points;
+    uint64_t version = ring->urgent_version;
     CHECK(pthread_mutex_unlock(&ring->lock) == 0);
-    return news;
+    return version;
 }
 
 bool ring_skip_for_points(struct ring *ring, uint64_t epoch, uint64_t *revision)
 {
     CHECK(pthread_mutex_lock(&ring->lock) == 0);
-    bool skips = epoch == ring->epoch && ring->news_revision <= *revision && *revision <= ring->newest;
+    bool skips = epoch == ring->epoch && ring->urgent_revision <= *revision && *revision <= ring->newest;
     if (skips)
         *revision = ring->newest;
     CHECK(pthread_mutex_unlock(&ring->lock) == 0);

@@ -70,9 +70,9 @@ bool ring_head(struct ring *ring, uint64_t epoch, uint64_t revision, struct chai
 /* Returns a number that changes when the ring is reset, or when an event is appended that enforcement points need at
  * once. Events that the points themselves cause, such as registrations and receipts, do not change the number. Waking
  * every point for every such event would have a cost that is quadratic in the number of points. */
-uint64_t ring_news_for_points(struct ring *ring);
+uint64_t ring_urgent_version(struct ring *ring);
 /* Moves a point's cursor to the newest event if points need none of the events after the cursor (see
- * ring_news_for_points). Otherwise each of n points would read the registrations and receipts of all n points. Returns
+ * ring_urgent_version). Otherwise each of n points would read the registrations and receipts of all n points. Returns
  * false if the cursor is unchanged, in which case the caller continues with ring_read. */
 bool ring_skip_for_points(struct ring *ring, uint64_t epoch, uint64_t *revision);
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "node/config/side_values.h"
+#include "node/config/auxiliary_config.h"
 #include "node/webhooks/hook_note.h"
 #include "proto/grant/identifiers.h"
 #include "store/store.h"

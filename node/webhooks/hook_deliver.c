@@ -10,7 +10,7 @@
 #include "net/http_client.h"
 
 /* The receiver's response is discarded. If it exceeds this size, including headers, the attempt is aborted. */
-#define ANSWER_BYTES_MAX (64u * 1024)
+#define RESPONSE_BYTES_MAX (64u * 1024)
 
 struct hook_thread {
     const struct hook_options *options;
@@ -69,7 +69,7 @@ static void *run_hook_thread(void *arg)
     char name[sizeof "hook-" + LIMIT_POLICY];
     (void)snprintf(name, sizeof name, "hook-%s", thread->options->name);
     thread_set_name(name);
-    http_client_open(&thread->client, thread->options->ca_file, ANSWER_BYTES_MAX, true);
+    http_client_open(&thread->client, thread->options->ca_file, RESPONSE_BYTES_MAX, true);
     while ((delivery = wait_for_delivery(thread)) != NULL) {
         struct http_request request = {.url = thread->options->url,
                                        .headers = header_list(&delivery->headers),
@@ -77,11 +77,11 @@ static void *run_hook_thread(void *arg)
                                        .body = buf_slice(&delivery->body),
                                        .timeout_ms = (uint32_t)thread->options->timeout_ms};
         delivery->message[0] = '\0';
-        CURLcode code = http_client_ask(&thread->client, &request, &delivery->status);
+        CURLcode code = http_client_send(&thread->client, &request, &delivery->status);
         set_outcome(&thread->client, code, delivery);
         delivery->retry_after_ms = http_client_retry_after_ms(&thread->client);
         curl_slist_free_all(request.headers);
-        mailbox_answer(thread->reply_to, &delivery->mail);
+        mailbox_post_response(thread->reply_to, &delivery->mail);
     }
     http_client_close(&thread->client);
     return NULL;

@@ -63,16 +63,16 @@ static char *sanitize_text(const char *text)
 {
     struct slice rest = slice_str(text);
     struct buf out;
-    char shown[TEXT_SHOWN_SIZE];
-    bool blank = false, cut = false;
-    buf_init(&out, (HOOK_TEXT_MAX + 2) * TEXT_SHOWN_SIZE);
-    for (uint32_t n = 0; rest.len > 0 && !cut;) {
-        if (text_is_space(text_show(&rest, shown))) {
+    char escaped[TEXT_ESCAPED_SIZE];
+    bool blank = false, truncated = false;
+    buf_init(&out, (HOOK_TEXT_MAX + 2) * TEXT_ESCAPED_SIZE);
+    for (uint32_t n = 0; rest.len > 0 && !truncated;) {
+        if (text_is_space(text_escape_next(&rest, escaped))) {
             blank = out.len > 0;
             continue;
         }
-        cut = ++n > HOOK_TEXT_MAX;
-        CHECK(lapse_is_ok(buf_printf(&out, "%s%s", blank ? " " : "", cut ? "..." : shown)));
+        truncated = ++n > HOOK_TEXT_MAX;
+        CHECK(lapse_is_ok(buf_printf(&out, "%s%s", blank ? " " : "", truncated ? "..." : escaped)));
         blank = false;
     }
     CHECK(lapse_is_ok(out.len > 0 ? buf_append(&out, "", 1) : buf_append(&out, "?", 2)));

@@ -111,13 +111,13 @@ static lapse_result read_certificate(const json_t *context, struct authzen_reque
     lapse_result result = read_string(context, "context", "certificate_sha256", false, text, sizeof text, error);
     if (!lapse_is_ok(result) || *text == '\0')
         return result;
-    bool good = strlen(text) == 64;
-    for (size_t i = 0; i < 32 && good; i++) {
+    bool ok = strlen(text) == 64;
+    for (size_t i = 0; i < 32 && ok; i++) {
         int high = hex_digit(text[2 * i]), low = hex_digit(text[2 * i + 1]);
-        good = high >= 0 && low >= 0;
-        request->certificate_sha256[i] = (uint8_t)(good ? high << 4 | low : 0);
+        ok = high >= 0 && low >= 0;
+        request->certificate_sha256[i] = (uint8_t)(ok ? high << 4 | low : 0);
     }
-    if (!good)
+    if (!ok)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "context.certificate_sha256 must be 64 hexadecimal digits");
     request->has_certificate = true;
     return result;

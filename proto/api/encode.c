@@ -14,7 +14,7 @@ lapse_result proto_encode_grant(const struct grant *grant, struct buf *out)
 /* Events, progress reports, snapshots and resyncs are encoded once for both watches and enforcement points, so the two
  * messages must have the same field numbers. */
 #define SAME_KIND(kind)                                                                                                \
-    _Static_assert((int)ANSWER_SUBSCRIBE_RESPONSE_##kind == (int)ANSWER_WATCH_RESPONSE_##kind,                         \
+    _Static_assert((int)API_FIELD_SUBSCRIBE_RESPONSE_##kind == (int)API_FIELD_WATCH_RESPONSE_##kind,                   \
                    "watches and subscriptions must use the same field numbers")
 SAME_KIND(EPOCH);
 SAME_KIND(EVENT);
@@ -44,19 +44,19 @@ lapse_result proto_encode_watch_grant(uint64_t epoch, const struct grant *grant,
     return PROTO_ENCODE(out, watch_response, .epoch = epoch, .snapshot_grant = grant);
 }
 
-lapse_result proto_encode_watch_created(const struct position *position, struct buf *out)
+lapse_result proto_encode_watch_created(const struct response_position *position, struct buf *out)
 {
     const struct watch_mark mark = {position->revision, position->time_ms};
     return PROTO_ENCODE(out, watch_response, .epoch = position->epoch, .created = &mark);
 }
 
-lapse_result proto_encode_watch_progress(const struct position *position, struct buf *out)
+lapse_result proto_encode_watch_progress(const struct response_position *position, struct buf *out)
 {
     const struct watch_mark mark = {position->revision, position->time_ms};
     return PROTO_ENCODE(out, watch_response, .epoch = position->epoch, .progress = &mark, .hash = position->hash);
 }
 
-lapse_result proto_encode_watch_snapshot_end(const struct position *position, struct buf *out)
+lapse_result proto_encode_watch_snapshot_end(const struct response_position *position, struct buf *out)
 {
     const struct watch_mark mark = {position->revision, position->time_ms};
     return PROTO_ENCODE(out, watch_response, .epoch = position->epoch, .snapshot_end = &mark, .hash = position->hash);
@@ -71,11 +71,12 @@ lapse_result proto_encode_watch_resync(uint64_t epoch, const char *reason, struc
 /* --- Lists of objects --------------------------------------------------------------------------------------------- */
 
 #define IS_A_LIST(message, items)                                                                                      \
-    _Static_assert((int)ANSWER_##message##_EPOCH == (int)ANSWER_LIST_POLICIES_RESPONSE_EPOCH &&                        \
-                       (int)ANSWER_##message##_REVISION == (int)ANSWER_LIST_POLICIES_RESPONSE_REVISION &&              \
-                       (int)ANSWER_##message##_TIME_MS == (int)ANSWER_LIST_POLICIES_RESPONSE_TIME_MS &&                \
-                       (int)ANSWER_##message##_##items == (int)ANSWER_LIST_POLICIES_RESPONSE_POLICIES &&               \
-                       (int)ANSWER_##message##_NEXT_PAGE_TOKEN == (int)ANSWER_LIST_POLICIES_RESPONSE_NEXT_PAGE_TOKEN,  \
+    _Static_assert((int)API_FIELD_##message##_EPOCH == (int)API_FIELD_LIST_POLICIES_RESPONSE_EPOCH &&                  \
+                       (int)API_FIELD_##message##_REVISION == (int)API_FIELD_LIST_POLICIES_RESPONSE_REVISION &&        \
+                       (int)API_FIELD_##message##_TIME_MS == (int)API_FIELD_LIST_POLICIES_RESPONSE_TIME_MS &&          \
+                       (int)API_FIELD_##message##_##items == (int)API_FIELD_LIST_POLICIES_RESPONSE_POLICIES &&         \
+                       (int)API_FIELD_##message##_NEXT_PAGE_TOKEN ==                                                   \
+                           (int)API_FIELD_LIST_POLICIES_RESPONSE_NEXT_PAGE_TOKEN,                                      \
                    "all list responses must use the same field numbers")
 IS_A_LIST(LIST_LOCKS_RESPONSE, LOCKS);
 IS_A_LIST(LIST_ELIGIBILITIES_RESPONSE, ELIGIBILITIES);
@@ -90,6 +91,6 @@ IS_A_LIST(LIST_STANDING_FINDINGS_RESPONSE, FINDINGS);
 lapse_result proto_encode_object(struct slice value, struct buf *out)
 {
     struct wire_writer writer = wire_writer(out);
-    wire_put_bytes(&writer, ANSWER_LIST_POLICIES_RESPONSE_POLICIES, value);
+    wire_put_bytes(&writer, API_FIELD_LIST_POLICIES_RESPONSE_POLICIES, value);
     return proto_written(&writer);
 }

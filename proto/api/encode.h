@@ -6,11 +6,11 @@
 #ifndef LAPSE_PROTO_API_ENCODE_H
 #define LAPSE_PROTO_API_ENCODE_H
 
-#include "proto/answers.h"
+#include "proto/responses.h"
 #include "proto/command/event.h"
 
 /* The position in the cluster's history that a response reflects. */
-struct position {
+struct response_position {
     uint64_t epoch;
     uint64_t revision;
     int64_t time_ms;
@@ -26,7 +26,7 @@ static inline lapse_result proto_written(const struct wire_writer *writer)
     return writer->failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
-/* Encodes a response of proto/api/answers.ini, as in PROTO_ENCODE(out, get_response, PROTO_POINT(point), .grant =
+/* Encodes a response of proto/api/responses.ini, as in PROTO_ENCODE(out, get_response, PROTO_POINT(point), .grant =
  * &grant). Write a response with a list in field order: the fields before the list, then each item, then the remaining
  * fields. */
 #define PROTO_ENCODE(out, message, ...)                                                                                \
@@ -35,7 +35,7 @@ static inline lapse_result proto_written(const struct wire_writer *writer)
         message##_write(&writer, &(const struct message){__VA_ARGS__});                                                \
         proto_written(&writer);                                                                                        \
     })
-/* Encodes one item of a list, as in PROTO_ENCODE_ITEM(out, grant, ANSWER_LIST_RESPONSE_GRANTS, &grant). */
+/* Encodes one item of a list, as in PROTO_ENCODE_ITEM(out, grant, API_FIELD_LIST_RESPONSE_GRANTS, &grant). */
 #define PROTO_ENCODE_ITEM(out, item, ...)                                                                              \
     ({                                                                                                                 \
         struct wire_writer writer = wire_writer(out);                                                                  \
@@ -54,9 +54,9 @@ lapse_result proto_encode_watch_event(uint64_t epoch, struct slice event, struct
 /* Returns the encoded event within a message from proto_encode_watch_event(). */
 struct slice proto_event_in_watch(struct slice message);
 lapse_result proto_encode_watch_grant(uint64_t epoch, const struct grant *grant, struct buf *out) LAPSE_MUST_USE;
-lapse_result proto_encode_watch_created(const struct position *position, struct buf *out) LAPSE_MUST_USE;
-lapse_result proto_encode_watch_progress(const struct position *position, struct buf *out) LAPSE_MUST_USE;
-lapse_result proto_encode_watch_snapshot_end(const struct position *position, struct buf *out) LAPSE_MUST_USE;
+lapse_result proto_encode_watch_created(const struct response_position *position, struct buf *out) LAPSE_MUST_USE;
+lapse_result proto_encode_watch_progress(const struct response_position *position, struct buf *out) LAPSE_MUST_USE;
+lapse_result proto_encode_watch_snapshot_end(const struct response_position *position, struct buf *out) LAPSE_MUST_USE;
 lapse_result proto_encode_watch_resync(uint64_t epoch, const char *reason, struct buf *out) LAPSE_MUST_USE;
 
 /* Appends an encoded object as an item of a list such as ListPoliciesResponse or ListLocksResponse. These lists differ

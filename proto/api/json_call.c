@@ -109,7 +109,7 @@ unsigned json_call_http_status(enum lapse_code code)
 
 lapse_result json_call_write(const struct schema_method *method, struct slice message, struct buf *out)
 {
-    return json_of_response(method->answer, message, out);
+    return json_of_response(method->response, message, out);
 }
 
 lapse_result json_call_status(enum lapse_code code, const char *message, struct buf *out)

@@ -112,11 +112,11 @@ static lapse_result convert_bytes(struct parser *parser, const struct schema_fie
     if (!json_is_string(value))
         return refuse_field(parser, field, "a base64 string");
     uint8_t *bytes = mem_alloc(size / 4 * 3 + 1);
-    bool good = base64_decode(slice_of(json_string_value(value), size), bytes, &len);
-    if (good)
+    bool ok = base64_decode(slice_of(json_string_value(value), size), bytes, &len);
+    if (ok)
         put_bytes(parser, field, slice_of(bytes, len));
     free(bytes);
-    return good ? lapse_ok() : refuse_field(parser, field, "a base64 string");
+    return ok ? lapse_ok() : refuse_field(parser, field, "a base64 string");
 }
 
 static lapse_result convert_message(struct parser *parser, const struct schema_message *message, const json_t *object,
@@ -253,13 +253,13 @@ lapse_result json_value_to_message(const char *name, const json_t *value, struct
 
 lapse_result json_to_message(const char *name, struct slice text, struct buf *out, struct lapse_error *error)
 {
-    json_error_t why;
+    json_error_t cause;
     if (text.len > LIMIT_JSON_IN)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the JSON input exceeds the limit of %u bytes",
                           LIMIT_JSON_IN);
-    json_t *value = json_loadb((const char *)text.data, text.len, JSON_REJECT_DUPLICATES, &why);
+    json_t *value = json_loadb((const char *)text.data, text.len, JSON_REJECT_DUPLICATES, &cause);
     if (value == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid JSON: %s (line %d)", why.text, why.line);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid JSON: %s (line %d)", cause.text, cause.line);
     lapse_result result = json_value_to_message(name, value, out, error);
     json_decref(value);
     return result;

@@ -168,13 +168,13 @@ static json_t *object_json(struct writing *writing, const struct schema_message 
     struct wire_reader reader = wire_reader(bytes);
     struct wire_field in;
     json_t *object = json_object();
-    bool good = true;
-    while (good && wire_next(&reader, &in)) {
+    bool ok = true;
+    while (ok && wire_next(&reader, &in)) {
         const struct schema_field *field = schema_field_by_number(message, in.number);
         writing->unknown = writing->unknown || field == NULL;
-        good = field == NULL || add_field(writing, field, &in, depth, object);
+        ok = field == NULL || add_field(writing, field, &in, depth, object);
     }
-    if (good && !reader.failed)
+    if (ok && !reader.failed)
         return object;
     json_decref(object);
     return NULL;

@@ -222,7 +222,7 @@ static struct schema_method read_method(struct slice service, struct slice bytes
         else if (in.number == METHOD_INPUT)
             method.request = name_of_type(in.bytes);
         else if (in.number == METHOD_OUTPUT)
-            method.answer = name_of_type(in.bytes);
+            method.response = name_of_type(in.bytes);
         else if (in.number == METHOD_OPTIONS)
             method.reads_only = is_read_only(in.bytes);
         else if (in.number == METHOD_CLIENT_STREAMS)

@@ -131,9 +131,9 @@ struct grant {
     struct slice requester;
     /* The enforcement point that requested the grant on behalf of the requester, or empty. */
     struct slice requested_via;
-    struct slice responsible;               /* The responsible person, or empty. */
-    uint32_t responsible_by;                /* enum responsible_by */
-    struct slice claims[LIMIT_KEPT_CLAIMS]; /* Claims of the requester's login, as "NAME=VALUE". */
+    struct slice responsible;                 /* The responsible person, or empty. */
+    uint32_t responsible_by;                  /* enum responsible_by */
+    struct slice claims[LIMIT_STORED_CLAIMS]; /* Claims of the requester's login, as "NAME=VALUE". */
     uint32_t n_claims;
     struct grant_approval approvals[LIMIT_APPROVALS];
     uint32_t n_approvals;

@@ -242,10 +242,10 @@ lapse_result scope_validate(struct slice scope, struct lapse_error *error)
 static lapse_result validate_simple_name(struct slice word, size_t max, const char *field, struct lapse_error *error)
 {
     lapse_result result = validate_required(word, max, field, error);
-    bool good = lapse_is_ok(result) && is_all_in_class(word, IN_RESOURCE);
-    for (size_t i = 0; good && i < word.len; i++)
-        good = memchr(":@+=~", word.data[i], 5) == NULL;
-    if (lapse_is_ok(result) && !good)
+    bool is_valid = lapse_is_ok(result) && is_all_in_class(word, IN_RESOURCE);
+    for (size_t i = 0; is_valid && i < word.len; i++)
+        is_valid = memchr(":@+=~", word.data[i], 5) == NULL;
+    if (lapse_is_ok(result) && !is_valid)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s may contain only A-Z a-z 0-9 . _ -", field);
     return result;
 }
@@ -284,9 +284,9 @@ lapse_result action_validate(struct slice action, struct lapse_error *error)
 lapse_result network_validate(struct slice cidr, struct lapse_error *error)
 {
     struct network network;
-    const char *why = NULL;
+    const char *reason = NULL;
     lapse_result result = validate_required(cidr, LIMIT_NETWORK, "network", error);
-    if (lapse_is_ok(result) && !network_parse_strict(cidr, &network, &why))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "network is not in CIDR notation: %s", why);
+    if (lapse_is_ok(result) && !network_parse_strict(cidr, &network, &reason))
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "network is not in CIDR notation: %s", reason);
     return result;
 }

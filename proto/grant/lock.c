@@ -49,12 +49,12 @@ bool lock_denies(const struct lock *lock, const struct grant_query *query, int64
 
 static lapse_result login_key_validate(struct slice key, struct lapse_error *error)
 {
-    bool good = key.len == (size_t)2 * LOGIN_KEY_BYTES;
-    for (size_t i = 0; i < key.len && good; i++)
-        good = memchr("0123456789abcdef", key.data[i], 16) != NULL;
-    return good ? lapse_ok()
-                : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                             "target must be the login's key, which has 64 hexadecimal digits");
+    bool is_valid = key.len == (size_t)2 * LOGIN_KEY_BYTES;
+    for (size_t i = 0; i < key.len && is_valid; i++)
+        is_valid = memchr("0123456789abcdef", key.data[i], 16) != NULL;
+    return is_valid ? lapse_ok()
+                    : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                                 "target must be the login's key, which has 64 hexadecimal digits");
 }
 
 static lapse_result validate_target(const struct lock *lock, struct lapse_error *error)

@@ -73,11 +73,11 @@ static bool host_bits_zero(const struct network *network)
     return true;
 }
 
-bool network_parse_strict(struct slice text, struct network *network, const char **why)
+bool network_parse_strict(struct slice text, struct network *network, const char **reason)
 {
     char copy[LIMIT_NETWORK + 1], again[INET6_ADDRSTRLEN];
     struct network parsed;
-    *why = "write it as address/prefix, such as 10.0.0.0/8 or 2001:db8::/32";
+    *reason = "write it as address/prefix, such as 10.0.0.0/8 or 2001:db8::/32";
     if (!slice_to_cstr(text, copy, sizeof copy) || strlen(copy) != text.len)
         return false;
     char *slash = strchr(copy, '/');
@@ -86,10 +86,10 @@ bool network_parse_strict(struct slice text, struct network *network, const char
     *slash = '\0';
     if (!parse_ip(copy, &parsed) || !parse_prefix(slash + 1, parsed.prefix, &parsed.prefix))
         return false;
-    *why = "the host bits after the prefix must be zero";
+    *reason = "the host bits after the prefix must be zero";
     if (!host_bits_zero(&parsed))
         return false;
-    *why = "write the address in its canonical (shortest, lower-case) form";
+    *reason = "write the address in its canonical (shortest, lower-case) form";
     if (inet_ntop(parsed.family, parsed.bytes, again, sizeof again) == NULL || strcmp(again, copy) != 0)
         return false;
     *network = parsed;
@@ -98,8 +98,8 @@ bool network_parse_strict(struct slice text, struct network *network, const char
 
 bool network_parse(struct slice text, struct network *network)
 {
-    const char *why;
-    return network_parse_strict(text, network, &why);
+    const char *reason;
+    return network_parse_strict(text, network, &reason);
 }
 
 bool network_contains(const struct network *network, const struct network *address)

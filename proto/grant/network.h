@@ -11,8 +11,8 @@ struct network {
 };
 
 /* Parses a network in canonical CIDR notation, such as "10.0.0.0/8" or "2001:db8::/32". The host bits must be zero. On
- * failure, returns false and sets `*why` to a static message. `why` must not be NULL. */
-bool network_parse_strict(struct slice text, struct network *network, const char **why);
+ * failure, returns false and sets `*reason` to a static message. `reason` must not be NULL. */
+bool network_parse_strict(struct slice text, struct network *network, const char **reason);
 bool network_parse(struct slice text, struct network *network);
 /* Parses an address without a prefix. An IPv4-mapped address (::ffff:10.0.0.1), as dual-stack sockets report it, is
  * parsed as IPv4. The zone of a link-local address (fe80::1%eth0) is ignored, because it is meaningful only on one

@@ -146,12 +146,12 @@ static bool fold_unicode(struct slice text, char *out, size_t size, size_t *len)
     utf8proc_ssize_t n =
         utf8proc_map_custom(text.data, (utf8proc_ssize_t)text.len, &folded,
                             UTF8PROC_STABLE | UTF8PROC_COMPOSE | UTF8PROC_REJECTNA, lower_codepoint, NULL);
-    bool good = n >= 0 && (size_t)n <= size;
-    if (good)
+    bool is_valid = n >= 0 && (size_t)n <= size;
+    if (is_valid)
         memcpy(out, folded, (size_t)n);
-    *len = good ? (size_t)n : 0;
+    *len = is_valid ? (size_t)n : 0;
     free(folded);
-    return good;
+    return is_valid;
 }
 
 static bool fold_case(struct slice text, char *out, size_t size, size_t *len)
@@ -341,31 +341,32 @@ struct slice principal_trust_domain(struct slice name)
 
 lapse_result domain_validate(struct slice domain, struct lapse_error *error)
 {
-    bool good = domain.len > 0 && domain.len <= LIMIT_DOMAIN;
-    for (size_t i = 0; good && i < domain.len; i++) {
+    bool is_valid = domain.len > 0 && domain.len <= LIMIT_DOMAIN;
+    for (size_t i = 0; is_valid && i < domain.len; i++) {
         uint8_t c = domain.data[i], before = i == 0 ? '.' : domain.data[i - 1];
         bool letter = (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_';
-        good = letter || (c == '-' && before != '.') || (c == '.' && before != '.' && i + 1 < domain.len);
+        is_valid = letter || (c == '-' && before != '.') || (c == '.' && before != '.' && i + 1 < domain.len);
     }
-    return good ? lapse_ok()
-                : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                             "domain must be a DNS name in lower case, such as corp.example, of at most %d bytes",
-                             LIMIT_DOMAIN);
+    return is_valid ? lapse_ok()
+                    : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                                 "domain must be a DNS name in lower case, such as corp.example, of at most %d bytes",
+                                 LIMIT_DOMAIN);
 }
 
 bool local_domains_restore(struct local_domain_set *domains, struct slice list, uint64_t revision)
 {
     struct slice rest = list, one, last = {0};
     uint32_t n = 0;
-    bool good = list.len <= sizeof domains->text && (list.len == 0 || revision > 0) &&
-                (list.len == 0 || list.data[list.len - 1] != ' ');
-    while (good && scope_next(&rest, &one)) {
-        good = ++n <= LIMIT_LOCAL_DOMAINS && lapse_is_ok(domain_validate(one, NULL)) && slice_compare(last, one) < 0;
+    bool is_valid = list.len <= sizeof domains->text && (list.len == 0 || revision > 0) &&
+                    (list.len == 0 || list.data[list.len - 1] != ' ');
+    while (is_valid && scope_next(&rest, &one)) {
+        is_valid =
+            ++n <= LIMIT_LOCAL_DOMAINS && lapse_is_ok(domain_validate(one, NULL)) && slice_compare(last, one) < 0;
         last = one;
     }
-    if (good && list.len > 0)
+    if (is_valid && list.len > 0)
         memcpy(domains->text, list.data, list.len);
-    domains->len = good ? list.len : 0;
+    domains->len = is_valid ? list.len : 0;
     domains->revision = revision;
-    return good;
+    return is_valid;
 }

@@ -37,7 +37,7 @@ static lapse_result validate_report(const struct standing_scan *scan, struct lap
     return result;
 }
 
-lapse_result standing_scan_decode(struct slice bytes, bool is_kept, struct standing_scan *out,
+lapse_result standing_scan_decode(struct slice bytes, bool is_stored, struct standing_scan *out,
                                   struct lapse_error *error)
 {
     struct standing_scan scan = {0};
@@ -58,7 +58,7 @@ lapse_result standing_scan_decode(struct slice bytes, bool is_kept, struct stand
     if (lapse_is_ok(result) && (scan.interval_ms == 0 || scan.interval_ms > LIMIT_STANDING_EVERY_MS))
         result =
             lapse_fail(error, LAPSE_INVALID_ARGUMENT, "interval_ms must be between 1 and %u", LIMIT_STANDING_EVERY_MS);
-    if (lapse_is_ok(result) && !is_kept)
+    if (lapse_is_ok(result) && !is_stored)
         result = validate_report(&scan, error);
     if (lapse_is_ok(result))
         *out = scan;

@@ -37,10 +37,10 @@ struct standing_scan {
     int64_t rate_limit_ms;
 };
 
-/* Decodes and validates a scan, as strictly as lock_decode(). Set `is_kept` if the bytes come from the store. Otherwise
- * the bytes come from an enforcement point, and must omit the fields that the cluster sets. Returns INVALID_ARGUMENT
- * and names the invalid field. */
-lapse_result standing_scan_decode(struct slice bytes, bool is_kept, struct standing_scan *scan,
+/* Decodes and validates a scan, as strictly as lock_decode(). Set `is_stored` if the bytes come from the store.
+ * Otherwise the bytes come from an enforcement point, and must omit the fields that the cluster sets. Returns
+ * INVALID_ARGUMENT and names the invalid field. */
+lapse_result standing_scan_decode(struct slice bytes, bool is_stored, struct standing_scan *scan,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 /* Validates the kind, account and detail of a finding. */
 lapse_result standing_finding_validate(const struct standing_finding *finding,

@@ -10,7 +10,7 @@
 #define TOKEN_HASH_BYTES 32
 
 /* Returns true if `text` starts with TOKEN_PREFIX. */
-bool token_is_meant(struct slice text);
+bool token_has_prefix(struct slice text);
 /* Computes the SHA-256 of the whole token. Returns false if `text` is not a well-formed token. */
 bool token_hash(struct slice text, uint8_t sha256[TOKEN_HASH_BYTES]);
 

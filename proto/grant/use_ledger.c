@@ -170,7 +170,7 @@ bool use_ledger_is_due(const struct use_ledger *ledger, int64_t now_ms)
     return find_first_due(ledger, now_ms) != NULL;
 }
 
-bool use_ledger_has_news(const struct use_ledger *ledger)
+bool use_ledger_has_first_use(const struct use_ledger *ledger)
 {
     return !TAILQ_EMPTY(&ledger->queues[0]);
 }

@@ -32,7 +32,7 @@ void use_ledger_finish(struct use_ledger *ledger, struct grant_id grant);
 uint32_t use_ledger_take(struct use_ledger *ledger, int64_t now_ms, struct buf *uses);
 bool use_ledger_is_due(const struct use_ledger *ledger, int64_t now_ms);
 /* Returns true if the first use of some grant may not have been reported yet. */
-bool use_ledger_has_news(const struct use_ledger *ledger);
+bool use_ledger_has_first_use(const struct use_ledger *ledger);
 /* Returns the number of grants with unreported uses. */
 uint32_t use_ledger_waiting(const struct use_ledger *ledger);
 

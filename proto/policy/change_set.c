@@ -109,15 +109,15 @@ static lapse_result check_items(struct slice items, struct lapse_error *error)
     struct change_item item;
     bool is_past_domains = false;
     for (uint32_t n = 0; change_item_next(&items, &item); n++) {
-        const char *why = check_item(&item);
+        const char *reason = check_item(&item);
         const bool adds_domain = item.kind == ITEM_DOMAIN && !item.remove;
         if (adds_domain && is_past_domains)
-            why = "new domains must come first, because the names in later items depend on them";
-        for (uint32_t i = 0; i < n && why == NULL; i++)
+            reason = "new domains must come first, because the names in later items depend on them";
+        for (uint32_t i = 0; i < n && reason == NULL; i++)
             if (seen[i].kind == item.kind && slice_equal(seen[i].name, item.name))
-                why = "an earlier item changes the same object; remove one of them";
-        if (why != NULL)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "changes: item %u: %s", n + 1, why);
+                reason = "an earlier item changes the same object; remove one of them";
+        if (reason != NULL)
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "changes: item %u: %s", n + 1, reason);
         is_past_domains = !adds_domain;
         seen[n].kind = item.kind;
         seen[n].name = item.name;

@@ -42,9 +42,9 @@ static lapse_result validate_stored(const struct eligibility *e, struct lapse_er
     lapse_result result = principal_validate(e->put_by, "put_by", error);
     if (lapse_is_ok(result) && e->certified_by.len > 0)
         result = principal_validate(e->certified_by, "certified_by", error);
-    bool good = e->expires_ms > 0 && e->put_ms > 0 && e->revision > 0 &&
-                (e->certified_by.len > 0) == (e->certified_ms > 0) && (e->used_ms > 0) == (e->uses > 0);
-    if (lapse_is_ok(result) && !good)
+    bool is_valid = e->expires_ms > 0 && e->put_ms > 0 && e->revision > 0 &&
+                    (e->certified_by.len > 0) == (e->certified_ms > 0) && (e->used_ms > 0) == (e->uses > 0);
+    if (lapse_is_ok(result) && !is_valid)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the eligibility has inconsistent fields");
     return result;
 }

@@ -122,8 +122,8 @@ static lapse_result check_workload(const struct issuer *issuer, uint32_t at, str
             "when is missing; add a condition on a claim, because the issuer also issues tokens to other workloads");
     if (lapse_is_ok(result))
         result = check_tests(rule->when, rule->n_when, error);
-    if (lapse_is_ok(result) && rule->keep.n > LIMIT_KEPT_CLAIMS)
-        result = REFUSE(error, "keep has %u claims; the limit is %d", rule->keep.n, LIMIT_KEPT_CLAIMS);
+    if (lapse_is_ok(result) && rule->keep.n > LIMIT_STORED_CLAIMS)
+        result = REFUSE(error, "keep has %u claims; the limit is %d", rule->keep.n, LIMIT_STORED_CLAIMS);
     for (uint32_t i = 0; i < rule->keep.n && lapse_is_ok(result); i++)
         result = memchr(rule->keep.items[i].data, '=', rule->keep.items[i].len) != NULL
                      ? REFUSE(error, "keep: a claim contains \"=\"; write only the claim's name")

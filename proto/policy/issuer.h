@@ -123,8 +123,8 @@ struct issuer_identity {
     char groups[LIMIT_LOGIN_GROUPS][LIMIT_GROUP + 1]; /* "group:NAME", sorted and unique. */
     /* `claims` and `responsible` are set only for a workload, as the matching workload rule specifies. */
     uint32_t n_claims;
-    char claims[LIMIT_KEPT_CLAIMS][LIMIT_KEPT_CLAIM + 1]; /* "NAME=VALUE" */
-    char responsible[LIMIT_PRINCIPAL + 1];                /* "user:NAME", not yet canonical, or empty. */
+    char claims[LIMIT_STORED_CLAIMS][LIMIT_STORED_CLAIM + 1]; /* "NAME=VALUE" */
+    char responsible[LIMIT_PRINCIPAL + 1];                    /* "user:NAME", not yet canonical, or empty. */
 };
 
 /* Maps a verified token to its owner by the issuer's rules. Returns PERMISSION_DENIED if no rule accepts it, or

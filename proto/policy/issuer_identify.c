@@ -235,7 +235,7 @@ static void keep_claim(struct slice name, const struct claims *claims, struct is
 {
     struct claim claim;
     if (claims->value(claims->source, name, 0, &claim) && claim.type != CLAIM_NESTED && !claim.listed &&
-        lapse_is_ok(printable_validate(claim.text, LIMIT_KEPT_CLAIM - name.len - 1, "claim", NULL)))
+        lapse_is_ok(printable_validate(claim.text, LIMIT_STORED_CLAIM - name.len - 1, "claim", NULL)))
         (void)snprintf(identity->claims[identity->n_claims++], sizeof identity->claims[0], "%.*s=%.*s", TEXT(name),
                        TEXT(claim.text));
 }

@@ -24,7 +24,7 @@
 /* Maximum number of workload rules of one OpenID issuer. Each workload token is compared with all of these rules. */
 #define LIMIT_WORKLOAD_RULES 128u
 /* Maximum length of a stored claim as "NAME=VALUE". An image name with its digest fits. */
-#define LIMIT_KEPT_CLAIM 256
+#define LIMIT_STORED_CLAIM 256
 /* Maximum number of helpers of one task. A helper is a subject, other than the task's AI agent, that has a grant in the
  * task. */
 #define LIMIT_TASK_HELPERS 256u

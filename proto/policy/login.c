@@ -32,14 +32,14 @@ static lapse_result validate_groups(const struct login *login, struct lapse_erro
     return lapse_ok();
 }
 
-lapse_result kept_claims_validate(const struct slice *claims, uint32_t n, struct lapse_error *error)
+lapse_result stored_claims_validate(const struct slice *claims, uint32_t n, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < n && lapse_is_ok(result); i++)
         if (claims[i].len == 0 || claims[i].data[0] == '=' || memchr(claims[i].data, '=', claims[i].len) == NULL)
             result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a claim must have the form NAME=VALUE");
         else
-            result = printable_validate(claims[i], LIMIT_KEPT_CLAIM, "a claim", error);
+            result = printable_validate(claims[i], LIMIT_STORED_CLAIM, "a claim", error);
     return result;
 }
 
@@ -60,7 +60,7 @@ static lapse_result validate_login(const struct login *login, struct lapse_error
     if (lapse_is_ok(result))
         result = text_validate(login->sub, LIMIT_PRINCIPAL, "sub", error);
     if (lapse_is_ok(result))
-        result = kept_claims_validate(login->claims, login->n_claims, error);
+        result = stored_claims_validate(login->claims, login->n_claims, error);
     if (lapse_is_ok(result) && login->responsible.len > 0)
         result = person_validate(login->responsible, "responsible", error);
     return lapse_is_ok(result) ? validate_groups(login, error) : result;

@@ -18,7 +18,7 @@ struct login {
     struct slice sub;
     int64_t token_until_ms;
     bool new_key;
-    struct slice claims[LIMIT_KEPT_CLAIMS]; /* "NAME=VALUE" */
+    struct slice claims[LIMIT_STORED_CLAIMS]; /* "NAME=VALUE" */
     uint32_t n_claims;
     struct slice responsible;
 };
@@ -40,11 +40,11 @@ lapse_result login_decode(struct slice bytes, bool stored, struct login *login,
 lapse_result login_encode(const struct login *login, struct buf *out) LAPSE_MUST_USE;
 
 /* Validates the claims that are stored with a login or grant. Each must be a single line of the form "NAME=VALUE". */
-lapse_result kept_claims_validate(const struct slice *claims, uint32_t n, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result stored_claims_validate(const struct slice *claims, uint32_t n, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns the time until which the store keeps a login. The record must outlast the login's tokens, so that their owner
  * and any lock on the key stay known. A workload's token may outlast its login. */
-static inline int64_t login_kept_until(const struct login *login)
+static inline int64_t login_retained_until(const struct login *login)
 {
     return max_i64(login->token_until_ms, login->until_ms);
 }

@@ -347,8 +347,8 @@ lapse_result command_canonical(struct command *command, struct slice own, struct
     case COMMAND_LOG_OUT:
         visit_name(&names, &command->log_out.subject, "subject");
         break;
-    case COMMAND_REVOKE_MATCHING:
-        return filter_canonical(&command->revoke_matching.filter, own, arena, error);
+    case COMMAND_BULK_REVOKE:
+        return filter_canonical(&command->bulk_revoke.filter, own, arena, error);
     case COMMAND_UNLOCK:
         return canonicalize_lock_name(command, &naming, error);
     case COMMAND_APPLY_CHANGES:

@@ -472,7 +472,7 @@ static bool search_policy(struct search *search, const struct policy *policy, st
 static lapse_result refuse_denied(const struct policy_decision *denied, const struct query *query,
                                   struct lapse_error *error)
 {
-    struct slice why = denied->rule->description;
+    struct slice reason = denied->rule->description;
     if (!is_denied_by(denied->rule, query, false))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
                           NAME_FORMAT " denies this request to a group, and the groups of %.*s are unknown; that user "
@@ -480,8 +480,8 @@ static lapse_result refuse_denied(const struct policy_decision *denied, const st
                           NAME_ARGS(denied->policy, denied->rule), (int)query->terms->subject.len,
                           (const char *)query->terms->subject.data);
     return lapse_fail(error, LAPSE_PERMISSION_DENIED, NAME_FORMAT " denies this request%s%.*s",
-                      NAME_ARGS(denied->policy, denied->rule), why.len > 0 ? ": " : "", (int)why.len,
-                      (const char *)why.data);
+                      NAME_ARGS(denied->policy, denied->rule), reason.len > 0 ? ": " : "", (int)reason.len,
+                      (const char *)reason.data);
 }
 
 /* Appends advice on how an operator can allow more. The advice is used if only a fallback rule applies, which means

@@ -78,7 +78,7 @@ static lapse_result people_pattern(struct slice pattern, struct lapse_error *err
 
 static lapse_result claim_pattern(struct slice pattern, struct lapse_error *error)
 {
-    lapse_result result = kept_claims_validate(&pattern, 1, error);
+    lapse_result result = stored_claims_validate(&pattern, 1, error);
     if (lapse_is_ok(result) && memchr(pattern.data, '*', pattern.len - 1) != NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "a claim pattern may have only one asterisk, at its end, where it matches any suffix");

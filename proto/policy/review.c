@@ -7,13 +7,13 @@
 static bool has_valid_names(const struct review *review)
 {
     struct slice rest = review->approvers, one;
-    bool good =
+    bool is_valid =
         lapse_is_ok(principal_validate(review->subject, "subject", NULL)) &&
         lapse_is_ok(principal_validate(review->requester, "requester", NULL)) &&
         (review->responsible.len == 0 || lapse_is_ok(person_validate(review->responsible, "responsible", NULL)));
-    while (good && scope_next(&rest, &one))
-        good = lapse_is_ok(principal_validate(one, "approver", NULL));
-    return good;
+    while (is_valid && scope_next(&rest, &one))
+        is_valid = lapse_is_ok(principal_validate(one, "approver", NULL));
+    return is_valid;
 }
 
 static bool has_valid_strings(const struct review *review)

@@ -181,11 +181,11 @@ static lapse_result parse_times(struct slice pattern, size_t *at, uint32_t *fewe
     } else if (accept_byte(pattern, at, '?')) {
         *fewest = 0;
     } else if (accept_byte(pattern, at, '{')) {
-        bool good = read_number(pattern, at, fewest);
+        bool is_valid = read_number(pattern, at, fewest);
         *most = *fewest;
-        if (good && accept_byte(pattern, at, ','))
-            good = read_number(pattern, at, most);
-        if (!good || !accept_byte(pattern, at, '}') || *most == 0 || *most < *fewest)
+        if (is_valid && accept_byte(pattern, at, ','))
+            is_valid = read_number(pattern, at, most);
+        if (!is_valid || !accept_byte(pattern, at, '}') || *most == 0 || *most < *fewest)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                               "pattern, character %zu: write a repetition as {3} or {2,5}", start + 1);
     }
@@ -284,7 +284,7 @@ static bool item_accepts(const struct chain *chain, const struct state *state, u
 /* A bit set of the positions between states that the matcher may have reached. Position n is the end of the chain. */
 #define POSITION_WORDS (LIMIT_TEXT_STATES / 64 + 1)
 
-struct places {
+struct position_set {
     uint64_t words[POSITION_WORDS];
 };
 
@@ -296,19 +296,19 @@ struct places {
 struct machine {
     const struct chain *chain;
     uint32_t n_words;
-    struct places many, skipped; /* The STATE_MANY states, and the states that may be skipped. */
-    uint32_t known[MEMO_SLOTS];  /* The cached character plus one; 0 if the slot is empty. */
-    struct places takes[MEMO_SLOTS];
+    struct position_set many, skipped; /* The STATE_MANY states, and the states that may be skipped. */
+    uint32_t known[MEMO_SLOTS];        /* The cached character plus one; 0 if the slot is empty. */
+    struct position_set takes[MEMO_SLOTS];
 };
 
-static void add_position(struct places *places, uint32_t i)
+static void add_position(struct position_set *positions, uint32_t i)
 {
-    places->words[i / 64] |= 1ULL << (i % 64);
+    positions->words[i / 64] |= 1ULL << (i % 64);
 }
 
-static bool has_position(const struct places *places, uint32_t i)
+static bool has_position(const struct position_set *positions, uint32_t i)
 {
-    return (places->words[i / 64] >> (i % 64) & 1) != 0;
+    return (positions->words[i / 64] >> (i % 64) & 1) != 0;
 }
 
 static void machine_init(struct machine *machine, const struct chain *chain)
@@ -316,7 +316,7 @@ static void machine_init(struct machine *machine, const struct chain *chain)
     machine->chain = chain;
     machine->n_words = chain->n / 64 + 1;
     memset(machine->known, 0, sizeof machine->known);
-    machine->many = machine->skipped = (struct places){{0}};
+    machine->many = machine->skipped = (struct position_set){{0}};
     for (uint32_t i = 0; i < chain->n; i++) {
         if (chain->states[i].kind == STATE_MANY)
             add_position(&machine->many, i);
@@ -327,14 +327,14 @@ static void machine_init(struct machine *machine, const struct chain *chain)
 
 /* Returns the set of states that accept a character. The states of one item are adjacent and accept the same
  * characters. */
-static const struct places *find_accepting_states(struct machine *machine, uint32_t character)
+static const struct position_set *find_accepting_states(struct machine *machine, uint32_t character)
 {
     const struct chain *chain = machine->chain;
-    struct places *takes = &machine->takes[character % MEMO_SLOTS];
+    struct position_set *takes = &machine->takes[character % MEMO_SLOTS];
     if (machine->known[character % MEMO_SLOTS] == character + 1)
         return takes;
     machine->known[character % MEMO_SLOTS] = character + 1;
-    *takes = (struct places){{0}};
+    *takes = (struct position_set){{0}};
     for (uint32_t i = 0; i < chain->n;) {
         const struct state *state = &chain->states[i];
         bool taken = item_accepts(chain, state, character);
@@ -348,30 +348,30 @@ static const struct places *find_accepting_states(struct machine *machine, uint3
 /* Adds the positions that are reachable without consuming a character. Consecutive optional states form a run of ones.
  * Adding a position's bit to the run carries through to the position after it, and the bits that change are the
  * reachable positions. */
-static void skip_optional_states(const struct machine *machine, struct places *places)
+static void skip_optional_states(const struct machine *machine, struct position_set *positions)
 {
     uint64_t carry = 0;
     for (uint32_t w = 0; w < machine->n_words; w++) {
-        uint64_t run = machine->skipped.words[w], from = places->words[w] & run;
+        uint64_t run = machine->skipped.words[w], from = positions->words[w] & run;
         uint64_t sum = run + from, carried = sum + carry;
         carry = sum < run || carried < sum;
-        places->words[w] |= carried ^ run;
+        positions->words[w] |= carried ^ run;
     }
 }
 
 /* Advances the set of positions by one character. Returns false if the set becomes empty. */
-static bool consume_character(struct machine *machine, struct places *places, uint32_t character)
+static bool consume_character(struct machine *machine, struct position_set *positions, uint32_t character)
 {
-    const struct places *takes = find_accepting_states(machine, character);
+    const struct position_set *takes = find_accepting_states(machine, character);
     uint64_t shifted = 0, any = 0;
     for (uint32_t w = 0; w < machine->n_words; w++) {
-        uint64_t taken = places->words[w] & takes->words[w], many = machine->many.words[w];
+        uint64_t taken = positions->words[w] & takes->words[w], many = machine->many.words[w];
         uint64_t moves = taken & ~many;
-        places->words[w] = (taken & many) | moves << 1 | shifted;
+        positions->words[w] = (taken & many) | moves << 1 | shifted;
         shifted = moves >> 63;
-        any |= places->words[w] | shifted;
+        any |= positions->words[w] | shifted;
     }
-    skip_optional_states(machine, places);
+    skip_optional_states(machine, positions);
     return any != 0;
 }
 
@@ -379,16 +379,16 @@ bool text_matches(struct slice pattern, struct slice text)
 {
     struct chain chain;
     struct machine machine;
-    struct places places = {{1}};
+    struct position_set positions = {{1}};
     if (pattern.len == 0)
         return true;
     if (!slice_is_text(text, true))
         return false;
     chain_of(pattern, &chain);
     machine_init(&machine, &chain);
-    skip_optional_states(&machine, &places);
+    skip_optional_states(&machine, &positions);
     for (size_t at = 0; at < text.len;)
-        if (!consume_character(&machine, &places, read_character(text, &at)))
+        if (!consume_character(&machine, &positions, read_character(text, &at)))
             return false;
-    return has_position(&places, chain.n);
+    return has_position(&positions, chain.n);
 }

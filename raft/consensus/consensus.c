@@ -45,7 +45,7 @@ struct consensus *consensus_new(const struct consensus_options *options, const s
     raft_set_max_catch_up_rounds(&core->raft, CATCH_UP_ROUNDS);
     raft_set_max_catch_up_round_duration(&core->raft, CATCH_UP_ROUND_MS);
     consensus_early_init(core);
-    core->silence = (struct silence){.longest_ms = {0, core->raft.election_timeout}};
+    core->silence = (struct failure_detector){.longest_ms = {0, core->raft.election_timeout}};
     return core;
 }
 
@@ -110,7 +110,7 @@ uint64_t consensus_match(const struct consensus *core, uint64_t id)
     return raft_match_index(&core->raft, id, &match) == 0 ? match : 0;
 }
 
-const struct tail *consensus_tail(const struct consensus *core)
+const struct consensus_tail *consensus_tail(const struct consensus *core)
 {
     return &core->tail;
 }
@@ -177,12 +177,12 @@ static void send_message(struct consensus *core, const struct raft_message *from
         consensus_translate(from, &message);
         core->effects->send(core->arg, from->server_id, &message);
         /* After granting a vote, give that candidate time to win before this node starts its own election
-         * (consensus_early.c). */
+         * (consensus_early_election.c). */
         if (message.type == MESSAGE_VOTE && message.vote.granted && core->early.until_ms != 0 &&
             core->raft.state != RAFT_LEADER)
             core->raft.election_timer_start = core->raft.now;
         if (message.type == MESSAGE_VOTE && message.vote.pre_vote && !message.vote.granted)
-            consensus_early_skip_turn(core, from->server_id);
+            consensus_early_skip_delay(core, from->server_id);
         if (message.type == MESSAGE_VOTE_REQUEST && message.vote_request.pre_vote) {
             core->early.pre_vote_ms = (int64_t)core->raft.now;
             core->election.has_yielded = false;

@@ -162,7 +162,7 @@ bool consensus_installing(const struct consensus *core);
 bool consensus_change_pending(const struct consensus *core);
 /* On the leader, returns the index up to which the log of node `id` matches the leader's. */
 uint64_t consensus_match(const struct consensus *core, uint64_t id);
-const struct tail *consensus_tail(const struct consensus *core);
+const struct consensus_tail *consensus_tail(const struct consensus *core);
 const struct members *consensus_members(const struct consensus *core);
 /* Returns true if `id` is in the current or the last committed configuration. The committed configuration matters
  * because a leader that removes itself keeps leading until the removal is committed. */

@@ -79,10 +79,10 @@ lapse_result consensus_check_append(const struct message *message, uint64_t from
 
 bool consensus_term_is_possible(int64_t wall_ms, const struct message *message)
 {
-    uint64_t asked = message->type == MESSAGE_VOTE_REQUEST ? message->vote_request.term
-                     : message->type == MESSAGE_VOTE       ? message->vote.term
-                                                           : 0;
-    uint64_t term = asked > message->envelope.term ? asked : message->envelope.term;
+    uint64_t requested = message->type == MESSAGE_VOTE_REQUEST ? message->vote_request.term
+                         : message->type == MESSAGE_VOTE       ? message->vote.term
+                                                               : 0;
+    uint64_t term = requested > message->envelope.term ? requested : message->envelope.term;
     /* The era of cluster time is also a term: that of the leader who set the time from the wall clocks. */
     if (message->envelope.time_era > term)
         term = message->envelope.time_era;

@@ -1,11 +1,11 @@
 /* Private declarations of the consensus*.c files.
  *
- *   consensus.c           lifecycle, steps and their effects, timeouts, submission, leadership transfer, catch-up
- *   consensus_receive.c   frames from other nodes
- *   consensus_snapshot.c  local snapshots and snapshots from the leader
- *   consensus_vote.c      votes, and elections on slow disks
- *   consensus_early.c     elections that do not wait for the timeout
- *   consensus_silence.c   detection of a silent leader
+ *   consensus.c                   lifecycle, steps and effects, timeouts, submission, leadership transfer, catch-up
+ *   consensus_receive.c           frames from other nodes
+ *   consensus_snapshot.c          local snapshots and snapshots from the leader
+ *   consensus_vote.c              votes, and elections on slow disks
+ *   consensus_early_election.c    elections that do not wait for the timeout
+ *   consensus_failure_detector.c  detection of a silent leader
  */
 #ifndef LAPSE_RAFT_CONSENSUS_CONSENSUS_INTERNAL_H
 #define LAPSE_RAFT_CONSENSUS_CONSENSUS_INTERNAL_H
@@ -14,11 +14,11 @@
 
 #include "raft/consensus/consensus.h"
 
-/* State of the early elections that follow a hint that the leader has exited (consensus_early.c). */
-struct early {
+/* State of the early elections that follow a hint that the leader has exited (consensus_early_election.c). */
+struct early_election {
     int64_t until_ms; /* End of the window in which early elections set the timeout, or 0. */
     unsigned timeout_ms;
-    uint32_t spread_ms, turn_ms;
+    uint32_t spread_ms, delay_ms;
     int64_t pre_vote_ms; /* Time at which this node last requested pre-votes. */
     bool begun;          /* This node has become a candidate since the hint that the leader has exited. */
     /* The latest pre-vote request that arrived while this node still had a leader. `from` is 0 if there is none. */
@@ -36,8 +36,8 @@ struct early {
     struct consensus_hints hints;
 };
 
-/* State for detecting a leader that has stopped sending frames (consensus_silence.c). */
-struct silence {
+/* State for detecting a leader that has stopped sending frames (consensus_failure_detector.c). */
+struct failure_detector {
     uint64_t leader; /* The leader that this node follows or has just abandoned, or 0. */
     uint32_t ms;     /* Time without a frame from the leader, measured up to `checked_ms`. */
     int64_t checked_ms;
@@ -68,7 +68,7 @@ struct consensus {
     struct consensus_options options;
     const struct consensus_effects *effects;
     void *arg;
-    struct tail tail;
+    struct consensus_tail tail;
     struct members members;
     uint64_t members_committed_index, members_uncommitted_index; /* The indexes that `members` reflects. */
     uint64_t commit;
@@ -77,8 +77,8 @@ struct consensus {
     uint64_t led_term, led_by; /* The latest term in which a leader sent entries, and that leader. */
     int64_t responded_ms;      /* Time at which this node last sent an APPEND_RESULT. */
     struct election election;
-    struct early early;
-    struct silence silence;
+    struct early_election early;
+    struct failure_detector silence;
     /* The entries of the current step, in libraft's and in Lapse's representation. */
     struct raft_entry *step_entries;
     struct log_entry *step_content;
@@ -118,15 +118,15 @@ lapse_result consensus_receive_vote(struct consensus *core, int64_t now_ms, uint
  * still in progress. Otherwise the caller passes the timeout to libraft. */
 bool consensus_defer_timeout(struct consensus *core, int64_t now_ms);
 
-/* --- consensus_early.c --- */
+/* --- consensus_early_election.c --- */
 void consensus_early_init(struct consensus *core);
 /* Starts this node's early election sooner, because this node has rejected a candidate with a lower ID, for which it
  * would otherwise wait. */
-void consensus_early_skip_turn(struct consensus *core, uint64_t candidate);
+void consensus_early_skip_delay(struct consensus *core, uint64_t candidate);
 /* Updates the early election state. Call it after every step. */
 void consensus_early_watch(struct consensus *core, int64_t now_ms);
 
-/* --- consensus_silence.c --- */
+/* --- consensus_failure_detector.c --- */
 /* Returns when to check next whether the leader has stopped sending frames. */
 int64_t consensus_silence_due_ms(const struct consensus *core);
 

@@ -227,7 +227,7 @@ static uint32_t run_length(const struct raft_entry *entries, uint32_t n)
  * every later leader also has (Raft, section 5.4), so the request can begin at the snapshot instead. */
 static void skip_compacted_entries(const struct consensus *core, struct append *append)
 {
-    const struct tail *tail = &core->tail;
+    const struct consensus_tail *tail = &core->tail;
     if (append->index >= tail->snapshot_index || tail_term(tail, append->index) != 0 || consensus_installing(core))
         return;
     for (; append->index < tail->snapshot_index && append->n > 0; append->index++, append->n--) {

@@ -167,14 +167,14 @@ lapse_result members_move(struct members *members, uint64_t id, const char *addr
 
 void members_remove(struct members *members, uint64_t id)
 {
-    struct members kept = {.n = 0};
+    struct members retained = {.n = 0};
     for (uint32_t i = 0; i < members->n; i++) {
         if (members->list[i].id == id)
             continue;
-        lapse_result result = members_add(&kept, &members->list[i], NULL);
+        lapse_result result = members_add(&retained, &members->list[i], NULL);
         CHECK(lapse_is_ok(result));
     }
-    members_copy(members, &kept);
+    members_copy(members, &retained);
 }
 
 uint32_t members_voters(const struct members *members, uint64_t voters[LIMIT_PEERS])

@@ -7,44 +7,44 @@
 
 #define CAPACITY_MIN 64
 
-static struct tail_slot *slot_at(const struct tail *tail, uint64_t index)
+static struct tail_slot *slot_at(const struct consensus_tail *tail, uint64_t index)
 {
     if (index < tail->first || index - tail->first >= tail->n)
         return NULL;
     return &tail->slots[tail->head + (size_t)(index - tail->first)];
 }
 
-void tail_init(struct tail *tail, uint64_t first)
+void tail_init(struct consensus_tail *tail, uint64_t first)
 {
     CHECK(first > 0);
-    *tail = (struct tail){.first = first};
+    *tail = (struct consensus_tail){.first = first};
 }
 
-static void release_slots(struct tail *tail, size_t from, size_t to)
+static void release_slots(struct consensus_tail *tail, size_t from, size_t to)
 {
     for (size_t i = from; i < to; i++)
         blob_unref(tail->slots[i].entry.data);
 }
 
-void tail_free(struct tail *tail)
+void tail_free(struct consensus_tail *tail)
 {
     release_slots(tail, tail->head, tail->head + tail->n);
     free(tail->slots);
-    *tail = (struct tail){.first = 1};
+    *tail = (struct consensus_tail){.first = 1};
 }
 
-uint64_t tail_last(const struct tail *tail)
+uint64_t tail_last(const struct consensus_tail *tail)
 {
     return tail->n > 0 ? tail->first + tail->n - 1 : tail->snapshot_index;
 }
 
-const struct log_entry *tail_at(const struct tail *tail, uint64_t index)
+const struct log_entry *tail_at(const struct consensus_tail *tail, uint64_t index)
 {
     const struct tail_slot *slot = slot_at(tail, index);
     return slot == NULL ? NULL : &slot->entry;
 }
 
-uint64_t tail_term(const struct tail *tail, uint64_t index)
+uint64_t tail_term(const struct consensus_tail *tail, uint64_t index)
 {
     const struct tail_slot *slot = slot_at(tail, index);
     if (slot != NULL)
@@ -53,7 +53,7 @@ uint64_t tail_term(const struct tail *tail, uint64_t index)
 }
 
 /* Returns the running sum of sizes up to and including `index`, clamped to the entries that are held. */
-static uint64_t sum_through(const struct tail *tail, uint64_t index)
+static uint64_t sum_through(const struct consensus_tail *tail, uint64_t index)
 {
     if (tail->n == 0 || index < tail->first)
         return tail->start_bytes;
@@ -61,7 +61,7 @@ static uint64_t sum_through(const struct tail *tail, uint64_t index)
     return slot_at(tail, index < last ? index : last)->end_bytes;
 }
 
-uint64_t tail_bytes(const struct tail *tail, uint64_t from, uint64_t to)
+uint64_t tail_bytes(const struct consensus_tail *tail, uint64_t from, uint64_t to)
 {
     if (from > to || from == 0)
         return 0;
@@ -70,7 +70,7 @@ uint64_t tail_bytes(const struct tail *tail, uint64_t from, uint64_t to)
 
 /* Ensures capacity for one more entry. The free space that dropped entries leave at the front is reused once it reaches
  * half of the array. */
-static void reserve_slot(struct tail *tail)
+static void reserve_slot(struct consensus_tail *tail)
 {
     if (tail->head + tail->n < tail->capacity)
         return;
@@ -83,7 +83,7 @@ static void reserve_slot(struct tail *tail)
     tail->slots = mem_realloc(tail->slots, tail->capacity * sizeof *tail->slots);
 }
 
-void tail_append(struct tail *tail, struct log_entry entry)
+void tail_append(struct consensus_tail *tail, struct log_entry entry)
 {
     uint64_t before = sum_through(tail, UINT64_MAX);
     reserve_slot(tail);
@@ -91,7 +91,7 @@ void tail_append(struct tail *tail, struct log_entry entry)
     tail->n++;
 }
 
-void tail_truncate(struct tail *tail, uint64_t index)
+void tail_truncate(struct consensus_tail *tail, uint64_t index)
 {
     if (slot_at(tail, index) == NULL)
         return;
@@ -100,7 +100,7 @@ void tail_truncate(struct tail *tail, uint64_t index)
     tail->n = keep;
 }
 
-void tail_snapshot(struct tail *tail, uint64_t index, uint64_t term, uint64_t keep_from)
+void tail_snapshot(struct consensus_tail *tail, uint64_t index, uint64_t term, uint64_t keep_from)
 {
     CHECK(keep_from <= index + 1 && tail_term(tail, index) == term);
     tail->snapshot_index = index;
@@ -116,13 +116,13 @@ void tail_snapshot(struct tail *tail, uint64_t index, uint64_t term, uint64_t ke
     tail->first = keep_from;
 }
 
-void tail_reset(struct tail *tail, uint64_t index, uint64_t term)
+void tail_reset(struct consensus_tail *tail, uint64_t index, uint64_t term)
 {
     tail_free(tail);
-    *tail = (struct tail){.first = index + 1, .snapshot_index = index, .snapshot_term = term};
+    *tail = (struct consensus_tail){.first = index + 1, .snapshot_index = index, .snapshot_term = term};
 }
 
-void tail_record_offset(struct tail *tail, uint64_t index, const struct log_entry *written)
+void tail_record_offset(struct consensus_tail *tail, uint64_t index, const struct log_entry *written)
 {
     struct tail_slot *slot = slot_at(tail, index);
     if (slot != NULL && slot->entry.data == written->data)
@@ -137,7 +137,7 @@ static void unload_slot(struct tail_slot *slot)
     slot->entry.data = NULL;
 }
 
-void tail_unload(struct tail *tail, uint64_t up_to, uint64_t keep_bytes)
+void tail_unload(struct consensus_tail *tail, uint64_t up_to, uint64_t keep_bytes)
 {
     for (; tail->reloaded < tail->reloaded_end && tail->reloaded <= tail->unloaded; tail->reloaded++)
         unload_slot(slot_at(tail, tail->reloaded));
@@ -151,13 +151,13 @@ void tail_unload(struct tail *tail, uint64_t up_to, uint64_t keep_bytes)
     }
 }
 
-bool tail_is_unloaded(const struct tail *tail, uint64_t index)
+bool tail_is_unloaded(const struct consensus_tail *tail, uint64_t index)
 {
     const struct tail_slot *slot = slot_at(tail, index);
     return slot != NULL && slot->entry.data == NULL && tail_bytes(tail, index, index) > 0;
 }
 
-void tail_reload(struct tail *tail, uint64_t index, const struct log_entry *entries, uint32_t n)
+void tail_reload(struct consensus_tail *tail, uint64_t index, const struct log_entry *entries, uint32_t n)
 {
     CHECK(tail->reloaded_end == 0);
     tail->reloaded = index;
@@ -171,7 +171,7 @@ void tail_reload(struct tail *tail, uint64_t index, const struct log_entry *entr
     }
 }
 
-struct log_entry *tail_copy(const struct tail *tail, uint64_t index, uint32_t n)
+struct log_entry *tail_copy(const struct consensus_tail *tail, uint64_t index, uint32_t n)
 {
     struct log_entry *entries = mem_calloc(n, sizeof *entries);
     for (uint32_t i = 0; i < n; i++) {

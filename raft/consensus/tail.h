@@ -15,7 +15,7 @@
 
 #include "raft/log/storage.h"
 
-struct tail {
+struct consensus_tail {
     uint64_t first; /* Index of the first entry, or of the next one if the tail is empty. */
     uint64_t snapshot_index, snapshot_term;
     struct tail_slot *slots; /* slots[head] holds the entry `first`. */
@@ -31,41 +31,41 @@ struct tail_slot {
 };
 
 /* Initializes an empty tail whose next index is `first` (>= 1). */
-void tail_init(struct tail *tail, uint64_t first);
-void tail_free(struct tail *tail);
+void tail_init(struct consensus_tail *tail, uint64_t first);
+void tail_free(struct consensus_tail *tail);
 
 /* Returns the last index. If there are no entries, returns the snapshot's index, or 0 without a snapshot. */
-uint64_t tail_last(const struct tail *tail);
+uint64_t tail_last(const struct consensus_tail *tail);
 /* Returns the entry at `index`, or NULL. The pointer is valid until the tail is modified. */
-const struct log_entry *tail_at(const struct tail *tail, uint64_t index);
+const struct log_entry *tail_at(const struct consensus_tail *tail, uint64_t index);
 /* Returns the term of the entry or snapshot at `index`, or 0 if it is unknown. */
-uint64_t tail_term(const struct tail *tail, uint64_t index);
+uint64_t tail_term(const struct consensus_tail *tail, uint64_t index);
 /* Returns the payload size of the entries `from` to `to`, inclusive. Entries that are not held count as 0. */
-uint64_t tail_bytes(const struct tail *tail, uint64_t from, uint64_t to);
+uint64_t tail_bytes(const struct consensus_tail *tail, uint64_t from, uint64_t to);
 
 /* Appends an entry at tail_last() + 1, or at `first` if the tail is empty. It takes over the reference of
  * `entry.data`. */
-void tail_append(struct tail *tail, struct log_entry entry);
+void tail_append(struct consensus_tail *tail, struct log_entry entry);
 /* Drops the entries from `index` on. */
-void tail_truncate(struct tail *tail, uint64_t index);
+void tail_truncate(struct consensus_tail *tail, uint64_t index);
 /* Records a snapshot at `index`, and drops the entries before `keep_from`, which is at most index + 1. */
-void tail_snapshot(struct tail *tail, uint64_t index, uint64_t term, uint64_t keep_from);
+void tail_snapshot(struct consensus_tail *tail, uint64_t index, uint64_t term, uint64_t keep_from);
 /* Drops all entries and restarts the log after a snapshot at `index`. */
-void tail_reset(struct tail *tail, uint64_t index, uint64_t term);
+void tail_reset(struct consensus_tail *tail, uint64_t index, uint64_t term);
 
 /* Records the disk offset of `written` at `index`. The call is ignored unless the tail still holds the same payload
  * blob, because an entry that has replaced `written` has a different offset. */
-void tail_record_offset(struct tail *tail, uint64_t index, const struct log_entry *written);
+void tail_record_offset(struct consensus_tail *tail, uint64_t index, const struct log_entry *written);
 /* Frees the payloads of durable commands up to `upto`, except for the last `keep_bytes`, and of all reloaded entries.
  * The entries up to `upto` must be committed. */
-void tail_unload(struct tail *tail, uint64_t up_to, uint64_t keep_bytes);
-bool tail_is_unloaded(const struct tail *tail, uint64_t index);
+void tail_unload(struct consensus_tail *tail, uint64_t up_to, uint64_t keep_bytes);
+bool tail_is_unloaded(const struct consensus_tail *tail, uint64_t index);
 /* Restores the payloads of unloaded entries, with new references, until the next tail_unload. Do not call this function
  * again before that tail_unload. */
-void tail_reload(struct tail *tail, uint64_t index, const struct log_entry *entries, uint32_t n);
+void tail_reload(struct consensus_tail *tail, uint64_t index, const struct log_entry *entries, uint32_t n);
 
 /* Returns a copy of `n` entries from `index` on, each with a new reference. The caller releases the references and
  * frees the array. */
-struct log_entry *tail_copy(const struct tail *tail, uint64_t index, uint32_t n);
+struct log_entry *tail_copy(const struct consensus_tail *tail, uint64_t index, uint32_t n);
 
 #endif

@@ -21,7 +21,8 @@ struct disk_ops {
     lapse_result (*size)(struct disk *disk, struct disk_file *file, uint64_t *size, struct lapse_error *error);
     /* Returns the file's birth (creation) time in nanoseconds, or 0 if the file system does not report it. A copy has a
      * different birth time. */
-    lapse_result (*born)(struct disk *disk, struct disk_file *file, uint64_t *born, struct lapse_error *error);
+    lapse_result (*birth_time)(struct disk *disk, struct disk_file *file, uint64_t *birth_time,
+                               struct lapse_error *error);
     /* Reads exactly `len` bytes. Returns OUT_OF_RANGE if the file is too short. */
     lapse_result (*read)(struct disk *disk, struct disk_file *file, uint64_t offset, void *data, size_t len,
                          struct lapse_error *error);

@@ -40,13 +40,13 @@ static struct disk_posix *posix_of(struct disk *disk)
 static lapse_result io_fail(struct lapse_error *error, const char *verb, const char *name, int cause)
 {
     char text[96];
-    const char *why = strerror_r(cause, text, sizeof text);
+    const char *reason = strerror_r(cause, text, sizeof text);
     if (cause == ENOSPC || cause == EDQUOT)
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%s: cannot %s: %s; free some space", name, verb, why);
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%s: cannot %s: %s; free some space", name, verb, reason);
     if (cause == ENOENT)
-        return lapse_fail(error, LAPSE_NOT_FOUND, "%s: cannot %s: %s", name, verb, why);
+        return lapse_fail(error, LAPSE_NOT_FOUND, "%s: cannot %s: %s", name, verb, reason);
     return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: cannot %s: %s; check the disk and the kernel's log", name, verb,
-                      why);
+                      reason);
 }
 
 static lapse_result posix_open(struct disk *disk, const char *name, bool create, struct disk_file **file,
@@ -85,14 +85,15 @@ static lapse_result posix_size(struct disk *disk, struct disk_file *file, uint64
     return lapse_ok();
 }
 
-static lapse_result posix_born(struct disk *disk, struct disk_file *file, uint64_t *born, struct lapse_error *error)
+static lapse_result posix_birth_time(struct disk *disk, struct disk_file *file, uint64_t *birth_time,
+                                     struct lapse_error *error)
 {
     (void)disk;
     struct statx stat;
     if (statx(file->fd, "", AT_EMPTY_PATH, STATX_BTIME, &stat) != 0)
         return io_fail(error, "stat", file->name, errno);
     bool is_reported = (stat.stx_mask & STATX_BTIME) != 0;
-    *born = is_reported ? (uint64_t)stat.stx_btime.tv_sec * 1000000000u + stat.stx_btime.tv_nsec : 0;
+    *birth_time = is_reported ? (uint64_t)stat.stx_btime.tv_sec * 1000000000u + stat.stx_btime.tv_nsec : 0;
     return lapse_ok();
 }
 
@@ -239,7 +240,7 @@ static const struct disk_ops posix_ops = {
     .open = posix_open,
     .close = posix_close,
     .size = posix_size,
-    .born = posix_born,
+    .birth_time = posix_birth_time,
     .read = posix_read,
     .write = posix_write,
     .truncate = posix_truncate,

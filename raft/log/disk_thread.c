@@ -84,7 +84,7 @@ static void *disk_queue_main(void *arg)
     if (queue == &owner->queues[STORAGE_QUEUE_LOG]) {
         thread_set_name("disk-log");
         /* Request low scheduling latency, because Raft acknowledgements wait for this thread. */
-        thread_take_short_turns();
+        thread_set_short_time_slice();
     } else {
         thread_set_name("disk-snapshot");
         thread_give_way();

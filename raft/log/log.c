@@ -129,7 +129,7 @@ static lapse_result cells_create(struct log *log, uint64_t term, struct lapse_er
 static lapse_result format_files(struct log *log, const struct log_entry *first, uint32_t n_first,
                                  struct lapse_error *error)
 {
-    const struct log_position empty = {0};
+    const struct log_scan_position empty = {0};
     lapse_result result = cells_create(log, n_first > 0 ? 1 : 0, error);
     if (lapse_is_ok(result))
         result = unsynced_watermark_create(log, error);
@@ -196,7 +196,7 @@ lapse_result log_adopt_cluster(struct log *log, const char *cluster, struct laps
 /* Repairs the two copies of the vote and of the watermark, and removes obsolete files. The directory is synced first,
  * because the previous process may have died before the names of its new files were durable, and older files may be
  * removed only once they are. */
-static lapse_result repair_files(struct log *log, const struct recovery *recovery, struct lapse_error *error)
+static lapse_result repair_files(struct log *log, const struct log_recovery_state *recovery, struct lapse_error *error)
 {
     lapse_result result = log->disk->ops->sync_directory(log->disk, error);
     if (lapse_is_ok(result))
@@ -220,19 +220,19 @@ static lapse_result repair_files(struct log *log, const struct recovery *recover
 
 /* Syncs the last segment. The previous process may have left entries unsynced, and they are about to count as
  * acknowledged. */
-static lapse_result repair_tail(struct log *log, const struct recovery *recovery, struct lapse_error *error)
+static lapse_result repair_tail(struct log *log, const struct log_recovery_state *recovery, struct lapse_error *error)
 {
     lapse_result result = segment_resume(log, &recovery->tail, error);
     if (lapse_is_ok(result))
-        result = recovery->cut ? tail_cut(log, recovery->tail.end, error)
-                               : log->disk->ops->sync(log->disk, log->tail.file, error);
+        result = recovery->needs_truncation ? log_tail_truncate(log, recovery->tail.end, error)
+                                            : log->disk->ops->sync(log->disk, log->tail.file, error);
     if (!lapse_is_ok(result))
         return result;
     struct watermark watermark = watermark_now(log);
     return watermark_write(log, &watermark, error);
 }
 
-static lapse_result repair_log(struct log *log, const struct recovery *recovery, struct lapse_error *error)
+static lapse_result repair_log(struct log *log, const struct log_recovery_state *recovery, struct lapse_error *error)
 {
     struct snapshot_id snapshot = {recovery->state.snapshot.index, recovery->state.snapshot.term};
     lapse_result result = repair_files(log, recovery, error);
@@ -247,7 +247,7 @@ static lapse_result repair_log(struct log *log, const struct recovery *recovery,
 }
 
 /* Creates a log that takes over the files that recovery has opened. */
-static struct log *log_from_recovery(struct recovery *recovery, const struct log_options *options)
+static struct log *log_from_recovery(struct log_recovery_state *recovery, const struct log_options *options)
 {
     struct log *log = log_new(recovery->disk);
     log->segment_bytes = options->segment_bytes == 0 ? LIMIT_SEGMENT_BYTES : options->segment_bytes;
@@ -272,7 +272,7 @@ lapse_result log_open(struct disk *disk, const struct log_options *options, stru
     struct log *opened = NULL;
     if (options == NULL)
         options = &defaults;
-    struct recovery recovery = {.disk = disk, .store_options = options->store};
+    struct log_recovery_state recovery = {.disk = disk, .store_options = options->store};
     lapse_result result = recovery_run(&recovery, error);
     if (lapse_is_ok(result)) {
         opened = log_from_recovery(&recovery, options);
@@ -314,7 +314,7 @@ uint64_t log_free_bytes(const struct log *log)
 
 lapse_result log_verify(struct disk *disk, struct lapse_error *error)
 {
-    struct recovery recovery = {.disk = disk};
+    struct log_recovery_state recovery = {.disk = disk};
     lapse_result result = recovery_run(&recovery, error);
     recovery_free(&recovery);
     return result;

@@ -58,7 +58,7 @@ struct log_state {
     struct log_entry *entries;     /* The caller owns the array and one blob reference per entry. */
     uint32_t n_entries;
     /* An incomplete last write was truncated. `note` then describes the truncation for the daemon's log. */
-    bool torn_tail_cut;
+    bool torn_tail_truncated;
     char note[LAPSE_ERROR_MESSAGE_SIZE];
 };
 

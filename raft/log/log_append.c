@@ -88,7 +88,7 @@ static lapse_result segment_publish(struct log *log, const char *name, struct di
 }
 
 static void tail_attach(struct log *log, struct disk_file *file, uint64_t first, uint64_t size, uint64_t offset,
-                        const struct log_position *at)
+                        const struct log_scan_position *at)
 {
     CHECK(log->tail.pending.len == 0);
     if (log->tail.file != NULL)
@@ -101,12 +101,13 @@ static void tail_attach(struct log *log, struct disk_file *file, uint64_t first,
     log->tail.synced = at->index;
 }
 
-lapse_result segment_start(struct log *log, const struct log_position *after, uint64_t space, struct lapse_error *error)
+lapse_result segment_start(struct log *log, const struct log_scan_position *after, uint64_t space,
+                           struct lapse_error *error)
 {
     char name[LOG_NAME_SIZE];
     struct disk_file *file = NULL;
     struct segment_header header = {after->index + 1, after->term};
-    struct log_position at = *after;
+    struct log_scan_position at = *after;
     struct buf out;
     buf_init(&out, DUPLICATED_RECORD_SIZE);
     size_t mark = frame_begin(&out);
@@ -145,7 +146,7 @@ lapse_result segment_resume(struct log *log, const struct segment_scan *scan, st
     return lapse_ok();
 }
 
-lapse_result tail_cut(struct log *log, uint64_t keep, struct lapse_error *error)
+lapse_result log_tail_truncate(struct log *log, uint64_t keep, struct lapse_error *error)
 {
     const struct disk_ops *ops = log->disk->ops;
     lapse_result result = ops->truncate(log->disk, log->tail.file, keep, error);
@@ -204,7 +205,7 @@ static lapse_result rotate_segment(struct log *log, uint64_t space, struct lapse
     lapse_result result = log_sync(log, error);
     if (!lapse_is_ok(result))
         return result;
-    struct log_position after = log->tail.at;
+    struct log_scan_position after = log->tail.at;
     result = segment_start(log, &after, space, error);
     if (!lapse_is_ok(result))
         return result;
@@ -267,7 +268,7 @@ static lapse_result entry_write(struct log *log, struct log_entry *entry, struct
     CHECK(tail->offset <= UINT32_MAX);
     entry->offset = (uint32_t)tail->offset;
     tail->offset += size;
-    tail->at = (struct log_position){tail->at.index + 1, entry->term, checksum};
+    tail->at = (struct log_scan_position){tail->at.index + 1, entry->term, checksum};
     return tail->pending.len >= LOG_WRITE_BYTES ? tail_flush(log, error) : lapse_ok();
 }
 
@@ -316,7 +317,7 @@ lapse_result log_restart_after(struct log *log, struct snapshot_id snapshot, str
     log->n_segments = 0;
     if (lapse_is_ok(result))
         result = log->disk->ops->sync_directory(log->disk, error);
-    struct log_position after = {snapshot.index, snapshot.term, 0};
+    struct log_scan_position after = {snapshot.index, snapshot.term, 0};
     if (lapse_is_ok(result))
         result = segment_start(log, &after, 0, error);
     struct watermark watermark = watermark_now(log);

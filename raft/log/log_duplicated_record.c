@@ -141,8 +141,8 @@ lapse_result duplicated_record_repair(struct duplicated_record *record, struct l
 {
     /* The previous process may have died before syncing the valid copy. Sync it before overwriting the other one, or a
      * crash now could destroy both. */
-    int good = record->stale == 0 ? 1 : 0;
-    lapse_result result = record->disk->ops->sync(record->disk, record->copies[good], error);
+    int intact = record->stale == 0 ? 1 : 0;
+    lapse_result result = record->disk->ops->sync(record->disk, record->copies[intact], error);
     if (lapse_is_ok(result))
         result = record->stale < 0 ? record->disk->ops->sync(record->disk, record->copies[1], error)
                                    : copy_write(record, record->stale, error);

@@ -31,7 +31,7 @@ bool snapshot_name_parse(const char *name, uint64_t *index, uint64_t *term);
 bool name_is_temporary(const char *name);
 
 /* A multi-step change that recovery must complete after a crash. See log_watermark.c. */
-enum intent { INTENT_NONE, INTENT_TRUNCATE, INTENT_INSTALL };
+enum log_intent { INTENT_NONE, INTENT_TRUNCATE, INTENT_INSTALL };
 
 /* Encodes a frame's body with a codec from raft/log/codecs.ini: BODY_ENCODE(&out, disk_vote, &vote). It cannot fail,
  * because frame buffers are sized for the largest frame. */

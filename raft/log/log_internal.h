@@ -67,12 +67,12 @@ struct snapshot_queue {
 struct log_tail {
     struct disk_file *file;
     char name[LOG_NAME_SIZE];
-    uint64_t size;          /* Preallocated size. */
-    uint64_t offset;        /* Offset of the next record, including `pending`. */
-    uint64_t written;       /* End of the written records and zeros. The rest is only preallocated. */
-    struct log_position at; /* Position after the last record, including the records in `pending`. */
-    uint64_t synced;        /* Index of the last durable entry. */
-    struct buf pending;     /* Records that are encoded but not yet written. They end at `offset`. */
+    uint64_t size;               /* Preallocated size. */
+    uint64_t offset;             /* Offset of the next record, including `pending`. */
+    uint64_t written;            /* End of the written records and zeros. The rest is only preallocated. */
+    struct log_scan_position at; /* Position after the last record, including the records in `pending`. */
+    uint64_t synced;             /* Index of the last durable entry. */
+    struct buf pending;          /* Records that are encoded but not yet written. They end at `offset`. */
 };
 
 struct log {
@@ -113,7 +113,7 @@ bool log_reserve_release(struct log *log, uint64_t bytes);
 /* log_append.c */
 /* Creates a durable, empty segment that follows `after` and has space for at least `capacity` bytes of records. It
  * becomes the tail. */
-lapse_result segment_start(struct log *log, const struct log_position *after, uint64_t capacity,
+lapse_result segment_start(struct log *log, const struct log_scan_position *after, uint64_t capacity,
                            struct lapse_error *error) LAPSE_MUST_USE;
 /* Opens an existing segment as the tail, positioned after the last valid record that `scan` has found. */
 lapse_result segment_resume(struct log *log, const struct segment_scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
@@ -128,7 +128,7 @@ lapse_result log_drop_prefix(struct log *log, uint64_t keep_from, struct lapse_e
  * INTENT_INSTALL must be durable before it is called. */
 lapse_result log_restart_after(struct log *log, struct snapshot_id snapshot, struct lapse_error *error) LAPSE_MUST_USE;
 /* Durably replaces everything after the offset `keep` in the tail's file with zeros. */
-lapse_result tail_cut(struct log *log, uint64_t keep, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result log_tail_truncate(struct log *log, uint64_t keep, struct lapse_error *error) LAPSE_MUST_USE;
 void segments_push(struct log *log, uint64_t first);
 void log_sample_space(struct log *log);
 
@@ -179,7 +179,7 @@ struct name_list {
     bool temporaries[8];
 };
 
-struct recovery {
+struct log_recovery_state {
     struct disk *disk;
     const struct store_options *store_options;
     struct name_list names;
@@ -191,7 +191,7 @@ struct recovery {
     bool install_finish;      /* An INSTALL was interrupted after its rename, so the old log must be removed. */
     size_t keep_segments;     /* Number of leading names.segments that are kept. */
     struct segment_scan tail; /* Scan of the last segment that is kept. */
-    bool cut;                 /* Bytes after the tail's last valid record must be zeroed. */
+    bool needs_truncation;    /* Bytes after the tail's last valid record must be zeroed. */
 };
 
 lapse_result names_list(struct disk *disk, struct name_list *names, struct lapse_error *error) LAPSE_MUST_USE;
@@ -200,7 +200,7 @@ void name_list_free(struct name_list *names);
 lapse_result file_load(struct disk *disk, const char *name, uint8_t **bytes, size_t *len,
                        struct lapse_error *error) LAPSE_MUST_USE;
 /* Reads and verifies the whole directory without writing anything. */
-lapse_result recovery_run(struct recovery *recovery, struct lapse_error *error) LAPSE_MUST_USE;
-void recovery_free(struct recovery *recovery);
+lapse_result recovery_run(struct log_recovery_state *recovery, struct lapse_error *error) LAPSE_MUST_USE;
+void recovery_free(struct log_recovery_state *recovery);
 
 #endif

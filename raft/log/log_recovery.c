@@ -129,7 +129,7 @@ lapse_result log_read_identity(struct disk *disk, struct log_identity *identity,
     return result;
 }
 
-static lapse_result read_identity(struct recovery *recovery, struct lapse_error *error)
+static lapse_result read_identity(struct log_recovery_state *recovery, struct lapse_error *error)
 {
     if (!recovery->names.identity && (recovery->names.format_tmp || !recovery->names.any))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
@@ -139,7 +139,7 @@ static lapse_result read_identity(struct recovery *recovery, struct lapse_error 
     return log_read_identity(recovery->disk, &recovery->state.identity, error);
 }
 
-static lapse_result read_vote(struct recovery *recovery, struct lapse_error *error)
+static lapse_result read_vote(struct log_recovery_state *recovery, struct lapse_error *error)
 {
     struct vote vote;
     lapse_result result = duplicated_record_open(&recovery->vote, recovery->disk, "vote", error);
@@ -152,7 +152,7 @@ static lapse_result read_vote(struct recovery *recovery, struct lapse_error *err
     return result;
 }
 
-static lapse_result read_watermark(struct recovery *recovery, struct lapse_error *error)
+static lapse_result read_watermark(struct log_recovery_state *recovery, struct lapse_error *error)
 {
     struct unsynced_watermark unsynced;
     struct watermark *watermark = &recovery->watermark;
@@ -177,7 +177,7 @@ static lapse_result read_watermark(struct recovery *recovery, struct lapse_error
     return result;
 }
 
-static lapse_result read_snapshot(struct recovery *recovery, struct lapse_error *error)
+static lapse_result read_snapshot(struct log_recovery_state *recovery, struct lapse_error *error)
 {
     char name[LOG_NAME_SIZE];
     struct disk_file *file = NULL;
@@ -221,7 +221,7 @@ static void collect_entry(void *arg, uint64_t offset, const struct entry_record 
 }
 
 /* Checks that there is no gap between the snapshot and the first segment. */
-static lapse_result check_first_segment(const struct recovery *recovery, const char *name,
+static lapse_result check_first_segment(const struct log_recovery_state *recovery, const char *name,
                                         const struct segment_scan *scan, struct lapse_error *error)
 {
     uint64_t next = recovery->state.has_snapshot ? recovery->state.snapshot.index + 1 : 1;
@@ -250,8 +250,8 @@ static lapse_result check_continuity(const char *name, const struct segment_scan
     return lapse_ok();
 }
 
-static lapse_result scan_file(struct recovery *recovery, uint64_t first, const char *name, struct collector *collector,
-                              struct segment_scan *scan, struct lapse_error *error)
+static lapse_result scan_file(struct log_recovery_state *recovery, uint64_t first, const char *name,
+                              struct collector *collector, struct segment_scan *scan, struct lapse_error *error)
 {
     uint64_t stop_at = recovery->watermark.intent == INTENT_TRUNCATE ? recovery->watermark.intent_index : UINT64_MAX;
     lapse_result result = segment_scan(recovery->disk, name, stop_at, collect_entry, collector, scan, error);
@@ -269,12 +269,12 @@ static lapse_result scan_file(struct recovery *recovery, uint64_t first, const c
 
 /* Decides whether an invalid record at the end of the last segment is an incomplete last write or corruption, by the
  * conditions at the top of this file. */
-static lapse_result check_tail(struct recovery *recovery, const char *name, struct lapse_error *error)
+static lapse_result check_tail(struct log_recovery_state *recovery, const char *name, struct lapse_error *error)
 {
     const struct segment_scan *scan = &recovery->tail;
     uint64_t next = scan->at.index + 1;
     if (scan->stopped) {
-        recovery->cut = true;
+        recovery->needs_truncation = true;
         return lapse_ok();
     }
     if (scan->witness != 0)
@@ -286,8 +286,8 @@ static lapse_result check_tail(struct recovery *recovery, const char *name, stru
                            "the log ends at entry %" PRIu64 ", but entry %" PRIu64 " was acknowledged", scan->at.index,
                            recovery->acked_index);
     if (!scan->clean) {
-        recovery->cut = true;
-        recovery->state.torn_tail_cut = true;
+        recovery->needs_truncation = true;
+        recovery->state.torn_tail_truncated = true;
         (void)snprintf(recovery->state.note, sizeof recovery->state.note,
                        "%s: truncated an incomplete last write at byte %" PRIu64 ", after entry %" PRIu64, name,
                        scan->end, scan->at.index);
@@ -295,8 +295,8 @@ static lapse_result check_tail(struct recovery *recovery, const char *name, stru
     return lapse_ok();
 }
 
-static lapse_result check_term_at(const struct recovery *recovery, uint64_t index, uint64_t term, const char *what,
-                                  struct lapse_error *error)
+static lapse_result check_term_at(const struct log_recovery_state *recovery, uint64_t index, uint64_t term,
+                                  const char *what, struct lapse_error *error)
 {
     const struct log_state *state = &recovery->state;
     if (index < state->first_index || index >= state->first_index + state->n_entries ||
@@ -308,7 +308,7 @@ static lapse_result check_term_at(const struct recovery *recovery, uint64_t inde
 }
 
 /* Checks that the segment that was last when the watermark (the last acknowledged index) was written still exists. */
-static lapse_result check_marked_segment(const struct recovery *recovery, struct lapse_error *error)
+static lapse_result check_marked_segment(const struct log_recovery_state *recovery, struct lapse_error *error)
 {
     char name[LOG_NAME_SIZE];
     for (size_t i = 0; i < recovery->keep_segments; i++) {
@@ -319,7 +319,7 @@ static lapse_result check_marked_segment(const struct recovery *recovery, struct
     return log_corrupt(error, name, 0, "the file is missing");
 }
 
-static lapse_result read_segments(struct recovery *recovery, struct lapse_error *error)
+static lapse_result read_segments(struct log_recovery_state *recovery, struct lapse_error *error)
 {
     char name[LOG_NAME_SIZE], before_name[LOG_NAME_SIZE];
     struct collector collector = {&recovery->state, 0};
@@ -341,7 +341,7 @@ static lapse_result read_segments(struct recovery *recovery, struct lapse_error 
     return lapse_is_ok(result) ? check_tail(recovery, name, error) : result;
 }
 
-static lapse_result read_log(struct recovery *recovery, struct lapse_error *error)
+static lapse_result read_log(struct log_recovery_state *recovery, struct lapse_error *error)
 {
     struct log_state *state = &recovery->state;
     if (recovery->install_finish) {
@@ -367,7 +367,7 @@ static lapse_result read_log(struct recovery *recovery, struct lapse_error *erro
     return result;
 }
 
-lapse_result recovery_run(struct recovery *recovery, struct lapse_error *error)
+lapse_result recovery_run(struct log_recovery_state *recovery, struct lapse_error *error)
 {
     lapse_result result = names_list(recovery->disk, &recovery->names, error);
     if (lapse_is_ok(result))
@@ -383,7 +383,7 @@ lapse_result recovery_run(struct recovery *recovery, struct lapse_error *error)
     return result;
 }
 
-void recovery_free(struct recovery *recovery)
+void recovery_free(struct log_recovery_state *recovery)
 {
     duplicated_record_close(&recovery->vote);
     duplicated_record_close(&recovery->watermark_record);

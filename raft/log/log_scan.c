@@ -63,7 +63,7 @@ static bool read_header(struct reader *reader, struct segment_scan *scan)
     if (!parse_at(reader, 0, FRAME_SEGMENT, &frame) || !BODY_DECODE(frame.body, disk_segment_header, &scan->header))
         return false;
     scan->previous = frame.previous;
-    scan->at = (struct log_position){scan->header.first - 1, scan->header.previous_term, frame.checksum};
+    scan->at = (struct log_scan_position){scan->header.first - 1, scan->header.previous_term, frame.checksum};
     scan->end = frame.size;
     return true;
 }
@@ -116,7 +116,7 @@ static void scan_records(struct reader *reader, uint64_t stop_at, segment_visit_
             break;
         if (visit != NULL)
             visit(arg, scan->end, &entry);
-        scan->at = (struct log_position){entry.index, entry.term, frame.checksum};
+        scan->at = (struct log_scan_position){entry.index, entry.term, frame.checksum};
         scan->end += frame.size;
     }
     scan->clean = scan->fault == NULL && is_zero_from(reader, scan->end);

@@ -13,7 +13,7 @@
 #include "raft/log/storage.h"
 
 /* The position after a record, which the next record must continue. */
-struct log_position {
+struct log_scan_position {
     uint64_t index; /* Index of the last entry. */
     uint64_t term;
     uint32_t chain; /* Checksum of the last frame. */
@@ -22,12 +22,12 @@ struct log_position {
 struct segment_scan {
     bool header_ok;
     struct segment_header header;
-    uint32_t previous;      /* The preceding frame's checksum according to the header. */
-    struct log_position at; /* Position after the last valid record. */
-    uint64_t end;           /* File offset after the last valid record. */
-    bool stopped;           /* The scan reached `stop_at` and did not read the rest. */
-    bool clean;             /* Only zeros follow `end`. */
-    const char *fault;      /* Describes definite corruption at `end`, or is NULL. */
+    uint32_t previous;           /* The preceding frame's checksum according to the header. */
+    struct log_scan_position at; /* Position after the last valid record. */
+    uint64_t end;                /* File offset after the last valid record. */
+    bool stopped;                /* The scan reached `stop_at` and did not read the rest. */
+    bool clean;                  /* Only zeros follow `end`. */
+    const char *fault;           /* Describes definite corruption at `end`, or is NULL. */
     uint64_t witness; /* Offset of a later record that proves that the invalid record at `end` had been synced, or 0. */
 };
 

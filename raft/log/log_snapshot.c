@@ -177,13 +177,14 @@ static lapse_result receiving_finish(struct log *log, const struct snapshot_meta
 {
     struct snapshot_queue *queue = &log->snapshot_queue;
     struct snapshot_meta meta = {0};
-    struct lapse_error why = {0};
-    lapse_result result = snapshot_file_read(log->disk, queue->receiving, NAME_RECEIVING_TMP, &meta, NULL, NULL, &why);
+    struct lapse_error cause = {0};
+    lapse_result result =
+        snapshot_file_read(log->disk, queue->receiving, NAME_RECEIVING_TMP, &meta, NULL, NULL, &cause);
     if (result.code == LAPSE_DATA_LOSS)
         return lapse_fail(error, LAPSE_DATA_LOSS,
                           "the snapshot that was received is damaged; the leader must send it again");
     if (!lapse_is_ok(result))
-        return lapse_fail(error, result.code, "%s", why.message);
+        return lapse_fail(error, result.code, "%s", cause.message);
     blob_unref(meta.configuration);
     if (announced->index != 0 && (announced->index != meta.index || announced->term != meta.term))
         return lapse_fail(error, LAPSE_DATA_LOSS,

@@ -184,12 +184,12 @@ static lapse_result read_blocks(struct snapshot_reader *reader, snapshot_feed_cb
         if (ended)
             return read_end(reader, &seen, error);
         if (feed != NULL) {
-            struct lapse_error why = {0};
-            result = feed(arg, reader->frame.body, &why);
+            struct lapse_error cause = {0};
+            result = feed(arg, reader->frame.body, &cause);
             if (result.code == LAPSE_FAILED_PRECONDITION) /* The snapshot is intact but needs a newer program. */
-                return lapse_fail(error, result.code, "%s", why.message);
+                return lapse_fail(error, result.code, "%s", cause.message);
             if (!lapse_is_ok(result))
-                return reader_fault(reader, why.message, error);
+                return reader_fault(reader, cause.message, error);
         }
         seen.bytes += reader->frame.body.len;
         seen.blocks++;
@@ -233,17 +233,17 @@ lapse_result snapshot_file_restore(struct disk *disk, struct disk_file *file, co
 {
     struct store_restore *restore = store_restore_begin(options);
     struct snapshot_meta read = {0};
-    struct lapse_error why = {0};
+    struct lapse_error cause = {0};
     lapse_result result = snapshot_file_read(disk, file, name, &read, restore_feed, restore, error);
     if (!lapse_is_ok(result)) {
         store_restore_abort(restore);
         return result;
     }
     struct store *built = NULL;
-    result = store_restore_end(restore, &built, &why);
+    result = store_restore_end(restore, &built, &cause);
     if (!lapse_is_ok(result)) {
         blob_unref(read.configuration);
-        return log_fault(error, name, 0, why.message);
+        return log_fault(error, name, 0, cause.message);
     }
     *meta = read;
     *store = built;

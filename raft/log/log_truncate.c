@@ -22,8 +22,8 @@ static size_t segments_through(const struct log *log, uint64_t index)
 }
 
 /* Finds the position immediately before entry `index` in its segment. */
-static lapse_result find_cut(struct log *log, uint64_t first, uint64_t index, struct segment_scan *scan,
-                             struct lapse_error *error)
+static lapse_result find_truncation_point(struct log *log, uint64_t first, uint64_t index, struct segment_scan *scan,
+                                          struct lapse_error *error)
 {
     char name[LOG_NAME_SIZE];
     segment_name(first, name);
@@ -61,7 +61,7 @@ lapse_result log_truncate(struct log *log, uint64_t index, struct lapse_error *e
     /* Pending records may belong to earlier jobs, so sync them first. */
     lapse_result result = log_sync(log, error);
     if (lapse_is_ok(result))
-        result = find_cut(log, log->segments[keep - 1], index, &scan, error);
+        result = find_truncation_point(log, log->segments[keep - 1], index, &scan, error);
     if (!lapse_is_ok(result))
         return result;
     struct watermark watermark = {index - 1, scan.at.term, log->segments[keep - 1], INTENT_TRUNCATE, index, 0};
@@ -71,7 +71,7 @@ lapse_result log_truncate(struct log *log, uint64_t index, struct lapse_error *e
     if (lapse_is_ok(result))
         result = segment_resume(log, &scan, error);
     if (lapse_is_ok(result))
-        result = tail_cut(log, scan.end, error);
+        result = log_tail_truncate(log, scan.end, error);
     watermark = watermark_now(log);
     return lapse_is_ok(result) ? watermark_write(log, &watermark, error) : result;
 }

@@ -200,10 +200,10 @@ void directory_ids_take_positions(struct directory_ids *ids, struct slice text)
 
 void directory_ids_forget(struct directory_ids *ids, uint64_t node)
 {
-    uint32_t kept = 0;
+    uint32_t n_retained = 0;
     for (uint32_t i = 0; i < ids->n; i++) {
         if (ids->known[i].node != node)
-            ids->known[kept++] = ids->known[i];
+            ids->known[n_retained++] = ids->known[i];
     }
-    ids->n = kept;
+    ids->n = n_retained;
 }

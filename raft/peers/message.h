@@ -2,7 +2,7 @@
  *
  * Every frame has the same header, called the envelope. It holds the sender's term, its clocks, its stamp (a strictly
  * increasing timestamp), and an echo of the latest stamp that the sender has received from the recipient. Any frame
- * therefore serves as evidence of leadership (raft/time/evidence.h) and as a sample of cluster time
+ * therefore serves as evidence of leadership (raft/time/quorum_evidence.h) and as a sample of cluster time
  * (raft/time/cluster_clock.h).
  *
  *   VOTE_REQUEST, VOTE       elections                            candidate <-> voters
@@ -39,7 +39,7 @@
 
 /* Whether a node is waiting to write a local snapshot or is writing one. Nodes take turns
  * (raft/replica/replica_snapshot.c). */
-enum message_turn { MESSAGE_TURN_NONE, MESSAGE_TURN_WAITS, MESSAGE_TURN_WRITES };
+enum snapshot_status { SNAPSHOT_STATUS_NONE, SNAPSHOT_STATUS_WAITS, SNAPSHOT_STATUS_WRITES };
 
 enum message_type {
     MESSAGE_VOTE_REQUEST = 1,
@@ -58,19 +58,19 @@ enum message_type {
     MESSAGE_LEASE = 14,
     MESSAGE_AUDIT = 15,
     MESSAGE_SHORTAGE = 16,
-    MESSAGE_SNAPSHOT_TURN = 17
+    MESSAGE_SNAPSHOT_STATUS = 17
 };
 #define MESSAGE_TYPES 18u
 
-/* The header of every frame. `leading` means that the sender is the leader of `term`. `life` is a random, nonzero ID of
- * the sender's process. `stamp` is a strictly increasing timestamp, which is comparable only with other stamps of the
- * same process. */
+/* The header of every frame. `leading` means that the sender is the leader of `term`. `incarnation` is a random,
+ * nonzero ID of the sender's process. `stamp` is a strictly increasing timestamp, which is comparable only with other
+ * stamps of the same process. */
 struct message_envelope {
     uint64_t term;
     bool leading;
-    uint64_t life, stamp;
-    /* The `life` and `stamp` of the latest frame that the sender has received from the recipient, or 0. */
-    uint64_t echo_life, echo_stamp;
+    uint64_t incarnation, stamp;
+    /* The `incarnation` and `stamp` of the latest frame that the sender has received from the recipient, or 0. */
+    uint64_t echo_incarnation, echo_stamp;
     int64_t time_us; /* The sender's cluster time, or 0 if it is unknown. */
     /* The era of `time_us`: the term of the leader that last set cluster time from the wall clocks
      * (cluster_clock.h). */
@@ -101,7 +101,7 @@ struct message {
         struct message_lease lease;
         struct message_audit audit;
         struct message_shortage shortage;
-        struct message_snapshot_turn snapshot_turn;
+        struct message_snapshot_status snapshot_status;
     };
 };
 

@@ -149,16 +149,16 @@ lapse_result peer_hello_decode(struct slice bytes, struct peer_hello *hello, str
     struct wire_reader reader = wire_reader(bytes);
     struct wire_field field;
     struct peer_hello decoded = {0};
-    bool good = true;
+    bool ok = true;
     /* The version is the first field, so it can be read regardless of what follows. */
-    while (good && wire_next(&reader, &field)) {
-        good = decode_field(&field, &decoded);
-        if (good && field.number == HELLO_VERSION && field.value != PEER_PROTOCOL_VERSION) {
+    while (ok && wire_next(&reader, &field)) {
+        ok = decode_field(&field, &decoded);
+        if (ok && field.number == HELLO_VERSION && field.value != PEER_PROTOCOL_VERSION) {
             *hello = (struct peer_hello){.version = field.value};
             return lapse_ok();
         }
     }
-    if (!good || reader.failed || decoded.version == 0 || decoded.node == 0)
+    if (!ok || reader.failed || decoded.version == 0 || decoded.node == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "its Hello is malformed");
     *hello = decoded;
     return lapse_ok();

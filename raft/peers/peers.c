@@ -37,7 +37,7 @@
 #define IDLE_CHECK_MS 1000u
 #define REFUSAL_WINDOW_MS 10000u
 
-static void dial_peer(struct peer *peer);
+static void dial_peer(struct transport_peer *peer);
 static void on_retry(uv_timer_t *timer);
 
 /* --- Helpers ------------------------------------------------------------------------------------------------------ */
@@ -56,18 +56,18 @@ static void release_peers(struct peers *peers)
         closed(arg);
 }
 
-struct peer *peers_find(const struct peers *peers, uint64_t id)
+struct transport_peer *peers_find(const struct peers *peers, uint64_t id)
 {
-    struct peer *peer;
+    struct transport_peer *peer;
     LIST_FOREACH (peer, &peers->peers, entry)
         if (peer->id == id)
             return peer;
     return NULL;
 }
 
-struct link *peers_find_incoming(const struct peers *peers, uint64_t id)
+struct peer_link *peers_find_incoming(const struct peers *peers, uint64_t id)
 {
-    struct link *link;
+    struct peer_link *link;
     LIST_FOREACH (link, &peers->links, entry)
         if (!link->outgoing && link->up && !link->ending && link->id == id)
             return link;
@@ -97,21 +97,21 @@ void peers_principal(const struct peers *peers, uint64_t id, char out[LIMIT_PRIN
 
 /* --- Links -------------------------------------------------------------------------------------------------------- */
 
-static struct link *link_new(struct peers *peers, struct peer *peer)
+static struct peer_link *link_new(struct peers *peers, struct transport_peer *peer)
 {
-    struct link *link = mem_calloc(1, sizeof *link);
+    struct peer_link *link = mem_calloc(1, sizeof *link);
     link->peers = peers;
     link->peer = peer;
     link->outgoing = peer != NULL;
     link->id = peer == NULL ? 0 : peer->id;
-    link->born = uv_now(peers->loop);
+    link->created_ms = uv_now(peers->loop);
     peer_frame_reader_init(&link->reader, LIMIT_PEER_HELLO);
     LIST_INSERT_HEAD(&peers->links, link, entry);
     peers->alive++;
     return link;
 }
 
-static void link_free(struct link *link)
+static void link_free(struct peer_link *link)
 {
     struct peers *peers = link->peers;
     LIST_REMOVE(link, entry);
@@ -120,19 +120,19 @@ static void link_free(struct link *link)
     release_peers(peers);
 }
 
-void peers_link_end(struct link *link, enum lapse_code code, const char *text)
+void peers_link_end(struct peer_link *link, enum lapse_code code, const char *text)
 {
     if (link->ending)
         return;
     link->ending = true;
-    (void)lapse_fail(&link->why, code, "%s", text);
-    stream_close(link->stream, &link->why);
+    (void)lapse_fail(&link->close_reason, code, "%s", text);
+    stream_close(link->stream, &link->close_reason);
 }
 
 /* A peer that has just connected to this node is probably reachable, so skip the backoff. */
 void peers_dial_soon(struct peers *peers, uint64_t id)
 {
-    struct peer *peer = peers_find(peers, id);
+    struct transport_peer *peer = peers_find(peers, id);
     if (peer == NULL || peer->out != NULL || peers->closing)
         return;
     peer->retry_ms = 0;
@@ -146,7 +146,7 @@ static void on_retry(uv_timer_t *timer)
     dial_peer(timer->data);
 }
 
-static void retry_later(struct peer *peer)
+static void retry_later(struct transport_peer *peer)
 {
     struct peers *peers = peer->peers;
     uint32_t next = peer->retry_ms == 0 ? RETRY_MS_MIN : peer->retry_ms * 2;
@@ -157,18 +157,18 @@ static void retry_later(struct peer *peer)
 }
 
 /* Reports a closed outgoing link. A peer that stays unreachable is reported once per reason, not for each attempt. */
-static void report_outgoing(struct link *link, const struct lapse_error *why)
+static void report_outgoing(struct peer_link *link, const struct lapse_error *cause)
 {
-    struct peer *peer = link->peer;
-    if (!link->up && (peer == NULL || strcmp(peer->last_error, why->message) == 0))
+    struct transport_peer *peer = link->peer;
+    if (!link->up && (peer == NULL || strcmp(peer->last_error, cause->message) == 0))
         return;
     if (peer != NULL)
-        CHECK(slice_to_cstr(slice_str(why->message), peer->last_error, sizeof peer->last_error));
-    peers_report(link->peers, link->id, true, false, why);
+        CHECK(slice_to_cstr(slice_str(cause->message), peer->last_error, sizeof peer->last_error));
+    peers_report(link->peers, link->id, true, false, cause);
 }
 
 /* Reports about unknown nodes are rate-limited, because any client can cause failed connections. */
-void peers_report_incoming(const struct link *link, const struct lapse_error *why)
+void peers_report_incoming(const struct peer_link *link, const struct lapse_error *cause)
 {
     struct peers *peers = link->peers;
     uint64_t now = uv_now(peers->loop);
@@ -177,13 +177,13 @@ void peers_report_incoming(const struct link *link, const struct lapse_error *wh
         peers->refusals = 0;
     }
     if ((link->up && peers_find(peers, link->id) != NULL) || peers->refusals++ < LIMIT_PEER_REFUSALS)
-        peers_report(peers, link->id, false, why == NULL, why);
+        peers_report(peers, link->id, false, cause == NULL, cause);
 }
 
 /* Schedules the next attempt. The first attempt after losing a link is immediate, because its result distinguishes an
  * exited process from a broken link. A short-lived link gets the backoff instead, because otherwise both sides could
  * reconnect in a tight loop. */
-static void schedule_retry(struct peer *peer, bool lost)
+static void schedule_retry(struct transport_peer *peer, bool lost)
 {
     if (lost && uv_now(peer->peers->loop) - peer->up_at >= STEADY_MS)
         CHECK(uv_timer_start(&peer->retry, on_retry, 0, 0) == 0);
@@ -195,7 +195,7 @@ static void schedule_retry(struct peer *peer, bool lost)
  * port, or both. */
 static void detect_exited_peer(struct peers *peers, uint64_t id)
 {
-    struct peer *peer = peers_find(peers, id);
+    struct transport_peer *peer = peers_find(peers, id);
     if (peers->closing || peer == NULL || !peer->known || !peer->refused || peers_find_incoming(peers, id) != NULL)
         return;
     peer->known = false;
@@ -204,9 +204,9 @@ static void detect_exited_peer(struct peers *peers, uint64_t id)
 }
 
 /* If the peer has two outgoing links and `link` is one of them, makes the other one current and returns true. */
-static bool switch_to_other_link(struct link *link)
+static bool switch_to_other_link(struct peer_link *link)
 {
-    struct peer *peer = link->peer;
+    struct transport_peer *peer = link->peer;
     if (peer == NULL || peer->next == NULL)
         return false;
     if (link == peer->out)
@@ -215,10 +215,10 @@ static bool switch_to_other_link(struct link *link)
     return true;
 }
 
-static void on_close(struct stream *stream, const struct lapse_error *why)
+static void on_close(struct stream *stream, const struct lapse_error *cause)
 {
-    struct link *link = stream->owner;
-    const struct lapse_error *reason = link->why.code != LAPSE_OK ? &link->why : why;
+    struct peer_link *link = stream->owner;
+    const struct lapse_error *reason = link->close_reason.code != LAPSE_OK ? &link->close_reason : cause;
     link->ending = true;
     if (switch_to_other_link(link)) {
         link_free(link);
@@ -230,7 +230,7 @@ static void on_close(struct stream *stream, const struct lapse_error *why)
         /* A link that a newer link of the peer has replaced is not reported, because the newer link was. */
         peers_report_incoming(link, reason);
     /* The report's callback may have removed the peer or closed all peers. */
-    struct peer *peer = link->peer;
+    struct transport_peer *peer = link->peer;
     if (peer != NULL) {
         peer->out = NULL;
         peer->refused = tls_stream_was_refused(stream);
@@ -244,7 +244,7 @@ static void on_close(struct stream *stream, const struct lapse_error *why)
 
 static const struct stream_handler link_handler = {peers_link_opened, peers_link_data, NULL, on_close};
 
-static lapse_result connect_link(struct link *link, struct lapse_error *error)
+static lapse_result connect_link(struct peer_link *link, struct lapse_error *error)
 {
     struct peers *peers = link->peers;
     char expect[LIMIT_PRINCIPAL + 1];
@@ -253,11 +253,11 @@ static lapse_result connect_link(struct link *link, struct lapse_error *error)
                        link_handler, link, &link->stream, error);
 }
 
-static void dial_peer(struct peer *peer)
+static void dial_peer(struct transport_peer *peer)
 {
     struct peers *peers = peer->peers;
     struct lapse_error error = {0};
-    struct link *link = link_new(peers, peer);
+    struct peer_link *link = link_new(peers, peer);
     if (lapse_is_ok(connect_link(link, &error))) {
         peer->out = link;
         return;
@@ -271,19 +271,19 @@ static void dial_peer(struct peer *peer)
 
 /* --- Certificate renewal ------------------------------------------------------------------------------------------ */
 
-static bool can_send(const struct peer *peer)
+static bool can_send(const struct transport_peer *peer)
 {
     return peer->out != NULL && peer->out->up && !peer->out->ending;
 }
 
 /* Dials a replacement for the peer's outgoing link. If that fails, the old link stays up for as long as its
  * certificates are valid. */
-static void renew_link(struct peer *peer)
+static void renew_link(struct transport_peer *peer)
 {
     struct lapse_error error;
     if (!can_send(peer) || peer->next != NULL || peer->peers->closing)
         return;
-    struct link *link = link_new(peer->peers, peer);
+    struct peer_link *link = link_new(peer->peers, peer);
     if (lapse_is_ok(connect_link(link, &error)))
         peer->next = link;
     else
@@ -292,15 +292,15 @@ static void renew_link(struct peer *peer)
 
 void peers_follow_renewal(struct peers *peers, uint64_t id, struct validity certificate)
 {
-    struct peer *peer = peers_find(peers, id);
+    struct transport_peer *peer = peers_find(peers, id);
     if (peer != NULL && can_send(peer) && peer->out->certificate.until_s != certificate.until_s)
         renew_link(peer);
 }
 
-void peers_link_take_over(struct link *link)
+void peers_link_take_over(struct peer_link *link)
 {
-    struct peer *peer = link->peer;
-    struct link *old = peer->out;
+    struct transport_peer *peer = link->peer;
+    struct peer_link *old = peer->out;
     if (link != peer->next)
         return;
     peer->out = link;
@@ -316,7 +316,7 @@ static bool on_accept(void *arg, struct stream *stream, const char *address)
     (void)address;
     if (peers->closing)
         return false;
-    struct link *link = link_new(peers, NULL);
+    struct peer_link *link = link_new(peers, NULL);
     link->stream = stream;
     stream_set_handler(stream, link_handler, link);
     return true;
@@ -326,9 +326,9 @@ static void on_idle_check(uv_timer_t *timer)
 {
     struct peers *peers = timer->data;
     uint64_t now = uv_now(peers->loop);
-    struct link *link;
+    struct peer_link *link;
     LIST_FOREACH (link, &peers->links, entry)
-        if (!link->up && !link->ending && link->stream != NULL && now - link->born > HELLO_MS)
+        if (!link->up && !link->ending && link->stream != NULL && now - link->created_ms > HELLO_MS)
             peers_link_end(link, LAPSE_DEADLINE_EXCEEDED, "timed out waiting for the peer's Hello");
 }
 
@@ -430,9 +430,9 @@ static lapse_result parse_address(const char *address, char host[HOST_SIZE], uin
     return lapse_ok();
 }
 
-static struct peer *peer_new(struct peers *peers, uint64_t id)
+static struct transport_peer *peer_new(struct peers *peers, uint64_t id)
 {
-    struct peer *peer = mem_calloc(1, sizeof *peer);
+    struct transport_peer *peer = mem_calloc(1, sizeof *peer);
     peer->peers = peers;
     peer->id = id;
     CHECK(uv_timer_init(peers->loop, &peer->retry) == 0);
@@ -449,7 +449,7 @@ lapse_result peers_set(struct peers *peers, uint64_t id, const char *address, st
     lapse_result result = parse_address(address, host, &port, error);
     if (!lapse_is_ok(result) || id == peers->node_id || peers->closing)
         return result;
-    struct peer *peer = peers_find(peers, id);
+    struct transport_peer *peer = peers_find(peers, id);
     if (peer != NULL && strcmp(peer->host, host) == 0 && peer->port == port)
         return result;
     if (peer == NULL)
@@ -468,13 +468,13 @@ lapse_result peers_set(struct peers *peers, uint64_t id, const char *address, st
 
 static void on_peer_closed(uv_handle_t *handle)
 {
-    struct peer *peer = handle->data;
+    struct transport_peer *peer = handle->data;
     struct peers *peers = peer->peers;
     free(peer);
     release_peers(peers);
 }
 
-static void close_removed_link(struct link *link)
+static void close_removed_link(struct peer_link *link)
 {
     if (link == NULL)
         return;
@@ -482,7 +482,7 @@ static void close_removed_link(struct link *link)
     peers_link_end(link, LAPSE_CANCELLED, "the peer was removed");
 }
 
-static void peer_remove(struct peer *peer)
+static void peer_remove(struct transport_peer *peer)
 {
     LIST_REMOVE(peer, entry);
     close_removed_link(peer->out);
@@ -492,8 +492,8 @@ static void peer_remove(struct peer *peer)
 
 void peers_remove(struct peers *peers, uint64_t id)
 {
-    struct peer *peer = peers_find(peers, id);
-    struct link *incoming = peers_find_incoming(peers, id);
+    struct transport_peer *peer = peers_find(peers, id);
+    struct peer_link *incoming = peers_find_incoming(peers, id);
     if (peer != NULL)
         peer_remove(peer);
     if (incoming != NULL)
@@ -502,7 +502,7 @@ void peers_remove(struct peers *peers, uint64_t id)
 
 void peers_send(struct peers *peers, uint64_t to, struct slice frame)
 {
-    struct peer *peer = peers_find(peers, to);
+    struct transport_peer *peer = peers_find(peers, to);
     CHECK(frame.len > 0 && frame.len <= LIMIT_PEER_FRAME);
     if (peer == NULL || peers->closing)
         return;
@@ -522,7 +522,7 @@ void peers_set_health(struct peers *peers, const struct peer_health *health)
 
 bool peers_last_hello(const struct peers *peers, uint64_t id, struct peer_last_hello *hello)
 {
-    const struct peer *peer = peers_find(peers, id);
+    const struct transport_peer *peer = peers_find(peers, id);
     if (peer == NULL || !can_send(peer))
         return false;
     *hello = peer->out->last_hello;
@@ -531,7 +531,7 @@ bool peers_last_hello(const struct peers *peers, uint64_t id, struct peer_last_h
 
 void peers_send_position(struct peers *peers)
 {
-    struct link *link;
+    struct peer_link *link;
     LIST_FOREACH (link, &peers->links, entry)
         if (link->up && !link->ending && !link->outgoing)
             peers_link_hello(link, "");
@@ -539,13 +539,13 @@ void peers_send_position(struct peers *peers)
 
 uint64_t peers_dropped(const struct peers *peers, uint64_t id)
 {
-    const struct peer *peer = peers_find(peers, id);
+    const struct transport_peer *peer = peers_find(peers, id);
     return peer == NULL ? 0 : peer->dropped;
 }
 
 void peers_set_cluster(struct peers *peers, const char *cluster)
 {
-    struct link *link;
+    struct peer_link *link;
     CHECK(slice_to_cstr(slice_str(cluster), peers->cluster, sizeof peers->cluster));
     LIST_FOREACH (link, &peers->links, entry)
         if (link->up && link->cluster[0] != '\0' && strcmp(link->cluster, cluster) != 0)
@@ -556,8 +556,8 @@ void peers_set_cluster(struct peers *peers, const char *cluster)
 void peers_set_identity(struct peers *peers, struct tls_identity *identity)
 {
     struct tls_identity *old = peers->identity;
-    struct link *link;
-    struct peer *peer;
+    struct peer_link *link;
+    struct transport_peer *peer;
     bool renewed = !tls_identity_same_certificate(old, identity);
     peers->identity = tls_identity_ref(identity);
     tls_identity_unref(old);
@@ -573,7 +573,7 @@ void peers_set_identity(struct peers *peers, struct tls_identity *identity)
 
 const char *peers_client_endpoint(const struct peers *peers, uint64_t id)
 {
-    const struct peer *peer = peers_find(peers, id);
+    const struct transport_peer *peer = peers_find(peers, id);
     return id == peers->node_id ? peers->client_endpoint : peer != NULL ? peer->client_endpoint : "";
 }
 
@@ -584,7 +584,7 @@ const struct tls_identity *peers_identity(const struct peers *peers)
 
 bool peers_certificate(const struct peers *peers, uint64_t id, struct validity *certificate)
 {
-    const struct peer *peer = peers_find(peers, id);
+    const struct transport_peer *peer = peers_find(peers, id);
     if (id != peers->node_id && (peer == NULL || peer->certificate.until_s == 0))
         return false;
     *certificate = id == peers->node_id ? tls_identity_validity(peers->identity) : peer->certificate;
@@ -593,13 +593,13 @@ bool peers_certificate(const struct peers *peers, uint64_t id, struct validity *
 
 uint16_t peers_login_port(const struct peers *peers, uint64_t id)
 {
-    const struct peer *peer = peers_find(peers, id);
+    const struct transport_peer *peer = peers_find(peers, id);
     return id == peers->node_id ? peers->login_port : peer != NULL ? peer->login_port : 0;
 }
 
 bool peers_program(const struct peers *peers, uint64_t id, struct peer_program *program)
 {
-    const struct peer *peer = peers_find(peers, id);
+    const struct transport_peer *peer = peers_find(peers, id);
     if (peer == NULL || peer->level == 0)
         return false;
     *program = (struct peer_program){peer->level, peer->release};
@@ -608,7 +608,7 @@ bool peers_program(const struct peers *peers, uint64_t id, struct peer_program *
 
 bool peers_is_up(const struct peers *peers, uint64_t id, bool outgoing)
 {
-    const struct peer *peer = peers_find(peers, id);
+    const struct transport_peer *peer = peers_find(peers, id);
     return outgoing ? peer != NULL && can_send(peer) : peers_find_incoming(peers, id) != NULL;
 }
 
@@ -624,7 +624,7 @@ static void on_idle_check_closed(uv_handle_t *handle)
 
 void peers_close(struct peers *peers, void (*closed)(void *arg), void *arg)
 {
-    struct link *link;
+    struct peer_link *link;
     CHECK(!peers->closing);
     peers->closing = true;
     peers->closed = closed;

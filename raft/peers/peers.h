@@ -61,7 +61,7 @@ struct peers_handler {
      * May be NULL. */
     void (*on_members)(void *arg, uint64_t by, uint64_t index, struct slice members);
     /* Reports, for each connection attempt, that peer `by` rejects this node as removed or too old. May be NULL. */
-    void (*on_turned_away)(void *arg, uint64_t by, bool removed);
+    void (*on_rejected)(void *arg, uint64_t by, bool removed);
     /* Reports that peer `by` has detected a rollback of this node's data directory. May be NULL. */
     void (*on_put_back)(void *arg, uint64_t by);
 };

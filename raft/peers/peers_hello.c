@@ -9,15 +9,15 @@
 #include "raft/limits.h"
 #include "raft/peers/peers_internal.h"
 
-static void mark_link_up(struct link *link)
+static void mark_link_up(struct peer_link *link)
 {
     link->up = true;
-    struct peer *peer = peers_find(link->peers, link->id);
+    struct transport_peer *peer = peers_find(link->peers, link->id);
     if (peer != NULL)
         peer->certificate = link->certificate;
     link->reader.max = LIMIT_PEER_FRAME;
     if (!link->outgoing)
-        tls_stream_welcome(link->stream);
+        tls_stream_mark_known(link->stream);
     if (link->peer != NULL) {
         peers_link_take_over(link);
         link->peer->retry_ms = 0;
@@ -33,7 +33,7 @@ static void mark_link_up(struct link *link)
     }
 }
 
-bool peers_link_write(struct link *link, struct slice payload)
+bool peers_link_write(struct peer_link *link, struct slice payload)
 {
     uint8_t header[PEER_FRAME_HEADER];
     /* Queue both the header and the payload, or neither, because a partial frame would corrupt the stream. */
@@ -48,7 +48,7 @@ bool peers_link_write(struct link *link, struct slice payload)
     return false;
 }
 
-void peers_link_hello(struct link *link, const char *refusal)
+void peers_link_hello(struct peer_link *link, const char *refusal)
 {
     struct buf bytes;
     const struct peers *peers = link->peers;
@@ -77,15 +77,15 @@ void peers_link_hello(struct link *link, const char *refusal)
 }
 
 /* Rejects an incoming link and sends the reason to the other side. */
-static void reject_incoming(struct link *link, const struct lapse_error *why)
+static void reject_incoming(struct peer_link *link, const struct lapse_error *cause)
 {
-    peers_link_hello(link, why->code == LAPSE_DATA_LOSS ? PEER_REFUSAL_ROLLED_BACK : why->message);
+    peers_link_hello(link, cause->code == LAPSE_DATA_LOSS ? PEER_REFUSAL_ROLLED_BACK : cause->message);
     link->ending = true;
-    link->why = *why;
+    link->close_reason = *cause;
     stream_close(link->stream, NULL);
 }
 
-static lapse_result check_hello(const struct link *link, const struct peer_hello *hello, struct lapse_error *error)
+static lapse_result check_hello(const struct peer_link *link, const struct peer_hello *hello, struct lapse_error *error)
 {
     const struct peers *peers = link->peers;
     unsigned long long node = hello->node, wanted = link->id;
@@ -112,9 +112,10 @@ static lapse_result check_hello(const struct link *link, const struct peer_hello
 }
 
 /* Allows only one live process per identity. If the same process reconnects, its old link is dead and is closed. */
-static lapse_result check_single_process(struct link *link, const struct peer_hello *hello, struct lapse_error *error)
+static lapse_result check_single_process(struct peer_link *link, const struct peer_hello *hello,
+                                         struct lapse_error *error)
 {
-    struct link *first = peers_find_incoming(link->peers, link->id);
+    struct peer_link *first = peers_find_incoming(link->peers, link->id);
     if (link->id == link->peers->node_id)
         return lapse_fail(error, LAPSE_ALREADY_EXISTS,
                           "the peer claims this node's id %llu: two processes have its identity; stop one of them",
@@ -129,7 +130,7 @@ static lapse_result check_single_process(struct link *link, const struct peer_he
 }
 
 /* Checks a node that was not added with peers_set, which is either joining or was removed. */
-static lapse_result check_unconfigured_node(const struct link *link, const struct peer_hello *hello,
+static lapse_result check_unconfigured_node(const struct peer_link *link, const struct peer_hello *hello,
                                             struct lapse_error *error)
 {
     const struct peers *peers = link->peers;
@@ -143,7 +144,8 @@ static struct directory_claim claim_of(const struct peer_hello *hello)
     return (struct directory_claim){hello->directory_id, hello->instance, hello->position, hello->found};
 }
 
-static lapse_result check_directory(const struct link *link, const struct peer_hello *hello, struct lapse_error *error)
+static lapse_result check_directory(const struct peer_link *link, const struct peer_hello *hello,
+                                    struct lapse_error *error)
 {
     const struct directory_claim claim = claim_of(hello);
     const struct peers *peers = link->peers;
@@ -158,9 +160,9 @@ static lapse_result check_directory(const struct link *link, const struct peer_h
 
 /* Records the peer's release and feature level, even if it is then rejected, because operators need them during an
  * upgrade. */
-static void record_program(const struct link *link, const struct peer_hello *hello)
+static void record_program(const struct peer_link *link, const struct peer_hello *hello)
 {
-    struct peer *peer = peers_find(link->peers, link->id);
+    struct transport_peer *peer = peers_find(link->peers, link->id);
     if (peer == NULL || hello->node != link->id)
         return;
     peer->level = (uint32_t)hello->level;
@@ -168,7 +170,7 @@ static void record_program(const struct link *link, const struct peer_hello *hel
     CHECK(slice_to_cstr(hello->release, peer->release, sizeof peer->release));
 }
 
-static lapse_result check_level(const struct link *link, const struct peer_hello *hello, struct lapse_error *error)
+static lapse_result check_level(const struct peer_link *link, const struct peer_hello *hello, struct lapse_error *error)
 {
     const struct peers *peers = link->peers;
     uint32_t level = (uint32_t)hello->level;
@@ -183,34 +185,34 @@ static lapse_result check_level(const struct link *link, const struct peer_hello
 
 /* Closes an outgoing link whose Hello failed a check or contained a refusal, and reports refusals that require
  * action. */
-static void close_outgoing(struct link *link, const struct peer_hello *hello, const struct lapse_error *why)
+static void close_outgoing(struct peer_link *link, const struct peer_hello *hello, const struct lapse_error *cause)
 {
     const struct peers *peers = link->peers;
     bool removed = slice_equal(hello->refusal, slice_str(PEER_REFUSAL_REMOVED));
     bool too_old = slice_equal(hello->refusal, slice_str(PEER_REFUSAL_TOO_OLD));
     const struct peers_handler *handler = &peers->handler;
-    peers_link_end(link, why->code, why->message);
+    peers_link_end(link, cause->code, cause->message);
     if (peers->closing)
         return;
-    if ((removed || too_old) && handler->on_turned_away != NULL)
-        handler->on_turned_away(peers->arg, link->id, removed);
+    if ((removed || too_old) && handler->on_rejected != NULL)
+        handler->on_rejected(peers->arg, link->id, removed);
     if (slice_equal(hello->refusal, slice_str(PEER_REFUSAL_ROLLED_BACK)) && handler->on_put_back != NULL)
         handler->on_put_back(peers->arg, link->id);
 }
 
-static void report_members(const struct link *link, const struct peer_hello *hello)
+static void report_members(const struct peer_link *link, const struct peer_hello *hello)
 {
     const struct peers *peers = link->peers;
     if (hello->members.len > 0 && peers->handler.on_members != NULL && !peers->closing)
         peers->handler.on_members(peers->arg, link->id, hello->members_index, hello->members);
 }
 
-static void record_hello(struct link *link, const struct peer_hello *hello)
+static void record_hello(struct peer_link *link, const struct peer_hello *hello)
 {
     link->last_hello = (struct peer_last_hello){hello->position, hello->health, uv_now(link->peers->loop)};
 }
 
-static void handle_hello(struct link *link, struct slice frame)
+static void handle_hello(struct peer_link *link, struct slice frame)
 {
     struct peer_hello hello = {0};
     struct lapse_error error = {0};
@@ -236,7 +238,7 @@ static void handle_hello(struct link *link, struct slice frame)
     CHECK(slice_to_cstr(hello.cluster, link->cluster, sizeof link->cluster));
     if (!link->outgoing)
         peers_link_hello(link, "");
-    struct peer *peer = peers_find(link->peers, link->id);
+    struct transport_peer *peer = peers_find(link->peers, link->id);
     if (peer != NULL)
         CHECK(slice_to_cstr(hello.client_endpoint, peer->client_endpoint, sizeof peer->client_endpoint));
     mark_link_up(link);
@@ -245,7 +247,7 @@ static void handle_hello(struct link *link, struct slice frame)
 
 /* Handles a frame on an established outgoing link, where the peer may send only Hello frames that report its log
  * position and its health. */
-static void handle_progress(struct link *link, struct slice frame)
+static void handle_progress(struct peer_link *link, struct slice frame)
 {
     const struct peers *peers = link->peers;
     struct peer_hello hello = {0};
@@ -264,7 +266,7 @@ static void handle_progress(struct link *link, struct slice frame)
 
 static bool on_frame(void *arg, struct slice frame)
 {
-    struct link *link = arg;
+    struct peer_link *link = arg;
     if (!link->up) {
         handle_hello(link, frame);
     } else if (link->outgoing) {
@@ -281,7 +283,7 @@ static bool on_frame(void *arg, struct slice frame)
 
 void peers_link_data(struct stream *stream, struct slice bytes)
 {
-    struct link *link = stream->owner;
+    struct peer_link *link = stream->owner;
     struct lapse_error error;
     if (link->ending)
         return;
@@ -301,7 +303,7 @@ static uint64_t node_of_principal(const struct peers *peers, const char *princip
 
 void peers_link_opened(struct stream *stream, const struct stream_peer *remote)
 {
-    struct link *link = stream->owner;
+    struct peer_link *link = stream->owner;
     if (link->ending)
         return;
     link->certificate = remote->validity;

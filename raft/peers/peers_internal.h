@@ -10,13 +10,13 @@
 
 #define HOST_SIZE 256
 
-struct peer {
+struct transport_peer {
     struct peers *peers;
     uint64_t id;
     char host[HOST_SIZE];
     uint16_t port;
-    struct link *out;  /* The outgoing link, or NULL while the retry timer runs. */
-    struct link *next; /* A link with a renewed certificate that replaces `out` once it is up, or NULL. */
+    struct peer_link *out;  /* The outgoing link, or NULL while the retry timer runs. */
+    struct peer_link *next; /* A link with a renewed certificate that replaces `out` once it is up, or NULL. */
     uv_timer_t retry;
     uint32_t retry_ms;
     bool known;   /* The outgoing link has been up since on_gone was last called. */
@@ -30,16 +30,16 @@ struct peer {
     uint16_t login_port;
     uint64_t dropped;
     char last_error[LAPSE_ERROR_MESSAGE_SIZE]; /* The error that was reported last. */
-    LIST_ENTRY(peer) entry;
+    LIST_ENTRY(transport_peer) entry;
 };
 
-struct link {
+struct peer_link {
     struct peers *peers;
-    struct peer *peer; /* Set for an outgoing link until the peer is removed. */
+    struct transport_peer *peer; /* Set for an outgoing link until the peer is removed. */
     bool outgoing;
     uint64_t id; /* The peer's node ID, or 0 until it is known. */
     struct stream *stream;
-    uint64_t born; /* uv_now when the link was created. */
+    uint64_t created_ms; /* uv_now when the link was created. */
     bool up;
     bool ending;
     uint64_t instance;
@@ -47,8 +47,8 @@ struct link {
     struct validity certificate; /* Validity of the peer's certificate. */
     struct peer_last_hello last_hello;
     struct peer_frame_reader reader;
-    struct lapse_error why; /* The local reason for closing, which overrides the stream's. */
-    LIST_ENTRY(link) entry;
+    struct lapse_error close_reason; /* The local reason for closing, which overrides the stream's. */
+    LIST_ENTRY(peer_link) entry;
 };
 
 struct peers {
@@ -69,8 +69,8 @@ struct peers {
     uv_timer_t idle_check;
     struct peers_handler handler;
     void *arg;
-    LIST_HEAD(, peer) peers;
-    LIST_HEAD(, link) links;
+    LIST_HEAD(, transport_peer) peers;
+    LIST_HEAD(, peer_link) links;
     uint64_t refusal_window;
     unsigned refusals;
     bool closing;
@@ -80,28 +80,28 @@ struct peers {
 };
 
 /* --- peers.c --- */
-struct peer *peers_find(const struct peers *peers, uint64_t id);
+struct transport_peer *peers_find(const struct peers *peers, uint64_t id);
 /* Returns the established incoming link from `id`, or NULL. */
-struct link *peers_find_incoming(const struct peers *peers, uint64_t id);
+struct peer_link *peers_find_incoming(const struct peers *peers, uint64_t id);
 void peers_report(struct peers *peers, uint64_t id, bool outgoing, bool up, const struct lapse_error *error);
-/* Reports the state of an incoming link. `why` is NULL if the link is up. */
-void peers_report_incoming(const struct link *link, const struct lapse_error *why);
+/* Reports the state of an incoming link. `cause` is NULL if the link is up. */
+void peers_report_incoming(const struct peer_link *link, const struct lapse_error *cause);
 void peers_principal(const struct peers *peers, uint64_t id, char out[LIMIT_PRINCIPAL + 1]);
-void peers_link_end(struct link *link, enum lapse_code code, const char *text);
+void peers_link_end(struct peer_link *link, enum lapse_code code, const char *text);
 /* Replaces the outgoing link to `id`, without interrupting sending, if `certificate` differs from the one that the peer
  * presented on that link. */
 void peers_follow_renewal(struct peers *peers, uint64_t id, struct validity certificate);
 /* Makes `link` the peer's current outgoing link (`out`) if it is the pending replacement (`next`). Call it when the
  * link is up. */
-void peers_link_take_over(struct link *link);
+void peers_link_take_over(struct peer_link *link);
 /* Dials `id` immediately if it is a peer that is waiting for a retry. */
 void peers_dial_soon(struct peers *peers, uint64_t id);
 
 /* --- peers_hello.c --- */
 /* Sends a Hello. `refusal` is empty for an acceptance or a repeated Hello. */
-void peers_link_hello(struct link *link, const char *refusal);
+void peers_link_hello(struct peer_link *link, const char *refusal);
 /* Queues a whole frame. Returns false if the queue is full or the stream is closing. */
-bool peers_link_write(struct link *link, struct slice payload);
+bool peers_link_write(struct peer_link *link, struct slice payload);
 void peers_link_opened(struct stream *stream, const struct stream_peer *remote);
 void peers_link_data(struct stream *stream, struct slice bytes);
 

@@ -78,12 +78,12 @@ struct replica *replica_new(const struct replica_options *options, const struct 
     replica->observer = *observer;
     replica->arg = arg;
     replica_clock_read(replica);
-    /* Mix in both clocks, so that this process's ID (`life`) differs from that of the previous process even with the
-     * same seed. */
-    uint64_t birth = mix_bits(options->seed ^ mix_bits((uint64_t)replica->now.boot_us) ^
-                              mix_bits((uint64_t)replica->now.wall_ms << 1));
-    replica->life = birth | 1;
-    replica->writes.next_sequence = mix_bits(birth);
+    /* Mix in both clocks, so that this process's ID (`incarnation`) differs from that of the previous process even with
+     * the same seed. */
+    uint64_t incarnation = mix_bits(options->seed ^ mix_bits((uint64_t)replica->now.boot_us) ^
+                                    mix_bits((uint64_t)replica->now.wall_ms << 1));
+    replica->incarnation = incarnation | 1;
+    replica->writes.next_sequence = mix_bits(incarnation);
     struct consensus_options consensus = {.node_id = replica->options.node_id,
                                           .election_timeout_ms = replica->options.election_timeout_ms,
                                           .heartbeat_ms = replica->options.heartbeat_ms,
@@ -96,7 +96,7 @@ struct replica *replica_new(const struct replica_options *options, const struct 
     throttle_init(&replica->throttle);
     replica_writes_init(replica);
     replica->reads.due_us = INT64_MAX;
-    replica->reads.next_round = replica->life >> 1; /* Responses to an earlier process's reads must not match. */
+    replica->reads.next_round = replica->incarnation >> 1; /* Responses to an earlier process's reads must not match. */
     return replica;
 }
 
@@ -120,16 +120,16 @@ lapse_result replica_start(struct replica *replica, struct log_state *state, str
         state->has_snapshot = false;
     }
     cluster_clock_applied(&replica->clock, store_time_ms(replica->store), replica->now.boot_us);
-    replica->is_first_life = tail_last(consensus_tail(replica->core)) <= BOOTSTRAP_ENTRIES;
+    replica->is_first_start = tail_last(consensus_tail(replica->core)) <= BOOTSTRAP_ENTRIES;
     replica->started = true;
     replica_watch(replica);
     replica->elections = 0;
     return lapse_ok();
 }
 
-static void fail_waiting(struct replica *replica, const char *why)
+static void fail_waiting(struct replica *replica, const char *reason)
 {
-    replica_writes_end(replica, why);
+    replica_writes_end(replica, reason);
     replica_reads_stop(replica);
 }
 
@@ -171,7 +171,7 @@ void replica_stop(struct replica *replica, const struct lapse_error *error)
     if (replica->stopped)
         return;
     replica->stopped = true;
-    replica->why_stopped = *error;
+    replica->stop_reason = *error;
     replica->state = REPLICA_STOPPED;
     replica->leader = 0;
     fail_waiting(replica, "this node has stopped");
@@ -205,12 +205,12 @@ bool replica_is_ready(const struct replica *replica)
 static void begin_leading(struct replica *replica)
 {
     /* libraft submits a no-op itself if there are uncommitted entries. */
-    const struct tail *tail = consensus_tail(replica->core);
+    const struct consensus_tail *tail = consensus_tail(replica->core);
     uint64_t last = tail_last(tail);
     const struct log_entry *entry = tail_at(tail, last);
     replica->term_entry = entry != NULL && entry->term == replica->term ? last : 0;
     replica->leading_since_us = replica->now.boot_us;
-    evidence_reset(&replica->evidence);
+    quorum_evidence_reset(&replica->evidence);
     cluster_clock_begin_leading(&replica->clock, replica->term, replica->now.boot_us);
 }
 
@@ -411,8 +411,8 @@ static lapse_result dispatch_message(struct replica *replica, uint64_t from, con
     case MESSAGE_SHORTAGE:
         replica_shortage_received(replica, from, message);
         break;
-    case MESSAGE_SNAPSHOT_TURN:
-        replica_snapshot_turn_received(replica, from, message);
+    case MESSAGE_SNAPSHOT_STATUS:
+        replica_snapshot_status_received(replica, from, message);
         break;
     }
     return lapse_ok();
@@ -423,7 +423,7 @@ lapse_result replica_receive(struct replica *replica, uint64_t from, struct slic
     struct message message;
     if (!replica->started || replica->stopped || from == 0 || from == replica->options.node_id)
         return lapse_ok();
-    if (!replica_is_welcome(replica, from))
+    if (!replica_accepts_peer(replica, from))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
                           "node %llu is not a member according to this node's configuration", (unsigned long long)from);
     replica_clock_read(replica);
@@ -519,7 +519,7 @@ void replica_flush(struct replica *replica)
         replica_reads_flush(replica);
     }
     /* Finish reads first, because some writes wait for a read to confirm that they would change nothing. */
-    replica_reads_finish(replica, replica_read_boot_us(replica) + REPLICA_TURN_US);
+    replica_reads_finish(replica, replica_read_boot_us(replica) + REPLICA_ITERATION_US);
     replica_writes_finish(replica);
     if (replica->stopped)
         return;

@@ -61,9 +61,9 @@ struct replica_observer {
     /* The disk has failed or an invariant was violated. The replica has stopped permanently, and the process must exit.
      * No acknowledged write is lost. */
     void (*on_fatal)(void *arg, const struct lapse_error *error);
-    /* Receives a lease frame of the current term from another node or from this one. `life` identifies the sender's
-     * process. It is called from replica_receive or replica_flush, and `frame` is borrowed. */
-    void (*on_lease)(void *arg, uint64_t from, uint64_t life, uint64_t term, struct slice frame);
+    /* Receives a lease frame of the current term from another node or from this one. `incarnation` identifies the
+     * sender's process. It is called from replica_receive or replica_flush, and `frame` is borrowed. */
+    void (*on_lease)(void *arg, uint64_t from, uint64_t incarnation, uint64_t term, struct slice frame);
     /* Receives a member's audit frame of any term. `frame` is borrowed. */
     void (*on_audit)(void *arg, uint64_t from, struct slice frame);
     /* Returns true if the log may be compacted up to `revision`, because all data derived from it is durable elsewhere.
@@ -122,7 +122,8 @@ lapse_result replica_receive(struct replica *replica, uint64_t from, struct slic
                              struct lapse_error *error) LAPSE_MUST_USE;
 void replica_storage_done(struct replica *replica, struct storage_job *job);
 /* Passes a hint, which may be wrong, that the process of node `id` has exited, because its links have closed and its
- * port refuses connections. If that node is the leader, an election starts early (raft/consensus/consensus_early.c). */
+ * port refuses connections. If that node is the leader, an election starts early
+ * (raft/consensus/consensus_early_election.c). */
 void replica_peer_gone(struct replica *replica, uint64_t id);
 /* Passes a hint that both links with node `id` have closed. For a distant node, this is treated like
  * replica_peer_gone. */
@@ -233,7 +234,7 @@ void replica_send_lease(struct replica *replica, uint64_t to, struct slice frame
 /* Like replica_send_lease, for an audit frame to another node. */
 void replica_send_audit(struct replica *replica, uint64_t to, struct slice frame);
 /* Returns the nonzero number that identifies this run of the process. All of its frames carry it. */
-uint64_t replica_life(const struct replica *replica);
+uint64_t replica_incarnation(const struct replica *replica);
 /* Returns true if this node is the leader, has established cluster time, and has applied the first entry of its term,
  * and thus everything that earlier terms committed. */
 bool replica_is_ready(const struct replica *replica);
@@ -265,9 +266,9 @@ lapse_result replica_move(struct replica *replica, uint64_t id, const char *addr
 lapse_result replica_promote(struct replica *replica, uint64_t id, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result replica_remove(struct replica *replica, uint64_t id, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Returns true if frames from node `id` are accepted. raft/replica/replica_welcome.c defines the rules. */
+/* Returns true if frames from node `id` are accepted. raft/replica/replica_peer_auth.c defines the rules. */
 
-bool replica_is_welcome(const struct replica *replica, uint64_t id);
+bool replica_accepts_peer(const struct replica *replica, uint64_t id);
 /* Returns the latest applied configuration, encoded for members_decode, and its index in the log. The slice is empty if
  * there is none, and is valid until the driver's next call. */
 struct slice replica_configuration(const struct replica *replica, uint64_t *index);
@@ -287,10 +288,10 @@ uint64_t replica_store_generation(const struct replica *replica);
  * not. */
 void replica_set_low_on_space(struct replica *replica, bool low);
 /* replica_short_of_space returns true if no majority has disk space, according to this node's information. Only a
- * leader also counts unresponsive members as having no space. `who`, which should have REPLICA_SPACE_SIZE bytes,
+ * leader also counts unresponsive members as having no space. `name`, which should have REPLICA_SPACE_SIZE bytes,
  * receives the affected nodes and their reasons. */
 #define REPLICA_SPACE_SIZE 200u
-bool replica_short_of_space(const struct replica *replica, char *who, size_t size);
+bool replica_short_of_space(const struct replica *replica, char *name, size_t size);
 /* This node's free memory, which the driver reports about every 100 ms. TIGHT refuses new access to requesters whose
  * grants already use much memory (store_holds_much), and SHORT refuses all new access. A voter's state applies to the
  * whole cluster. `bytes_max` is the node's memory limit, for messages. */
@@ -326,7 +327,7 @@ struct replica_status {
 void replica_get_status(const struct replica *replica, struct replica_status *status);
 /* How another node responds to this one. All members are 0 before the first frame to or from that node. */
 struct replica_peer_status {
-    uint64_t life;         /* The ID of its process (replica_life), or 0 if it has sent no frame yet. */
+    uint64_t incarnation;  /* The ID of its process (replica_incarnation), or 0 if it has sent no frame yet. */
     int64_t round_trip_us; /* Shortest recent round trip, capped at one second, or 0 if it is unknown. */
     int64_t awaited_us;    /* Boot time of the oldest heartbeat or probe that it has not responded to, or 0. */
 };

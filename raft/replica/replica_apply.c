@@ -107,11 +107,11 @@ static lapse_result apply_commands(struct replica *replica, uint64_t index, cons
 
 void replica_apply(struct replica *replica)
 {
-    const struct tail *tail = consensus_tail(replica->core);
+    const struct consensus_tail *tail = consensus_tail(replica->core);
     struct lapse_error error;
     uint32_t work = 0;
     size_t bytes = 0;
-    const int64_t until_us = replica_read_boot_us(replica) + REPLICA_TURN_US;
+    const int64_t until_us = replica_read_boot_us(replica) + REPLICA_ITERATION_US;
     replica->more_to_apply = false;
     /* While a snapshot is being installed, the commit index is ahead of the in-memory log. */
     while (!replica->stopped && !consensus_installing(replica->core) &&

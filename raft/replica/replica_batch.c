@@ -37,7 +37,7 @@ static bool is_internal_command(enum command_type type)
 }
 
 /* Repeats all checks that the forwarding node has made, so that no node can bypass them. */
-static lapse_result check_forwarded(const struct replica *replica, struct slice bytes, enum lane *lane,
+static lapse_result check_forwarded(const struct replica *replica, struct slice bytes, enum write_lane *lane,
                                     struct lapse_error *error)
 {
     struct command command;
@@ -72,7 +72,8 @@ static bool is_stale(const struct replica *replica, uint64_t from, const struct 
 {
     int64_t echo_us = replica_echo_us(replica, &message->envelope);
     int64_t age_us_max = replica_round_trip_us(replica, from) + 2000ll * replica->options.election_timeout_ms;
-    if (message->envelope.echo_life == 0) /* The sender has received no frame from this node, so the age is unknown. */
+    if (message->envelope.echo_incarnation ==
+        0) /* The sender has received no frame from this node, so the age is unknown. */
         return false;
     return echo_us == 0 || replica->now.boot_us - echo_us > age_us_max;
 }
@@ -82,16 +83,16 @@ void replica_batch_forwarded(struct replica *replica, uint64_t from, const struc
     struct slice commands = message->forward.commands;
     struct message_command command;
     struct lapse_error error;
-    enum lane lane = LANE_OTHERS;
+    enum write_lane lane = LANE_OTHERS;
     struct buf refusals;
     if (is_stale(replica, from, message))
         return;
     buf_init(&refusals, LIMIT_PEER_FRAME / 2);
     while (message_command_next(&commands, &command)) {
         if (lapse_is_ok(check_forwarded(replica, command.command, &lane, &error))) {
-            struct forwarded *item = mem_alloc(sizeof *item + command.command.len);
-            *item =
-                (struct forwarded){.node = from, .sequence = command.sequence, .len = (uint32_t)command.command.len};
+            struct forwarded_command *item = mem_alloc(sizeof *item + command.command.len);
+            *item = (struct forwarded_command){
+                .node = from, .sequence = command.sequence, .len = (uint32_t)command.command.len};
             memcpy(item->bytes, command.command.data, command.command.len);
             struct forwarded_list *list = &replica->batch.lanes[lane];
             *(list->last == NULL ? &list->first : &list->last->next) = item;
@@ -105,15 +106,15 @@ void replica_batch_forwarded(struct replica *replica, uint64_t from, const struc
         if (!lapse_is_ok(message_refused_add(&refusals, refusal)))
             break;
     }
-    struct message answer = {.type = MESSAGE_REFUSED, .refused.refusals = buf_slice(&refusals)};
+    struct message response = {.type = MESSAGE_REFUSED, .refused.refusals = buf_slice(&refusals)};
     if (refusals.len > 0)
-        replica_send(replica, from, &answer);
+        replica_send(replica, from, &response);
     buf_free(&refusals);
 }
 
 static void pop_forwarded(struct forwarded_list *list)
 {
-    struct forwarded *item = list->first;
+    struct forwarded_command *item = list->first;
     list->first = item->next;
     if (list->first == NULL)
         list->last = NULL;
@@ -134,7 +135,7 @@ void replica_batch_clear(struct replica *replica)
 
 /* Returns the earliest time at which commands from the queue `lane` may be appended, or INT64_MAX if that queue is
  * empty or blocked. */
-static int64_t lane_due_us(const struct replica *replica, enum lane lane)
+static int64_t lane_due_us(const struct replica *replica, enum write_lane lane)
 {
     if (replica->batch.lanes[lane].n == 0 && replica->writes.lists[WRITE_UNSENT + lane].n == 0)
         return INT64_MAX;
@@ -180,7 +181,7 @@ void replica_batch_add_own(struct entry_writer *writer, const struct command *co
 }
 
 /* Adds a command, unless the entry would then exceed the share that the queue `lane` may use. */
-static bool add_within_share(struct entry_writer *writer, enum lane lane, struct entry_item item)
+static bool add_within_share(struct entry_writer *writer, enum write_lane lane, struct entry_item item)
 {
     const uint32_t percent = lane == LANE_ENDS ? ENDS_PERCENT : 100;
     return writer->n < LIMIT_ENTRY_COMMANDS * percent / 100 &&
@@ -188,12 +189,12 @@ static bool add_within_share(struct entry_writer *writer, enum lane lane, struct
 }
 
 /* Adds commands from the queue `lane` to the entry in order of arrival, first forwarded ones and then local ones. */
-static void fill_from_lane(struct replica *replica, enum lane lane, struct entry_writer *writer)
+static void fill_from_lane(struct replica *replica, enum write_lane lane, struct entry_writer *writer)
 {
     struct forwarded_list *list = &replica->batch.lanes[lane];
     struct replica_write *write;
     while (list->first != NULL) {
-        const struct forwarded *first = list->first;
+        const struct forwarded_command *first = list->first;
         struct entry_item item = {first->node, first->sequence, slice_of(first->bytes, first->len)};
         if (!add_within_share(writer, lane, item))
             return;
@@ -267,7 +268,7 @@ int64_t replica_batch_due_us(const struct replica *replica)
         return INT64_MAX;
     int64_t due_us = advance_due_us(replica);
     for (int lane = 0; lane < LANES; lane++)
-        if (lane_due_us(replica, (enum lane)lane) < due_us)
-            due_us = lane_due_us(replica, (enum lane)lane);
+        if (lane_due_us(replica, (enum write_lane)lane) < due_us)
+            due_us = lane_due_us(replica, (enum write_lane)lane);
     return due_us;
 }

@@ -99,7 +99,7 @@ static enum command_needs classify_command(const struct store *store, const stru
     case COMMAND_CANCEL:
     case COMMAND_COMPLETE:
     case COMMAND_REVOKE:
-    case COMMAND_REVOKE_MATCHING:
+    case COMMAND_BULK_REVOKE:
     case COMMAND_ADVANCE:
     case COMMAND_LOCK:
     case COMMAND_OFFBOARD:
@@ -182,14 +182,14 @@ static enum command_needs classify_command(const struct store *store, const stru
     return NEEDS_DISK_AND_MEMORY;
 }
 
-enum lane replica_lane_of(const struct replica *replica, const struct command *command)
+enum write_lane replica_lane_of(const struct replica *replica, const struct command *command)
 {
     switch (command->type) {
     case COMMAND_DENY:
     case COMMAND_CANCEL:
     case COMMAND_COMPLETE:
     case COMMAND_REVOKE:
-    case COMMAND_REVOKE_MATCHING:
+    case COMMAND_BULK_REVOKE:
     case COMMAND_LOCK:
     case COMMAND_OFFBOARD:
     case COMMAND_CONFIRM_HOLD:

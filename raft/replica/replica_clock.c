@@ -41,7 +41,7 @@ void replica_clock_read(struct replica *replica)
 int64_t replica_wall_ms(const struct replica *replica)
 {
     /* A new cluster uses even an unsynchronized wall clock, because it has no grant that a wrong clock could extend. */
-    bool is_usable = replica->now.wall_is_set || replica->now.boot_us >= SET_AFTER_US || replica->is_first_life;
+    bool is_usable = replica->now.wall_is_set || replica->now.boot_us >= SET_AFTER_US || replica->is_first_start;
     return is_usable ? replica->now.wall_ms : 0;
 }
 
@@ -90,7 +90,7 @@ static void warn_unverified_time(struct replica *replica, enum clock_walls walls
 static void try_verify_time(struct replica *replica, const struct clock_voters *voters)
 {
     int64_t time_us = 0, reached_us = cluster_clock_now(&replica->clock, replica->now.boot_us);
-    enum clock_walls walls = cluster_clock_ask_walls(&replica->clock, voters, replica->now.boot_us, &time_us);
+    enum clock_walls walls = cluster_clock_compare_walls(&replica->clock, voters, replica->now.boot_us, &time_us);
     if (walls != CLOCK_WALLS_RIGHT) {
         warn_unverified_time(replica, walls, (time_us - reached_us) / 1000000);
         return;

@@ -1,7 +1,7 @@
 /* Private declarations of the replica's files.
  *
  *   replica.c           lifecycle, the driver's entry points, leadership
- *   replica_welcome.c   which nodes' frames are accepted
+ *   replica_peer_auth.c which nodes' frames are accepted
  *   replica_link.c      envelopes, round trips, replication
  *   replica_log.c       storage jobs for consensus, and their results
  *   replica_disk.c      detection of a hung disk
@@ -33,7 +33,7 @@
 #include "raft/replica/sender.h"
 #include "raft/replica/transfer.h"
 #include "raft/time/cluster_clock.h"
-#include "raft/time/evidence.h"
+#include "raft/time/quorum_evidence.h"
 #include "raft/time/throttle.h"
 
 /* The bootstrap entries must be identical on every founding node, so they cannot depend on a clock. They have the
@@ -44,13 +44,13 @@
 /* Maximum number of other nodes that are tracked: the members and some former members. */
 #define PEERS_MAX (2 * LIMIT_PEERS)
 
-struct peer {
+struct replica_peer {
     uint64_t id;
-    uint64_t life, stamp; /* The process ID and the timestamp in the peer's latest frame. */
+    uint64_t incarnation, stamp; /* The process ID and the timestamp in the peer's latest frame. */
     int64_t last_contact_us;
     /* When this node first sent the peer a frame that expects a response, since `last_contact_us`. 0 if there is no
      * such frame. */
-    int64_t unanswered_us;
+    int64_t awaiting_response_us;
     int64_t warned_us; /* Time of the last warning about the peer's wall clock, or INT64_MIN. */
     /* Shortest round trip to the peer in the current and in the previous measurement window, or 0. */
     int64_t trips_us[2];
@@ -60,17 +60,18 @@ struct peer {
     int64_t full_us;        /* Time at which the peer last reported a full disk, or 0. */
     /* The last acknowledgement that this node sent to the peer. The term is 0 if there is none or after a rejection. */
     uint64_t acked, acked_term;
-    int64_t repeated_us;    /* Time at which an identical acknowledgement was last resent. */
-    enum message_turn turn; /* Whether the peer last reported that it waits to write a snapshot, or is writing one. */
-    int64_t turn_us;        /* When the peer reported `turn`. */
-    uint64_t fit_life;      /* The peer's process ID at the last check of its fitness to lead (replica_prefer.c). */
-    uint32_t fit_checks;    /* Number of consecutive checks that found the peer fit to lead. */
+    int64_t repeated_us; /* Time at which an identical acknowledgement was last resent. */
+    /* Whether the peer last reported that it waits to write a snapshot, or is writing one. */
+    enum snapshot_status snapshot_status;
+    int64_t snapshot_status_us; /* When the peer reported `snapshot_status`. */
+    uint64_t fit_incarnation;   /* The peer's process ID at the last check of its fitness to lead (replica_prefer.c). */
+    uint32_t fit_checks;        /* Number of consecutive checks that found the peer fit to lead. */
     struct link_window window;
 };
 
 /* Commands that end access have their own queue (lane) to the log, with its own capacity, so they never wait behind
  * commands that grant access. The order of two concurrent commands is not guaranteed. */
-enum lane { LANE_ENDS, LANE_OTHERS, LANES };
+enum write_lane { LANE_ENDS, LANE_OTHERS, LANES };
 
 /* The stages of a write, each of which has a list. UNSENT has one list per lane.
  *
@@ -90,7 +91,7 @@ struct write_list {
     uint32_t n;
 };
 
-struct writes {
+struct replica_writes {
     struct write_list lists[WRITE_STAGES];
     struct replica_write **buckets; /* Hash table by sequence number. */
     uint32_t n_buckets;             /* A power of two. */
@@ -124,7 +125,7 @@ struct remote_read {
 };
 #define REMOTE_READS_MAX 256u
 
-struct reads {
+struct replica_reads {
     struct read_list lists[READ_STAGES];
     int64_t due_us;
     uint64_t next_round;
@@ -142,20 +143,20 @@ struct reads {
 };
 
 /* A command that another node has forwarded. */
-struct forwarded {
-    struct forwarded *next;
+struct forwarded_command {
+    struct forwarded_command *next;
     uint64_t node, sequence;
     uint32_t len;
     uint8_t bytes[];
 };
 
 struct forwarded_list {
-    struct forwarded *first, *last;
+    struct forwarded_command *first, *last;
     uint32_t n;
     size_t bytes;
 };
 
-struct batch {
+struct replica_batch {
     struct forwarded_list lanes[LANES];
     /* An ADVANCE (the command that processes expired deadlines) of this term is in the log and not applied yet. */
     bool advancing;
@@ -165,7 +166,7 @@ struct batch {
 
 /* A node's last report of a memory shortage. `until_us` is when the report expires, or 0 if the node has enough memory
  * or has not reported. */
-struct shortage {
+struct memory_shortage {
     uint64_t node, bytes_max;
     int64_t until_us;
     enum replica_memory memory;
@@ -179,27 +180,27 @@ struct disk_watch {
     int64_t retry_us; /* Earliest time for the next leadership transfer. */
 };
 
-struct prefer {
+struct preferred_leader {
     int64_t checked_us;
     uint64_t commit; /* The commit index at the last check of the peers' fitness to lead. */
     bool upgrading;
     int64_t tried_us, pause_us; /* Time of the last transfer attempt and the backoff after it, or 0. */
     /* The time at which the operator had set the leader preference (`set_ms`), as of the last transfer attempt. */
     int64_t tried_for_ms;
-    /* The last leader that transferred leadership to this node. `giver` is 0 if there is none or it is no longer
+    /* The last leader that transferred leadership to this node. `transferor` is 0 if there is none or it is no longer
      * relevant. */
-    uint64_t giver, giver_life;
-    int64_t given_us, given_ms; /* Time at which `giver` transferred leadership, in boot time and cluster time. */
+    uint64_t transferor, transferor_incarnation;
+    int64_t given_us, given_ms; /* Time at which `transferor` transferred leadership, in boot time and cluster time. */
 };
 
-struct backup {
+struct replica_backup_state {
     struct replica_backup *owner; /* The caller that reads the backup or waits for saving to begin, or NULL. */
     enum { BACKUP_IDLE, BACKUP_SAVING, BACKUP_OPEN, BACKUP_ENDING } state;
 };
 
 /* A set of nodes whose frames are accepted because the operator, or a node with a newer configuration, has listed
  * them. */
-struct naming {
+struct replica_node_list {
     uint64_t by;
     uint64_t index; /* Log index of the configuration that lists these nodes. */
     uint64_t ids[LIMIT_PEERS];
@@ -207,7 +208,7 @@ struct naming {
 };
 
 /* Lease frames from this node to itself. */
-struct loopback {
+struct lease_loopback {
     struct outbox frames;
     uint64_t term; /* The term in which all of these frames were sent. */
 };
@@ -221,25 +222,25 @@ struct replica {
     struct store *store;
     uint64_t store_generation;
     struct cluster_clock clock;
-    struct evidence evidence;
+    struct quorum_evidence evidence;
     struct sender sender;
     /* A job that reads old entries from the disk is in progress. Only one runs at a time, because it delays the log's
      * syncs. */
     bool loading;
     int64_t loaded_us; /* Time at which that job last finished. */
     struct outbox outbox;
-    struct peer peers[PEERS_MAX];
+    struct replica_peer peers[PEERS_MAX];
     uint32_t n_peers;
     int64_t measured_us; /* Time at which round trips were last measured, or 0. */
     int64_t awake_us;    /* This process has run without a pause since this time. */
-    uint64_t life, stamp;
+    uint64_t incarnation, stamp;
     /* The maximum by which a frame's timestamp has been ahead of the clock. Timestamps must increase strictly, so a
      * burst of frames pushes them ahead. */
     int64_t stamp_ahead_us;
     struct replica_time now;
 
     bool started, stopped, low_on_space;
-    struct lapse_error why_stopped;
+    struct lapse_error stop_reason;
 
     /* The values that were last reported to the observer. */
     enum replica_state state;
@@ -254,7 +255,7 @@ struct replica {
         uint64_t term;    /* The term of the leader that determined `members`. */
     } silent;
     int64_t space_retry_us; /* Earliest time at which a full disk may cause the next leadership transfer. */
-    struct prefer prefer;
+    struct preferred_leader prefer;
 
     /* A leader must apply the first entry of its term before it serves reads or expires anything. */
     uint64_t term_entry; /* Index of the first entry of this leader's term, or 0 until it is submitted. */
@@ -263,31 +264,32 @@ struct replica {
     uint64_t applied;
     struct blob *configuration; /* The latest applied configuration. */
     uint64_t configuration_index;
-    struct naming joined, namings[LIMIT_PEERS]; /* Nodes listed by the operator, and by other nodes. */
+    struct replica_node_list joined, namings[LIMIT_PEERS]; /* Nodes listed by the operator, and by other nodes. */
     bool more_to_apply;
 
-    struct writes writes;
-    struct reads reads;
-    struct batch batch;
+    struct replica_writes writes;
+    struct replica_reads reads;
+    struct replica_batch batch;
     struct throttle throttle;
-    struct loopback loopback;
-    struct shortage shortages[LIMIT_PEERS];
+    struct lease_loopback loopback;
+    struct memory_shortage shortages[LIMIT_PEERS];
 
     bool taking; /* A local snapshot is in progress: its SAVE job has started, and its COMMIT job has not finished. */
     /* The snapshot's COMMIT job while observer.may_drop defers the compaction of the log, or NULL. */
     struct storage_job *held;
     uint64_t held_revision;  /* The store's revision in the snapshot that was saved last. */
     struct store_view *view; /* The frozen state of the store that is being written as a snapshot or a backup. */
-    struct backup backup;
+    struct replica_backup_state backup;
     uint64_t state_bytes; /* Size of the store at the last local snapshot. */
     int64_t snapshot_retry_us;
-    enum message_turn turn; /* This node's snapshot state (waiting or writing) that was last sent to the other nodes. */
-    int64_t turn_since_us, turn_sent_us;
+    /* This node's snapshot state (waiting or writing) that was last sent to the other nodes. */
+    enum snapshot_status snapshot_status;
+    int64_t snapshot_status_since_us, snapshot_status_sent_us;
     uint64_t snapshots_taken, snapshots_installed;
     struct transfer_send sending;
     struct transfer_receive receiving;
 
-    bool is_first_life;           /* This process started from the state that `lapsed init` or `join` created. */
+    bool is_first_start;          /* This process started from the state that `lapsed init` or `join` created. */
     int64_t unverified_warned_us; /* Time of the last warning about unverified time, or 0. */
 
     uint64_t promoting; /* The new non-voting member that is catching up to become a voter, or 0. */
@@ -305,7 +307,7 @@ void replica_warn(struct replica *replica, const struct lapse_error *error);
 void replica_watch(struct replica *replica);
 int64_t replica_now_ms(const struct replica *replica); /* Returns the boot time, for consensus. */
 
-/* --- replica_welcome.c --- */
+/* --- replica_peer_auth.c --- */
 /* Records that the configuration at `index` is applied, and acquires a reference to it. */
 void replica_set_configuration(struct replica *replica, struct blob *configuration, uint64_t index);
 
@@ -355,7 +357,7 @@ void replica_disk_check(struct replica *replica);
 /* --- replica_apply.c --- */
 /* Applies the next committed entries, up to a limit on the work per call. */
 /* Time after which a flush starts neither another entry nor the callback of another read. */
-#define REPLICA_TURN_US ((int64_t)(LIMIT_TURN_NS / 1000))
+#define REPLICA_ITERATION_US ((int64_t)(LIMIT_ITERATION_NS / 1000))
 /* Returns the current boot time without updating `replica->now`. */
 int64_t replica_read_boot_us(const struct replica *replica);
 void replica_apply(struct replica *replica);
@@ -374,7 +376,7 @@ void replica_batch_add_own(struct entry_writer *writer, const struct command *co
 int64_t replica_batch_due_us(const struct replica *replica);
 
 /* --- replica_classify.c --- */
-enum lane replica_lane_of(const struct replica *replica, const struct command *command);
+enum write_lane replica_lane_of(const struct replica *replica, const struct command *command);
 /* Returns RESOURCE_EXHAUSTED for a command that needs disk space or memory while that resource is low. */
 lapse_result replica_admits(const struct replica *replica, struct slice command,
                             struct lapse_error *error) LAPSE_MUST_USE;
@@ -418,7 +420,7 @@ void replica_write_applied(struct replica *replica, uint64_t sequence, const str
 void replica_write_sent(struct replica *replica, struct replica_write *write);
 void replica_writes_forward(struct replica *replica);
 void replica_writes_expire(struct replica *replica);
-void replica_writes_end(struct replica *replica, const char *why);
+void replica_writes_end(struct replica *replica, const char *reason);
 /* Calls `done` of the finished writes. */
 void replica_writes_finish(struct replica *replica);
 int64_t replica_writes_due_us(const struct replica *replica);
@@ -450,7 +452,7 @@ lapse_result replica_space_admits(const struct replica *replica, struct lapse_er
 /* Transfers leadership if this node's disk is full. replica_flush always calls it. */
 void replica_space_check(struct replica *replica);
 /* Returns true if the peer's disk was recently full, which disqualifies it as a transfer target. */
-bool replica_space_was_full(const struct replica *replica, const struct peer *peer);
+bool replica_space_was_full(const struct replica *replica, const struct replica_peer *peer);
 
 /* --- replica_prefer.c --- */
 /* Records that the leader is transferring leadership to this node. */
@@ -470,7 +472,7 @@ void replica_backup_done(struct replica *replica, struct storage_job *job);
 /* Returns the snapshot metadata for the current state, with its own reference to the configuration. */
 struct snapshot_meta replica_snapshot_meta(const struct replica *replica);
 void replica_snapshot_maybe_take(struct replica *replica);
-void replica_snapshot_turn_received(struct replica *replica, uint64_t from, const struct message *message);
+void replica_snapshot_status_received(struct replica *replica, uint64_t from, const struct message *message);
 void replica_snapshot_saved(struct replica *replica, struct storage_job *job);
 void replica_snapshot_committed(struct replica *replica, struct storage_job *job);
 /* Abandons a local snapshot whose COMMIT is still deferred, because a snapshot from the leader is arriving. */

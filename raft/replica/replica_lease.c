@@ -17,7 +17,7 @@ void replica_send_lease(struct replica *replica, uint64_t to, struct slice frame
         return;
     replica->io.clock(replica->arg, &replica->now);
     if (to == replica->options.node_id) {
-        struct loopback *loopback = &replica->loopback;
+        struct lease_loopback *loopback = &replica->loopback;
         struct buf copy;
         if (loopback->term != replica->term)
             outbox_free(&loopback->frames);
@@ -41,36 +41,37 @@ void replica_send_audit(struct replica *replica, uint64_t to, struct slice frame
     replica_send(replica, to, &message);
 }
 
-static void deliver_lease(struct replica *replica, uint64_t from, uint64_t life, uint64_t term, struct slice frame)
+static void deliver_lease(struct replica *replica, uint64_t from, uint64_t incarnation, uint64_t term,
+                          struct slice frame)
 {
     if (term == replica->term && frame.len > 0 && replica->observer.on_lease != NULL)
-        replica->observer.on_lease(replica->arg, from, life, term, frame);
+        replica->observer.on_lease(replica->arg, from, incarnation, term, frame);
 }
 
 void replica_lease_received(struct replica *replica, uint64_t from, const struct message *message)
 {
-    deliver_lease(replica, from, message->envelope.life, message->envelope.term, message->lease.data);
+    deliver_lease(replica, from, message->envelope.incarnation, message->envelope.term, message->lease.data);
 }
 
 static void deliver_loopback(void *arg, uint64_t to, struct slice frame)
 {
     struct replica *replica = arg;
-    deliver_lease(replica, to, replica->life, replica->term, frame);
+    deliver_lease(replica, to, replica->incarnation, replica->term, frame);
 }
 
 void replica_lease_flush(struct replica *replica)
 {
     /* Frames that the callbacks send to this node are delivered in the next flush. */
-    struct loopback due = replica->loopback;
-    replica->loopback = (struct loopback){0};
+    struct lease_loopback due = replica->loopback;
+    replica->loopback = (struct lease_loopback){0};
     if (due.term == replica->term && !replica->stopped)
         outbox_drain(&due.frames, deliver_loopback, replica);
     outbox_free(&due.frames);
 }
 
-uint64_t replica_life(const struct replica *replica)
+uint64_t replica_incarnation(const struct replica *replica)
 {
-    return replica->life;
+    return replica->incarnation;
 }
 
 int64_t replica_evidence_us(const struct replica *replica)
@@ -79,7 +80,7 @@ int64_t replica_evidence_us(const struct replica *replica)
     if (replica->state != REPLICA_LEADER)
         return INT64_MIN;
     replica->io.clock(replica->arg, &now);
-    uint64_t since = evidence_since(&replica->evidence, replica->options.node_id);
+    uint64_t since = quorum_evidence_since(&replica->evidence, replica->options.node_id);
     if (since == 0)
         return INT64_MIN;
     /* The timestamps of frames are strictly increasing, so a burst of frames pushes them ahead of the clock. Subtract

@@ -18,17 +18,17 @@
 
 /* --- Envelopes ---------------------------------------------------------------------------------------------------- */
 
-static struct peer *get_or_add_peer(struct replica *replica, uint64_t id)
+static struct replica_peer *get_or_add_peer(struct replica *replica, uint64_t id)
 {
-    struct peer *oldest = &replica->peers[0];
+    struct replica_peer *oldest = &replica->peers[0];
     for (uint32_t i = 0; i < replica->n_peers; i++) {
         if (replica->peers[i].id == id)
             return &replica->peers[i];
         if (replica->peers[i].last_contact_us < oldest->last_contact_us)
             oldest = &replica->peers[i];
     }
-    struct peer *peer = replica->n_peers < PEERS_MAX ? &replica->peers[replica->n_peers++] : oldest;
-    *peer = (struct peer){.id = id, .warned_us = INT64_MIN};
+    struct replica_peer *peer = replica->n_peers < PEERS_MAX ? &replica->peers[replica->n_peers++] : oldest;
+    *peer = (struct replica_peer){.id = id, .warned_us = INT64_MIN};
     replica->election_is_estimated = false;
     return peer;
 }
@@ -44,14 +44,14 @@ uint64_t replica_next_stamp(struct replica *replica)
 }
 
 /* Returns true if the recipient responds to the frame without waiting for its disk. */
-static bool is_answered_at_once(const struct message *message)
+static bool has_immediate_response(const struct message *message)
 {
     return message->type == MESSAGE_PROBE || (message->type == MESSAGE_APPEND && message->append.entries.len == 0);
 }
 
 void replica_send(struct replica *replica, uint64_t to, struct message *message)
 {
-    struct peer *peer = get_or_add_peer(replica, to);
+    struct replica_peer *peer = get_or_add_peer(replica, to);
     bool leads = consensus_state(replica->core) == REPLICA_LEADER;
     /* Receivers treat a leader's cluster time as exact. In the step in which a node is elected, its clock still holds a
      * follower's lower bound, which must not be sent as the leader's time. An unverified time must not be sent either,
@@ -60,9 +60,9 @@ void replica_send(struct replica *replica, uint64_t to, struct message *message)
     message->envelope = (struct message_envelope){
         .term = consensus_term(replica->core),
         .leading = leads,
-        .life = replica->life,
+        .incarnation = replica->incarnation,
         .stamp = replica_next_stamp(replica),
-        .echo_life = peer->life,
+        .echo_incarnation = peer->incarnation,
         .echo_stamp = peer->stamp,
         .time_us = knows_time ? cluster_clock_now(&replica->clock, replica->now.boot_us) : 0,
         .time_era = cluster_clock_era(&replica->clock),
@@ -74,11 +74,11 @@ void replica_send(struct replica *replica, uint64_t to, struct message *message)
     };
     /* A follower also tracks whether the leader responds, by waiting for its next heartbeat. If the follower is elected
      * instead, it can immediately report the old leader as unresponsive. */
-    if (peer->unanswered_us == 0 && (leads || to == consensus_leader(replica->core)))
-        peer->unanswered_us = replica->now.boot_us;
-    if (peer->rtt_stamp == 0 && is_answered_at_once(message))
+    if (peer->awaiting_response_us == 0 && (leads || to == consensus_leader(replica->core)))
+        peer->awaiting_response_us = replica->now.boot_us;
+    if (peer->rtt_stamp == 0 && has_immediate_response(message))
         peer->rtt_stamp = message->envelope.stamp;
-    if (peer->awaited_stamp == 0 && is_answered_at_once(message))
+    if (peer->awaited_stamp == 0 && has_immediate_response(message))
         peer->awaited_stamp = message->envelope.stamp;
     struct buf frame;
     buf_init(&frame, LIMIT_PEER_FRAME);
@@ -106,7 +106,7 @@ void replica_send_data(struct replica *replica, uint64_t to, struct message *mes
 
 bool replica_has_contact(const struct replica *replica, uint64_t id, int64_t within_us)
 {
-    for (const struct peer *peer = replica->peers; peer < replica->peers + replica->n_peers; peer++)
+    for (const struct replica_peer *peer = replica->peers; peer < replica->peers + replica->n_peers; peer++)
         if (peer->id == id)
             return peer->last_contact_us != 0 && replica->now.boot_us - peer->last_contact_us <= within_us;
     return false;
@@ -114,7 +114,7 @@ bool replica_has_contact(const struct replica *replica, uint64_t id, int64_t wit
 
 static bool is_our_echo(const struct replica *replica, const struct message_envelope *envelope)
 {
-    return envelope->echo_life == replica->life && envelope->echo_stamp <= replica->stamp;
+    return envelope->echo_incarnation == replica->incarnation && envelope->echo_stamp <= replica->stamp;
 }
 
 int64_t replica_echo_us(const struct replica *replica, const struct message_envelope *envelope)
@@ -122,7 +122,7 @@ int64_t replica_echo_us(const struct replica *replica, const struct message_enve
     return is_our_echo(replica, envelope) ? (int64_t)envelope->echo_stamp : 0;
 }
 
-static void check_wall_clock(struct replica *replica, struct peer *peer, int64_t difference_us)
+static void check_wall_clock(struct replica *replica, struct replica_peer *peer, int64_t difference_us)
 {
     int64_t size_ms = (difference_us < 0 ? -difference_us : difference_us) / 1000;
     bool recently = peer->warned_us != INT64_MIN && replica->now.boot_us - peer->warned_us < WARN_EVERY_US;
@@ -140,7 +140,7 @@ static void check_wall_clock(struct replica *replica, struct peer *peer, int64_t
 
 /* Reports a round trip to the observer. Only the first frame that echoes the measuring frame's timestamp counts,
  * because later frames may have waited for a disk. */
-static void report_round_trip(struct replica *replica, struct peer *peer, int64_t echo_us, int64_t trip_us)
+static void report_round_trip(struct replica *replica, struct replica_peer *peer, int64_t echo_us, int64_t trip_us)
 {
     if (peer->rtt_stamp == 0 || (uint64_t)echo_us < peer->rtt_stamp)
         return;
@@ -149,13 +149,13 @@ static void report_round_trip(struct replica *replica, struct peer *peer, int64_
     peer->rtt_stamp = 0;
 }
 
-static void record_round_trip(struct replica *replica, struct peer *peer, const struct message *message)
+static void record_round_trip(struct replica *replica, struct replica_peer *peer, const struct message *message)
 {
     int64_t now_us = replica->now.boot_us, echo_us = replica_echo_us(replica, &message->envelope);
     int64_t trip_us = now_us > echo_us ? now_us - echo_us : 1;
-    bool is_answer =
+    bool is_response =
         message->type == MESSAGE_PROBE_ACK || message->type == MESSAGE_APPEND_RESULT || message->type == MESSAGE_VOTE;
-    if (!is_answer || echo_us == 0 || echo_us < replica->awake_us)
+    if (!is_response || echo_us == 0 || echo_us < replica->awake_us)
         return;
     report_round_trip(replica, peer, echo_us, trip_us);
     if (peer->trips_us[0] == 0 || now_us - peer->window_us >= WINDOW_US) {
@@ -170,20 +170,22 @@ static void record_round_trip(struct replica *replica, struct peer *peer, const 
 void replica_observe(struct replica *replica, uint64_t from, const struct message *message)
 {
     const struct message_envelope *envelope = &message->envelope;
-    struct peer *peer = get_or_add_peer(replica, from);
+    struct replica_peer *peer = get_or_add_peer(replica, from);
     uint64_t term = consensus_term(replica->core);
     peer->last_contact_us = replica->now.boot_us;
-    peer->unanswered_us = 0;
+    peer->awaiting_response_us = 0;
     if (envelope->leading && envelope->term >= term) {
         replica->silent.members = envelope->silent_members;
         replica->silent.term = envelope->term;
     }
-    if (peer->life != envelope->life) /* A restarted node may have moved, so measure its round trip again. */
+    if (peer->incarnation !=
+        envelope->incarnation) /* A restarted node may have moved, so measure its round trip again. */
         peer->trips_us[0] = peer->trips_us[1] = 0;
-    if (peer->life != envelope->life || (uint64_t)replica_echo_us(replica, envelope) >= peer->awaited_stamp)
+    if (peer->incarnation != envelope->incarnation ||
+        (uint64_t)replica_echo_us(replica, envelope) >= peer->awaited_stamp)
         peer->awaited_stamp = 0;
-    if (peer->life != envelope->life || peer->stamp < envelope->stamp) {
-        peer->life = envelope->life;
+    if (peer->incarnation != envelope->incarnation || peer->stamp < envelope->stamp) {
+        peer->incarnation = envelope->incarnation;
         peer->stamp = envelope->stamp;
     }
     record_round_trip(replica, peer, message);
@@ -202,7 +204,7 @@ void replica_observe(struct replica *replica, uint64_t from, const struct messag
         cluster_clock_observe(&replica->clock, &sample, replica->now.boot_us, replica->now.wall_ms * 1000);
     check_wall_clock(replica, peer, difference);
     if (replica->state == REPLICA_LEADER && envelope->term == term && is_our_echo(replica, envelope))
-        evidence_add(&replica->evidence, from, envelope->echo_stamp);
+        quorum_evidence_add(&replica->evidence, from, envelope->echo_stamp);
 }
 
 /* Round trips are measured between all members, because estimating an election's duration needs the round trips between
@@ -222,9 +224,9 @@ int64_t replica_round_trip_us(const struct replica *replica, uint64_t id)
 
 struct replica_peer_status replica_get_peer_status(const struct replica *replica, uint64_t id)
 {
-    for (const struct peer *peer = replica->peers; peer < replica->peers + replica->n_peers; peer++)
+    for (const struct replica_peer *peer = replica->peers; peer < replica->peers + replica->n_peers; peer++)
         if (peer->id == id)
-            return (struct replica_peer_status){.life = peer->life,
+            return (struct replica_peer_status){.incarnation = peer->incarnation,
                                                 .round_trip_us = replica_round_trip_us(replica, id),
                                                 .awaited_us = (int64_t)peer->awaited_stamp};
     return (struct replica_peer_status){0};
@@ -248,7 +250,7 @@ void replica_measure(struct replica *replica)
 
 static void send_piece(struct replica *replica, uint64_t to, const struct sender_piece *piece)
 {
-    const struct tail *tail = consensus_tail(replica->core);
+    const struct consensus_tail *tail = consensus_tail(replica->core);
     struct buf entries;
     buf_init(&entries, LIMIT_PEER_FRAME);
     for (uint32_t i = 1; i <= piece->n; i++) {
@@ -332,7 +334,7 @@ static bool is_redundant_ack(struct replica *replica, uint64_t to, const struct 
 {
     if (message->type != MESSAGE_APPEND_RESULT)
         return false;
-    struct peer *peer = get_or_add_peer(replica, to);
+    struct replica_peer *peer = get_or_add_peer(replica, to);
     uint64_t term = consensus_term(replica->core);
     if (message->append_result.rejected > 0 || term != peer->acked_term ||
         message->append_result.index != peer->acked) {

@@ -57,7 +57,7 @@ void replica_persist_vote(void *arg, uint64_t term, uint64_t voted_for)
 void replica_persist_entries(void *arg, uint64_t index)
 {
     struct replica *replica = arg;
-    const struct tail *tail = consensus_tail(replica->core);
+    const struct consensus_tail *tail = consensus_tail(replica->core);
     uint64_t n = tail_last(tail) - index + 1;
     CHECK(n > 0 && n <= UINT32_MAX);
     struct storage_job *job = replica_job(STORAGE_APPEND);
@@ -69,7 +69,7 @@ void replica_persist_entries(void *arg, uint64_t index)
 
 void replica_unload(struct replica *replica)
 {
-    const struct tail *tail = consensus_tail(replica->core);
+    const struct consensus_tail *tail = consensus_tail(replica->core);
     if (replica->now.boot_us - replica->loaded_us < RELOADED_US_MAX &&
         sender_needs_any(&replica->sender, tail->reloaded, tail->reloaded_end))
         return;

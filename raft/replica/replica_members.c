@@ -20,7 +20,7 @@ void replica_members_changed(void *arg)
     struct replica *replica = arg;
     const struct members *members = consensus_members(replica->core);
     uint64_t voters[LIMIT_PEERS];
-    evidence_set_voters(&replica->evidence, voters, members_voters(members, voters));
+    quorum_evidence_set_voters(&replica->evidence, voters, members_voters(members, voters));
     sender_reset(&replica->sender, replica->sender.term);
     replica->election_is_estimated = false;
     if (members_find(members, replica->sending.to) == NULL)

@@ -14,9 +14,9 @@
 
 _Static_assert(REPLICA_MEMORY_SHORT == MESSAGE_SHORTAGE_MEMORY, "frames must use the same values");
 
-static struct shortage *find_shortage_slot(struct replica *replica, uint64_t node)
+static struct memory_shortage *find_shortage_slot(struct replica *replica, uint64_t node)
 {
-    struct shortage *oldest = &replica->shortages[0];
+    struct memory_shortage *oldest = &replica->shortages[0];
     for (uint32_t i = 0; i < ARRAY_LEN(replica->shortages); i++) {
         if (replica->shortages[i].node == node)
             return &replica->shortages[i];
@@ -30,7 +30,7 @@ static void record_shortage(struct replica *replica, uint64_t node, enum replica
 {
     int64_t until_us = memory == REPLICA_MEMORY_ENOUGH ? 0 : replica->now.boot_us + SHORTAGE_US;
     *find_shortage_slot(replica, node) =
-        (struct shortage){.node = node, .memory = memory, .bytes_max = bytes_max, .until_us = until_us};
+        (struct memory_shortage){.node = node, .memory = memory, .bytes_max = bytes_max, .until_us = until_us};
 }
 
 void replica_set_memory(struct replica *replica, enum replica_memory memory, uint64_t bytes_max)
@@ -55,11 +55,11 @@ void replica_shortage_received(struct replica *replica, uint64_t from, const str
 
 /* Returns the most severe shortage among the voters, or NULL. Non-voters are ignored, so that an undersized new member
  * cannot block the cluster. */
-static const struct shortage *find_worst_shortage(const struct replica *replica)
+static const struct memory_shortage *find_worst_shortage(const struct replica *replica)
 {
-    const struct shortage *worst = NULL;
+    const struct memory_shortage *worst = NULL;
     for (uint32_t i = 0; i < ARRAY_LEN(replica->shortages); i++) {
-        const struct shortage *shortage_entry = &replica->shortages[i];
+        const struct memory_shortage *shortage_entry = &replica->shortages[i];
         const struct replica_member *member = shortage_entry->until_us > replica->now.boot_us
                                                   ? members_find(consensus_members(replica->core), shortage_entry->node)
                                                   : NULL;
@@ -72,14 +72,14 @@ static const struct shortage *find_worst_shortage(const struct replica *replica)
 
 uint64_t replica_short_of_memory(const struct replica *replica)
 {
-    const struct shortage *shortage_entry = find_worst_shortage(replica);
+    const struct memory_shortage *shortage_entry = find_worst_shortage(replica);
     return shortage_entry == NULL ? 0 : shortage_entry->node;
 }
 
 lapse_result replica_memory_admits(const struct replica *replica, const struct command *command,
                                    struct lapse_error *error)
 {
-    const struct shortage *shortage_entry = find_worst_shortage(replica);
+    const struct memory_shortage *shortage_entry = find_worst_shortage(replica);
     if (shortage_entry == NULL)
         return lapse_ok();
     unsigned long long node = shortage_entry->node, mib = shortage_entry->bytes_max >> 20;

@@ -38,35 +38,35 @@ void replica_set_upgrading(struct replica *replica, bool upgrading)
 
 void replica_prefer_given(struct replica *replica, uint64_t from, const struct message *message)
 {
-    struct prefer *prefer = &replica->prefer;
+    struct preferred_leader *prefer = &replica->prefer;
     if (from != replica->leader || message->envelope.term != replica->term)
         return;
-    prefer->giver = from;
-    prefer->giver_life = message->envelope.life;
+    prefer->transferor = from;
+    prefer->transferor_incarnation = message->envelope.incarnation;
     prefer->given_us = replica->now.boot_us;
     prefer->given_ms = message->envelope.time_us / 1000;
 }
 
 static void update_fitness(struct replica *replica)
 {
-    struct prefer *prefer = &replica->prefer;
+    struct preferred_leader *prefer = &replica->prefer;
     int64_t now_us = replica->now.boot_us;
     /* Checks of the peers' fitness from an earlier term are not valid. */
     bool is_new = prefer->checked_us < replica->leading_since_us;
     if (replica->leading_since_us - prefer->given_us > SETTLED_US || now_us - prefer->given_us > HOLD_OFF_US)
-        prefer->giver = 0;
+        prefer->transferor = 0;
     for (uint32_t i = 0; i < replica->n_peers; i++) {
-        struct peer *peer = &replica->peers[i];
+        struct replica_peer *peer = &replica->peers[i];
         const struct replica_member *member = members_find(consensus_members(replica->core), peer->id);
-        bool is_fit = !is_new && member != NULL && member->role == REPLICA_VOTER && peer->life == peer->fit_life &&
-                      now_us - peer->last_contact_us < SILENCE_US &&
+        bool is_fit = !is_new && member != NULL && member->role == REPLICA_VOTER &&
+                      peer->incarnation == peer->fit_incarnation && now_us - peer->last_contact_us < SILENCE_US &&
                       consensus_match(replica->core, peer->id) >= prefer->commit &&
                       !replica_space_was_full(replica, peer);
         peer->fit_checks = is_fit ? peer->fit_checks + (peer->fit_checks < FIT_CHECKS) : 0;
-        peer->fit_life = peer->life;
-        if (peer->id == prefer->giver &&
-            (peer->life != prefer->giver_life || now_us - peer->last_contact_us > SETTLED_US))
-            prefer->giver = 0;
+        peer->fit_incarnation = peer->incarnation;
+        if (peer->id == prefer->transferor &&
+            (peer->incarnation != prefer->transferor_incarnation || now_us - peer->last_contact_us > SETTLED_US))
+            prefer->transferor = 0;
     }
     prefer->checked_us = now_us;
     prefer->commit = consensus_commit(replica->core);
@@ -78,7 +78,7 @@ uint64_t replica_prefer_successor(const struct replica *replica)
     bool has_checked = replica->prefer.checked_us >= replica->leading_since_us;
     uint32_t best = preference.n_nodes;
     for (uint32_t i = 0; has_checked && i < replica->n_peers; i++) {
-        const struct peer *peer = &replica->peers[i];
+        const struct replica_peer *peer = &replica->peers[i];
         uint32_t rank = preference_rank(&preference, peer->id);
         /* The node may have failed since the last check. */
         bool is_responsive =
@@ -91,7 +91,7 @@ uint64_t replica_prefer_successor(const struct replica *replica)
 
 void replica_prefer_check(struct replica *replica)
 {
-    struct prefer *prefer = &replica->prefer;
+    struct preferred_leader *prefer = &replica->prefer;
     int64_t now_us = replica->now.boot_us;
     if (replica->state != REPLICA_LEADER || now_us - prefer->checked_us < CHECK_INTERVAL_US ||
         !replica_is_ready(replica))
@@ -102,7 +102,7 @@ void replica_prefer_check(struct replica *replica)
     uint64_t to = replica_prefer_successor(replica);
     if (to == 0 || preference_rank(&preference, to) >= own)
         return;
-    bool holds_off = prefer->giver != 0 && preference_rank(&preference, prefer->giver) <= own &&
+    bool holds_off = prefer->transferor != 0 && preference_rank(&preference, prefer->transferor) <= own &&
                      prefer->given_ms >= preference.set_ms;
     bool is_busy = prefer->upgrading || replica->promoting != 0 || consensus_change_pending(replica->core);
     /* Reset the backoff after an operator has set the preference again, or after a long time without attempts. */

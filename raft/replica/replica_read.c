@@ -5,9 +5,9 @@
  *              wait until applied                                   wait until applied
  *
  * A *round* records the commit index and sends a PROBE frame to all voters. Once a majority has proved that it was in
- * this term *after* the round began (raft/time/evidence.h), no other leader can have committed anything before that
- * moment. A node that has applied the recorded index has thus seen every write that was acknowledged earlier. Rounds do
- * not overlap, and a read that arrives during a round joins the next round.
+ * this term *after* the round began (raft/time/quorum_evidence.h), no other leader can have committed anything before
+ * that moment. A node that has applied the recorded index has thus seen every write that was acknowledged earlier.
+ * Rounds do not overlap, and a read that arrives during a round joins the next round.
  *
  * A follower's READ itself proves that the follower was in the term after its reads began, because the frame was sent
  * after they began and carries the term. With three voters, the follower and the leader are a majority, so the leader
@@ -25,7 +25,7 @@
 
 /* --- Lists -------------------------------------------------------------------------------------------------------- */
 
-static void unlink_read(struct reads *reads, struct replica_read *read)
+static void unlink_read(struct replica_reads *reads, struct replica_read *read)
 {
     struct read_list *list = &reads->lists[read->stage];
     *(read->prev == NULL ? &list->first : &read->prev->next) = read->next;
@@ -33,7 +33,7 @@ static void unlink_read(struct reads *reads, struct replica_read *read)
     list->n--;
 }
 
-static void link_last(struct reads *reads, struct replica_read *read, enum read_stage stage)
+static void link_last(struct replica_reads *reads, struct replica_read *read, enum read_stage stage)
 {
     struct read_list *list = &reads->lists[stage];
     read->stage = (uint8_t)stage;
@@ -44,7 +44,7 @@ static void link_last(struct reads *reads, struct replica_read *read, enum read_
     list->n++;
 }
 
-static void move_read(struct reads *reads, struct replica_read *read, enum read_stage stage)
+static void move_read(struct replica_reads *reads, struct replica_read *read, enum read_stage stage)
 {
     unlink_read(reads, read);
     link_last(reads, read, stage);
@@ -54,7 +54,7 @@ static void move_read(struct reads *reads, struct replica_read *read, enum read_
 
 void replica_read(struct replica *replica, struct replica_read *read, int64_t timeout_ms)
 {
-    struct reads *reads = &replica->reads;
+    struct replica_reads *reads = &replica->reads;
     CHECK(timeout_ms > 0 && read->done != NULL);
     replica->io.clock(replica->arg, &replica->now);
     read->deadline_us = replica_deadline_us(replica, timeout_ms);
@@ -74,7 +74,7 @@ void replica_cancel_read(struct replica *replica, struct replica_read *read)
     unlink_read(&replica->reads, read);
 }
 
-static void fail_read(struct reads *reads, struct replica_read *read)
+static void fail_read(struct replica_reads *reads, struct replica_read *read)
 {
     read->result = lapse_failed(LAPSE_UNAVAILABLE);
     move_read(reads, read, READ_FINISHED);
@@ -82,7 +82,7 @@ static void fail_read(struct reads *reads, struct replica_read *read)
 
 void replica_reads_stop(struct replica *replica)
 {
-    struct reads *reads = &replica->reads;
+    struct replica_reads *reads = &replica->reads;
     for (int stage = READ_NEW; stage <= READ_APPLYING; stage++) {
         while (reads->lists[stage].first != NULL)
             fail_read(reads, reads->lists[stage].first);
@@ -100,7 +100,7 @@ static int64_t compute_read_time(const struct replica *replica, const struct rep
 
 void replica_reads_finish(struct replica *replica, int64_t until_us)
 {
-    struct reads *reads = &replica->reads;
+    struct replica_reads *reads = &replica->reads;
     struct replica_read *next;
     for (struct replica_read *read = reads->lists[READ_APPLYING].first; read != NULL; read = next) {
         next = read->next;
@@ -143,7 +143,7 @@ static void probe_voters(struct replica *replica)
 
 static void begin_round(struct replica *replica)
 {
-    struct reads *reads = &replica->reads;
+    struct replica_reads *reads = &replica->reads;
     reads->round_running = true;
     reads->round = ++reads->next_round;
     /* Only frames that are built from now on, which have later timestamps, can confirm the reads of this round. */
@@ -171,7 +171,7 @@ static uint32_t respond_to_followers(struct replica *replica, struct remote_read
     for (uint32_t i = 0; i < n; i++) {
         struct message response = {.type = MESSAGE_READ_INDEX,
                                    .read_index = {.sequence = remote[i].sequence, .index = index, .end = end}};
-        if (evidence_since_for_reader(&replica->evidence, replica->options.node_id, remote[i].from) >= stamp)
+        if (quorum_evidence_since_for_reader(&replica->evidence, replica->options.node_id, remote[i].from) >= stamp)
             replica_send(replica, remote[i].from, &response);
         else
             remote[left++] = remote[i];
@@ -181,7 +181,7 @@ static uint32_t respond_to_followers(struct replica *replica, struct remote_read
 
 static void end_round(struct replica *replica)
 {
-    struct reads *reads = &replica->reads;
+    struct replica_reads *reads = &replica->reads;
     struct replica_read *next;
     int64_t time_us = cluster_clock_now(&replica->clock, replica->now.boot_us);
     uint64_t end = tail_last(consensus_tail(replica->core));
@@ -194,7 +194,7 @@ static void end_round(struct replica *replica)
 
 static void run_rounds(struct replica *replica)
 {
-    struct reads *reads = &replica->reads;
+    struct replica_reads *reads = &replica->reads;
     if (replica_is_ready(replica))
         reads->n_remote[1] = respond_to_followers(replica, reads->remote[1], reads->n_remote[1], UINT64_MAX,
                                                   consensus_commit(replica->core));
@@ -203,7 +203,7 @@ static void run_rounds(struct replica *replica)
             reads->n_remote[0] = respond_to_followers(replica, reads->remote[0], reads->n_remote[0], reads->round_stamp,
                                                       reads->round_index);
             bool own_wait = reads->lists[READ_REQUESTED].n > 0 &&
-                            evidence_since(&replica->evidence, replica->options.node_id) < reads->round_stamp;
+                            quorum_evidence_since(&replica->evidence, replica->options.node_id) < reads->round_stamp;
             if (own_wait || reads->n_remote[0] > 0)
                 break;
             end_round(replica);
@@ -218,7 +218,7 @@ static void run_rounds(struct replica *replica)
 
 void replica_reads_on_request(struct replica *replica, uint64_t from, const struct message *message)
 {
-    struct reads *reads = &replica->reads;
+    struct replica_reads *reads = &replica->reads;
     if (replica->state != REPLICA_LEADER || message->envelope.term != replica->term)
         return; /* The follower retries the read once it has learned the current leader and term. */
     /* A later READ request from the same node also confirms its earlier reads, so keep only one request per node. */
@@ -237,7 +237,7 @@ void replica_reads_on_request(struct replica *replica, uint64_t from, const stru
 
 void replica_reads_on_response(struct replica *replica, uint64_t from, const struct message *message)
 {
-    struct reads *reads = &replica->reads;
+    struct replica_reads *reads = &replica->reads;
     struct replica_read *next;
     int64_t echo_us = replica_echo_us(replica, &message->envelope);
     if (replica->leader != from || message->envelope.time_us == 0 || echo_us == 0)
@@ -255,7 +255,7 @@ void replica_reads_on_response(struct replica *replica, uint64_t from, const str
 
 void replica_reads_leader_changed(struct replica *replica)
 {
-    struct reads *reads = &replica->reads;
+    struct replica_reads *reads = &replica->reads;
     reads->round_running = false;
     reads->n_remote[0] = reads->n_remote[1] = 0;
     while (reads->lists[READ_REQUESTED].first != NULL)
@@ -276,7 +276,7 @@ void replica_reads_flush(struct replica *replica)
         run_rounds(replica);
         return;
     }
-    struct reads *reads = &replica->reads;
+    struct replica_reads *reads = &replica->reads;
     bool again = reads->lists[READ_REQUESTED].n > 0 && replica->now.boot_us - reads->requested_us >= READ_RETRY_US;
     if (replica->leader != 0 && (reads->lists[READ_NEW].n > 0 || again)) {
         struct message request = {.type = MESSAGE_READ, .read.sequence = ++reads->next_round};
@@ -291,7 +291,7 @@ void replica_reads_flush(struct replica *replica)
 
 static void expire_list(struct replica *replica, enum read_stage stage)
 {
-    struct reads *reads = &replica->reads;
+    struct replica_reads *reads = &replica->reads;
     struct replica_read *next;
     for (struct replica_read *read = reads->lists[stage].first; read != NULL; read = next) {
         next = read->next;
@@ -314,7 +314,7 @@ void replica_reads_expire(struct replica *replica)
 
 int64_t replica_reads_due_us(const struct replica *replica)
 {
-    const struct reads *reads = &replica->reads;
+    const struct replica_reads *reads = &replica->reads;
     bool leads = replica->state == REPLICA_LEADER;
     int64_t due = reads->due_us;
     if (reads->lists[READ_NEW].n > 0 &&

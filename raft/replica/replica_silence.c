@@ -14,12 +14,12 @@ _Static_assert(LIMIT_PEERS <= 32, "the set has one bit for each member");
 
 static bool is_silent(const struct replica *replica, uint64_t id, int64_t evidence_us)
 {
-    for (const struct peer *peer = replica->peers; peer < replica->peers + replica->n_peers; peer++) {
-        if (peer->id != id || peer->unanswered_us == 0)
+    for (const struct replica_peer *peer = replica->peers; peer < replica->peers + replica->n_peers; peer++) {
+        if (peer->id != id || peer->awaiting_response_us == 0)
             continue;
         const int64_t timeout_us = replica->options.election_timeout_ms * 1000ll / ELECTION_TIMEOUT_DIVISOR +
                                    2 * replica_round_trip_us(replica, id);
-        return evidence_us >= peer->unanswered_us + timeout_us;
+        return evidence_us >= peer->awaiting_response_us + timeout_us;
     }
     return false;
 }

@@ -24,12 +24,12 @@
 #define STATE_PER_LOG 4u
 
 /* A node repeats its announcement while it waits to write a snapshot or writes one. An announcement expires after
- * TURN_VALID_US, so a failed node does not block the others for long. */
-#define TURN_REPEAT_US (100ll * 1000)
-#define TURN_VALID_US (1000ll * 1000)
+ * STATUS_VALID_US, so a failed node does not block the others for long. */
+#define STATUS_REPEAT_US (100ll * 1000)
+#define STATUS_VALID_US (1000ll * 1000)
 /* Time that a node listens for other nodes' snapshot announcements in addition to a round trip. It allows for delays in
  * the event loops of both nodes. */
-#define TURN_LISTEN_US (20ll * 1000)
+#define STATUS_LISTEN_US (20ll * 1000)
 /* Log size, as a percentage of the snapshot threshold, at which a node stops waiting for its turn. */
 #define OVERDUE_PERCENT 150u
 
@@ -41,43 +41,43 @@ static uint64_t due_bytes(const struct replica *replica)
 
 static bool is_due(const struct replica *replica, uint64_t percent)
 {
-    const struct tail *tail = consensus_tail(replica->core);
+    const struct consensus_tail *tail = consensus_tail(replica->core);
     uint64_t since = tail->snapshot_index;
     return replica->applied > since && tail_at(tail, replica->applied) != NULL &&
            ((replica->applied - since) * 100 / percent >= replica->options.snapshot_entries ||
             tail_bytes(tail, since + 1, replica->applied) * 100 / percent >= due_bytes(replica));
 }
 
-/* --- Turns -------------------------------------------------------------------------------------------------------- */
+/* --- Coordination ------------------------------------------------------------------------------------------------- */
 
-void replica_snapshot_turn_received(struct replica *replica, uint64_t from, const struct message *message)
+void replica_snapshot_status_received(struct replica *replica, uint64_t from, const struct message *message)
 {
     for (uint32_t i = 0; i < replica->n_peers; i++) {
         if (replica->peers[i].id != from)
             continue;
-        replica->peers[i].turn = (enum message_turn)message->snapshot_turn.turn;
-        replica->peers[i].turn_us = replica->now.boot_us;
+        replica->peers[i].snapshot_status = (enum snapshot_status)message->snapshot_status.status;
+        replica->peers[i].snapshot_status_us = replica->now.boot_us;
     }
 }
 
-static bool takes_turns(const struct replica *replica)
+static bool coordinates(const struct replica *replica)
 {
     const struct members *members = consensus_members(replica->core);
     return members->n > 1 && members_find(members, replica->options.node_id) != NULL;
 }
 
-static void announce_turn(struct replica *replica, enum message_turn turn)
+static void announce_status(struct replica *replica, enum snapshot_status status)
 {
     int64_t now_us = replica->now.boot_us;
-    if (turn != replica->turn)
-        replica->turn_since_us = now_us;
-    else if (turn == MESSAGE_TURN_NONE || now_us - replica->turn_sent_us < TURN_REPEAT_US)
+    if (status != replica->snapshot_status)
+        replica->snapshot_status_since_us = now_us;
+    else if (status == SNAPSHOT_STATUS_NONE || now_us - replica->snapshot_status_sent_us < STATUS_REPEAT_US)
         return;
-    replica->turn = turn;
-    replica->turn_sent_us = now_us;
+    replica->snapshot_status = status;
+    replica->snapshot_status_sent_us = now_us;
     const struct members *members = consensus_members(replica->core);
-    for (uint32_t i = 0; i < members->n && takes_turns(replica); i++) {
-        struct message message = {.type = MESSAGE_SNAPSHOT_TURN, .snapshot_turn.turn = turn};
+    for (uint32_t i = 0; i < members->n && coordinates(replica); i++) {
+        struct message message = {.type = MESSAGE_SNAPSHOT_STATUS, .snapshot_status.status = status};
         if (members->list[i].id != replica->options.node_id)
             replica_send(replica, members->list[i].id, &message);
     }
@@ -86,19 +86,19 @@ static void announce_turn(struct replica *replica, enum message_turn turn)
 /* Returns true if this node may write its snapshot now. It first announces that it is waiting and listens for one round
  * trip, after which it has received a report from every node that started a snapshot before that announcement arrived.
  * Among waiting nodes, the lowest ID goes first. */
-static bool has_turn(const struct replica *replica)
+static bool may_write_snapshot(const struct replica *replica)
 {
     int64_t now_us = replica->now.boot_us;
-    if (!takes_turns(replica) || replica->low_on_space || is_due(replica, OVERDUE_PERCENT))
+    if (!coordinates(replica) || replica->low_on_space || is_due(replica, OVERDUE_PERCENT))
         return true;
-    if (replica->turn != MESSAGE_TURN_WAITS ||
-        now_us - replica->turn_since_us < replica->round_trip_us + TURN_LISTEN_US)
+    if (replica->snapshot_status != SNAPSHOT_STATUS_WAITS ||
+        now_us - replica->snapshot_status_since_us < replica->round_trip_us + STATUS_LISTEN_US)
         return false;
     for (uint32_t i = 0; i < replica->n_peers; i++) {
-        const struct peer *peer = &replica->peers[i];
-        bool goes_first = peer->turn == MESSAGE_TURN_WRITES ||
-                          (peer->turn == MESSAGE_TURN_WAITS && peer->id < replica->options.node_id);
-        if (goes_first && now_us - peer->turn_us < TURN_VALID_US)
+        const struct replica_peer *peer = &replica->peers[i];
+        bool goes_first = peer->snapshot_status == SNAPSHOT_STATUS_WRITES ||
+                          (peer->snapshot_status == SNAPSHOT_STATUS_WAITS && peer->id < replica->options.node_id);
+        if (goes_first && now_us - peer->snapshot_status_us < STATUS_VALID_US)
             return false;
     }
     return true;
@@ -128,7 +128,7 @@ static bool is_needed_by_follower(const struct replica *replica)
  * must have caught up, unless waiting would let the log fill the disk. */
 static bool may_drop(const struct replica *replica)
 {
-    const struct tail *tail = consensus_tail(replica->core);
+    const struct consensus_tail *tail = consensus_tail(replica->core);
     const bool is_derived =
         replica->observer.may_drop == NULL || replica->observer.may_drop(replica->arg, replica->held_revision);
     return (is_derived && !is_needed_by_follower(replica)) ||
@@ -189,13 +189,13 @@ void replica_snapshot_maybe_take(struct replica *replica)
     bool wants = !replica->taking && replica->view == NULL && replica->configuration != NULL &&
                  !replica_receiving_busy(replica) && !consensus_installing(replica->core) &&
                  replica->now.boot_us >= replica->snapshot_retry_us && is_due(replica, 100);
-    if (wants && has_turn(replica))
+    if (wants && may_write_snapshot(replica))
         start_snapshot(replica);
     /* A backup does not wait for other nodes' snapshots. It is announced like a snapshot, because it costs as much, so
      * other nodes wait for it. */
-    announce_turn(replica, replica->view != NULL ? MESSAGE_TURN_WRITES
-                           : wants               ? MESSAGE_TURN_WAITS
-                                                 : MESSAGE_TURN_NONE);
+    announce_status(replica, replica->view != NULL ? SNAPSHOT_STATUS_WRITES
+                             : wants               ? SNAPSHOT_STATUS_WAITS
+                                                   : SNAPSHOT_STATUS_NONE);
 }
 
 void replica_snapshot_saved(struct replica *replica, struct storage_job *saved)

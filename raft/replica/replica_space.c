@@ -44,12 +44,12 @@ void replica_set_low_on_space(struct replica *replica, bool low)
 }
 
 /* Returns a copy of the peer's state, which is zeroed if no frame has arrived from it. */
-static struct peer peer_of(const struct replica *replica, uint64_t id)
+static struct replica_peer peer_of(const struct replica *replica, uint64_t id)
 {
     for (uint32_t i = 0; i < replica->n_peers; i++)
         if (replica->peers[i].id == id)
             return replica->peers[i];
-    return (struct peer){.id = id};
+    return (struct replica_peer){.id = id};
 }
 
 /* --- Admission of commands ---------------------------------------------------------------------------------------- */
@@ -60,7 +60,7 @@ static enum space_state get_space_state(const struct replica *replica, uint64_t 
 {
     if (id == replica->options.node_id)
         return replica->low_on_space ? IS_FULL : HAS_SPACE;
-    const struct peer peer = peer_of(replica, id);
+    const struct replica_peer peer = peer_of(replica, id);
     if (peer.full_us != 0 && replica->now.boot_us - peer.full_us < REPORT_VALID_US)
         return IS_FULL;
     /* Only the leader receives frames from all members, and only since it was elected. */
@@ -117,7 +117,7 @@ lapse_result replica_space_admits(const struct replica *replica, struct lapse_er
 
 /* --- Leadership --------------------------------------------------------------------------------------------------- */
 
-bool replica_space_was_full(const struct replica *replica, const struct peer *peer)
+bool replica_space_was_full(const struct replica *replica, const struct replica_peer *peer)
 {
     return peer->full_us != 0 && replica->now.boot_us - peer->full_us < RECENTLY_FULL_US;
 }
@@ -128,7 +128,7 @@ static uint64_t find_successor(const struct replica *replica)
     const struct members *members = consensus_members(replica->core);
     uint64_t best = 0, most = 0;
     for (uint32_t i = 0; i < members->n; i++) {
-        const struct peer peer = peer_of(replica, members->list[i].id);
+        const struct replica_peer peer = peer_of(replica, members->list[i].id);
         uint64_t match = consensus_match(replica->core, peer.id);
         bool is_responsive =
             peer.id != replica->options.node_id && replica->now.boot_us - peer.last_contact_us < REPORT_VALID_US;

@@ -41,7 +41,7 @@
 
 /* --- Lists and lookup --------------------------------------------------------------------------------------------- */
 
-static void unlink_write(struct writes *writes, struct replica_write *write)
+static void unlink_write(struct replica_writes *writes, struct replica_write *write)
 {
     struct write_list *list = &writes->lists[write->stage];
     *(write->prev == NULL ? &list->first : &write->prev->next) = write->next;
@@ -49,7 +49,7 @@ static void unlink_write(struct writes *writes, struct replica_write *write)
     list->n--;
 }
 
-static void link_last(struct writes *writes, struct replica_write *write, enum write_stage stage)
+static void link_last(struct replica_writes *writes, struct replica_write *write, enum write_stage stage)
 {
     struct write_list *list = &writes->lists[stage];
     write->stage = (uint8_t)stage;
@@ -60,7 +60,7 @@ static void link_last(struct writes *writes, struct replica_write *write, enum w
     list->n++;
 }
 
-static void link_first(struct writes *writes, struct replica_write *write, enum write_stage stage)
+static void link_first(struct replica_writes *writes, struct replica_write *write, enum write_stage stage)
 {
     struct write_list *list = &writes->lists[stage];
     write->stage = (uint8_t)stage;
@@ -76,12 +76,12 @@ static enum write_stage unsent_stage(const struct replica_write *write)
     return (enum write_stage)(WRITE_UNSENT + write->lane);
 }
 
-static struct replica_write **bucket_of(struct writes *writes, uint64_t sequence)
+static struct replica_write **bucket_of(struct replica_writes *writes, uint64_t sequence)
 {
     return &writes->buckets[sequence & (writes->n_buckets - 1)];
 }
 
-static void register_write(struct writes *writes, struct replica_write *write)
+static void register_write(struct replica_writes *writes, struct replica_write *write)
 {
     write->sequence = writes->next_sequence++;
     struct replica_write **bucket = bucket_of(writes, write->sequence);
@@ -90,7 +90,7 @@ static void register_write(struct writes *writes, struct replica_write *write)
     writes->waiting[write->lane]++;
 }
 
-static void unregister_write(struct writes *writes, struct replica_write *write)
+static void unregister_write(struct replica_writes *writes, struct replica_write *write)
 {
     struct replica_write **at = bucket_of(writes, write->sequence);
     while (*at != write)
@@ -99,7 +99,7 @@ static void unregister_write(struct writes *writes, struct replica_write *write)
     writes->waiting[write->lane]--;
 }
 
-static struct replica_write *find_write(struct writes *writes, uint64_t sequence)
+static struct replica_write *find_write(struct replica_writes *writes, uint64_t sequence)
 {
     struct replica_write *write = *bucket_of(writes, sequence);
     while (write != NULL && write->sequence != sequence)
@@ -109,7 +109,7 @@ static struct replica_write *find_write(struct writes *writes, uint64_t sequence
 
 void replica_writes_init(struct replica *replica)
 {
-    struct writes *writes = &replica->writes;
+    struct replica_writes *writes = &replica->writes;
     writes->n_buckets = 1024;
     while (writes->n_buckets < replica->options.waiting_max)
         writes->n_buckets *= 2;
@@ -125,28 +125,28 @@ void replica_writes_free(struct replica *replica)
 
 /* --- Starting and finishing --------------------------------------------------------------------------------------- */
 
-static void schedule_by(struct writes *writes, int64_t due_us)
+static void schedule_by(struct replica_writes *writes, int64_t due_us)
 {
     if (due_us < writes->due_us)
         writes->due_us = due_us;
 }
 
 /* Moves a write to FINISHED. The caller regains its memory when `done` is called. */
-static void finish_write(struct writes *writes, struct replica_write *write)
+static void finish_write(struct replica_writes *writes, struct replica_write *write)
 {
     unregister_write(writes, write);
     unlink_write(writes, write);
     link_last(writes, write, WRITE_FINISHED);
 }
 
-static void fail_write(struct writes *writes, struct replica_write *write, const char *why)
+static void fail_write(struct replica_writes *writes, struct replica_write *write, const char *reason)
 {
     if (write->attempts == 0)
-        (void)lapse_fail(&write->outcome.error, LAPSE_UNAVAILABLE, "%s; nothing was changed", why);
+        (void)lapse_fail(&write->outcome.error, LAPSE_UNAVAILABLE, "%s; nothing was changed", reason);
     else
         (void)lapse_fail(&write->outcome.error, LAPSE_UNKNOWN,
                          "%s; the change may have happened or may still happen, so retry with the same request id",
-                         why);
+                         reason);
     finish_write(writes, write);
 }
 
@@ -213,7 +213,7 @@ static lapse_result admit_write(struct replica *replica, struct replica_write *w
             return result;
     }
     if (replica->stopped)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "this node has stopped: %.200s", replica->why_stopped.message);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "this node has stopped: %.200s", replica->stop_reason.message);
     if (write->leader_only && replica->state != REPLICA_LEADER)
         return lapse_fail(error, LAPSE_ABORTED, "this node is not the leader");
     /* The leader's own writes are few and record evidence of revocations, so a flood of client writes must not block
@@ -226,7 +226,7 @@ static lapse_result admit_write(struct replica *replica, struct replica_write *w
 
 static void begin_write(struct replica *replica, struct replica_write *write, lapse_result encoded, int64_t timeout_ms)
 {
-    struct writes *writes = &replica->writes;
+    struct replica_writes *writes = &replica->writes;
     struct command command;
     CHECK(timeout_ms > 0 && write->done != NULL);
     replica->io.clock(replica->arg, &replica->now);
@@ -297,12 +297,12 @@ void replica_writes_finish(struct replica *replica)
     }
 }
 
-void replica_writes_end(struct replica *replica, const char *why)
+void replica_writes_end(struct replica *replica, const char *reason)
 {
-    struct writes *writes = &replica->writes;
+    struct replica_writes *writes = &replica->writes;
     for (int stage = WRITE_UNSENT; stage <= WRITE_SENT; stage++) {
         while (writes->lists[stage].first != NULL)
-            fail_write(writes, writes->lists[stage].first, why);
+            fail_write(writes, writes->lists[stage].first, reason);
     }
 }
 
@@ -330,7 +330,7 @@ void replica_write_applied(struct replica *replica, uint64_t sequence, const str
 
 void replica_write_sent(struct replica *replica, struct replica_write *write)
 {
-    struct writes *writes = &replica->writes;
+    struct replica_writes *writes = &replica->writes;
     unlink_write(writes, write);
     link_last(writes, write, WRITE_SENT);
     uint32_t doublings = write->attempts < RESEND_DOUBLINGS ? write->attempts : RESEND_DOUBLINGS;
@@ -344,7 +344,7 @@ void replica_write_sent(struct replica *replica, struct replica_write *write)
     schedule_by(writes, write->resend_us);
 }
 
-static void handle_lost_write(struct writes *writes, struct replica_write *write)
+static void handle_lost_write(struct replica_writes *writes, struct replica_write *write)
 {
     if ((!write->has_key || write->leader_only) && write->attempts > 0) {
         fail_write(writes, write, "the leader changed while the command was in progress");
@@ -356,20 +356,20 @@ static void handle_lost_write(struct writes *writes, struct replica_write *write
 
 void replica_writes_lost(struct replica *replica)
 {
-    struct writes *writes = &replica->writes;
+    struct replica_writes *writes = &replica->writes;
     while (writes->lists[WRITE_SENT].last != NULL)
         handle_lost_write(writes, writes->lists[WRITE_SENT].last);
 }
 
 void replica_writes_leader_changed(struct replica *replica)
 {
-    struct writes *writes = &replica->writes;
+    struct replica_writes *writes = &replica->writes;
     if (replica->leader == 0 || (writes->sent_to == replica->leader && writes->sent_term == replica->term))
         return;
     replica_writes_lost(replica);
 }
 
-static void abort_leader_only(struct writes *writes, const struct write_list *list)
+static void abort_leader_only(struct replica_writes *writes, const struct write_list *list)
 {
     struct replica_write *next;
     for (struct replica_write *write = list->first; write != NULL; write = next) {
@@ -384,14 +384,14 @@ static void abort_leader_only(struct writes *writes, const struct write_list *li
 
 void replica_writes_abort_leader_only(struct replica *replica)
 {
-    struct writes *writes = &replica->writes;
+    struct replica_writes *writes = &replica->writes;
     for (int lane = 0; lane < LANES; lane++)
         abort_leader_only(writes, &writes->lists[WRITE_UNSENT + lane]);
 }
 
 static void handle_refusal(struct replica *replica, struct replica_write *write, const struct message_refusal *refusal)
 {
-    struct writes *writes = &replica->writes;
+    struct replica_writes *writes = &replica->writes;
     bool is_only_attempt = write->attempts == 1;
     if (refusal->code == LAPSE_UNAVAILABLE) {
         /* Assign a new sequence number, so that a duplicate of this refusal is not attributed to the next attempt. */
@@ -465,7 +465,7 @@ void replica_writes_forward(struct replica *replica)
 static void on_loss_checked(struct replica_read *read, lapse_result result, int64_t time_ms)
 {
     struct replica *replica = read->owner;
-    struct writes *writes = &replica->writes;
+    struct replica_writes *writes = &replica->writes;
     struct replica_write *previous;
     (void)time_ms;
     for (struct replica_write *write = writes->lists[WRITE_SENT].last; write != NULL; write = previous) {
@@ -481,7 +481,7 @@ static void on_loss_checked(struct replica_read *read, lapse_result result, int6
 /* Starts one read for all writes that are overdue now, unless such a read is pending. */
 static void begin_loss_check(struct replica *replica)
 {
-    struct writes *writes = &replica->writes;
+    struct replica_writes *writes = &replica->writes;
     if (writes->loss_check_us != 0)
         return;
     writes->loss_check_us = replica->now.boot_us;
@@ -491,7 +491,7 @@ static void begin_loss_check(struct replica *replica)
 
 static void expire_list(struct replica *replica, enum write_stage stage)
 {
-    struct writes *writes = &replica->writes;
+    struct replica_writes *writes = &replica->writes;
     struct replica_write *next;
     int64_t now = replica->now.boot_us;
     for (struct replica_write *write = writes->lists[stage].first; write != NULL; write = next) {

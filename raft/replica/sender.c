@@ -84,8 +84,8 @@ static void fill_piece(struct sender_peer *peer, struct sender_piece *piece, uin
         peer->sent_commit = sent_commit;
 }
 
-static bool next_entries(struct sender_peer *peer, const struct tail *tail, uint64_t commit, uint32_t bytes_max,
-                         struct sender_piece *piece)
+static bool next_entries(struct sender_peer *peer, const struct consensus_tail *tail, uint64_t commit,
+                         uint32_t bytes_max, struct sender_piece *piece)
 {
     uint64_t last = min64(peer->want, tail_last(tail)), index = peer->next - 1;
     /* The entries before `first` were not sent in this term, although the follower may not have acknowledged them. */
@@ -116,7 +116,7 @@ static bool next_entries(struct sender_peer *peer, const struct tail *tail, uint
     return true;
 }
 
-bool sender_next(struct sender *sender, const struct tail *tail, uint64_t to, uint64_t match, uint64_t commit,
+bool sender_next(struct sender *sender, const struct consensus_tail *tail, uint64_t to, uint64_t match, uint64_t commit,
                  uint32_t bytes_max, struct sender_piece *piece)
 {
     struct sender_peer *peer = find_peer(sender, to);
@@ -170,8 +170,8 @@ bool sender_waits_for(struct sender *sender, uint64_t to, uint64_t *index, uint6
     return true;
 }
 
-bool sender_announce(struct sender *sender, const struct tail *tail, uint64_t to, uint64_t match, uint64_t commit,
-                     struct sender_piece *piece)
+bool sender_announce(struct sender *sender, const struct consensus_tail *tail, uint64_t to, uint64_t match,
+                     uint64_t commit, struct sender_piece *piece)
 {
     struct sender_peer *peer = find_peer(sender, to);
     uint64_t term = match == 0 ? 0 : tail_term(tail, match);

@@ -64,7 +64,7 @@ void sender_hint(struct sender *sender, uint64_t to, uint64_t index, uint64_t in
 void sender_result(struct sender *sender, uint64_t from, uint64_t rejected, uint64_t echo);
 /* Gets the next AppendEntries for node `to`, which has acknowledged the index `match`. It has at most `bytes_max` bytes
  * of entries, or a single larger entry. With 0, it is a heartbeat. Call it until it returns false. */
-bool sender_next(struct sender *sender, const struct tail *tail, uint64_t to, uint64_t match, uint64_t commit,
+bool sender_next(struct sender *sender, const struct consensus_tail *tail, uint64_t to, uint64_t match, uint64_t commit,
                  uint32_t bytes_max, struct sender_piece *piece);
 /* Returns true if node `id` has been found to lack entries, and has not reached the commit index since. */
 bool sender_is_catching_up(const struct sender *sender, uint64_t id);
@@ -75,7 +75,7 @@ bool sender_needs_any(const struct sender *sender, uint64_t first, uint64_t end)
 bool sender_waits_for(struct sender *sender, uint64_t to, uint64_t *index, uint64_t *up_to);
 /* Gets an empty AppendEntries that carries the commit index. Returns false unless it would advance the commit index of
  * node `to`. */
-bool sender_announce(struct sender *sender, const struct tail *tail, uint64_t to, uint64_t match, uint64_t commit,
-                     struct sender_piece *piece);
+bool sender_announce(struct sender *sender, const struct consensus_tail *tail, uint64_t to, uint64_t match,
+                     uint64_t commit, struct sender_piece *piece);
 
 #endif

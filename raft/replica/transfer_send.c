@@ -56,7 +56,7 @@ void replica_sending_want(void *arg, uint64_t to)
         return; /* libraft requests the snapshot transfer again later. */
     *send = (struct transfer_send){.to = to,
                                    .id = replica_next_stamp(replica),
-                                   .life = replica_get_peer_status(replica, to).life,
+                                   .incarnation = replica_get_peer_status(replica, to).incarnation,
                                    .progress_us = replica->now.boot_us,
                                    .checked_us = replica->now.boot_us};
     replica_sending_continue(replica);
@@ -147,7 +147,7 @@ void replica_sending_tick(struct replica *replica)
     send->checked_us = replica->now.boot_us;
     if (replica->now.boot_us - send->progress_us >= TRANSFER_STALL_US ||
         !replica_has_contact(replica, send->to, TRANSFER_SILENCE_US) ||
-        replica_get_peer_status(replica, send->to).life != send->life)
+        replica_get_peer_status(replica, send->to).incarnation != send->incarnation)
         end_transfer(replica);
     else if (!send->reading && send->acked < send->read)
         read_chunk(replica, send->acked, PROBE_BYTES);

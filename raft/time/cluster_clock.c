@@ -295,8 +295,8 @@ bool cluster_clock_median_wall(const struct cluster_clock *clock, const struct c
     return count > 0;
 }
 
-enum clock_walls cluster_clock_ask_walls(const struct cluster_clock *clock, const struct clock_voters *voters,
-                                         int64_t boot_us, int64_t *time_us)
+enum clock_walls cluster_clock_compare_walls(const struct cluster_clock *clock, const struct clock_voters *voters,
+                                             int64_t boot_us, int64_t *time_us)
 {
     int64_t sorted[LIMIT_PEERS], from_us = max_i64(clock->floor_us, cluster_clock_now(clock, boot_us));
     uint32_t count = wall_offsets(clock, voters, boot_us, sorted);
@@ -318,7 +318,7 @@ static bool establish_cold(struct cluster_clock *clock, const struct clock_voter
     bool all = wall_offsets(clock, voters, boot_us, sorted) == voters->n;
     if (!all && boot_us - clock->led_since_us < grace_us)
         return false;
-    bool is_right = cluster_clock_ask_walls(clock, voters, boot_us, &time_us) == CLOCK_WALLS_RIGHT;
+    bool is_right = cluster_clock_compare_walls(clock, voters, boot_us, &time_us) == CLOCK_WALLS_RIGHT;
     if (!is_right && clock->floor_us <= UNSTAMPED_US)
         return false;
     clock->is_unverified = !is_right;

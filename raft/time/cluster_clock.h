@@ -157,9 +157,9 @@ struct clock_voters {
     uint32_t n;
     int64_t wall_us; /* The local wall clock, or 0 if it may not be set yet. */
 };
-/* cluster_clock_ask_walls writes the median of a majority's wall clocks to `time_us`, unless it returns UNKNOWN. That
- * time is implausible if it is more than 10 s before the latest known cluster time, or more than CLOCK_GAP_US_MAX after
- * it. */
+/* cluster_clock_compare_walls writes the median of a majority's wall clocks to `time_us`, unless it returns UNKNOWN.
+ * That time is implausible if it is more than 10 s before the latest known cluster time, or more than CLOCK_GAP_US_MAX
+ * after it. */
 #define CLOCK_GAP_US_MAX (24ll * 3600 * 1000000)
 enum clock_walls {
     CLOCK_WALLS_UNKNOWN, /* Too few voters report a wall clock. */
@@ -170,8 +170,8 @@ enum clock_walls {
 /* Gets the median of the known wall clocks. Returns false if none is known. */
 bool cluster_clock_median_wall(const struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us,
                                int64_t *wall_us);
-enum clock_walls cluster_clock_ask_walls(const struct cluster_clock *clock, const struct clock_voters *voters,
-                                         int64_t boot_us, int64_t *time_us);
+enum clock_walls cluster_clock_compare_walls(const struct cluster_clock *clock, const struct clock_voters *voters,
+                                             int64_t boot_us, int64_t *time_us);
 /* Tries to establish the leader's time, and returns true once it is established. Call it only after everything that was
  * committed before the term has been applied. Before resorting to the wall clocks of only a majority, it waits
  * `grace_us` for the other voters. */

@@ -17,7 +17,7 @@ void events_emit_at_revision(struct apply *apply, struct store_event *event)
 {
     struct store *store = apply->store;
     CHECK(!apply->is_dry_run);
-    if (apply->rehearses)
+    if (apply->is_trial)
         return;
     event->revision = store->revision;
     event->time_ms = apply->now_ms;

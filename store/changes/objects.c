@@ -6,7 +6,7 @@
 #include "store/lookup/cluster_lookup.h"
 #include "store/lookup/eligibility_index.h"
 #include "store/lookup/lock_lookup.h"
-#include "store/lookup/login_shares.h"
+#include "store/lookup/login_quotas.h"
 #include "store/lookup/object_orders.h"
 #include "store/lookup/point_lookup.h"
 #include "store/lookup/policy_index.h"
@@ -41,7 +41,7 @@ static void count_lock(struct store *store, const struct object *object, uint32_
     store->locked_resources += kind == LOCK_RESOURCE ? more : 0;
     store->locked_logins += kind == LOCK_LOGIN ? more : 0;
     if (kind == LOCK_LOGIN)
-        login_shares_lock(store, &lock, more == 1);
+        login_quotas_lock(store, &lock, more == 1);
 }
 
 static void index_lock(struct store *store, const struct object *object)
@@ -56,13 +56,13 @@ static void unindex_lock(struct store *store, const struct object *object)
 
 static void index_login(struct store *store, const struct object *object)
 {
-    login_shares_add(store, object);
+    login_quotas_add(store, object);
     object_orders_add_login(store, object);
 }
 
 static void unindex_login(struct store *store, const struct object *object)
 {
-    login_shares_remove(store, object);
+    login_quotas_remove(store, object);
     object_orders_remove_login(store, object);
 }
 

@@ -36,19 +36,19 @@ static lapse_result preference_decode(struct slice value, struct leader_preferen
                                       struct lapse_error *error)
 {
     *preference = (struct leader_preference){0};
-    bool is_good = leader_preference_read(value, preference);
-    for (uint32_t i = 0; is_good && i < preference->n_nodes; i++)
-        is_good = preference->nodes[i].id != 0 && preference_rank(preference, preference->nodes[i].id) == i;
-    return is_good ? lapse_ok()
-                   : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                                "nodes must list at most %u node IDs, without duplicates", LIMIT_PEERS);
+    bool is_valid = leader_preference_read(value, preference);
+    for (uint32_t i = 0; is_valid && i < preference->n_nodes; i++)
+        is_valid = preference->nodes[i].id != 0 && preference_rank(preference, preference->nodes[i].id) == i;
+    return is_valid ? lapse_ok()
+                    : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                                 "nodes must list at most %u node IDs, without duplicates", LIMIT_PEERS);
 }
 
 static const char *preference_check(const struct store *store, struct slice value)
 {
     struct leader_preference preference;
-    bool is_good = lapse_is_ok(preference_decode(value, &preference, NULL)) && preference.set_ms <= store->time_ms;
-    return is_good ? NULL : "invalid leader preference";
+    bool is_valid = lapse_is_ok(preference_decode(value, &preference, NULL)) && preference.set_ms <= store->time_ms;
+    return is_valid ? NULL : "invalid leader preference";
 }
 
 static const struct {

@@ -22,12 +22,12 @@
 const char *epoch_check(const struct store *store, struct slice value)
 {
     struct epoch_start start = {0};
-    bool is_good = epoch_start_read(value, &start) && start.epoch == store->epoch &&
-                   slice_equal(start.cluster, store_cluster(store)) && start.revision < store->revision &&
-                   start.hash.len == CHAIN_HASH_BYTES && start.time_ms <= store->time_ms &&
-                   start.opened_ms <= store->time_ms &&
-                   (start.signature.len == 0 || start.signature.len == EPOCH_SIGNATURE_BYTES);
-    return is_good ? NULL : "invalid epoch start record";
+    bool is_valid = epoch_start_read(value, &start) && start.epoch == store->epoch &&
+                    slice_equal(start.cluster, store_cluster(store)) && start.revision < store->revision &&
+                    start.hash.len == CHAIN_HASH_BYTES && start.time_ms <= store->time_ms &&
+                    start.opened_ms <= store->time_ms &&
+                    (start.signature.len == 0 || start.signature.len == EPOCH_SIGNATURE_BYTES);
+    return is_valid ? NULL : "invalid epoch start record";
 }
 
 lapse_result epochs_permit(struct apply *apply)

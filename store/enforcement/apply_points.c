@@ -60,7 +60,7 @@ static void retire_point(struct store *store, uint32_t item)
     point->principal = point->scope = point->address = point->locations = 0;
     point->level = 0;
     point->state = POINT_DEREGISTERED;
-    if (point->named > 0) {
+    if (point->refs > 0) {
         digest_add(&store->sum, point_digest(point, store->strings.chunks));
         return;
     }
@@ -408,7 +408,7 @@ static lapse_result check_session_share(struct apply *apply, uint32_t point)
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                       "the enforcement points of this principal have reached their quota: %u sessions are open for "
                       "%.*s, and the cluster has capacity for %u more; close some sessions",
-                      own, SHOWN(store_string(store, principal)), n_free);
+                      own, TRUNCATED(store_string(store, principal)), n_free);
 }
 
 static lapse_result check_session_capacity(struct apply *apply, uint32_t point)
@@ -476,7 +476,7 @@ static bool is_own_session(const struct store *store, uint32_t item, uint32_t po
 
 static void drop_session(struct store *store, uint32_t session)
 {
-    struct sessions *sessions = &store->sessions;
+    struct session_table *sessions = &store->sessions;
     const struct session_item *item = session_at(sessions, session);
     const struct point_item *point = points_at(&store->points, item->point);
     struct store_digest digest = session_digest(item, point, store->strings.chunks);

@@ -19,15 +19,16 @@
 
 static struct store_digest digest_of_barrier(const struct store *store, uint32_t item)
 {
-    const struct barrier_item *place = barrier_at(&store->barriers, item);
-    const struct track_item *track = place->track == 0 ? NULL : track_at(&store->barriers, place->track);
-    return barrier_digest(place, track, store->strings.chunks);
+    const struct barrier_item *stored = barrier_at(&store->barriers, item);
+    const struct receipt_list *receipt_list =
+        stored->receipt_list == 0 ? NULL : receipt_list_at(&store->barriers, stored->receipt_list);
+    return barrier_digest(stored, receipt_list, store->strings.chunks);
 }
 
-/* Returns how much a barrier's list of receipts (its track) counts towards LIMIT_RECEIPTS; at least 1. */
-static uint32_t track_weight(const struct track_item *track)
+/* Returns how much a receipt list counts towards LIMIT_RECEIPTS; at least 1. */
+static uint32_t receipt_list_weight(const struct receipt_list *receipt_list)
 {
-    return track->block == NULL || track->block->n == 0 ? 1 : track->block->n;
+    return receipt_list->block == NULL || receipt_list->block->n == 0 ? 1 : receipt_list->block->n;
 }
 
 static void retire_block(struct barriers *barriers, struct receipt_block *block)
@@ -36,8 +37,8 @@ static void retire_block(struct barriers *barriers, struct receipt_block *block)
         free(block);
         return;
     }
-    ARRAY_GROW(barriers->aside, barriers->n_aside, barriers->aside_capacity);
-    barriers->aside[barriers->n_aside++] = block;
+    ARRAY_GROW(barriers->retired, barriers->n_retired, barriers->retired_capacity);
+    barriers->retired[barriers->n_retired++] = block;
 }
 
 /* Removal */
@@ -45,54 +46,55 @@ static void retire_block(struct barriers *barriers, struct receipt_block *block)
 static void release_point(struct store *store, uint32_t point)
 {
     struct point_item *item = points_at(&store->points, point);
-    if (--item->named > 0 || item->state != POINT_DEREGISTERED)
+    if (--item->refs > 0 || item->state != POINT_DEREGISTERED)
         return;
     digest_sub(&store->sum, point_digest(item, store->strings.chunks));
     strings_unref(&store->strings, item->id);
     points_erase(&store->points, point);
 }
 
-static void drop_track(struct store *store, uint32_t track)
+static void drop_receipt_list(struct store *store, uint32_t receipt_list)
 {
     struct barriers *barriers = &store->barriers;
-    struct receipt_block *block = track_at(barriers, track)->block;
-    barriers->n_entries -= track_weight(track_at(barriers, track));
-    digest_sub(&store->sum, track_at(barriers, track)->receipts_sum);
+    struct receipt_block *block = receipt_list_at(barriers, receipt_list)->block;
+    barriers->n_entries -= receipt_list_weight(receipt_list_at(barriers, receipt_list));
+    digest_sub(&store->sum, receipt_list_at(barriers, receipt_list)->receipts_sum);
     for (uint32_t i = 0; block != NULL && i < block->n; i++) {
         CHECK(block->entries[i].level != 0);
         strings_unref(&store->strings, block->entries[i].reason);
         release_point(store, block->entries[i].point);
     }
-    strings_unref(&store->strings, track_at(barriers, track)->selector);
+    strings_unref(&store->strings, receipt_list_at(barriers, receipt_list)->selector);
     retire_block(barriers, block);
-    slabs_release(&barriers->tracks, track);
+    slabs_release(&barriers->receipt_lists, receipt_list);
 }
 
 static void drop_oldest(struct store *store, struct barrier_list *list)
 {
     struct barriers *barriers = &store->barriers;
     uint32_t item = list->oldest;
-    const struct barrier_item *place = barrier_at(barriers, item);
-    uint64_t id = u48_get(place->id);
+    const struct barrier_item *stored = barrier_at(barriers, item);
+    uint64_t id = u48_get(stored->id);
     digest_sub(&store->sum, digest_of_barrier(store, item));
-    list->oldest = place->newer;
+    list->oldest = stored->newer;
     list->n--;
-    if (place->track != 0)
-        drop_track(store, place->track);
-    strings_unref(&store->strings, place->scope);
+    if (stored->receipt_list != 0)
+        drop_receipt_list(store, stored->receipt_list);
+    strings_unref(&store->strings, stored->scope);
     table_remove(&barriers->table, item, id);
     slabs_release(&barriers->items, item);
 }
 
 static int64_t done_ms(const struct barriers *barriers, uint32_t item)
 {
-    const struct barrier_item *place = barrier_at(barriers, item);
-    return (int64_t)u48_get(place->track == 0 ? place->time_ms : track_at(barriers, place->track)->done_ms);
+    const struct barrier_item *stored = barrier_at(barriers, item);
+    return (int64_t)u48_get(stored->receipt_list == 0 ? stored->time_ms
+                                                      : receipt_list_at(barriers, stored->receipt_list)->done_ms);
 }
 
 void barriers_evict(struct store *store, uint32_t max, int64_t now_ms)
 {
-    struct barrier_list *lists[] = {&store->barriers.plain, &store->barriers.kept};
+    struct barrier_list *lists[] = {&store->barriers.without_points, &store->barriers.completed};
     for (size_t i = 0; i < ARRAY_LEN(lists); i++)
         for (uint32_t n = 0; n < max && lists[i]->n > 0; n++) {
             if (done_ms(&store->barriers, lists[i]->oldest) + store->retention_ms > now_ms)
@@ -107,46 +109,46 @@ static uint32_t new_item(struct apply *apply, struct grant_id grant, string_id s
 {
     struct barriers *barriers = &apply->store->barriers;
     uint32_t item = slabs_acquire(&barriers->items);
-    struct barrier_item *place = slabs_edit(&barriers->items, item);
-    place->scope = scope;
-    place->grant = grant;
-    place->id = u48_of(apply->store->revision);
-    place->time_ms = u48_of((uint64_t)apply->now_ms);
-    place->grants = grants & BARRIER_GRANTS_MAX;
+    struct barrier_item *stored = slabs_edit(&barriers->items, item);
+    stored->scope = scope;
+    stored->grant = grant;
+    stored->id = u48_of(apply->store->revision);
+    stored->time_ms = u48_of((uint64_t)apply->now_ms);
+    stored->grants = grants & BARRIER_GRANTS_MAX;
     barriers_index(barriers, item);
     return item;
 }
 
-struct matching {
+struct point_search {
     struct store *store;
     uint32_t n;
 };
 
 static bool collect_point(void *arg, uint32_t item)
 {
-    struct matching *matching = arg;
-    struct barriers *barriers = &matching->store->barriers;
-    if (points_at(&matching->store->points, item)->synchronizing) /* P10 in docs/design/leases.md. */
+    struct point_search *search = arg;
+    struct barriers *barriers = &search->store->barriers;
+    if (points_at(&search->store->points, item)->synchronizing) /* P10 in docs/design/leases.md. */
         return true;
-    ARRAY_GROW(barriers->matched, matching->n, barriers->matched_capacity);
-    barriers->matched[matching->n++] = item;
+    ARRAY_GROW(barriers->matched, search->n, barriers->matched_capacity);
+    barriers->matched[search->n++] = item;
     return true;
 }
 
 /* Creates the barrier's empty receipt entries for the first `n` points in `barriers->matched`. */
-static void fill_track(struct store *store, uint32_t track, uint32_t n)
+static void fill_receipt_list(struct store *store, uint32_t receipt_list, uint32_t n)
 {
     struct barriers *barriers = &store->barriers;
-    struct track_item *place = slabs_edit(&barriers->tracks, track);
-    place->block = receipt_block_new(barriers, n);
-    place->counts[0] = n;
-    place->unemitted = n == 0 ? NULL : mem_alloc(n * sizeof place->unemitted[0]);
+    struct receipt_list *receipts = slabs_edit(&barriers->receipt_lists, receipt_list);
+    receipts->block = receipt_block_new(barriers, n);
+    receipts->counts[0] = n;
+    receipts->unemitted = n == 0 ? NULL : mem_alloc(n * sizeof receipts->unemitted[0]);
     for (uint32_t i = 0; i < n; i++) {
         struct point_item *point = points_at(&store->points, barriers->matched[i]);
-        struct receipt_entry *entry = &place->block->entries[i];
+        struct receipt_entry *entry = &receipts->block->entries[i];
         *entry = (struct receipt_entry){.revision = point->revision, .point = barriers->matched[i]};
-        place->members += receipt_member(u48_get(point->revision));
-        point->named++;
+        receipts->members += receipt_member(u48_get(point->revision));
+        point->refs++;
         point->waits++;
     }
 }
@@ -163,26 +165,26 @@ static bool free_capacity(struct store *store, uint32_t n)
      * results yet. */
     for (const uint32_t before = barriers->n_entries;
          barriers->n_entries - barriers->n_open_entries > LIMIT_RECEIPTS && before - barriers->n_entries < 2 * n;)
-        drop_oldest(store, &barriers->kept);
+        drop_oldest(store, &barriers->completed);
     return true;
 }
 
-static void add_plain(struct store *store, uint32_t item)
+static void add_without_points(struct store *store, uint32_t item)
 {
     struct barriers *barriers = &store->barriers;
     /* Barriers without enforcement points share the limit of ended grants, because each belongs to at least one ended
      * grant. */
-    while (barriers->plain.n >= store->ended_max)
-        drop_oldest(store, &barriers->plain);
-    barriers_append(barriers, &barriers->plain, item);
+    while (barriers->without_points.n >= store->ended_max)
+        drop_oldest(store, &barriers->without_points);
+    barriers_append(barriers, &barriers->without_points, item);
 }
 
-static void add_open(struct store *store, uint32_t item, uint32_t track)
+static void add_open(struct store *store, uint32_t item, uint32_t receipt_list)
 {
     struct barriers *barriers = &store->barriers;
-    barriers->n_entries += track_weight(track_at(barriers, track));
-    barriers->n_open_entries += track_weight(track_at(barriers, track));
-    ((struct barrier_item *)slabs_edit(&barriers->items, item))->track = track;
+    barriers->n_entries += receipt_list_weight(receipt_list_at(barriers, receipt_list));
+    barriers->n_open_entries += receipt_list_weight(receipt_list_at(barriers, receipt_list));
+    ((struct barrier_item *)slabs_edit(&barriers->items, item))->receipt_list = receipt_list;
     barriers_append(barriers, &barriers->open, item);
 }
 
@@ -196,7 +198,7 @@ struct verdict {
 
 static void visit_exposures(const struct store *store, uint32_t item, store_exposure_cb visit, void *arg)
 {
-    struct selection selection;
+    struct exposure_selection selection;
     const struct exposure *exposure;
     if (exposure_at(store, 0) == NULL)
         return;
@@ -234,16 +236,16 @@ static struct verdict decide_outcome(const struct store *store, uint32_t item, s
 static void unlink_open(struct barriers *barriers, uint32_t item)
 {
     struct barrier_list *open = &barriers->open;
-    const struct barrier_item *place = barrier_at(barriers, item);
-    uint32_t older = track_at(barriers, place->track)->older;
+    const struct barrier_item *stored = barrier_at(barriers, item);
+    uint32_t older = receipt_list_at(barriers, stored->receipt_list)->older;
     if (older == 0)
-        open->oldest = place->newer;
+        open->oldest = stored->newer;
     else
-        barrier_at(barriers, older)->newer = place->newer;
-    if (place->newer == 0)
+        barrier_at(barriers, older)->newer = stored->newer;
+    if (stored->newer == 0)
         open->newest = older;
     else
-        track_at(barriers, barrier_at(barriers, place->newer)->track)->older = older;
+        receipt_list_at(barriers, barrier_at(barriers, stored->newer)->receipt_list)->older = older;
     open->n--;
 }
 
@@ -252,13 +254,13 @@ static void unlink_open(struct barriers *barriers, uint32_t item)
 static void mark_completed(struct apply *apply, uint32_t item, uint64_t revision)
 {
     struct barriers *barriers = &apply->store->barriers;
-    uint32_t track = barrier_at(barriers, item)->track;
-    struct track_item *place = slabs_edit(&barriers->tracks, track);
-    place->done_ms = u48_of((uint64_t)apply->now_ms);
-    place->done_revision = u48_of(revision);
-    barriers->n_open_entries -= track_weight(place);
+    uint32_t receipt_list = barrier_at(barriers, item)->receipt_list;
+    struct receipt_list *receipts = slabs_edit(&barriers->receipt_lists, receipt_list);
+    receipts->done_ms = u48_of((uint64_t)apply->now_ms);
+    receipts->done_revision = u48_of(revision);
+    barriers->n_open_entries -= receipt_list_weight(receipts);
     unlink_open(barriers, item);
-    barriers_append(barriers, &barriers->kept, item);
+    barriers_append(barriers, &barriers->completed, item);
 }
 
 static void emit_receipts(struct apply *apply, const struct barrier *barrier, const struct receipt_block *block,
@@ -310,10 +312,10 @@ static void complete_barrier(struct apply *apply, uint32_t item)
     if (barrier.points == 0 && verdict.outcome == OUTCOME_ENFORCED)
         return;
     struct grant grant;
-    bool is_here = !grant_id_is_zero(barrier.grant) && store_get(store, barrier.grant, &grant);
+    bool has_grant = !grant_id_is_zero(barrier.grant) && store_get(store, barrier.grant, &grant);
     events_emit(apply, &(struct store_event){.type = STORE_EVENT_BARRIER_COMPLETED,
                                              .barrier = &barrier,
-                                             .grant = is_here ? &grant : NULL,
+                                             .grant = has_grant ? &grant : NULL,
                                              .exposures = buf_slice(&store->receipts)});
 }
 
@@ -324,29 +326,30 @@ static void update_barrier(struct apply *apply, uint32_t item)
 {
     struct store *store = apply->store;
     struct barriers *barriers = &store->barriers;
-    uint32_t track = barrier_at(barriers, item)->track;
-    struct track_item *place = track == 0 ? NULL : slabs_edit(&barriers->tracks, track);
-    const bool has_points = place != NULL && place->unemitted != NULL, done = !has_points || place->counts[0] == 0;
-    uint32_t n = has_points ? track_count_unemitted(place) : 0;
+    uint32_t receipt_list = barrier_at(barriers, item)->receipt_list;
+    struct receipt_list *receipts = receipt_list == 0 ? NULL : slabs_edit(&barriers->receipt_lists, receipt_list);
+    const bool has_points = receipts != NULL && receipts->unemitted != NULL,
+               done = !has_points || receipts->counts[0] == 0;
+    uint32_t n = has_points ? receipt_list_count_unemitted(receipts) : 0;
     if (has_points && done)
         mark_completed(apply, item,
                        store->revision + (n + LIMIT_RECEIPTS_PER_COMMAND - 1) / LIMIT_RECEIPTS_PER_COMMAND + 1);
     if (has_points && (done || n >= LIMIT_RECEIPTS_PER_COMMAND)) {
         struct barrier barrier;
-        place->emitted = done ? 0 : place->emitted + n;
+        receipts->emitted = done ? 0 : receipts->emitted + n;
         barrier_read(barriers, item, store->strings.chunks, &barrier);
         /* Sort the receipts, because a restored store does not have their order of arrival. */
-        qsort(place->unemitted, n, sizeof place->unemitted[0], compare_receipt_entries);
+        qsort(receipts->unemitted, n, sizeof receipts->unemitted[0], compare_receipt_entries);
         for (uint32_t i = 0; i < n; i++)
-            place->block->entries[place->unemitted[i]].emitted =
+            receipts->block->entries[receipts->unemitted[i]].emitted =
                 true; /* The block was just written, so no snapshot in progress shares it. */
         for (uint32_t i = 0; i < n; i += LIMIT_RECEIPTS_PER_COMMAND)
-            emit_receipts(apply, &barrier, place->block, place->unemitted + i,
+            emit_receipts(apply, &barrier, receipts->block, receipts->unemitted + i,
                           n - i < LIMIT_RECEIPTS_PER_COMMAND ? n - i : LIMIT_RECEIPTS_PER_COMMAND);
     }
     if (has_points && done) {
-        free(place->unemitted);
-        place->unemitted = NULL;
+        free(receipts->unemitted);
+        receipts->unemitted = NULL;
     }
     if (done && !barrier_at(barriers, item)->untracked)
         complete_barrier(apply, item);
@@ -363,21 +366,21 @@ static void set_announcement(struct apply *apply, uint64_t id, uint32_t n_points
 
 void barrier_announce(struct apply *apply, uint64_t id, struct slice scope)
 {
-    struct matching matching = {apply->store, 0};
+    struct point_search search = {apply->store, 0};
     (void)points_visit_overlapping(&apply->store->points, apply->store->strings.chunks, scope, POINTS_BY_AGE,
-                                   collect_point, &matching);
-    set_announcement(apply, id, matching.n);
+                                   collect_point, &search);
+    set_announcement(apply, id, search.n);
 }
 
 void barrier_announce_point(struct apply *apply, uint64_t id, struct slice point)
 {
     const struct points *points = &apply->store->points;
     uint8_t *const *chunks = apply->store->strings.chunks;
-    struct matching matching = {apply->store, 0};
+    struct point_search search = {apply->store, 0};
     for (uint32_t i = points_upper_bound(points, chunks, point, 0), item;
          (item = points_with_id(points, chunks, point, i)) != 0; i++)
-        (void)collect_point(&matching, item);
-    set_announcement(apply, id, matching.n);
+        (void)collect_point(&search, item);
+    set_announcement(apply, id, search.n);
 }
 
 /* Clears the state that barrier_announce() has set, and returns the number of points in the barrier's scope. Later
@@ -398,15 +401,15 @@ void barrier_open(struct apply *apply, uint32_t slot, uint32_t grants)
     uint32_t item = new_item(apply, store_record(store, slot)->id, scope, grants);
     uint32_t n = consume_announcement(apply, store->revision);
     if (n == 0) {
-        add_plain(store, item);
+        add_without_points(store, item);
     } else if (barriers->open.n >= LIMIT_BARRIERS_OPEN || !free_capacity(store, n)) {
         ((struct barrier_item *)slabs_edit(&barriers->items, item))->untracked = true;
-        add_plain(store, item);
+        add_without_points(store, item);
     } else {
-        uint32_t track = slabs_acquire(&barriers->tracks);
-        fill_track(store, track, n);
-        track_at(barriers, track)->revision = barrier_at(barriers, item)->id;
-        add_open(store, item, track);
+        uint32_t receipt_list = slabs_acquire(&barriers->receipt_lists);
+        fill_receipt_list(store, receipt_list, n);
+        receipt_list_at(barriers, receipt_list)->revision = barrier_at(barriers, item)->id;
+        add_open(store, item, receipt_list);
     }
     update_barrier(apply, item);
 }
@@ -416,14 +419,14 @@ static void open_unfinished(struct apply *apply, struct grant_id grant, struct s
 {
     struct store *store = apply->store;
     uint32_t item = new_item(apply, grant, strings_intern(&store->strings, scope), 0);
-    uint32_t track = slabs_acquire(&store->barriers.tracks);
-    ((struct track_item *)slabs_edit(&store->barriers.tracks, track))->selector =
+    uint32_t receipt_list = slabs_acquire(&store->barriers.receipt_lists);
+    ((struct receipt_list *)slabs_edit(&store->barriers.receipt_lists, receipt_list))->selector =
         strings_intern(&store->strings, selector);
     /* Few bulk revocations are in progress at a time, so their barriers may exceed the limit on receipt entries. If
      * there is no capacity, the oldest completed barrier is removed. */
-    if (!free_capacity(store, 1) && store->barriers.n_entries >= LIMIT_RECEIPTS && store->barriers.kept.n > 0)
-        drop_oldest(store, &store->barriers.kept);
-    add_open(store, item, track);
+    if (!free_capacity(store, 1) && store->barriers.n_entries >= LIMIT_RECEIPTS && store->barriers.completed.n > 0)
+        drop_oldest(store, &store->barriers.completed);
+    add_open(store, item, receipt_list);
     digest_add(&store->sum, digest_of_barrier(store, item));
 }
 
@@ -471,8 +474,8 @@ void barrier_finish(struct apply *apply, uint64_t id, uint64_t grants)
     struct barriers *barriers = &store->barriers;
     uint32_t item = barriers_find(barriers, id);
     CHECK(item != 0);
-    uint32_t track = barrier_at(barriers, item)->track;
-    CHECK(track != 0 && u48_get(track_at(barriers, track)->revision) == 0);
+    uint32_t receipt_list = barrier_at(barriers, item)->receipt_list;
+    CHECK(receipt_list != 0 && u48_get(receipt_list_at(barriers, receipt_list)->revision) == 0);
     digest_sub(&store->sum, digest_of_barrier(store, item));
     ((struct barrier_item *)slabs_edit(&barriers->items, item))->grants = grants & BARRIER_GRANTS_MAX;
     uint32_t n = consume_announcement(apply, id);
@@ -480,10 +483,10 @@ void barrier_finish(struct apply *apply, uint64_t id, uint64_t grants)
     barriers->n_open_entries--;
     bool has_capacity = barriers->open.n <= LIMIT_BARRIERS_OPEN && free_capacity(store, n);
     if (has_capacity)
-        fill_track(store, track, n);
-    barriers->n_entries += track_weight(track_at(barriers, track));
-    barriers->n_open_entries += track_weight(track_at(barriers, track));
-    ((struct track_item *)slabs_edit(&barriers->tracks, track))->revision = u48_of(store->revision);
+        fill_receipt_list(store, receipt_list, n);
+    barriers->n_entries += receipt_list_weight(receipt_list_at(barriers, receipt_list));
+    barriers->n_open_entries += receipt_list_weight(receipt_list_at(barriers, receipt_list));
+    ((struct receipt_list *)slabs_edit(&barriers->receipt_lists, receipt_list))->revision = u48_of(store->revision);
     ((struct barrier_item *)slabs_edit(&barriers->items, item))->untracked = !has_capacity;
     if (n == 0 || !has_capacity)
         mark_completed(apply, item, store->revision);
@@ -500,14 +503,14 @@ void barrier_open_scope(struct apply *apply, struct slice scope, const struct se
 /* Receipts */
 
 /* Returns the barrier's block of receipts for writing. The block is copied first if a snapshot in progress reads it. */
-static struct receipt_block *edit_block(struct barriers *barriers, uint32_t track)
+static struct receipt_block *edit_block(struct barriers *barriers, uint32_t receipt_list)
 {
-    struct receipt_block *block = track_at(barriers, track)->block;
+    struct receipt_block *block = receipt_list_at(barriers, receipt_list)->block;
     if (!barriers->frozen || block->generation == barriers->generation)
         return block;
     struct receipt_block *copy = receipt_block_new(barriers, block->n);
     memcpy(copy->entries, block->entries, block->n * sizeof block->entries[0]);
-    ((struct track_item *)slabs_edit(&barriers->tracks, track))->block = copy;
+    ((struct receipt_list *)slabs_edit(&barriers->receipt_lists, receipt_list))->block = copy;
     retire_block(barriers, block);
     return copy;
 }
@@ -516,9 +519,9 @@ static struct receipt_block *edit_block(struct barriers *barriers, uint32_t trac
  * wait for that point. */
 static const struct receipt_entry *find_waiting_entry(const struct store *store, uint32_t item, uint64_t registered)
 {
-    uint32_t track = barrier_at(&store->barriers, item)->track;
+    uint32_t receipt_list = barrier_at(&store->barriers, item)->receipt_list;
     const struct receipt_entry *entry =
-        track == 0 ? NULL : receipt_find(track_at(&store->barriers, track)->block, registered);
+        receipt_list == 0 ? NULL : receipt_find(receipt_list_at(&store->barriers, receipt_list)->block, registered);
     return entry != NULL && entry->level == 0 ? entry : NULL;
 }
 
@@ -526,12 +529,12 @@ static const struct receipt_entry *find_waiting_entry(const struct store *store,
  * confirmation, because the point admits access until its lease expires, and because it is no longer trusted. */
 static bool requires_departure(const struct store *store, uint32_t item, uint32_t point)
 {
-    const uint32_t track = barrier_at(&store->barriers, item)->track;
-    if (points_at(&store->points, point)->state != POINT_FENCED || track == 0 ||
-        track_at(&store->barriers, track)->selector == 0)
+    const uint32_t receipt_list = barrier_at(&store->barriers, item)->receipt_list;
+    if (points_at(&store->points, point)->state != POINT_FENCED || receipt_list == 0 ||
+        receipt_list_at(&store->barriers, receipt_list)->selector == 0)
         return false;
     struct selector selector = {0};
-    CHECK(selector_read(store_string(store, track_at(&store->barriers, track)->selector), &selector));
+    CHECK(selector_read(store_string(store, receipt_list_at(&store->barriers, receipt_list)->selector), &selector));
     return selector.kind == SELECT_POINT_LOCK;
 }
 
@@ -542,7 +545,7 @@ static void annotate_receipt(const struct store *store, uint32_t item, uint32_t 
     const struct point_item *instance = points_at(&store->points, point);
     const struct exposure_range range =
         exposures_of_point(store, store_string(store, instance->principal), store_string(store, instance->id));
-    struct selection selection;
+    struct exposure_selection selection;
     if (range.first == range.end)
         return;
     selection_of_barrier(store, item, LIMIT_EXPOSURE_BRIEF_SCAN, &selection);
@@ -566,7 +569,7 @@ static bool was_checked(struct apply *apply, uint32_t item, string_id scope, uin
     const struct store *store = apply->store;
     const uint64_t id = u48_get(barrier_at(&store->barriers, item)->id);
     if (apply->checked.barrier != id || apply->checked.scope != scope) {
-        struct selection selection;
+        struct exposure_selection selection;
         selection_of_barrier(store, item, limit, &selection);
         apply->checked.barrier = id;
         apply->checked.scope = scope;
@@ -589,7 +592,8 @@ static void record_receipt(struct apply *apply, uint32_t item, uint32_t point, c
     struct receipt receipt = {.level = level};
     const bool is_present = level == RECEIPT_ENFORCED || level == RECEIPT_FAILED;
     if (is_present)
-        exposures_note_receipt(apply, point, u48_get(track_at(barriers, barrier_at(barriers, item)->track)->revision),
+        exposures_note_receipt(apply, point,
+                               u48_get(receipt_list_at(barriers, barrier_at(barriers, item)->receipt_list)->revision),
                                decided);
     const bool only_checks = instance->termination == TERMINATION_NONE;
     /* From feature level 2, the record of a departed check-only point decides the outcome, and its receipt only
@@ -602,19 +606,19 @@ static void record_receipt(struct apply *apply, uint32_t item, uint32_t point, c
     } else {
         annotate_receipt(store, item, point, &receipt);
     }
-    uint32_t track = barrier_at(barriers, item)->track;
-    uint32_t at = (uint32_t)(waiting - track_at(barriers, track)->block->entries);
+    uint32_t receipt_list = barrier_at(barriers, item)->receipt_list;
+    uint32_t at = (uint32_t)(waiting - receipt_list_at(barriers, receipt_list)->block->entries);
     digest_sub(&store->sum, digest_of_barrier(store, item));
-    struct receipt_entry *entry = &edit_block(barriers, track)->entries[at];
-    struct track_item *place = slabs_edit(&barriers->tracks, track);
+    struct receipt_entry *entry = &edit_block(barriers, receipt_list)->entries[at];
+    struct receipt_list *receipts = slabs_edit(&barriers->receipt_lists, receipt_list);
     if (only_checks && receipt.not_ended && is_decisive)
         ((struct barrier_item *)slabs_edit(&barriers->items, item))->check_only = true;
     entry->level = (uint8_t)receipt.level;
     entry->not_ended = receipt.not_ended;
     entry->time_ms = u48_of((uint64_t)decided->time_ms);
     entry->reason = strings_intern(&store->strings, receipt.reason);
-    track_count(place, u48_get(barrier_at(barriers, item)->id), at, store->strings.chunks, &store->sum);
-    place->counts[0]--;
+    receipt_list_count(receipts, u48_get(barrier_at(barriers, item)->id), at, store->strings.chunks, &store->sum);
+    receipts->counts[0]--;
     points_at(&store->points, point)->waits--;
     update_barrier(apply, item);
 }
@@ -650,8 +654,9 @@ uint32_t store_barriers_open(const struct store *store)
 bool store_barrier_next_open(const struct store *store, uint64_t after, struct barrier *barrier)
 {
     const struct barriers *barriers = &store->barriers;
-    uint32_t item = barriers_find(barriers, after), track = item == 0 ? 0 : barrier_at(barriers, item)->track;
-    bool open = track != 0 && u48_get(track_at(barriers, track)->done_revision) == 0;
+    uint32_t item = barriers_find(barriers, after),
+             receipt_list = item == 0 ? 0 : barrier_at(barriers, item)->receipt_list;
+    bool open = receipt_list != 0 && u48_get(receipt_list_at(barriers, receipt_list)->done_revision) == 0;
     /* If the barrier `after` is still open, the next one follows it directly. Otherwise search from the oldest open
      * barrier. */
     item = open ? barrier_at(barriers, item)->newer : barriers->open.oldest;
@@ -741,18 +746,18 @@ bool store_barrier_waits_for(const struct store *store, uint64_t id, struct rand
 /* Returns the barrier's block of receipts, or NULL if there is no such barrier or no point is in its scope. */
 static const struct receipt_block *block_of(const struct store *store, uint32_t item)
 {
-    uint32_t track = item == 0 ? 0 : barrier_at(&store->barriers, item)->track;
-    return track == 0 ? NULL : track_at(&store->barriers, track)->block;
+    uint32_t receipt_list = item == 0 ? 0 : barrier_at(&store->barriers, item)->receipt_list;
+    return receipt_list == 0 ? NULL : receipt_list_at(&store->barriers, receipt_list)->block;
 }
 
-bool store_barrier_next_waiting(const struct store *store, uint64_t id, uint32_t *place, struct random_id *instance)
+bool store_barrier_next_waiting(const struct store *store, uint64_t id, uint32_t *position, struct random_id *instance)
 {
     const struct receipt_block *block = block_of(store, barriers_find(&store->barriers, id));
-    for (uint32_t i = *place; block != NULL && i < block->n; i++) {
+    for (uint32_t i = *position; block != NULL && i < block->n; i++) {
         if (block->entries[i].level != 0 || point_is_departing(points_at(&store->points, block->entries[i].point)))
             continue;
         *instance = points_at(&store->points, block->entries[i].point)->instance;
-        *place = i + 1;
+        *position = i + 1;
         return true;
     }
     return false;

@@ -53,13 +53,13 @@ lapse_result catalogs_apply(struct apply *apply)
     if (owner == NULL || !slice_equal(owner->value, command->principal))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "you have not registered the enforcement point %.*s; register it first",
-                          SHOWN(catalog.point));
+                          TRUNCATED(catalog.point));
     for (uint32_t i = 0; i < catalog.n_entries; i++)
         if (!roles_guard_all(&store->roles, command->principal, catalog.entries[i].resource))
             return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                               "the caller's enforcer role does not cover %.*s; remove it from the catalog, or ask an "
                               "operator to extend the role",
-                              SHOWN(catalog.entries[i].resource));
+                              TRUNCATED(catalog.entries[i].resource));
     const struct object *was = object_find(&store->objects, OBJECT_CATALOG, catalog.point), *former = NULL;
     /* An unchanged catalog, which is usual after a point restarts, needs no log entry. */
     if (was != NULL && slice_equal(was->value, command->set_catalog.catalog)) {

@@ -412,7 +412,7 @@ static void apply_scan(struct apply *apply, uint32_t i, struct slice scanned)
         rest.scope = buf_slice(&scope);
         rest.locations = buf_slice(&locations);
         while (exposed_grant_next(&rest.grants, &exposed)) {
-            const struct record *record = store_record(store, slot_find(store, exposed.grant));
+            const struct grant_record *record = store_record(store, slot_find(store, exposed.grant));
             if (scope_overlaps(rest.scope, store_string(store, record->resource)))
                 exposed_grant_put(&writer, FIELD_EXPOSURE_GRANTS, &exposed);
         }
@@ -554,7 +554,7 @@ struct usable_grants {
 static bool add_if_usable(void *arg, uint32_t slot)
 {
     struct usable_grants *usable = arg;
-    const struct record *record = store_record(usable->store, slot);
+    const struct grant_record *record = store_record(usable->store, slot);
     const bool is_usable = record->state == GRANT_ACTIVE ||
                            (u48_get(record->activated_ms) != 0 && u48_get(record->revision) > usable->after_revision &&
                             (int64_t)u48_get(record->end_recorded_ms) > usable->after_ms);

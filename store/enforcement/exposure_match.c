@@ -27,7 +27,7 @@ void selector_record_names(const struct store *store, struct selector *selector)
     selector->responsible_names = accounts_names(store, selector->filter.responsible);
 }
 
-void selection_prepare(struct selection *selection, uint32_t limit)
+void selection_prepare(struct exposure_selection *selection, uint32_t limit)
 {
     const struct store *store = selection->store;
     const struct selector *selector = &selection->selector;
@@ -48,35 +48,37 @@ void selection_prepare(struct selection *selection, uint32_t limit)
                              !exposure_index_pins(&store->exposures, grant.id);
 }
 
-void selection_of_barrier(const struct store *store, uint32_t item, uint32_t limit, struct selection *selection)
+void selection_of_barrier(const struct store *store, uint32_t item, uint32_t limit,
+                          struct exposure_selection *selection)
 {
     const struct barrier_item *barrier = barrier_at(&store->barriers, item);
-    const struct track_item *track = barrier->track == 0 ? NULL : track_at(&store->barriers, barrier->track);
-    *selection = (struct selection){
+    const struct receipt_list *receipt_list =
+        barrier->receipt_list == 0 ? NULL : receipt_list_at(&store->barriers, barrier->receipt_list);
+    *selection = (struct exposure_selection){
         .store = store,
         .selector = {.kind = SELECT_GRANT, .grant = barrier->grant},
         .scope = store_string(store, barrier->scope),
         .id = u48_get(barrier->id),
-        .revision = track == NULL ? u48_get(barrier->id) : u48_get(track->revision),
+        .revision = receipt_list == NULL ? u48_get(barrier->id) : u48_get(receipt_list->revision),
     };
     if (selection->revision == 0) /* A barrier has no revision while its bulk revocation is in progress. */
         selection->revision = store->revision;
-    if (track != NULL && track->selector != 0)
-        CHECK(selector_read(store_string(store, track->selector), &selection->selector));
+    if (receipt_list != NULL && receipt_list->selector != 0)
+        CHECK(selector_read(store_string(store, receipt_list->selector), &selection->selector));
     selection_prepare(selection, limit);
 }
 
-void selection_of_everything(const struct store *store, uint32_t limit, struct selection *selection)
+void selection_of_everything(const struct store *store, uint32_t limit, struct exposure_selection *selection)
 {
-    *selection = (struct selection){.store = store,
-                                    .selector.kind = SELECT_RESOURCE_LOCK,
-                                    .scope = slice_str("*"),
-                                    .id = UINT64_MAX,
-                                    .revision = UINT64_MAX};
+    *selection = (struct exposure_selection){.store = store,
+                                             .selector.kind = SELECT_RESOURCE_LOCK,
+                                             .scope = slice_str("*"),
+                                             .id = UINT64_MAX,
+                                             .revision = UINT64_MAX};
     selection_prepare(selection, limit);
 }
 
-void selection_release(struct selection *selection)
+void selection_release(struct exposure_selection *selection)
 {
     exposure_search_free(selection->search);
     selection->search = NULL;
@@ -90,7 +92,7 @@ static const struct person_names *selected_names(const struct selector *selector
     return selector->filter.person.len > 0 ? &selector->person_names : &selector->responsible_names;
 }
 
-static bool has_name(const struct selection *selection, struct slice name)
+static bool has_name(const struct exposure_selection *selection, struct slice name)
 {
     if (selection->selector.kind == SELECT_LEAVERS)
         return leavers_hold_covers(selection->store, selection->id, name);
@@ -110,7 +112,7 @@ static bool selects_callers(const struct selector *selector)
     return selector->kind == SELECT_SUBJECT_LOCK || selector->kind == SELECT_LOGOUT || selects_person(selector);
 }
 
-static bool was_revoked_by_command(const struct selection *selection, const struct grant *grant)
+static bool was_revoked_by_command(const struct exposure_selection *selection, const struct grant *grant)
 {
     return grant->state == GRANT_REVOKED && grant->ended_revision > selection->id &&
            grant->ended_revision <= selection->revision;
@@ -119,7 +121,7 @@ static bool was_revoked_by_command(const struct selection *selection, const stru
 /* Returns true if the policy that the command applied may have disallowed the grant. The command has revoked each such
  * grant that was live. A grant that had already ended can be evaluated against that policy only until the policy
  * changes again. */
-static bool was_disallowed(const struct selection *selection, const struct grant *grant, uint32_t slot)
+static bool was_disallowed(const struct exposure_selection *selection, const struct grant *grant, uint32_t slot)
 {
     if (was_revoked_by_command(selection, grant))
         return true;
@@ -131,7 +133,7 @@ static bool was_disallowed(const struct selection *selection, const struct grant
            (grant_state_is_ended(grant->state) && grant->ended_revision <= selection->revision);
 }
 
-static bool is_selected_by_filter(const struct selection *selection, const struct grant *grant, uint32_t slot)
+static bool is_selected_by_filter(const struct exposure_selection *selection, const struct grant *grant, uint32_t slot)
 {
     struct store_filter filter = selection->selector.filter;
     if (grant->requested_revision > selection->id)
@@ -149,7 +151,7 @@ static bool is_selected_by_filter(const struct selection *selection, const struc
            (!selection->selector.disallowed || was_disallowed(selection, grant, slot));
 }
 
-static bool is_same_access(const struct selection *selection, const struct grant *grant, uint32_t slot)
+static bool is_same_access(const struct exposure_selection *selection, const struct grant *grant, uint32_t slot)
 {
     const struct store *store = selection->store;
     if (slot == selection->slot || grant_id_compare(grant->extends, selection->selector.grant) == 0)
@@ -158,7 +160,7 @@ static bool is_same_access(const struct selection *selection, const struct grant
         return false;
     /* Compare the subject and resource instead of following the chain of extensions, because a grant in the middle of
      * the chain may have been removed. */
-    const struct record *own = store_record(store, selection->slot), *other = store_record(store, slot);
+    const struct grant_record *own = store_record(store, selection->slot), *other = store_record(store, slot);
     struct grant terms;
     slot_read_shared(store, selection->slot, &terms);
     return own->subject == other->subject && own->resource == other->resource &&
@@ -166,7 +168,7 @@ static bool is_same_access(const struct selection *selection, const struct grant
 }
 
 /* Returns true if the selector names this grant itself. */
-static bool selects_grant(const struct selection *selection, const struct grant *grant, uint32_t slot)
+static bool selects_grant(const struct exposure_selection *selection, const struct grant *grant, uint32_t slot)
 {
     switch (selection->selector.kind) {
     case SELECT_GRANT:
@@ -190,7 +192,7 @@ static bool selects_grant(const struct selection *selection, const struct grant 
 
 /* Returns true if the selector names the grant or a later extension, under which the grant's sessions would have
  * continued. */
-static bool selects_series(const struct selection *selection, uint32_t slot)
+static bool selects_series(const struct exposure_selection *selection, uint32_t slot)
 {
     struct grant grant;
     for (uint32_t n = 0; slot != 0 && n < LIMIT_EXPOSURE_SCAN; n++, slot = extension_next(selection->store, slot)) {
@@ -203,7 +205,7 @@ static bool selects_series(const struct selection *selection, uint32_t slot)
 
 /* Returns true if the command covers the whole task, because it selects the task's person, the grant that started the
  * task, or an ancestor of that grant. */
-static bool selects_task(const struct selection *selection, struct grant_id id)
+static bool selects_task(const struct exposure_selection *selection, struct grant_id id)
 {
     const struct selector *selector = &selection->selector;
     struct task task;
@@ -225,7 +227,7 @@ static bool selects_task(const struct selection *selection, struct grant_id id)
     return slot != 0;
 }
 
-bool selection_covers(const struct selection *selection, uint32_t slot)
+bool selection_covers(const struct exposure_selection *selection, uint32_t slot)
 {
     struct grant terms;
     for (; slot != 0; slot = parent_index_parent(selection->store, slot)) {
@@ -240,7 +242,7 @@ bool selection_covers(const struct selection *selection, uint32_t slot)
 
 /* Returns true if the command terminates a session because of the principal that opened it, regardless of its grant.
  * These are the conditions of lock_denies(). */
-static bool selects_caller(const struct selection *selection, const struct unverified_session *session)
+static bool selects_caller(const struct exposure_selection *selection, const struct unverified_session *session)
 {
     const struct selector *selector = &selection->selector;
     const bool is_caller = has_name(selection, session->subject) || has_name(selection, session->presenter);
@@ -253,7 +255,7 @@ static bool selects_caller(const struct selection *selection, const struct unver
     return (selector->kind == SELECT_SUBJECT_LOCK || selects_person(selector)) && may_hold_token;
 }
 
-bool selection_covers_use(const struct selection *selection, uint32_t slot)
+bool selection_covers_use(const struct exposure_selection *selection, uint32_t slot)
 {
     const struct store *store = selection->store;
     const struct selector *selector = &selection->selector;
@@ -272,7 +274,7 @@ bool selection_covers_use(const struct selection *selection, uint32_t slot)
 /* --- Exposures --- */
 
 /* The session's grant is unknown, so the selector is compared with the session's subject where that is possible. */
-static bool matches_unknown_grant(const struct selection *selection, const struct unverified_session *session)
+static bool matches_unknown_grant(const struct exposure_selection *selection, const struct unverified_session *session)
 {
     const struct store *store = selection->store;
     const struct selector *selector = &selection->selector;
@@ -311,7 +313,7 @@ static bool has_complete_window(const struct store *store, const struct exposure
                                               store->time_ms < exposure->until_ms + LIMIT_CHECK_ONLY_MS);
 }
 
-bool exposure_matches(const struct selection *selection, const struct exposure *exposure)
+bool exposure_matches(const struct exposure_selection *selection, const struct exposure *exposure)
 {
     if (selection->selector.kind == SELECT_POINT_LOCK)
         return exposure->resolution == 0 && matches_point(&selection->selector, exposure);
@@ -347,7 +349,7 @@ bool exposure_matches(const struct selection *selection, const struct exposure *
 /* --- Check-only points --- */
 
 struct check_search {
-    const struct selection *selection;
+    const struct exposure_selection *selection;
     struct slice scope;
     bool is_found;
 };
@@ -356,7 +358,7 @@ static bool skip_unchecked(void *arg, uint32_t slot)
 {
     struct check_search *search = arg;
     const struct store *store = search->selection->store;
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     search->is_found = u48_get(record->activated_ms) != 0 &&
                        (record->state == GRANT_ACTIVE ||
                         (int64_t)u48_get(record->end_recorded_ms) > store->time_ms - LIMIT_CHECK_ONLY_MS) &&
@@ -379,7 +381,7 @@ static bool search_subject(struct check_search *search, struct slice name)
     return slot != 0;
 }
 
-bool selection_was_checked(const struct selection *selection, struct slice scope)
+bool selection_was_checked(const struct exposure_selection *selection, struct slice scope)
 {
     const struct store *store = selection->store;
     const struct selector *selector = &selection->selector;

@@ -6,7 +6,7 @@
 
 /* A description of the access that a command ends (a selector), prepared for comparison with exposures. The struct is
  * valid until grants, tasks or accounts change. */
-struct selection {
+struct exposure_selection {
     const struct store *store;
     struct selector selector;
     struct slice scope;    /* A pattern that covers all resources of the selected access. */
@@ -24,20 +24,21 @@ void selector_record_names(const struct store *store, struct selector *selector)
 /* Computes the remaining members of a selection whose store, selector, scope, ID and revision are set. `limit` bounds
  * the grants that comparisons examine; beyond it, an exposure that lists no grants matches. Call selection_release()
  * afterwards. */
-void selection_prepare(struct selection *selection, uint32_t limit);
+void selection_prepare(struct exposure_selection *selection, uint32_t limit);
 /* Prepares the selection of the barrier `item`, as selection_prepare() does. */
-void selection_of_barrier(const struct store *store, uint32_t item, uint32_t limit, struct selection *selection);
+void selection_of_barrier(const struct store *store, uint32_t item, uint32_t limit,
+                          struct exposure_selection *selection);
 /* Prepares a selection of all access, as selection_prepare() does. */
-void selection_of_everything(const struct store *store, uint32_t limit, struct selection *selection);
-void selection_release(struct selection *selection);
+void selection_of_everything(const struct store *store, uint32_t limit, struct exposure_selection *selection);
+void selection_release(struct exposure_selection *selection);
 /* Returns true if the selection covers the grant in `slot`, in whatever state it is. */
-bool selection_covers(const struct selection *selection, uint32_t slot);
+bool selection_covers(const struct exposure_selection *selection, uint32_t slot);
 /* Returns true if the command would end a session that was opened with the grant in `slot`. */
-bool selection_covers_use(const struct selection *selection, uint32_t slot);
+bool selection_covers_use(const struct exposure_selection *selection, uint32_t slot);
 /* Returns true if the exposure prevents the revocation or lock that `selection` describes from succeeding (E7). */
-bool exposure_matches(const struct selection *selection, const struct exposure *exposure);
+bool exposure_matches(const struct exposure_selection *selection, const struct exposure *exposure);
 /* Returns true if a point that has this scope and only checks access may have admitted the selected access within the
  * last LIMIT_CHECK_ONLY_MS. */
-bool selection_was_checked(const struct selection *selection, struct slice scope);
+bool selection_was_checked(const struct exposure_selection *selection, struct slice scope);
 
 #endif

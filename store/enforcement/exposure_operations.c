@@ -14,11 +14,12 @@
 #include "store/tasks/tasks.h"
 
 static void selection_of_operator(const struct store *store, const struct exposure_selector *selector,
-                                  struct selection *selection)
+                                  struct exposure_selection *selection)
 {
     struct task task;
     struct grant terms;
-    *selection = (struct selection){.store = store, .scope = slice_str("*"), .id = UINT64_MAX, .revision = UINT64_MAX};
+    *selection =
+        (struct exposure_selection){.store = store, .scope = slice_str("*"), .id = UINT64_MAX, .revision = UINT64_MAX};
     if (selector->subject.len > 0) {
         selection->selector = (struct selector){.kind = SELECT_FILTER, .filter.person = selector->subject};
         selector_record_names(store, &selection->selector);
@@ -70,8 +71,8 @@ static bool selects_whole(const struct exposure_selector *selector, const struct
 }
 
 /* Divides the exposure's grants into those that the selector covers, and the rest. */
-static void divide_grants(const struct selection *selection, const struct exposure *exposure, struct buf *covered,
-                          struct buf *rest)
+static void divide_grants(const struct exposure_selection *selection, const struct exposure *exposure,
+                          struct buf *covered, struct buf *rest)
 {
     const struct store *store = selection->store;
     struct exposed_grant exposed;
@@ -104,7 +105,7 @@ static void attest_whole(struct apply *apply, uint32_t i)
     exposure_update(apply->store, &exposure);
 }
 
-static lapse_result attest_part(struct apply *apply, uint32_t i, const struct selection *selection)
+static lapse_result attest_part(struct apply *apply, uint32_t i, const struct exposure_selection *selection)
 {
     struct exposure part = *exposure_at(apply->store, i);
     struct buf covered, rest;
@@ -136,7 +137,7 @@ static bool is_of_point(const struct exposure_selector *selector, const struct e
     return selector->point.len == 0 || slice_equal(selector->point, exposure->point);
 }
 
-static bool is_selected(const struct exposure_selector *selector, const struct selection *selection,
+static bool is_selected(const struct exposure_selector *selector, const struct exposure_selection *selection,
                         const struct exposure *exposure)
 {
     return exposure_is_open(exposure) && is_of_point(selector, exposure) &&
@@ -173,7 +174,7 @@ lapse_result exposures_apply_attestation(struct apply *apply)
     if (!lapse_is_ok(result))
         return result;
     struct exposure_selector selector;
-    struct selection selection;
+    struct exposure_selection selection;
     CHECK(lapse_is_ok(exposure_selector_decode(apply->command->resolve_exposure.selector, &selector, NULL)));
     selection_of_operator(store, &selector, &selection);
     if (!is_selected(&selector, &selection, exposure))
@@ -196,8 +197,9 @@ lapse_result exposures_apply_attestation(struct apply *apply)
 
 struct listing {
     const struct exposure_selector *selector;
-    struct selection selection;
-    struct selection checked; /* For check-only points, which are listed only if they may have admitted something. */
+    struct exposure_selection selection;
+    /* For check-only points, which are listed only if they may have admitted something. */
+    struct exposure_selection checked;
     store_exposure_cb visit;
     void *arg;
 };

@@ -28,7 +28,7 @@ struct candidate {
 };
 
 struct exposure_search {
-    const struct selection *selection; /* Valid during a call. */
+    const struct exposure_selection *selection; /* Valid during a call. */
     uint32_t limit;
     bool is_started;
 
@@ -36,7 +36,7 @@ struct exposure_search {
     bool has_candidates;
     struct candidate *candidates;
     uint32_t n_candidates, candidates_capacity, n_visits;
-    struct order known; /* The candidates' slots. */
+    struct sorted_list known; /* The candidates' slots. */
     /* Each removed grant that the selection covers has one of these keys. No key means KEY_ANY. */
     uint64_t *keys;
     uint32_t n_keys, keys_capacity;
@@ -62,7 +62,7 @@ void exposure_search_free(struct exposure_search *search)
     if (search == NULL)
         return;
     free(search->candidates);
-    order_free(&search->known);
+    sorted_list_free(&search->known);
     free(search->keys);
     free(search->periods);
     free(search);
@@ -83,9 +83,9 @@ static bool is_less(uint64_t value, const void *slot)
 static bool add_candidate(void *arg, uint32_t slot)
 {
     struct exposure_search *search = arg;
-    const uint32_t position = order_lower_bound(&search->known, is_less, &slot);
-    if (position == search->known.n || order_at(&search->known, position) != slot) {
-        order_insert(&search->known, position, slot);
+    const uint32_t position = sorted_list_lower_bound(&search->known, is_less, &slot);
+    if (position == search->known.n || sorted_list_at(&search->known, position) != slot) {
+        sorted_list_insert(&search->known, position, slot);
         ARRAY_GROW(search->candidates, search->n_candidates, search->candidates_capacity);
         search->candidates[search->n_candidates++] = (struct candidate){.slot = slot};
     }
@@ -185,7 +185,7 @@ static bool add_filter(struct exposure_search *search, const struct selector *se
 static bool add_series(struct exposure_search *search, uint32_t slot)
 {
     const struct store *store = search->selection->store;
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     (void)add_key(search, series_key(store, slot));
     if (!extension_may_have_series(store, slot))
         return add_candidate(search, slot);
@@ -200,7 +200,7 @@ static bool add_series(struct exposure_search *search, uint32_t slot)
 /* Adds the grants that the selector names itself. Also returns false if no index finds them. */
 static bool add_named_grants(struct exposure_search *search)
 {
-    const struct selection *selection = search->selection;
+    const struct exposure_selection *selection = search->selection;
     switch (selection->selector.kind) {
     case SELECT_GRANT:
         return add_series(search, selection->slot);
@@ -240,7 +240,7 @@ static bool add_relatives(struct exposure_search *search, uint32_t slot)
 
 /* Returns true if the store may have removed a grant that the selection's command has revoked. The indexes then no
  * longer lead to everything that the command covers. */
-static bool may_have_lost_grants(const struct selection *selection)
+static bool may_have_lost_grants(const struct exposure_selection *selection)
 {
     const struct store *store = selection->store;
     if (selection->id == UINT64_MAX)
@@ -252,7 +252,7 @@ static bool may_have_lost_grants(const struct selection *selection)
 
 static void find_candidates(struct exposure_search *search)
 {
-    const struct selection *selection = search->selection;
+    const struct exposure_selection *selection = search->selection;
     if (may_have_lost_grants(selection))
         return;
     search->has_candidates = add_named_grants(search);
@@ -309,7 +309,7 @@ static bool examine_grant(void *arg, uint32_t slot)
 
 static bool add_stored_periods(struct exposure_search *search)
 {
-    const struct selection *selection = search->selection;
+    const struct exposure_selection *selection = search->selection;
     if (!search->has_candidates) {
         /* Every selected grant overlaps both scopes, so search the narrower one. */
         const struct slice narrower = scope_covers(selection->scope, search->scope) ? search->scope : selection->scope;
@@ -365,7 +365,8 @@ static void find_periods(struct exposure_search *search, struct slice scope)
     }
 }
 
-bool selection_overlaps_window(const struct selection *selection, struct slice scope, struct exposure_window window)
+bool selection_overlaps_window(const struct exposure_selection *selection, struct slice scope,
+                               struct exposure_window window)
 {
     struct exposure_search *search = selection->search;
     if (selection->selector.kind == SELECT_GRANT && selection->slot == 0)
@@ -408,7 +409,8 @@ static bool has_no_bearer_token(void *arg, uint32_t slot)
             !period_overlaps(period_of_grant(store, slot), tokens->window));
 }
 
-bool selection_finds_bearer_token(const struct selection *selection, struct slice scope, struct exposure_window window)
+bool selection_finds_bearer_token(const struct exposure_selection *selection, struct slice scope,
+                                  struct exposure_window window)
 {
     struct token_search tokens = {selection->search, window};
     tokens.search->selection = selection;

@@ -11,9 +11,11 @@ void exposure_search_free(struct exposure_search *search);
 /* Returns true if the selection covers a use of a grant whose resource overlaps `scope` and whose period overlaps
  * `window`. Also returns true if it cannot rule that out within the limit on its work. The result is the same on all
  * nodes for the same sequence of calls. `scope` must stay valid until the selection is released. */
-bool selection_overlaps_window(const struct selection *selection, struct slice scope, struct exposure_window window);
+bool selection_overlaps_window(const struct exposure_selection *selection, struct slice scope,
+                               struct exposure_window window);
 /* Returns true if a stored grant in `scope` overlaps `window` and has a token that any client can present. Shares the
  * limit of selection_overlaps_window(), and also returns true if it reaches that limit. */
-bool selection_finds_bearer_token(const struct selection *selection, struct slice scope, struct exposure_window window);
+bool selection_finds_bearer_token(const struct exposure_selection *selection, struct slice scope,
+                                  struct exposure_window window);
 
 #endif

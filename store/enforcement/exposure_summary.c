@@ -137,7 +137,7 @@ static bool may_overlap_window(const struct store *store, struct slice pattern, 
 }
 
 /* The part of an entry that describes the removed access. */
-struct access {
+struct removed_access {
     enum relation relation;
     struct slice pattern;
     struct grant_period period;
@@ -146,7 +146,7 @@ struct access {
 /* Adds an entry for each key of the grant and of its ancestors, because a selector also covers the descendants of the
  * grants that it names. With `has_roots`, it also adds the keys of the grants that started their tasks. Returns the
  * number of entries. */
-static uint32_t add_keys(struct store *store, uint32_t first, const struct access *access, bool has_roots)
+static uint32_t add_keys(struct store *store, uint32_t first, const struct removed_access *access, bool has_roots)
 {
     uint32_t n_entries = 0;
     for (uint32_t slot = first; slot != 0; slot = parent_index_parent(store, slot)) {
@@ -178,9 +178,9 @@ static uint32_t add_access(struct store *store, uint32_t slot, struct slice reso
     patterns_begin(&patterns, resource);
     for (struct slice pattern; patterns_next(&patterns, &pattern);)
         if (may_overlap_window(store, pattern, false, period))
-            n += add_keys(store, slot, &(struct access){RELATION_WITHIN, pattern, period}, true);
+            n += add_keys(store, slot, &(struct removed_access){RELATION_WITHIN, pattern, period}, true);
     if (is_subtree(resource) && may_overlap_window(store, slice_of(resource.data, resource.len - 1), true, period))
-        n += add_keys(store, slot, &(struct access){RELATION_EQUAL, resource, period}, true);
+        n += add_keys(store, slot, &(struct removed_access){RELATION_EQUAL, resource, period}, true);
     return n;
 }
 

@@ -21,7 +21,7 @@ struct exposure_window {
 
 static inline struct grant_period period_of_grant(const struct store *store, uint32_t slot)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     const bool is_ended = grant_state_is_ended((enum grant_state)record->state);
     struct grant terms;
     slot_read_shared(store, slot, &terms);

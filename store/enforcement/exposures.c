@@ -62,7 +62,7 @@ static struct object encode_exposure(struct store *store, const struct exposure 
 
 bool exposure_add_grant(const struct store *store, struct buf *grants, uint32_t slot)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     struct exposed_grant listed;
     uint32_t n = 0;
     for (struct slice rest = buf_slice(grants); exposed_grant_next(&rest, &listed); n++)
@@ -280,7 +280,7 @@ bool store_session_exposure(const struct store *store, struct random_id session,
 
 bool exposure_may_have_grants(const struct store *store, const struct exposure *exposure, uint32_t limit)
 {
-    struct selection everything;
+    struct exposure_selection everything;
     selection_of_everything(store, limit, &everything);
     const bool may_have = selection_overlaps_window(&everything, exposure->scope, window_of_exposure(store, exposure));
     selection_release(&everything);

@@ -45,12 +45,13 @@ static void release_id(struct store *store, const struct object *owner)
  * released first. */
 static bool free_capacity(struct store *store, struct slice principal)
 {
-    const struct order *idle = &store->points.idle_owners;
-    uint32_t first = order_lower_bound(idle, point_owner_is_before, &(struct object){.value = principal, .due_ms = 0});
+    const struct sorted_list *idle = &store->points.idle_owners;
+    uint32_t first =
+        sorted_list_lower_bound(idle, point_owner_is_before, &(struct object){.value = principal, .due_ms = 0});
     uint32_t end =
-        order_lower_bound(idle, point_owner_is_before, &(struct object){.value = principal, .due_ms = INT64_MAX});
+        sorted_list_lower_bound(idle, point_owner_is_before, &(struct object){.value = principal, .due_ms = INT64_MAX});
     if (end - first >= LIMIT_POINT_OWNERS_PER_PRINCIPAL)
-        release_id(store, point_owner_of(order_at(idle, first)));
+        release_id(store, point_owner_of(sorted_list_at(idle, first)));
     return store->objects.kinds[OBJECT_POINT_OWNER].n < LIMIT_POINT_OWNERS;
 }
 

@@ -67,22 +67,22 @@ static lapse_result charge_report(struct apply *apply, bool is_new, struct stand
 static void change_finding(struct apply *apply, struct slice scan, struct standing_finding *finding)
 {
     struct store *store = apply->store;
-    struct standing_finding kept = {.first_seen_ms = 0};
+    struct standing_finding stored = {.first_seen_ms = 0};
     char name_buf[STANDING_FINDING_LEN + 1];
     const struct slice name = standing_finding_name(scan, finding, name_buf);
     const struct object *was = object_find(&store->objects, OBJECT_STANDING_FINDING, name);
-    CHECK(was == NULL || standing_finding_read(was->value, &kept));
-    finding->first_seen_ms = was != NULL ? kept.first_seen_ms : apply->now_ms;
+    CHECK(was == NULL || standing_finding_read(was->value, &stored));
+    finding->first_seen_ms = was != NULL ? stored.first_seen_ms : apply->now_ms;
     if (finding->gone) {
         if (was != NULL)
             object_remove(&store->objects, &store->sum, OBJECT_STANDING_FINDING, name);
         return;
     }
-    kept = *finding;
-    kept.scan = scan;
+    stored = *finding;
+    stored.scan = scan;
     buf_clear(&store->scratch);
     struct wire_writer writer = wire_writer(&store->scratch);
-    standing_finding_write(&writer, &kept);
+    standing_finding_write(&writer, &stored);
     CHECK(!writer.failed);
     objects_write(store, &(struct object){OBJECT_STANDING_FINDING, name, buf_slice(&store->scratch), 0});
 }
@@ -94,7 +94,7 @@ static struct object scan_object(struct store *store, const struct standing_scan
     standing_scan_write(&writer, scan);
     CHECK(!writer.failed); /* LIMIT_STANDING_REPORT_BYTES leaves space for the fields that the store adds to a scan. */
     return (struct object){OBJECT_STANDING_SCAN, scan->name, buf_slice(&store->scratch),
-                           scan->reported_ms + LIMIT_STANDING_KEPT_MS};
+                           scan->reported_ms + LIMIT_STANDING_RETENTION_MS};
 }
 
 /* Stores the scan without its list of changed findings, and emits an event that contains that list. */
@@ -171,7 +171,7 @@ static const char *check_scan(const struct store *store, const struct object *ob
     return lapse_is_ok(standing_scan_decode(object->value, true, &scan, NULL)) && scan.changes.len == 0 &&
                    slice_equal(object->name, standing_scan_name(scan.reported_by, &scan, name)) &&
                    slice_equal(object->name, scan.name) && object->due_ms > 0 &&
-                   scan.rate_limit_ms <= LIMIT_TIME_MS_MAX + LIMIT_STANDING_KEPT_MS &&
+                   scan.rate_limit_ms <= LIMIT_TIME_MS_MAX + LIMIT_STANDING_RETENTION_MS &&
                    scan.findings == count_with_prefix(store, OBJECT_STANDING_FINDING, scan.name) &&
                    scan.findings <= LIMIT_STANDING_FINDINGS_PER_SCAN
                ? NULL

@@ -45,7 +45,7 @@ static lapse_result check_point(struct apply *apply, const struct point_item *po
             return lapse_fail(
                 apply_error(apply), LAPSE_PERMISSION_DENIED,
                 "grant %.*s is outside this enforcement point's scope; report only access that the point has allowed",
-                SHOWN(use.grant_id));
+                TRUNCATED(use.grant_id));
     }
     /* The batch that an instance sends at shutdown is exempt from the rate limit, because it is sent only once and
      * cannot be postponed. */
@@ -63,7 +63,7 @@ static lapse_result check_point(struct apply *apply, const struct point_item *po
 static void record_use(struct apply *apply, uint32_t slot, struct grant_use use, struct slice point)
 {
     struct store *store = apply->store;
-    struct record *record = record_edit(&store->records, slot);
+    struct grant_record *record = record_edit(&store->records, slot);
     char id[GRANT_ID_TEXT_SIZE];
     int64_t from_ms = (int64_t)u48_get(record->activated_ms);
     int64_t to_ms = min_i64(apply->now_ms, (int64_t)u48_get(record->deadline_ms));

@@ -138,7 +138,7 @@ static void revoke_grant(struct apply *apply, struct bulk_revocation_entry *entr
 {
     uint32_t before = apply->outcome->n_events, below, family[LIMIT_CASCADE];
     const struct transition *transition =
-        transitions_find(COMMAND_REVOKE_MATCHING, store_record(apply->store, slot)->state);
+        transitions_find(COMMAND_BULK_REVOKE, store_record(apply->store, slot)->state);
     transition_end(apply, slot, transition, store_string(apply->store, entry->by),
                    store_string(apply->store, entry->reason));
     if (budget->below > 0)

@@ -224,7 +224,7 @@ lapse_result bulk_revocations_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
     const struct bulk_revocation bulk_revocation = {
-        .filter = command->revoke_matching.filter, .by = command->principal, .reason = command->revoke_matching.reason};
+        .filter = command->bulk_revoke.filter, .by = command->principal, .reason = command->bulk_revoke.reason};
     lapse_result result = apply_permit(apply);
     if (lapse_is_ok(result))
         result = bulk_revocations_check_capacity(apply, &bulk_revocation.filter);
@@ -252,7 +252,7 @@ bool bulk_revocations_end(struct apply *apply, uint32_t slot)
     struct bulk_revocation_entry *entry = &store->bulk_revocations.entries[i];
     apply->barrier.id = entry->id;
     if (taken == slot) {
-        transition_end(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, store_record(store, slot)->state),
+        transition_end(apply, slot, transitions_find(COMMAND_BULK_REVOKE, store_record(store, slot)->state),
                        store_string(store, entry->by), store_string(store, entry->reason));
         entry->grants++;
         update_digest(store, entry);

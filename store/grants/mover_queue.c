@@ -88,7 +88,7 @@ void movers_lost(struct apply *apply, struct slice member)
 void movers_ended(struct apply *apply, uint32_t slot)
 {
     struct store *store = apply->store;
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     for (uint32_t i = 0; i < store->objects.kinds[OBJECT_HELD].n;) {
         const struct slice cause = holds_first_word(object_at(&store->objects, OBJECT_HELD, i)->name);
         if (movers_is_own_hold(cause) &&

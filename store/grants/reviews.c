@@ -46,13 +46,15 @@ static struct object object_of(struct apply *apply, struct review *review)
 static const char *check_review(const struct store *store, const struct object *object)
 {
     struct review review;
-    const char *why = review_decode(object->value, &review);
-    if (why != NULL)
-        return why;
-    bool good = slice_equal(review.name, object->name) && object->due_ms == (review.overdue ? 0 : review.due_ms);
-    good = good && review.verdict == 0 && review.comment.len == 0 && review.closed_by.len == 0 && review.closed_ms == 0;
-    good = good && review.revision > 0 && review.revision <= store->revision && review.opened_ms <= store->time_ms;
-    return good ? NULL : "a review has inconsistent fields";
+    const char *reason = review_decode(object->value, &review);
+    if (reason != NULL)
+        return reason;
+    bool is_valid = slice_equal(review.name, object->name) && object->due_ms == (review.overdue ? 0 : review.due_ms);
+    is_valid = is_valid && review.verdict == 0 && review.comment.len == 0 && review.closed_by.len == 0 &&
+               review.closed_ms == 0;
+    is_valid =
+        is_valid && review.revision > 0 && review.revision <= store->revision && review.opened_ms <= store->time_ms;
+    return is_valid ? NULL : "a review has inconsistent fields";
 }
 
 /* Joins the approvers' names with spaces. `text` must have capacity for all of them. */
@@ -133,10 +135,11 @@ static lapse_result check_reviewer(struct apply *apply, const struct review *rev
     if (is_involved(apply->store, review, caller))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "the requester, subject or approver of a grant cannot review it; ask another approver%s%.*s",
-                          review->reviewers.len > 0 ? ", one of " : "", SHOWN(review->reviewers));
+                          review->reviewers.len > 0 ? ", one of " : "", TRUNCATED(review->reviewers));
     if (!principal_is_in_any(review->reviewers, &reviewer))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "only these reviewers may close the review: %.*s; ask one of them", SHOWN(review->reviewers));
+                          "only these reviewers may close the review: %.*s; ask one of them",
+                          TRUNCATED(review->reviewers));
     return lapse_ok();
 }
 

@@ -13,7 +13,7 @@
 static const char parent_ended[] = "parent ended";
 
 /* Writes the state, the revision, and the times that belong to this step. */
-static void write_step(struct record *record, enum grant_state next, uint64_t revision, int64_t now_ms)
+static void write_step(struct grant_record *record, enum grant_state next, uint64_t revision, int64_t now_ms)
 {
     struct u48 now = u48_of((uint64_t)now_ms), at = u48_of(revision);
     if (next == GRANT_PENDING && record->state == GRANT_NONE) {
@@ -34,7 +34,7 @@ static void write_step(struct record *record, enum grant_state next, uint64_t re
 static void move_grant(struct apply *apply, uint32_t slot, const struct transition *transition, bool stays)
 {
     struct store *store = apply->store;
-    struct record *record = record_edit(&store->records, slot);
+    struct grant_record *record = record_edit(&store->records, slot);
     enum grant_state before = (enum grant_state)record->state, next = (enum grant_state)transition->next;
     CHECK(!grant_state_is_ended(before));
     events_next_revision(store);
@@ -86,9 +86,9 @@ void transition_activate(struct apply *apply, uint32_t slot)
         reviews_open(apply, slot);
 }
 
-struct record *transition_edit(struct apply *apply, uint32_t slot)
+struct grant_record *transition_edit(struct apply *apply, uint32_t slot)
 {
-    struct record *record = record_edit(&apply->store->records, slot);
+    struct grant_record *record = record_edit(&apply->store->records, slot);
     digest_sub(&apply->store->sum, digest_grant_numbers(record));
     return record;
 }

@@ -18,7 +18,7 @@ void transition_pass(struct apply *apply, uint32_t slot, const struct transition
 void transition_activate(struct apply *apply, uint32_t slot);
 /* Returns the grant's record for modification. The hash of its numeric fields is missing from the store's digest until
  * transition_move(). */
-struct record *transition_edit(struct apply *apply, uint32_t slot);
+struct grant_record *transition_edit(struct apply *apply, uint32_t slot);
 /* Moves the grant to a final state and records the actor and the reason. `by` is empty if the grant has expired. The
  * grant's children are terminated later, by transition_cascade() or by the command ADVANCE. */
 void transition_end(struct apply *apply, uint32_t slot, const struct transition *transition, struct slice by,

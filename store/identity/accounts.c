@@ -86,7 +86,7 @@ static lapse_result check_capacity(struct apply *apply, struct slice person)
         return lapse_fail(
             apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
             "%.*s has reached the limit of %u accounts; an operator can remove unused ones (lapse account remove)",
-            SHOWN(person), LIMIT_ACCOUNTS_PER_PERSON);
+            TRUNCATED(person), LIMIT_ACCOUNTS_PER_PERSON);
     if (apply->store->objects.kinds[OBJECT_ACCOUNT].n < LIMIT_ACCOUNTS)
         return lapse_ok();
     return lapse_fail(
@@ -107,19 +107,20 @@ static lapse_result check_share(struct apply *apply, struct slice issuer)
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                       "cannot create the account: the quota of %u accounts for issuer %.*s is used up. An operator can "
                       "remove unused ones (lapse account remove)",
-                      n, SHOWN(issuer));
+                      n, TRUNCATED(issuer));
 }
 
 static lapse_result identify_new(struct apply *apply, const struct login *login, struct account *account)
 {
-    const char *why = is_name_in_use(apply->store, login->subject) ? "is already in use"
-                      : text_imitates(login->subject)              ? "can be mistaken for another name"
-                                                                   : NULL;
-    if (why != NULL)
+    const char *reason = is_name_in_use(apply->store, login->subject) ? "is already in use"
+                         : text_imitates(login->subject)              ? "can be mistaken for another name"
+                                                                      : NULL;
+    if (reason != NULL)
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "the name %.*s %s. If it is yours, ask an operator to run `lapse account add`, or run `lapse "
                           "login --with-certificate`; your account at %.*s is %.*s",
-                          SHOWN(login->subject), why, SHOWN(login->issuer), SHOWN(login->issuer_subject));
+                          TRUNCATED(login->subject), reason, TRUNCATED(login->issuer),
+                          TRUNCATED(login->issuer_subject));
     *account = (struct account){.person = login->subject, .origin = ACCOUNT_FIRST_LOGIN, .bound_by = login->subject};
     return check_share(apply, login->issuer);
 }
@@ -133,7 +134,7 @@ lapse_result accounts_identify(struct apply *apply, const struct login *login, s
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "your account ID at %.*s equals the sub claim of another account; ask an operator to check "
                           "person.id in the issuer's configuration",
-                          SHOWN(login->issuer));
+                          TRUNCATED(login->issuer));
     if (object == NULL)
         return known ? lapse_ok() : identify_new(apply, login, account);
     expected = accounts_read(object);
@@ -141,7 +142,7 @@ lapse_result accounts_identify(struct apply *apply, const struct login *login, s
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "this account belongs to %.*s, but your certificate is for %.*s; log in with another "
                           "account, or ask an operator (lapse account)",
-                          SHOWN(account->person), SHOWN(expected.person));
+                          TRUNCATED(account->person), TRUNCATED(expected.person));
     if (!known)
         *account =
             (struct account){.person = expected.person, .origin = ACCOUNT_BY_CERTIFICATE, .bound_by = expected.person};
@@ -273,10 +274,11 @@ static lapse_result check_names(struct apply *apply, const struct account *accou
     if (!slice_equal(person, account->person))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "%.*s is an additional name of %.*s; specify the primary name instead",
-                          SHOWN(account->person), SHOWN(person));
+                          TRUNCATED(account->person), TRUNCATED(person));
     if (account_is_certificate(account) && accounts_index_next(apply->store, account->id, NULL) != NULL)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "%.*s has accounts of their own (lapse account list); remove them first", SHOWN(account->id));
+                          "%.*s has accounts of their own (lapse account list); remove them first",
+                          TRUNCATED(account->id));
     if (!account_is_certificate(account))
         return lapse_ok();
     /* Reject linking two names if either is locked. The lock would extend to the other name without a confirmation from
@@ -293,7 +295,7 @@ static lapse_result check_added(struct apply *apply, const struct account *accou
         return result;
     if (!account_is_certificate(account) && object_find(&apply->store->objects, OBJECT_ISSUER, account->issuer) == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "issuer %.*s not found; see `lapse issuer list`",
-                          SHOWN(account->issuer));
+                          TRUNCATED(account->issuer));
     if (object == NULL) {
         result = leavers_permit_account(apply, account->issuer, account->id);
         return lapse_is_ok(result) ? check_capacity(apply, account->person) : result;
@@ -301,10 +303,10 @@ static lapse_result check_added(struct apply *apply, const struct account *accou
     struct slice person = accounts_read(object).person;
     if (slice_equal(person, account->person))
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this account already belongs to %.*s",
-                          SHOWN(person));
+                          TRUNCATED(person));
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                       "this account belongs to %.*s; if that is wrong, remove it first (lapse account remove)",
-                      SHOWN(person));
+                      TRUNCATED(person));
 }
 
 static lapse_result add_by_operator(struct apply *apply, struct account *account)
@@ -332,7 +334,7 @@ static lapse_result check_expected(struct apply *apply, const struct account *ac
     if (!slice_equal(account->person, command->principal))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "only a caller with the certificate of %.*s may link an account to that user",
-                          SHOWN(account->person));
+                          TRUNCATED(account->person));
     if (command->login.len > 0)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "this is a login's certificate, but the operation requires a certificate that the cluster's "
@@ -404,12 +406,12 @@ lapse_result accounts_permit_apart(struct apply *apply, struct slice person)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "%.*s is disabled, and this change would restore access for their certificate name %.*s; "
                           "offboard the user first (lapse offboard)",
-                          SHOWN(person), SHOWN(name));
+                          TRUNCATED(person), TRUNCATED(name));
     if (!accounts_same(apply->store, apply->command->principal, person))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                       "%.*s and %.*s are both your own names, which you cannot separate; ask another operator",
-                      SHOWN(person), SHOWN(name));
+                      TRUNCATED(person), TRUNCATED(name));
 }
 
 /* Callers cannot remove the account that they are logged in with. Such a caller could not log in again, and if the

@@ -55,12 +55,12 @@ static lapse_result check_accounts(struct apply *apply, const struct object *was
         result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                             "users have accounts at %.*s, so this issuer cannot be replaced; add the new provider "
                             "under a name of its own, then run `lapse account move`",
-                            SHOWN(before->url));
+                            TRUNCATED(before->url));
     else if (issuer_id_claim(before).len > 0 && !slice_equal(issuer_id_claim(before), issuer_id_claim(issuer)))
         result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                             "cannot change person.id, because the claim %.*s identifies existing accounts; keep it, or "
                             "add another issuer and run `lapse account move`",
-                            SHOWN(before->person.id));
+                            TRUNCATED(before->person.id));
     issuer_free(before);
     return result;
 }
@@ -119,21 +119,21 @@ static lapse_result remove_one(struct apply *apply)
     struct object last;
     if (was == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "issuer %.*s not found; see `lapse issuer list`",
-                          SHOWN(command->remove_issuer.name));
+                          TRUNCATED(command->remove_issuer.name));
     if (accounts_by(apply->store, command->remove_issuer.name))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "issuer %.*s still has accounts; move them to another issuer (lapse account move), or remove "
                           "them with it (lapse issuer remove --accounts)",
-                          SHOWN(command->remove_issuer.name));
+                          TRUNCATED(command->remove_issuer.name));
     if (scim_clients_of(apply->store, command->remove_issuer.name))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "issuer %.*s still has a SCIM client; remove it first (lapse scim remove)",
-                          SHOWN(command->remove_issuer.name));
+                          TRUNCATED(command->remove_issuer.name));
     if (logins_by(apply->store, command->remove_issuer.name))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "users or workloads are logged in through issuer %.*s; log them out first (lapse logout "
                           "--issuer), or wait until their logins expire",
-                          SHOWN(command->remove_issuer.name));
+                          TRUNCATED(command->remove_issuer.name));
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
     lapse_result result = issuer_decode(was->value, &issuer, apply_error(apply));
@@ -155,11 +155,11 @@ static const char *check_issuer(const struct store *store, const struct object *
     struct issuer *issuer;
     if (!lapse_is_ok(issuer_decode(object->value, &issuer, NULL)))
         return "invalid issuer";
-    bool good = slice_equal(issuer->name, object->name) && object->due_ms == 0 && issuer->removed.len == 0 &&
-                issuer->version > 0 && issuer->version == issuer->revision && issuer->revision <= store->revision &&
-                issuer->applied_by.len > 0 && issuer->applied_ms <= store->time_ms;
+    bool is_valid = slice_equal(issuer->name, object->name) && object->due_ms == 0 && issuer->removed.len == 0 &&
+                    issuer->version > 0 && issuer->version == issuer->revision && issuer->revision <= store->revision &&
+                    issuer->applied_by.len > 0 && issuer->applied_ms <= store->time_ms;
     issuer_free(issuer);
-    return good ? NULL : "an issuer has inconsistent fields";
+    return is_valid ? NULL : "an issuer has inconsistent fields";
 }
 
 const struct object_module issuer_module = {.check = check_issuer};

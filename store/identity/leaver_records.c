@@ -117,13 +117,13 @@ void leavers_put(struct apply *apply, enum store_event_type type, struct leaver 
     locks_update_leaver(apply, leaver->person);
 }
 
-void leavers_remove(struct apply *apply, const struct object *object, struct slice why)
+void leavers_remove(struct apply *apply, const struct object *object, struct slice reason)
 {
     struct leaver leaver = leavers_read(object);
     char buf[LIMIT_PRINCIPAL + 1];
     const struct slice person = copy_person(apply->store, object->name, buf);
     forget_key(apply->store, object->name);
-    leaver.reason = why;
+    leaver.reason = reason;
     const struct object last = encode_leaver(apply, &leaver);
     objects_delete(apply, STORE_EVENT_ENABLED, OBJECT_LEAVER, object->name, &last);
     locks_update_leaver(apply, person);

@@ -17,9 +17,9 @@ lapse_result leavers_permit_login(struct apply *apply, const struct login *login
 /* Stores the leaver, and updates its index entry and the person's lock. Emits an event unless `type` is 0. `leaver`
  * then borrows from the stored object. */
 void leavers_put(struct apply *apply, enum store_event_type type, struct leaver *leaver);
-/* Removes a leaver and its index entry, emits the event with the reason `why`, and updates the person's lock. The
+/* Removes a leaver and its index entry, emits the event with the reason `reason`, and updates the person's lock. The
  * caller must first remove the leaver from any pending mass revocation (hold). */
-void leavers_remove(struct apply *apply, const struct object *object, struct slice why);
+void leavers_remove(struct apply *apply, const struct object *object, struct slice reason);
 /* Removes the leavers of a person who is logging in after being enabled again. */
 void leavers_return(struct apply *apply, struct slice person);
 

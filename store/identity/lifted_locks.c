@@ -6,7 +6,7 @@
 #include "store/lookup/lock_lookup.h"
 
 /* The longest time for which a point that has missed a lock can keep a session. */
-#define KEPT_MS ((int64_t)LIMIT_LEASE_MS_MAX + LIMIT_MAX_STALE_MS)
+#define RETENTION_MS ((int64_t)LIMIT_LEASE_MS_MAX + LIMIT_MAX_STALE_MS)
 /* The name of the record that represents the evicted locks. It sorts after the names of all other locks, so that a
  * point's snapshot cannot miss a lock that is evicted between two of its slices. */
 #define EVICTED_NAME slice_str("widened:*")
@@ -32,8 +32,8 @@ static void write_lifted_lock(struct apply *apply, struct lock lock)
         lock.lifted = slice_str("lifted");
     buf_clear(&store->scratch);
     CHECK(lapse_is_ok(lock_encode(&lock, &store->scratch)));
-    objects_write(store,
-                  &(struct object){OBJECT_LIFTED_LOCK, lock.name, buf_slice(&store->scratch), apply->now_ms + KEPT_MS});
+    objects_write(store, &(struct object){OBJECT_LIFTED_LOCK, lock.name, buf_slice(&store->scratch),
+                                          apply->now_ms + RETENTION_MS});
 }
 
 /* Replaces the lock that was lifted first with a lock on all resources. That lock affects only the points that were

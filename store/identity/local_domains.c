@@ -57,7 +57,7 @@ static void search_grants(struct search *search)
     const struct store *store = search->store;
     search->seen = mem_calloc((size_t)store->strings.n_chunks * STRING_CHUNK_UNITS / 8 + 1, 1);
     for (uint32_t slot = 1; slot < store->records.n_items && !is_found(search); slot++) {
-        const struct record *record = store_record(store, slot);
+        const struct grant_record *record = store_record(store, slot);
         if (record->state == GRANT_NONE)
             continue;
         match_string(search, record->subject);

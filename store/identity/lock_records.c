@@ -78,22 +78,22 @@ void locks_update_names(struct apply *apply, struct slice principal)
 void locks_put_login(struct apply *apply, const struct login *login)
 {
     char hex[2 * LOGIN_KEY_BYTES + 1];
-    struct slice why = command_get_reason(apply->command);
+    struct slice reason = command_get_reason(apply->command);
     const char *otherwise =
         apply->command->type == COMMAND_LOG_IN ? "its token was presented with a new key" : "logged out";
     slice_to_hex(login->key, hex);
     locks_put(apply, &(struct lock){.kind = LOCK_LOGIN,
                                     .target = slice_str(hex),
-                                    .reason = why.len > 0 ? why : slice_str(otherwise),
-                                    .until_ms = login_kept_until(login),
+                                    .reason = reason.len > 0 ? reason : slice_str(otherwise),
+                                    .until_ms = login_retained_until(login),
                                     .subject = login->subject});
 }
 
-void locks_lift(struct apply *apply, const struct object *object, struct slice why)
+void locks_lift(struct apply *apply, const struct object *object, struct slice reason)
 {
     struct store *store = apply->store;
     struct lock lock = locks_read(object);
-    lock.lifted = why;
+    lock.lifted = reason;
     lifted_locks_keep(apply, lock);
     buf_clear(&store->scratch);
     lapse_result encoded = lock_encode(&lock, &store->scratch);

@@ -15,8 +15,8 @@ void locks_put(struct apply *apply, const struct lock *requested);
 void locks_update_names(struct apply *apply, struct slice principal);
 /* Terminates a live login by locking its key until the login expires. */
 void locks_put_login(struct apply *apply, const struct login *login);
-/* Removes a lock. `why` appears in the event. */
-void locks_lift(struct apply *apply, const struct object *object, struct slice why);
+/* Removes a lock. `reason` appears in the event. */
+void locks_lift(struct apply *apply, const struct object *object, struct slice reason);
 /* Adds or removes the lock "leaver:PERSON", so that it exists exactly while the person is disabled. The store itself
  * checks the leaver objects, but enforcement points and watchers rely on this lock. Call this function after one of the
  * person's leaver objects has changed. */

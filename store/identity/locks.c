@@ -285,17 +285,17 @@ static const char *check_lock(const struct store *store, const struct object *ob
     char name[LOCK_NAME_SIZE];
     if (!lapse_is_ok(lock_decode(object->value, &lock, NULL)) || !is_canonical(&lock, object->value))
         return "invalid lock";
-    bool good = slice_equal(object->name, locks_format_name(&lock, name)) && slice_equal(object->name, lock.name) &&
-                object->due_ms == lock.until_ms && lock.until_ms >= 0 && lock.lifted.len == 0 &&
-                lapse_is_ok(reason_validate(lock.reason, NULL)) &&
-                lapse_is_ok(principal_validate(lock.locked_by, "locked_by", NULL));
-    good = good && lock.locked_ms <= store->time_ms && lock.revision > 0 && lock.revision <= store->revision &&
-           (!lock.offboarded || (lock.kind == LOCK_SUBJECT && lock.until_ms == 0)) &&
-           (lock.kind == LOCK_LOGIN) == (lock.subject.len > 0) && (lock.kind != LOCK_LOGIN || lock.until_ms > 0) &&
-           (lock.kind == LOCK_SUBJECT || lock.n_other_names == 0);
-    for (uint32_t i = 0; i < lock.n_other_names && good; i++)
-        good = lapse_is_ok(principal_validate(lock.other_names[i], "other_names", NULL));
-    return good ? NULL : "a lock has inconsistent fields";
+    bool is_valid = slice_equal(object->name, locks_format_name(&lock, name)) && slice_equal(object->name, lock.name) &&
+                    object->due_ms == lock.until_ms && lock.until_ms >= 0 && lock.lifted.len == 0 &&
+                    lapse_is_ok(reason_validate(lock.reason, NULL)) &&
+                    lapse_is_ok(principal_validate(lock.locked_by, "locked_by", NULL));
+    is_valid = is_valid && lock.locked_ms <= store->time_ms && lock.revision > 0 && lock.revision <= store->revision &&
+               (!lock.offboarded || (lock.kind == LOCK_SUBJECT && lock.until_ms == 0)) &&
+               (lock.kind == LOCK_LOGIN) == (lock.subject.len > 0) && (lock.kind != LOCK_LOGIN || lock.until_ms > 0) &&
+               (lock.kind == LOCK_SUBJECT || lock.n_other_names == 0);
+    for (uint32_t i = 0; i < lock.n_other_names && is_valid; i++)
+        is_valid = lapse_is_ok(principal_validate(lock.other_names[i], "other_names", NULL));
+    return is_valid ? NULL : "a lock has inconsistent fields";
 }
 
 const struct object_module lock_module = {.check = check_lock, .due = expire_lock};

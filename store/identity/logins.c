@@ -17,7 +17,7 @@
 #include "store/lookup/groups.h"
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/login_lookup.h"
-#include "store/lookup/login_shares.h"
+#include "store/lookup/login_quotas.h"
 #include "store/lookup/object_orders.h"
 #include "store/lookup/permissions.h"
 
@@ -48,10 +48,10 @@ static lapse_result free_name(struct apply *apply)
     struct login login;
     if (accounts_remove_all(apply, name, false) == 0)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "no account has logged in as %.*s, so the name is already free", SHOWN(name));
+                          "no account has logged in as %.*s, so the name is already free", TRUNCATED(name));
     if (store_login(apply->store, name, (struct slice){0}, &login))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "%.*s is logged in; log them out first",
-                          SHOWN(name));
+                          TRUNCATED(name));
     lapse_result result = accounts_permit_apart(apply, name);
     if (apply_acts(apply, result))
         (void)accounts_remove_all(apply, name, true);
@@ -74,21 +74,21 @@ static lapse_result check_token(struct apply *apply, const struct login *login)
 static lapse_result check_others(struct apply *apply, const struct login *login)
 {
     struct login other;
-    uint32_t n = 0, kept = 0,
+    uint32_t n = 0, retained = 0,
              most = principal_is_person(login->subject) ? LIMIT_LOGINS_PER_PERSON : LIMIT_LOGINS_PER_WORKLOAD;
-    if (login_shares_is_below(apply->store, login->subject, most, LIMIT_LOGINS_ENDED * most))
-        return login_shares_check(apply->store, login, apply_error(apply));
+    if (login_quotas_is_below(apply->store, login->subject, most, LIMIT_LOGINS_ENDED * most))
+        return login_quotas_check(apply->store, login, apply_error(apply));
     for (uint32_t i = logins_first(apply->store, login->subject); logins_at(apply->store, i, login->subject, &other);
          i++) {
-        kept++;
+        retained++;
         n += logins_is_live(apply->store, &other);
     }
-    if (n < most && kept < LIMIT_LOGINS_ENDED * most)
-        return login_shares_check(apply->store, login, apply_error(apply));
+    if (n < most && retained < LIMIT_LOGINS_ENDED * most)
+        return login_quotas_check(apply->store, login, apply_error(apply));
     return lapse_fail(
         apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
         "too many logins: %u for %.*s and %u in the cluster (the limits are %u and %u); wait for a login to expire", n,
-        SHOWN(login->subject), apply->store->objects.kinds[OBJECT_LOGIN].n, most, LIMIT_LOGINS);
+        TRUNCATED(login->subject), apply->store->objects.kinds[OBJECT_LOGIN].n, most, LIMIT_LOGINS);
 }
 
 static lapse_result check_login(struct apply *apply, const struct login *login)
@@ -96,8 +96,8 @@ static lapse_result check_login(struct apply *apply, const struct login *login)
     const struct store *store = apply->store;
     if (object_find(&store->objects, OBJECT_ISSUER, login->issuer) == NULL)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "issuer %.*s was removed; check the list of issuers", SHOWN(login->issuer));
-    if (login->until_ms <= apply->now_ms || login_kept_until(login) > apply->now_ms + LIMIT_LOGIN_MS_MAX)
+                          "issuer %.*s was removed; check the list of issuers", TRUNCATED(login->issuer));
+    if (login->until_ms <= apply->now_ms || login_retained_until(login) > apply->now_ms + LIMIT_LOGIN_MS_MAX)
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
                           "a login and a workload's token must expire within the next %lld days",
                           (long long)(LIMIT_LOGIN_MS_MAX / 86400000));
@@ -198,7 +198,7 @@ static lapse_result log_out(struct apply *apply)
     const struct login_filter which = {.subject = subject, .name = command->log_out.name};
     if (subject.len == 0 || subject.len > LIMIT_PRINCIPAL || logins_end_matching(apply, &which, false) == 0)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "%.*s is not logged in; see `lapse logins`",
-                          SHOWN(subject));
+                          TRUNCATED(subject));
     if (!apply_acts(apply, result))
         return result;
     logins_end_with_barrier(apply, &which);
@@ -228,7 +228,7 @@ static const char *check_login_object(const struct store *store, const struct ob
     struct login login;
     if (!lapse_is_ok(login_decode(object->value, true, &login, NULL)) || !slice_equal(login.name, object->name))
         return "invalid login";
-    bool is_due = object->due_ms == login.until_ms || object->due_ms == login_kept_until(&login);
+    bool is_due = object->due_ms == login.until_ms || object->due_ms == login_retained_until(&login);
     return is_due && login.revision <= store->revision && login.confirmed_ms <= store->time_ms
                ? NULL
                : "a login has inconsistent fields";
@@ -237,13 +237,13 @@ static const char *check_login_object(const struct store *store, const struct ob
 static void expire_login(struct apply *apply, const struct object *object)
 {
     struct login login = logins_read(object);
-    int64_t kept_until_ms = login_kept_until(&login);
+    int64_t kept_until_ms = login_retained_until(&login);
     if (kept_until_ms == login.until_ms)
         objects_delete(apply, STORE_EVENT_LOGIN_ENDED, OBJECT_LOGIN, object->name, NULL);
     else if (object->due_ms == login.until_ms)
         logins_put(apply, STORE_EVENT_LOGIN_ENDED, &login, kept_until_ms);
     else { /* The login's LOGIN_ENDED event has already been emitted. */
-        login_shares_remove(apply->store, object);
+        login_quotas_remove(apply->store, object);
         object_orders_remove_login(apply->store, object);
         object_remove(&apply->store->objects, &apply->store->sum, OBJECT_LOGIN, object->name);
     }

@@ -43,7 +43,7 @@ static lapse_result check_present(struct apply *apply, struct slice person)
     if (locks_of_principal(apply->store, person, apply->now_ms) == NULL)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                      "the responsible person %.*s is locked or disabled; ask an operator", SHOWN(person));
+                      "the responsible person %.*s is locked or disabled; ask an operator", TRUNCATED(person));
 }
 
 lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint32_t parent)
@@ -58,10 +58,10 @@ lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint3
         by_login = login.responsible;
     } else if (apply->token_slot != 0) {
         /* Use the claims of the grant whose token was presented, because that grant's requester holds the token. */
-        struct grant shown;
-        slot_read_shared(store, apply->token_slot, &shown);
-        memcpy(terms->claims, shown.claims, shown.n_claims * sizeof shown.claims[0]);
-        terms->n_claims = shown.n_claims;
+        struct grant visible;
+        slot_read_shared(store, apply->token_slot, &visible);
+        memcpy(terms->claims, visible.claims, visible.n_claims * sizeof visible.claims[0]);
+        terms->n_claims = visible.n_claims;
     }
 
     policy_propose_responsible(terms, requester, find_inherited(apply, terms, parent), by_login);
@@ -74,7 +74,7 @@ lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint3
     if (requested.len > 0 && !accounts_same(store, requested, terms->responsible))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "the responsible person is %.*s, and the request cannot name another user; omit responsible",
-                          SHOWN(terms->responsible));
+                          TRUNCATED(terms->responsible));
     /* The login's responsible person must not be locked, even if the grant inherits a different responsible person. */
     return check_present(apply, by_login);
 }
@@ -109,7 +109,7 @@ lapse_result responsible_check(struct apply *apply, const struct grant *terms)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "the responsible person %.*s is unknown or has no role; that user must log in, or an "
                           "operator must assign them a role",
-                          SHOWN(terms->responsible));
+                          TRUNCATED(terms->responsible));
     return result;
 }
 

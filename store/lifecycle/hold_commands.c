@@ -31,7 +31,7 @@ lapse_result holds_apply(struct apply *apply)
         return lapse_fail(
             apply_error(apply), LAPSE_NOT_FOUND,
             "hold %.*s not found; the held revocation may already be resolved. See `lapse lifecycle show`",
-            SHOWN(command_get_name(command)));
+            TRUNCATED(command_get_name(command)));
     if (confirms && command->confirm_hold.max_people > 0 && hold.people > command->confirm_hold.max_people)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "this held revocation now lists %u users, not %u; review them again (lapse lifecycle show)",
@@ -58,10 +58,10 @@ lapse_result holds_apply(struct apply *apply)
 static const char *check_hold(const struct store *store, const struct object *object)
 {
     struct hold hold = {0};
-    bool good = hold_read(object->value, &hold) && hold.name.len > 0 && slice_equal(hold.name, object->name) &&
-                slice_equal(holds_first_word(hold.name), hold.name) && object->due_ms == 0 && hold.kind > 0 &&
-                (size_t)hold.kind < ARRAY_LEN(modules) && hold.people > 0 && hold.revision <= store->revision;
-    return good ? NULL : "invalid hold";
+    bool is_valid = hold_read(object->value, &hold) && hold.name.len > 0 && slice_equal(hold.name, object->name) &&
+                    slice_equal(holds_first_word(hold.name), hold.name) && object->due_ms == 0 && hold.kind > 0 &&
+                    (size_t)hold.kind < ARRAY_LEN(modules) && hold.people > 0 && hold.revision <= store->revision;
+    return is_valid ? NULL : "invalid hold";
 }
 
 const struct object_module hold_module = {.check = check_hold};

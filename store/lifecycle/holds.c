@@ -82,10 +82,10 @@ static const char *check_person(const struct store *store, const struct object *
     char name[LIMIT_OBJECT_NAME];
     const struct slice hold = holds_first_word(object->name);
     (void)store;
-    bool good = held_person_read(object->value, &person) && hold.len > 0 && hold.len <= LIMIT_HOLD_NAME &&
-                person.person.len > 0 && slice_equal(holds_join(hold, person.person, name), object->name) &&
-                slice_equal(person.name, object->name);
-    return good ? NULL : "invalid user in a hold";
+    bool is_valid = held_person_read(object->value, &person) && hold.len > 0 && hold.len <= LIMIT_HOLD_NAME &&
+                    person.person.len > 0 && slice_equal(holds_join(hold, person.person, name), object->name) &&
+                    slice_equal(person.name, object->name);
+    return is_valid ? NULL : "invalid user in a hold";
 }
 
 static void person_due(struct apply *apply, const struct object *object)

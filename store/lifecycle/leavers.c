@@ -117,12 +117,12 @@ static void leave_hold(struct apply *apply, const struct leaver *leaver)
     holds_update(apply, HOLD_LEAVERS, slice_str(name_buf), (struct slice){0});
 }
 
-static void remove_one(struct apply *apply, const struct object *object, struct slice why)
+static void remove_one(struct apply *apply, const struct object *object, struct slice reason)
 {
     const struct leaver leaver = leavers_read(object);
     if (leaver.state == LEAVER_HELD)
         leave_hold(apply, &leaver);
-    leavers_remove(apply, object, why);
+    leavers_remove(apply, object, reason);
 }
 
 /* --- Disabling ---------------------------------------------------------------------------------------------------- */
@@ -178,9 +178,9 @@ static void disable_leaver(struct apply *apply, struct leaver *leaver)
     const struct slice person = person_of(store, leaver->name);
     leaver->person = person.len > 0 ? person : leaver->person;
     if (leaver->person.len > 0 && is_last_operator(apply, leaver->person)) {
-        bool is_news = leaver->state != LEAVER_LAST_OPERATOR;
+        bool is_new = leaver->state != LEAVER_LAST_OPERATOR;
         leaver->state = LEAVER_LAST_OPERATOR;
-        leavers_put(apply, is_news ? STORE_EVENT_NOT_DISABLED : 0, leaver);
+        leavers_put(apply, is_new ? STORE_EVENT_NOT_DISABLED : 0, leaver);
         return;
     }
     leaver->state = LEAVER_DISABLED;
@@ -232,7 +232,7 @@ static void put_on_hold(struct apply *apply, struct leaver *leaver)
                      0);
     const uint32_t limit = store_lifecycle(apply->store).leavers_max;
     (void)snprintf(reason, sizeof reason, "SCIM client %.*s tried to disable more than %u user%s within an hour",
-                   SHOWN(leaver->scim_client), limit, limit == 1 ? "" : "s");
+                   TRUNCATED(leaver->scim_client), limit, limit == 1 ? "" : "s");
     holds_update(apply, HOLD_LEAVERS, slice_str(name), slice_str(reason));
 }
 
@@ -462,17 +462,17 @@ static const char *check_leaver(const struct store *store, const struct object *
 {
     struct leaver leaver = {0};
     char name[ACCOUNT_NAME_SIZE];
-    bool good = leaver_read(object->value, &leaver) && leaver.state != 0 && leaver.id.len > 0 &&
-                lapse_is_ok(object_name_validate(leaver.issuer, "issuer", NULL)) &&
-                lapse_is_ok(object_name_validate(leaver.scim_client, "sender", NULL)) &&
-                slice_equal(object->name, account_name(leaver.issuer, leaver.id, name)) &&
-                slice_equal(object->name, leaver.name) && leaver.external_name.len <= LIMIT_SCIM_NAME &&
-                leaver.reason.len == 0 && leaver.revision <= store->revision;
-    if (good && leaver.person.len == 0)
-        good = leaver.state == LEAVER_DISABLED && object->due_ms == 0;
-    else if (good)
-        good = lapse_is_ok(principal_validate(leaver.person, "person", NULL));
-    return good ? NULL : "invalid leaver";
+    bool is_valid = leaver_read(object->value, &leaver) && leaver.state != 0 && leaver.id.len > 0 &&
+                    lapse_is_ok(object_name_validate(leaver.issuer, "issuer", NULL)) &&
+                    lapse_is_ok(object_name_validate(leaver.scim_client, "sender", NULL)) &&
+                    slice_equal(object->name, account_name(leaver.issuer, leaver.id, name)) &&
+                    slice_equal(object->name, leaver.name) && leaver.external_name.len <= LIMIT_SCIM_NAME &&
+                    leaver.reason.len == 0 && leaver.revision <= store->revision;
+    if (is_valid && leaver.person.len == 0)
+        is_valid = leaver.state == LEAVER_DISABLED && object->due_ms == 0;
+    else if (is_valid)
+        is_valid = lapse_is_ok(principal_validate(leaver.person, "person", NULL));
+    return is_valid ? NULL : "invalid leaver";
 }
 
 static void leaver_due(struct apply *apply, const struct object *object)

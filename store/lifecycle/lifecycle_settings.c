@@ -13,10 +13,10 @@ static lapse_result decode_settings(struct slice bytes, struct lifecycle_setting
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "settings: invalid lapse.v1.LifecycleSettings; no number may be negative");
     if (settings->movers_max > LIMIT_MOVERS_MAX || settings->leavers_max > LIMIT_LEAVERS_MAX ||
-        settings->leavers_kept_ms > LIMIT_LEAVERS_KEPT_MS_MAX)
+        settings->leavers_kept_ms > LIMIT_LEAVERS_RETENTION_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE,
                           "settings: the limits are %u movers, %u leavers, and a retention of %lld days for leavers",
-                          LIMIT_MOVERS_MAX, LIMIT_LEAVERS_MAX, (long long)(LIMIT_LEAVERS_KEPT_MS_MAX / 86400000));
+                          LIMIT_MOVERS_MAX, LIMIT_LEAVERS_MAX, (long long)(LIMIT_LEAVERS_RETENTION_MS_MAX / 86400000));
     return lapse_ok();
 }
 
@@ -56,7 +56,7 @@ lapse_result lifecycle_apply(struct apply *apply)
 const char *lifecycle_check(const struct store *store, struct slice value)
 {
     struct lifecycle_settings settings;
-    bool good = lapse_is_ok(decode_settings(value, &settings, NULL)) && settings.movers_max > 0 &&
-                settings.leavers_max > 0 && settings.leavers_kept_ms > 0 && settings.revision <= store->revision;
-    return good ? NULL : "invalid lifecycle settings";
+    bool is_valid = lapse_is_ok(decode_settings(value, &settings, NULL)) && settings.movers_max > 0 &&
+                    settings.leavers_max > 0 && settings.leavers_kept_ms > 0 && settings.revision <= store->revision;
+    return is_valid ? NULL : "invalid lifecycle settings";
 }

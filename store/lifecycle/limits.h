@@ -12,7 +12,7 @@
  * operator's confirmation. */
 #define LIMIT_LEAVERS_MAX LIMIT_ACCOUNTS
 /* Highest value of the lifecycle setting for how long a disabled person keeps roles and eligibility. */
-#define LIMIT_LEAVERS_KEPT_MS_MAX (366LL * 24 * 3600 * 1000)
+#define LIMIT_LEAVERS_RETENTION_MS_MAX (366LL * 24 * 3600 * 1000)
 /* Time window in which movers who lost access are counted, to decide whether further revocations need an operator's
  * confirmation. */
 #define LIMIT_MOVERS_WINDOW_MS (3600LL * 1000)

@@ -63,7 +63,7 @@ struct run {
     uint32_t events_max;    /* Limit on the command's number of events. */
     size_t event_bytes_max; /* Limit on their size. */
     uint32_t barriers;      /* Number of barriers opened so far. */
-    uint32_t judged;        /* Number of grants evaluated so far. */
+    uint32_t n_evaluated;   /* Number of grants evaluated so far. */
     struct basis_cost cost;
 };
 
@@ -99,7 +99,7 @@ static void revoke_confirmed(struct apply *apply, uint32_t slot, const struct gr
     uint32_t below[LIMIT_CASCADE], n = parent_index_live_below(apply->store, slot, below);
     confirmed->grants += 1 + n;
     apply->barrier.id = confirmed->revision;
-    transition_end(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, (int)grant->state), confirmed->by, reason);
+    transition_end(apply, slot, transitions_find(COMMAND_BULK_REVOKE, (int)grant->state), confirmed->by, reason);
     transition_cascade(apply, below, n);
     apply->barrier.id = 0;
 }
@@ -166,7 +166,7 @@ static bool revoke_if_allowed(struct run *run, uint32_t slot, const struct grant
     }
     if (!has_object(apply->store, ADMITTED, cause, loss->person))
         return false;
-    transition_end_family(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, (int)grant->state), reason);
+    transition_end_family(apply, slot, transitions_find(COMMAND_BULK_REVOKE, (int)grant->state), reason);
     run->barriers++;
     return true;
 }
@@ -199,7 +199,7 @@ static void evaluate_grant(struct run *run, uint32_t slot)
     uint32_t n = 0;
     if (grant_state_is_ended(state_at(store, slot, run->apply->now_ms)))
         return;
-    run->judged++;
+    run->n_evaluated++;
     slot_read(store, slot, &grant);
     for (enum basis_part from = BASIS_ROLE;
          from <= BASIS_POLICY && basis_is_lost(store, &grant, run->apply->now_ms, from, &losses[n], &run->cost);) {
@@ -220,7 +220,7 @@ static void evaluate_grant(struct run *run, uint32_t slot)
 /* Returns the work done so far in this step. One unit is the cost of evaluating a simple grant. */
 static uint32_t work_done(const struct run *run)
 {
-    return run->judged + run->cost.rules / RULES_PER_GRANT + run->cost.eligibilities / ELIGIBILITIES_PER_GRANT;
+    return run->n_evaluated + run->cost.rules / RULES_PER_GRANT + run->cost.eligibilities / ELIGIBILITIES_PER_GRANT;
 }
 
 static bool is_slice_full(const struct run *run)
@@ -350,7 +350,8 @@ static bool run_person_round(struct run *run)
 {
     const struct store *store = run->apply->store;
     const struct index_list *own = index_find(store, INDEX_SUBJECT, run->person);
-    if (movers_requests_for_others(store, run->person) || (own != NULL && own->count > LIMIT_BULK_REVOCATION_JUDGED)) {
+    if (movers_requests_for_others(store, run->person) ||
+        (own != NULL && own->count > LIMIT_BULK_REVOCATION_EVALUATED)) {
         run->work.wanted = true;
         return true;
     }
@@ -360,7 +361,7 @@ static bool run_person_round(struct run *run)
              slot = index_next(store, INDEX_SUBJECT, own->string, slot)) {
             if (is_slice_full(run))
                 return false;
-            if (work_done(run) >= LIMIT_BULK_REVOCATION_JUDGED) {
+            if (work_done(run) >= LIMIT_BULK_REVOCATION_EVALUATED) {
                 run->work.wanted = true;
                 return true;
             }
@@ -386,7 +387,7 @@ static bool run_full_round(struct run *run, uint32_t count)
 {
     struct store *store = run->apply->store;
     struct movers_work *work = &run->work;
-    uint32_t n_examined = 0, spent_max = work_done(run) + (uint32_t)min_i64(2 * count, LIMIT_BULK_REVOCATION_JUDGED);
+    uint32_t n_examined = 0, spent_max = work_done(run) + (uint32_t)min_i64(2 * count, LIMIT_BULK_REVOCATION_EVALUATED);
     for (const struct index_list *policy = index_policy_from(store, work->policy, false); policy != NULL;
          policy = index_policy_from(store, work->policy, true)) {
         if (!slice_equal(store_string(store, policy->string), work->policy)) {
@@ -527,17 +528,17 @@ static const char *check_mover_object(const struct store *store, const struct ob
     struct movers_work value = {0};
     const struct slice word = holds_first_word(object->name);
     const struct slice rest = word.len < object->name.len ? name_after(object->name, word) : (struct slice){0};
-    bool good = movers_work_read(object->value, &value) && value.revision <= store->revision;
+    bool is_valid = movers_work_read(object->value, &value) && value.revision <= store->revision;
     if (slice_equal(word, ADMITTED) || slice_equal(word, MOVED) || slice_equal(word, SPARED) ||
         slice_equal(object->name, MOVERS_AGAIN))
-        good = good && object->due_ms > 0;
+        is_valid = is_valid && object->due_ms > 0;
     else if (slice_equal(word, MOVERS_QUEUED))
-        good = good && object->due_ms == 0 && lapse_is_ok(principal_validate(rest, "person", NULL));
+        is_valid = is_valid && object->due_ms == 0 && lapse_is_ok(principal_validate(rest, "person", NULL));
     else if (slice_equal(word, CONFIRMED))
-        good = good && object->due_ms == 0 && lapse_is_ok(principal_validate(value.by, "by", NULL));
+        is_valid = is_valid && object->due_ms == 0 && lapse_is_ok(principal_validate(value.by, "by", NULL));
     else
-        good = good && object->due_ms == 0 && slice_equal(object->name, MOVERS_WORK);
-    return good ? NULL : "invalid progress record for movers";
+        is_valid = is_valid && object->due_ms == 0 && slice_equal(object->name, MOVERS_WORK);
+    return is_valid ? NULL : "invalid progress record for movers";
 }
 
 static void expire_mover_object(struct apply *apply, const struct object *object)

@@ -66,10 +66,10 @@ static lapse_result add_client(struct apply *apply, struct scim_client *scim_cli
                           scim_clients_read(was).removed
                               ? "SCIM client %.*s is still being removed; try again in a moment"
                               : "SCIM client %.*s already exists; use `lapse scim rotate` to replace its token",
-                          SHOWN(scim_client->name));
+                          TRUNCATED(scim_client->name));
     if (object_find(objects, OBJECT_ISSUER, scim_client->issuer) == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "issuer %.*s not found; see `lapse issuer list`",
-                          SHOWN(scim_client->issuer));
+                          TRUNCATED(scim_client->issuer));
     if (objects->kinds[OBJECT_SCIM_CLIENT].n >= LIMIT_SCIM_CLIENTS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "the cluster has reached the limit of %u SCIM clients; remove one", LIMIT_SCIM_CLIENTS);
@@ -92,13 +92,13 @@ lapse_result scim_clients_apply(struct apply *apply)
         return add_client(apply, &requested);
     if (!scim_clients_find(apply->store, requested.name, &was))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "SCIM client %.*s not found; see `lapse scim list`",
-                          SHOWN(requested.name));
+                          TRUNCATED(requested.name));
     if (removes && leavers_are_held(apply->store, requested.name))
         return lapse_fail(
             apply_error(apply), LAPSE_FAILED_PRECONDITION,
             "leavers of SCIM client %.*s are held for an operator's confirmation; confirm or dismiss the hold first "
             "(lapse lifecycle show). To block the client immediately, rotate its token with --now",
-            SHOWN(requested.name));
+            TRUNCATED(requested.name));
     if (!removes)
         result = check_token(apply, requested.token_sha256);
     if (!apply_acts(apply, result))

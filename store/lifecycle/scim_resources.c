@@ -199,7 +199,7 @@ static lapse_result check_activation(struct apply *apply, const struct change *c
     return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
                       "the account with this externalId was disabled through another or a deleted SCIM user; an "
                       "operator must run `lapse scim enable %.*s %.*s`, and then retry the request",
-                      SHOWN(change->client.issuer), SHOWN(external_id));
+                      TRUNCATED(change->client.issuer), TRUNCATED(external_id));
 }
 
 static struct object encode_resource(struct store *store, const struct scim_resource *resource)
@@ -376,13 +376,13 @@ lapse_result scim_resources_validate(const struct command *command, struct lapse
     if (command->type == COMMAND_DELETE_SCIM_RESOURCE)
         return lapse_ok();
     const struct slice ids = command->update_scim_members.user_ids;
-    bool good = path.type == SCIM_GROUPS && ids.len > 0 && ids.len % SCIM_ID_LEN == 0 &&
-                ids.len <= LIMIT_SCIM_MEMBERS_PER_COMMAND * SCIM_ID_LEN;
-    for (size_t at = 0; good && at < ids.len; at += SCIM_ID_LEN)
-        good = scim_id_is_valid(slice_of(ids.data + at, SCIM_ID_LEN));
-    return good ? lapse_ok()
-                : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the command requires a group and 1 to %u user IDs",
-                             LIMIT_SCIM_MEMBERS_PER_COMMAND);
+    bool is_valid = path.type == SCIM_GROUPS && ids.len > 0 && ids.len % SCIM_ID_LEN == 0 &&
+                    ids.len <= LIMIT_SCIM_MEMBERS_PER_COMMAND * SCIM_ID_LEN;
+    for (size_t at = 0; is_valid && at < ids.len; at += SCIM_ID_LEN)
+        is_valid = scim_id_is_valid(slice_of(ids.data + at, SCIM_ID_LEN));
+    return is_valid ? lapse_ok()
+                    : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the command requires a group and 1 to %u user IDs",
+                                 LIMIT_SCIM_MEMBERS_PER_COMMAND);
 }
 
 lapse_result scim_resources_apply(struct apply *apply)

@@ -13,7 +13,7 @@ static bool string_matches(string_id wanted, string_id string)
 
 /* Returns the state that the grant had at `revision`. The grant is live now, so it cannot have been in a final state at
  * that revision. */
-static enum grant_state state_then(const struct record *record, uint64_t revision)
+static enum grant_state state_then(const struct grant_record *record, uint64_t revision)
 {
     uint64_t approved = u48_get(record->approved_revision), activated = u48_get(record->activated_revision);
     if (approved == 0 || approved > revision)
@@ -57,7 +57,7 @@ static bool is_responsible(const struct store *store, const struct bulk_revocati
 
 static bool is_of_person(const struct store *store, const struct bulk_revocation_names *person, uint32_t slot)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     for (uint32_t i = 0; i < person->n; i++)
         if (person->names[i] == record->subject || person->names[i] == record->requester)
             return true;
@@ -93,7 +93,7 @@ static bool terms_match(const struct store *store, const struct bulk_revocation_
 bool bulk_revocation_covers(const struct store *store, const struct bulk_revocation_entry *bulk_revocation,
                             uint32_t slot)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     if (u48_get(record->requested_revision) > bulk_revocation->id)
         return false;
     if (bulk_revocation->states != 0 && (bulk_revocation->states & 1u << state_then(record, bulk_revocation->id)) == 0)

@@ -79,7 +79,7 @@ struct lifecycle_settings store_lifecycle(const struct store *store)
     if (object == NULL)
         return (struct lifecycle_settings){.movers_max = LIMIT_MOVERS_DEFAULT,
                                            .leavers_max = LIMIT_LEAVERS_DEFAULT,
-                                           .leavers_kept_ms = LIMIT_LEAVERS_KEPT_MS_DEFAULT};
+                                           .leavers_kept_ms = LIMIT_LEAVERS_RETENTION_MS_DEFAULT};
     CHECK(lifecycle_settings_read(object->value, &settings));
     return settings;
 }

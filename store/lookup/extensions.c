@@ -74,7 +74,7 @@ bool extension_is_by_point(const struct store *store, const struct grant *terms)
 }
 
 /* Returns the reason why this grant can never be extended, or NULL. */
-static const char *find_obstacle(const struct grant *old)
+static const char *find_refusal(const struct grant *old)
 {
     if (!grant_id_is_zero(old->parent))
         return "was derived from another grant and cannot be extended; derive a new grant from an active parent";
@@ -109,7 +109,7 @@ static void read_series(const struct store *store, uint32_t slot, struct series 
  * excludes derived grants, which would otherwise be revoked both with their series and with their parent. */
 static bool is_same_series(const struct series *a, const struct series *b)
 {
-    if (find_obstacle(&a->grant) != NULL || find_obstacle(&b->grant) != NULL)
+    if (find_refusal(&a->grant) != NULL || find_refusal(&b->grant) != NULL)
         return false;
     if (a->first != 0 && b->first != 0)
         return a->first == b->first;
@@ -179,7 +179,7 @@ static lapse_result check_old(struct apply *apply, uint32_t slot, const struct g
     uint32_t others[LIMIT_EXTENSIONS], next = extension_next(apply->store, slot);
     struct slice caller = apply->command->principal;
     enum grant_state state = state_at(apply->store, slot, apply->now_ms);
-    const char *obstacle = find_obstacle(old);
+    const char *refusal = find_refusal(old);
     grant_id_format(old->id, id);
     if (!slice_equal(old->requester, caller) && !slice_equal(old->subject, caller))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
@@ -188,8 +188,8 @@ static lapse_result check_old(struct apply *apply, uint32_t slot, const struct g
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "grant %s is %s, and only an ACTIVE grant can be extended; request a new one", id,
                           grant_state_name(state));
-    if (obstacle != NULL)
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "grant %s %s", id, obstacle);
+    if (refusal != NULL)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "grant %s %s", id, refusal);
     if (is_live(apply, next)) {
         grant_id_format(store_record(apply->store, next)->id, other);
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,

@@ -23,24 +23,24 @@ lapse_result transitions_wrong_state(const struct store *store, int command, uin
                                      struct lapse_error *error)
 {
     char id[GRANT_ID_TEXT_SIZE];
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     enum grant_state seen = state_at(store, slot, now_ms);
     grant_id_format(record->id, id);
     if (seen == (enum grant_state)record->state)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot %s: grant %s is %s since revision %llu; %s",
                           command_type_name(command), id, grant_state_name(seen),
                           (unsigned long long)u48_get(record->revision), next_step_advice(command, seen));
-    const char *why = seen == GRANT_EXPIRED                 ? "is past its deadline"
-                      : seen == GRANT_TIMED_OUT             ? "was not decided in time"
-                      : bulk_revocations_cover(store, slot) ? "was revoked by a bulk revocation"
-                                                            : "ended with its parent grant";
+    const char *reason = seen == GRANT_EXPIRED                 ? "is past its deadline"
+                         : seen == GRANT_TIMED_OUT             ? "was not decided in time"
+                         : bulk_revocations_cover(store, slot) ? "was revoked by a bulk revocation"
+                                                               : "ended with its parent grant";
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot %s: grant %s %s (%s); %s", command_type_name(command),
-                      id, why, grant_state_name(seen), next_step_advice(command, seen));
+                      id, reason, grant_state_name(seen), next_step_advice(command, seen));
 }
 
 enum grant_state own_state_at(const struct store *store, uint32_t slot, int64_t now_ms)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     enum grant_state state = (enum grant_state)record->state;
     if (state == GRANT_PENDING) {
         struct grant terms;
@@ -57,7 +57,7 @@ enum grant_state state_at(const struct store *store, uint32_t slot, int64_t now_
     if (grant_state_is_ended(state))
         return state;
     if (bulk_revocations_cover(store, slot))
-        return (enum grant_state)transitions_find(COMMAND_REVOKE_MATCHING, (int)state)->next;
+        return (enum grant_state)transitions_find(COMMAND_BULK_REVOKE, (int)state)->next;
     uint32_t parent = parent_index_parent(store, slot);
     for (; parent != 0; parent = parent_index_parent(store, parent))
         if (grant_state_is_ended(own_state_at(store, parent, now_ms)) || bulk_revocations_cover(store, parent))

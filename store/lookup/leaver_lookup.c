@@ -82,11 +82,11 @@ lapse_result leavers_refuse(const struct object *object, enum lapse_code code, s
     if (leaver.state == LEAVER_RETURNING)
         return lapse_fail(
             error, code, "%.*s was disabled, and will be enabled at their next login through issuer %.*s (lapse login)",
-            SHOWN(name), SHOWN(leaver.issuer));
+            TRUNCATED(name), TRUNCATED(leaver.issuer));
     return lapse_fail(error, code,
                       "%.*s is disabled (by SCIM client %.*s); ask your identity provider's administrator, or an "
                       "operator (lapse scim leavers)",
-                      SHOWN(name), SHOWN(leaver.scim_client));
+                      TRUNCATED(name), TRUNCATED(leaver.scim_client));
 }
 
 lapse_result store_is_enabled(const struct store *store, struct slice principal, struct lapse_error *error)
@@ -128,7 +128,7 @@ bool leavers_hold_visit(const struct store *store, uint64_t barrier, bool (*visi
 
 struct slice leavers_reason(const struct leaver *leaver, char buf[LIMIT_REASON])
 {
-    (void)snprintf(buf, LIMIT_REASON, "disabled by SCIM client %.*s", SHOWN(leaver->scim_client));
+    (void)snprintf(buf, LIMIT_REASON, "disabled by SCIM client %.*s", TRUNCATED(leaver->scim_client));
     return slice_str(buf);
 }
 

@@ -13,13 +13,13 @@
  * of extensions, if a grant in the middle of the series was revoked separately. */
 #define LIMIT_SERIES_SCAN 1024u
 /* Maximum number of active logins. */
-#define LIMIT_LOGINS_LIVING 32768u
+#define LIMIT_LOGINS_LIVE 32768u
 /* Default of the lifecycle setting for how many movers may lose access without an operator's confirmation. */
 #define LIMIT_MOVERS_DEFAULT 5u
 /* Default of the lifecycle setting for how many people one SCIM client may disable within an hour without an operator's
  * confirmation. */
 #define LIMIT_LEAVERS_DEFAULT 10u
 /* Default of the lifecycle setting for how long a disabled person keeps roles and eligibility. */
-#define LIMIT_LEAVERS_KEPT_MS_DEFAULT (30LL * 24 * 3600 * 1000)
+#define LIMIT_LEAVERS_RETENTION_MS_DEFAULT (30LL * 24 * 3600 * 1000)
 
 #endif

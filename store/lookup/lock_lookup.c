@@ -127,7 +127,7 @@ lapse_result locks_permit(struct apply *apply, struct slice principal, struct sl
 
 lapse_result locks_permit_grant(struct apply *apply, uint32_t slot)
 {
-    const struct record *record = store_record(apply->store, slot);
+    const struct grant_record *record = store_record(apply->store, slot);
     return locks_permit(apply, store_string(apply->store, record->subject),
                         store_string(apply->store, record->resource));
 }

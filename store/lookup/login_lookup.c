@@ -128,8 +128,8 @@ static uint32_t persons_of(const struct command *command, struct slice names[5])
         CHECK(lapse_is_ok(lock_decode(command->lock.lock, &lock, NULL)));
         names[0] = lock.target;
         return lock.kind == LOCK_SUBJECT;
-    case COMMAND_REVOKE_MATCHING:
-        filter = &command->revoke_matching.filter;
+    case COMMAND_BULK_REVOKE:
+        filter = &command->bulk_revoke.filter;
         names[0] = filter->subject, names[1] = filter->requester, names[2] = filter->approver;
         names[3] = filter->person, names[4] = filter->responsible;
         return 5;
@@ -148,7 +148,7 @@ static lapse_result permit_persons(struct apply *apply)
             return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
                               "%.*s is a group, but this operation requires a user or a workload; run it for each of "
                               "its members (`lapse logins` lists them)",
-                              SHOWN(names[i]));
+                              TRUNCATED(names[i]));
     return lapse_ok();
 }
 

@@ -10,9 +10,9 @@ struct order_key {
     struct slice token, name;
 };
 
-static const struct object *object_in(const struct order *order, uint32_t i)
+static const struct object *object_in(const struct sorted_list *list, uint32_t i)
 {
-    return i < order->n ? (const struct object *)(uintptr_t)order_at(order, i) : NULL;
+    return i < list->n ? (const struct object *)(uintptr_t)sorted_list_at(list, i) : NULL;
 }
 
 static struct order_key key_of(const struct object *object)
@@ -31,22 +31,22 @@ static bool is_before_key(uint64_t value, const void *arg)
     return order != 0 ? order < 0 : slice_compare(own.name, key->name) < 0;
 }
 
-static uint32_t find_position(const struct order *order, struct order_key key)
+static uint32_t find_position(const struct sorted_list *list, struct order_key key)
 {
-    return order_lower_bound(order, is_before_key, &key);
+    return sorted_list_lower_bound(list, is_before_key, &key);
 }
 
-static void add_object(struct order *order, const struct object *object)
+static void add_object(struct sorted_list *list, const struct object *object)
 {
-    order_insert(order, find_position(order, key_of(object)), (uintptr_t)object);
+    sorted_list_insert(list, find_position(list, key_of(object)), (uintptr_t)object);
 }
 
 /* Removes the object if the order has it. */
-static void remove_object(struct order *order, const struct object *object)
+static void remove_object(struct sorted_list *list, const struct object *object)
 {
-    const uint32_t position = find_position(order, key_of(object));
-    if (object_in(order, position) == object)
-        order_remove(order, position);
+    const uint32_t position = find_position(list, key_of(object));
+    if (object_in(list, position) == object)
+        sorted_list_remove(list, position);
 }
 
 void object_orders_add_login(struct store *store, const struct object *object)
@@ -106,13 +106,13 @@ const struct object *tasks_next_stopped(const struct store *store, struct slice 
 
 void object_orders_free(struct store *store)
 {
-    order_free(&store->logins_by_token);
-    order_free(&store->unfinished_tasks);
-    order_free(&store->stopped_tasks);
+    sorted_list_free(&store->logins_by_token);
+    sorted_list_free(&store->unfinished_tasks);
+    sorted_list_free(&store->stopped_tasks);
 }
 
 size_t object_orders_bytes(const struct store *store)
 {
-    return order_bytes(&store->logins_by_token) + order_bytes(&store->unfinished_tasks) +
-           order_bytes(&store->stopped_tasks);
+    return sorted_list_bytes(&store->logins_by_token) + sorted_list_bytes(&store->unfinished_tasks) +
+           sorted_list_bytes(&store->stopped_tasks);
 }

@@ -16,7 +16,7 @@ static bool approved_by(const struct store *store, uint32_t slot, struct slice p
 /* Returns the principal's relations to this grant, as bits of enum authority. */
 static uint32_t relations_of(const struct store *store, uint32_t slot, struct slice principal)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     uint32_t held = 0;
     if (accounts_same(store, store_string(store, record->requester), principal))
         held |= BY_THE_REQUESTER;
@@ -76,14 +76,14 @@ static uint32_t compute_permissions(const struct store *store, uint32_t requeste
     return held;
 }
 
-static lapse_result check_permission(const struct store *store, const struct transition *transition, uint32_t who,
+static lapse_result check_permission(const struct store *store, const struct transition *transition, uint32_t permitted,
                                      const struct command *command, uint32_t slot, struct lapse_error *error)
 {
     struct slice principal = command->principal;
-    if ((compute_permissions(store, who, command, slot, 0) & who) != 0)
+    if ((compute_permissions(store, permitted, command, slot, 0) & permitted) != 0)
         return lapse_ok();
     uint32_t temporary = role_grants_roles(store, principal, store->time_ms, NULL);
-    if (temporary != 0 && (compute_permissions(store, who, command, slot, temporary) & who) != 0)
+    if (temporary != 0 && (compute_permissions(store, permitted, command, slot, temporary) & permitted) != 0)
         return role_grants_permit(store, command, slot, error);
     const struct object *lock = locks_of_principal(store, principal, store->time_ms);
     if (lock != NULL)
@@ -98,14 +98,15 @@ static lapse_result check_permission(const struct store *store, const struct tra
 lapse_result transitions_permit(const struct store *store, const struct transition *transition,
                                 const struct command *command, uint32_t slot, struct lapse_error *error)
 {
-    return check_permission(store, transition, transition->who, command, slot, error);
+    return check_permission(store, transition, transition->permitted, command, slot, error);
 }
 
 lapse_result transitions_permit_to_know(const struct store *store, const struct transition *transition,
                                         const struct command *command, uint32_t slot, struct lapse_error *error)
 {
-    uint32_t who = transition->who | ((transition->who & BY_OTHER_APPROVER) != 0 ? BY_ROLE_APPROVER : 0);
-    return check_permission(store, transition, who, command, slot, error);
+    uint32_t permitted =
+        transition->permitted | ((transition->permitted & BY_OTHER_APPROVER) != 0 ? BY_ROLE_APPROVER : 0);
+    return check_permission(store, transition, permitted, command, slot, error);
 }
 
 /* The permission is checked before the state, so that an error reveals nothing to an unauthorized caller. */

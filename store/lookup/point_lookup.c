@@ -47,14 +47,14 @@ bool point_owner_is_before(uint64_t value, const void *key)
     return a->due_ms != b->due_ms ? a->due_ms < b->due_ms : slice_compare(a->name, b->name) < 0;
 }
 
-static void set_listed(struct order *list, const struct object *owner, bool is_in)
+static void set_listed(struct sorted_list *list, const struct object *owner, bool is_in)
 {
-    uint32_t position = order_lower_bound(list, point_owner_is_before, owner);
-    bool was_in = position < list->n && point_owner_of(order_at(list, position)) == owner;
+    uint32_t position = sorted_list_lower_bound(list, point_owner_is_before, owner);
+    bool was_in = position < list->n && point_owner_of(sorted_list_at(list, position)) == owner;
     if (is_in && !was_in)
-        order_insert(list, position, (uintptr_t)owner);
+        sorted_list_insert(list, position, (uintptr_t)owner);
     else if (was_in && !is_in)
-        order_remove(list, position);
+        sorted_list_remove(list, position);
 }
 
 void point_owner_index_add(struct store *store, const struct object *owner)
@@ -78,11 +78,11 @@ void point_owner_follow(struct store *store, struct slice id)
 
 bool point_owners_have_catalogs(const struct store *store, struct slice member)
 {
-    const struct order *owners = &store->points.owners;
+    const struct sorted_list *owners = &store->points.owners;
     const struct slice stem = slice_of(member.data, member.len - (member.data[member.len - 1] == '*'));
-    uint32_t first = order_lower_bound(owners, point_owner_is_before, &(struct object){.value = stem}), i = first;
-    for (; i < owners->n && principal_matches(member, point_owner_of(order_at(owners, i))->value); i++)
-        if (object_find(&store->objects, OBJECT_CATALOG, point_owner_of(order_at(owners, i))->name) == NULL)
+    uint32_t first = sorted_list_lower_bound(owners, point_owner_is_before, &(struct object){.value = stem}), i = first;
+    for (; i < owners->n && principal_matches(member, point_owner_of(sorted_list_at(owners, i))->value); i++)
+        if (object_find(&store->objects, OBJECT_CATALOG, point_owner_of(sorted_list_at(owners, i))->name) == NULL)
             return false;
     return i > first;
 }

@@ -31,8 +31,8 @@ void reviews_free(struct store *store)
 
 void reviews_read(const struct object *object, struct review *review)
 {
-    const char *why = review_decode(object->value, review);
-    CHECK(why == NULL);
+    const char *reason = review_decode(object->value, review);
+    CHECK(reason == NULL);
 }
 
 static uint32_t index_position(const struct review_index *index, struct slice name)

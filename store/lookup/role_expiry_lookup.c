@@ -85,7 +85,7 @@ bool role_expiries_has_operator(const struct store *store, struct slice member, 
     return false;
 }
 
-bool role_expiries_is_kept(const struct store *store, struct slice member, int64_t now_ms)
+bool role_expiries_is_retained(const struct store *store, struct slice member, int64_t now_ms)
 {
     return role_expiries_is_lasting_operator(store, member) &&
            !role_expiries_has_operator(
@@ -101,5 +101,5 @@ bool role_expiries_hold(const struct store *store, struct slice member, int64_t 
 {
     const struct object *object = role_expiries_find(store, member);
     return object == NULL || !role_expiries_is_due(store, object, now_ms) ||
-           role_expiries_is_kept(store, member, now_ms);
+           role_expiries_is_retained(store, member, now_ms);
 }

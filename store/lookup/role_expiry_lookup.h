@@ -31,7 +31,7 @@ bool role_expiries_has_operator(const struct store *store, struct slice member, 
                                 int64_t now_ms);
 /* Returns true if the member's role assignment must outlive its expiry because no other operator can replace it. An
  * assignment to a group or prefix is kept while no operator is assigned by name. */
-bool role_expiries_is_kept(const struct store *store, struct slice member, int64_t now_ms);
+bool role_expiries_is_retained(const struct store *store, struct slice member, int64_t now_ms);
 /* Returns true if a person other than `person` is unlocked and has a long-term operator role by name. */
 bool role_expiries_has_other_operator(const struct store *store, struct slice person, int64_t now_ms);
 /* Returns true if the admin roles of the member's role assignment are in force at `now_ms`. The result does not depend

@@ -52,7 +52,7 @@ static bool is_of(const struct store *store, uint32_t i, struct slice subject)
 void role_grants_mark(struct store *store, uint32_t slot, bool live)
 {
     struct role_grants *list = &store->role_grants;
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     if (role_of(store, slot) == 0)
         return;
     uint32_t at = first_of(store, store_string(store, record->subject));
@@ -87,7 +87,7 @@ lapse_result role_grants_check_capacity(struct apply *apply, const struct grant 
     if (is_of(store, first_of(store, terms->subject) + LIMIT_ROLE_GRANTS_PER_SUBJECT - 1, terms->subject))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%.*s has %u grants and open requests for roles, which is the limit; drop or cancel one",
-                          SHOWN(terms->subject), LIMIT_ROLE_GRANTS_PER_SUBJECT);
+                          TRUNCATED(terms->subject), LIMIT_ROLE_GRANTS_PER_SUBJECT);
     if (store->role_grants.n >= LIMIT_ROLE_GRANTS)
         return lapse_fail(
             apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
@@ -101,7 +101,7 @@ uint32_t role_grants_roles(const struct store *store, struct slice principal, in
     uint32_t roles = 0;
     for (uint32_t i = first_of(store, principal); is_of(store, i, principal); i++) {
         uint32_t slot = store->role_grants.slots[i];
-        const struct record *record = store_record(store, slot);
+        const struct grant_record *record = store_record(store, slot);
         const struct grant_query query = {.subject = principal, .resource = store_string(store, record->resource)};
         if (state_at(store, slot, now_ms) != GRANT_ACTIVE || locks_deny(store, &query, now_ms))
             continue;
@@ -201,10 +201,10 @@ static bool has_rule(const struct policy *policy, const struct policy_rule *rule
 
 /* A policy outlasts its author's role grant. It is unknown whether one of its patterns matches the author, so any
  * access that it newly allows must require a second person. */
-static const char *find_obstacle_in_policy(const struct store *store, const struct command *command)
+static const char *find_refusal_in_policy(const struct store *store, const struct command *command)
 {
     struct policy *policy = NULL, *was = NULL;
-    const char *obstacle = NULL;
+    const char *refusal = NULL;
     if (command->type == COMMAND_APPLY_POLICY)
         CHECK(lapse_is_ok(policy_decode(command->apply_policy.policy, &policy, NULL)));
     const struct object *object =
@@ -212,15 +212,15 @@ static const char *find_obstacle_in_policy(const struct store *store, const stru
     if (object != NULL)
         CHECK(lapse_is_ok(policy_decode(object->value, &was, NULL)));
     if (affects_admin_roles(was) || affects_admin_roles(policy))
-        obstacle = "change a policy that allows or denies a role";
+        refusal = "change a policy that allows or denies a role";
     else if (policy == NULL && was != NULL && store->objects.kinds[OBJECT_POLICY].n == 1)
-        obstacle = "remove the last policy"; /* The built-in rule has no author for apply_approve.c to check. */
-    for (uint32_t i = 0; obstacle == NULL && policy != NULL && i < policy->n_rules; i++)
+        refusal = "remove the last policy"; /* The built-in rule has no author for apply_approve.c to check. */
+    for (uint32_t i = 0; refusal == NULL && policy != NULL && i < policy->n_rules; i++)
         if ((policy->rules[i].automatic || policy->rules[i].self_approval) && !has_rule(was, &policy->rules[i]))
-            obstacle = "add or change a rule that grants access without another person's approval";
+            refusal = "add or change a rule that grants access without another person's approval";
     policy_free(policy);
     policy_free(was);
-    return obstacle;
+    return refusal;
 }
 
 static bool reviews_role(const struct store *store, struct grant_id grant)
@@ -243,7 +243,7 @@ static bool names_role(const struct eligibility *eligibility)
 
 /* The cluster cannot tell which workloads a person controls, so a temporary operator could make their own workload
  * eligible beyond the expiry of their role. */
-static const char *find_obstacle_in_eligibility(const struct store *store, const struct command *command)
+static const char *find_refusal_in_eligibility(const struct store *store, const struct command *command)
 {
     struct eligibility put = {.name = command_get_name(command)}, was = {0};
     if (command->type == COMMAND_PUT_ELIGIBILITY)
@@ -265,7 +265,7 @@ static const char *find_obstacle_in_eligibility(const struct store *store, const
 
 /* Describes the part of the command that requires an assigned role instead of a role from a grant, or returns NULL. The
  * command has been validated. */
-static const char *find_obstacle(const struct store *store, const struct command *command, uint32_t slot)
+static const char *find_refusal(const struct store *store, const struct command *command, uint32_t slot)
 {
     struct lock lock;
     char name[LOCK_NAME_SIZE];
@@ -274,7 +274,7 @@ static const char *find_obstacle(const struct store *store, const struct command
     case COMMAND_DENY:
     case COMMAND_CANCEL:
     case COMMAND_REVOKE:
-    case COMMAND_REVOKE_MATCHING:
+    case COMMAND_BULK_REVOKE:
     case COMMAND_TERMINATE_SESSION:
     case COMMAND_PREFER_LEADER:
     case COMMAND_RESOLVE_EXPOSURE:
@@ -292,11 +292,11 @@ static const char *find_obstacle(const struct store *store, const struct command
                    : NULL;
     case COMMAND_APPLY_POLICY:
     case COMMAND_REMOVE_POLICY:
-        return find_obstacle_in_policy(store, command);
+        return find_refusal_in_policy(store, command);
     case COMMAND_PUT_ELIGIBILITY:
     case COMMAND_REMOVE_ELIGIBILITY:
     case COMMAND_CERTIFY_ELIGIBILITY:
-        return find_obstacle_in_eligibility(store, command);
+        return find_refusal_in_eligibility(store, command);
     case COMMAND_UNLOCK:
         return lock_blocks_admin_role(store, command->unlock.name) ? LIFTS_LOCK : NULL;
     case COMMAND_LOCK:
@@ -327,11 +327,11 @@ static const char *find_obstacle(const struct store *store, const struct command
 lapse_result role_grants_permit(const struct store *store, const struct command *command, uint32_t slot,
                                 struct lapse_error *error)
 {
-    const char *obstacle = find_obstacle(store, command, slot);
+    const char *refusal = find_refusal(store, command, slot);
     const bool approves = command->type == COMMAND_APPROVE || command->type == COMMAND_CLOSE_REVIEW;
     const char *role = approves ? "approver" : "operator";
-    if (obstacle == NULL)
+    if (refusal == NULL)
         return lapse_ok();
     return lapse_fail(error, LAPSE_PERMISSION_DENIED, "%.*s is a temporary %s, and may not %s: ask a standing %s",
-                      SHOWN(command->principal), role, obstacle, role);
+                      TRUNCATED(command->principal), role, refusal, role);
 }

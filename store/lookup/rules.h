@@ -32,7 +32,7 @@ enum authority {
 struct transition {
     int command; /* enum command_type, or one of TRANSITION_... */
     int state;   /* enum grant_state, or GRANT_NONE */
-    uint32_t who;
+    uint32_t permitted;
     int next; /* enum grant_state */
     enum store_event_type event;
     const char *refusal; /* The error message for callers that are not authorized. */

@@ -47,17 +47,17 @@ uint32_t slabs_acquire(struct slabs *slabs)
             add_slab(slabs);
         return item;
     }
-    uint32_t *place = slabs_at(slabs, item);
-    slabs->free = *place;
-    *place = 0;
+    uint32_t *link = slabs_at(slabs, item);
+    slabs->free = *link;
+    *link = 0;
     return item;
 }
 
 void slabs_release(struct slabs *slabs, uint32_t item)
 {
-    uint32_t *place = slabs_edit(slabs, item);
-    memset(place, 0, slabs->item_size);
-    *place = slabs->free;
+    uint32_t *link = slabs_edit(slabs, item);
+    memset(link, 0, slabs->item_size);
+    *link = slabs->free;
     slabs->free = item;
 }
 

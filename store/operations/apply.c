@@ -289,7 +289,7 @@ static lapse_result dispatch_command(struct apply *apply)
         [COMMAND_SET_ROLES] = apply_set_roles,
         [COMMAND_SET_ROLE_EXPIRY] = apply_set_roles,
         [COMMAND_INIT] = apply_init,
-        [COMMAND_REVOKE_MATCHING] = bulk_revocations_apply,
+        [COMMAND_BULK_REVOKE] = bulk_revocations_apply,
         [COMMAND_REGISTER_POINT] = apply_register,
         [COMMAND_RECORD_RECEIPTS] = apply_receipts,
         [COMMAND_DEREGISTER_POINT] = apply_end_point,
@@ -384,11 +384,11 @@ static int64_t advance_clock(struct store *store, int64_t time_ms)
 static void drain_points(struct store *store)
 {
     struct slabs *slabs[] = {&store->points.items, &store->sessions.items, &store->barriers.items,
-                             &store->barriers.tracks};
+                             &store->barriers.receipt_lists};
     for (size_t i = 0; i < ARRAY_LEN(slabs); i++)
         if (slabs[i]->retired != NULL)
             slabs_drain(slabs[i], SLABS_PER_APPLY);
-    if (store->barriers.aside != NULL)
+    if (store->barriers.retired != NULL)
         barriers_drain(&store->barriers, BLOCKS_PER_APPLY);
     for (uint32_t n = 0; n < SESSIONS_PER_APPLY && store->sessions.n_gone > 0; n++)
         strings_unref(&store->strings, sessions_reap(&store->sessions));

@@ -23,21 +23,21 @@
 #include "store/tasks/task_requests.h"
 
 /* The current step, and the number of approvals that it still needs. */
-struct turn {
+struct approval_step {
     uint32_t step, missing;
     struct slice approvers;
 };
 
-static struct turn turn_of(const struct grant *grant)
+static struct approval_step current_step(const struct grant *grant)
 {
     uint32_t before = grant->n_approvals;
     for (uint32_t i = 0; i < grant->n_steps; i++) {
         const struct grant_step *step = &grant->steps[i];
         if (before < step->count)
-            return (struct turn){i, step->count - before, step->approvers};
+            return (struct approval_step){i, step->count - before, step->approvers};
         before -= step->count;
     }
-    return (struct turn){.missing = 1};
+    return (struct approval_step){.missing = 1};
 }
 
 static bool has_approved(const struct store *store, const struct grant *grant, struct slice caller)
@@ -48,37 +48,38 @@ static bool has_approved(const struct store *store, const struct grant *grant, s
     return false;
 }
 
-static bool comes_later(const struct grant *grant, const struct turn *turn, const struct principal *caller)
+static bool comes_later(const struct grant *grant, const struct approval_step *current, const struct principal *caller)
 {
-    for (uint32_t i = turn->step + 1; i < grant->n_steps; i++)
+    for (uint32_t i = current->step + 1; i < grant->n_steps; i++)
         if (principal_is_in_any(grant->steps[i].approvers, caller))
             return true;
     return false;
 }
 
-static lapse_result check_turn(struct apply *apply, const struct grant *grant)
+static lapse_result check_step(struct apply *apply, const struct grant *grant)
 {
     struct slice caller = apply->command->principal, any = slice_str("any other approver");
     struct login login;
     struct principal approver = groups_of_caller(apply->store, caller, apply->command->login, &login);
-    struct turn turn = turn_of(grant);
-    struct slice waits_for = turn.approvers.len > 0 ? turn.approvers : any;
-    const char *plural = turn.missing == 1 ? "" : "s";
+    struct approval_step current = current_step(grant);
+    struct slice waits_for = current.approvers.len > 0 ? current.approvers : any;
+    const char *plural = current.missing == 1 ? "" : "s";
     if (has_approved(apply->store, grant, caller))
         return lapse_fail(
             apply_error(apply), LAPSE_PERMISSION_DENIED,
             "%.*s has approved it already and counts only once; the request needs %u more approval%s from %.*s",
-            SHOWN(caller), turn.missing, plural, SHOWN(waits_for));
-    if (principal_is_in_any(turn.approvers, &approver))
+            TRUNCATED(caller), current.missing, plural, TRUNCATED(waits_for));
+    if (principal_is_in_any(current.approvers, &approver))
         return lapse_ok();
-    if (comes_later(grant, &turn, &approver))
+    if (comes_later(grant, &current, &approver))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "%.*s cannot approve yet: step %u of %u comes first and needs %u more approval%s from %.*s",
-                          SHOWN(caller), turn.step + 1, grant->n_steps, turn.missing, plural, SHOWN(waits_for));
+                          TRUNCATED(caller), current.step + 1, grant->n_steps, current.missing, plural,
+                          TRUNCATED(waits_for));
     return lapse_fail(
         apply_error(apply), LAPSE_PERMISSION_DENIED,
         "step %u of %u needs %u more approval%s from %.*s, and %.*s is not one of them; ask one of these approvers",
-        turn.step + 1, grant->n_steps, turn.missing, plural, SHOWN(waits_for), SHOWN(caller));
+        current.step + 1, grant->n_steps, current.missing, plural, TRUNCATED(waits_for), TRUNCATED(caller));
 }
 
 static lapse_result check_login(struct apply *apply, const struct grant *grant)
@@ -99,8 +100,9 @@ static bool is_allowed_by_current_version(struct apply *apply, const struct gran
     struct login login;
     const struct principal approver = groups_of_caller(apply->store, command->principal, command->login, &login);
     return policies_decide_again(apply, grant, &current) && grant_approvals_needed(&current) <= 1 &&
-           principal_is_in_any(turn_of(&current).approvers, &approver) && current.token_rule == grant->token_rule &&
-           current.delegation_depth >= grant->delegation_depth && (current.self_approval || !grant->self_approval) &&
+           principal_is_in_any(current_step(&current).approvers, &approver) &&
+           current.token_rule == grant->token_rule && current.delegation_depth >= grant->delegation_depth &&
+           (current.self_approval || !grant->self_approval) &&
            slice_equal(current.binding.spiffe_id, grant->binding.spiffe_id) &&
            lapse_is_ok(check_login(apply, &current));
 }
@@ -123,13 +125,13 @@ static lapse_result check_author(struct apply *apply, const struct grant *grant)
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "policy %.*s was %s after this request and no longer allows this approval; request the grant "
                           "again, or ask an approver who is a standing operator",
-                          SHOWN(grant->policy), policy == NULL ? "removed" : "changed");
+                          TRUNCATED(grant->policy), policy == NULL ? "removed" : "changed");
     if (policy->applied_ms <= 1 || !accounts_same(store, policy->applied_by, command->principal))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                       "%.*s applied policy %.*s and is not a standing operator, so another person must approve "
                       "requests under it; ask another approver",
-                      SHOWN(command->principal), SHOWN(policy->name));
+                      TRUNCATED(command->principal), TRUNCATED(policy->name));
 }
 
 /* Rejects the extension of a revoked grant. REVOKE cancels such a request itself, but a bulk revocation affects only
@@ -174,7 +176,7 @@ lapse_result apply_approve(struct apply *apply)
     if (lapse_is_ok(result))
         result = basis_permit(apply, &grant);
     if (lapse_is_ok(result))
-        result = check_turn(apply, &grant);
+        result = check_step(apply, &grant);
     if (lapse_is_ok(result))
         result = check_author(apply, &grant);
     if (lapse_is_ok(result))

@@ -37,7 +37,7 @@ static lapse_result check_barred(struct apply *apply, struct slice principal)
     return lapse_fail(
         apply_error(apply), LAPSE_FAILED_PRECONDITION,
         "%.*s is blocked, because the review of break-glass grant %.*s is overdue; ask an approver to close the review",
-        SHOWN(principal), SHOWN(review->name));
+        TRUNCATED(principal), TRUNCATED(review->name));
 }
 
 static lapse_result check_people(struct apply *apply, const struct grant *terms)
@@ -212,12 +212,12 @@ static lapse_result check_capacity(struct apply *apply, const struct grant *term
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "the live grants of %.*s use %llu MiB, which is the limit for one requester; drop unused "
                           "grants, or use shorter justifications and labels",
-                          SHOWN(apply->command->principal), (unsigned long long)(store->requester_bytes_max >> 20));
+                          TRUNCATED(apply->command->principal), (unsigned long long)(store->requester_bytes_max >> 20));
     if (grant_approvals_needed(terms) > 0 && requester != NULL && requester->pending >= LIMIT_PENDING_PER_REQUESTER)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u requests of %.*s are waiting for approval, which is the limit; cancel the requests that "
                           "you no longer need",
-                          requester->pending, SHOWN(apply->command->principal));
+                          requester->pending, TRUNCATED(apply->command->principal));
     if (slot_find(store, apply->command->request.grant) != 0 || (terms->break_glass && has_review(apply))) {
         char id[GRANT_ID_TEXT_SIZE];
         grant_id_format(apply->command->request.grant, id);

@@ -25,10 +25,10 @@ static bool is_string_within(struct slice parent, struct slice child)
 
 static bool are_networks_within(const struct grant_binding *parent, const struct grant_binding *child)
 {
-    bool kept = true;
+    bool is_preserved = true;
     for (uint32_t i = 0; i < child->n_networks && parent->n_networks > 0; i++)
-        kept = kept && network_covered(parent, child->networks[i]);
-    return kept;
+        is_preserved = is_preserved && network_covered(parent, child->networks[i]);
+    return is_preserved;
 }
 
 static void inherit_if_empty(struct slice parent, struct slice *child)

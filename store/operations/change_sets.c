@@ -22,22 +22,23 @@
 typedef lapse_result (*dispatch_fn)(struct apply *apply);
 
 /* Prefixes the error message with the item's name. */
-static lapse_result fail_for(const struct change_item *item, struct lapse_error *error, const struct lapse_error *why)
+static lapse_result fail_for(const struct change_item *item, struct lapse_error *error, const struct lapse_error *cause)
 {
-    const struct lapse_error copy = *why;
-    return lapse_fail(error, copy.code, "%s %.*s: %s", item_kind_label(item->kind), SHOWN(item->name), copy.message);
+    const struct lapse_error copy = *cause;
+    return lapse_fail(error, copy.code, "%s %.*s: %s", item_kind_label(item->kind), TRUNCATED(item->name),
+                      copy.message);
 }
 
 lapse_result change_sets_validate(const struct command *command, change_validate_fn validate, struct lapse_error *error)
 {
     struct change_set set;
     struct change_item item;
-    struct lapse_error why;
+    struct lapse_error cause;
     lapse_result result = change_set_decode(command->apply_changes.changes, &set, error);
     while (lapse_is_ok(result) && change_item_next(&set.items, &item)) {
         const struct command one = change_item_command(command, &set, &item);
-        if (!lapse_is_ok(validate(&one, &why)))
-            result = fail_for(&item, error, &why);
+        if (!lapse_is_ok(validate(&one, &cause)))
+            result = fail_for(&item, error, &cause);
     }
     return result;
 }
@@ -86,21 +87,21 @@ static lapse_result check_items(struct apply *apply, struct slice items)
         if (!is_as_read(apply->store, &item))
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                               "%s %.*s: changed since it was read; review the differences again (lapse diff)",
-                              item_kind_label(item.kind), SHOWN(item.name));
+                              item_kind_label(item.kind), TRUNCATED(item.name));
         /* Reject the removal of a domain. The store has no record of which certificates use the domain, so the removal
          * might take the roles from all operators. */
         if (item.kind == ITEM_DOMAIN && item.remove)
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                               "domain %.*s: removing it would remove its users' roles, possibly including yours; keep "
                               "it, or remove it explicitly (lapse cluster domains remove)",
-                              SHOWN(item.name));
+                              TRUNCATED(item.name));
         /* Reject a domain that changes the caller's name. The remaining items would run under the old name, and could
          * bypass the checks that keep callers from changing their own access. */
         if (item.kind == ITEM_DOMAIN && principal_is_under(apply->command->principal, item.name))
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                               "domain %.*s: adding it would change your own name; add it separately first (lapse "
                               "cluster domains add)",
-                              SHOWN(item.name));
+                              TRUNCATED(item.name));
     }
     return lapse_ok();
 }
@@ -110,11 +111,11 @@ static lapse_result check_items(struct apply *apply, struct slice items)
 /* Applies one item's command through the normal dispatch. Role assignments without an expiry get one only at the first
  * item that changes roles, because searching for them at each item would block a node for seconds. */
 static lapse_result apply_item(struct apply *whole, const struct change_set *set, const struct change_item *item,
-                               bool rehearses, bool *expiries_set, dispatch_fn dispatch)
+                               bool is_trial, bool *expiries_set, dispatch_fn dispatch)
 {
     struct command command = change_item_command(whole->command, set, item);
     struct apply apply = {whole->store, &command,       whole->now_ms,   whole->on_event,
-                          whole->arg,   whole->outcome, .is_item = true, .rehearses = rehearses};
+                          whole->arg,   whole->outcome, .is_item = true, .is_trial = is_trial};
     command.domains_revision = whole->store->local_domain_set.revision;
     if (item->kind == ITEM_ROLES && !*expiries_set) {
         role_expiries_begin(&apply, item->name);
@@ -206,14 +207,14 @@ static void finish_change_set(struct apply *apply, struct change_set set)
 {
     struct buf items, encoded;
     struct change_item item;
-    uint32_t judged_max = LIMIT_BULK_REVOCATION_JUDGED;
+    uint32_t evaluated_max = LIMIT_BULK_REVOCATION_EVALUATED;
     buf_init(&items, 2 * LIMIT_CHANGE_BYTES);
     buf_init(&encoded, 2 * LIMIT_CHANGE_BYTES);
     struct wire_writer writer = wire_writer(&items);
     while (change_item_next(&set.items, &item)) {
         struct apply ending = *apply; /* Each revocation gets its own barrier. */
         if (item.policy.len > 0 && policies_version(apply->store, item.name) >= set.first_revision)
-            item.barrier = policies_revoke_disallowed(&ending, item.name, &judged_max);
+            item.barrier = policies_revoke_disallowed(&ending, item.name, &evaluated_max);
         item.issuer = item.policy = item.eligibility = (struct slice){0};
         change_item_put(&writer, FIELD_CHANGE_SET_ITEMS, &item);
     }

@@ -304,8 +304,8 @@ lapse_result command_validate(const struct command *command, struct lapse_error 
         return validate_use(command, error);
     case COMMAND_APPLY_CHANGES:
         return change_sets_validate(command, command_validate, error);
-    case COMMAND_REVOKE_MATCHING:
-        return filter_validate(&command->revoke_matching.filter, error);
+    case COMMAND_BULK_REVOKE:
+        return filter_validate(&command->bulk_revoke.filter, error);
     default:
         return command->type >= COMMAND_APPLY_POLICY ? dispatch_validate(command, error) : lapse_ok();
     }

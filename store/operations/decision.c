@@ -55,7 +55,7 @@ lapse_result decision_check_approvers(struct apply *apply, const struct grant *t
                 apply_error(apply), LAPSE_FAILED_PRECONDITION,
                 "this request could never be approved: it needs %u approval%s from %.*s, and too few of them have the "
                 "approver role. An operator can assign the role with `lapse cluster roles set`",
-                step->count, step->count == 1 ? "" : "s", SHOWN(approvers));
+                step->count, step->count == 1 ? "" : "s", TRUNCATED(approvers));
     }
     return lapse_ok();
 }
@@ -69,10 +69,10 @@ lapse_result decision_compute(struct apply *apply, const struct grant *terms, ui
                               ? terms->deadline_ms
                               : cluster_time_after(apply->store, start_ms, terms->duration_ms);
     *decision = (struct decision){start_ms, deadline_ms};
-    lapse_result result = tasks_cut_deadline(apply, terms, start_ms, &decision->deadline_ms);
+    lapse_result result = tasks_limit_deadline(apply, terms, start_ms, &decision->deadline_ms);
     if (!lapse_is_ok(result) || parent == 0)
         return result;
-    const struct record *record = store_record(store, parent);
+    const struct grant_record *record = store_record(store, parent);
     int64_t parent_deadline_ms = (int64_t)u48_get(record->deadline_ms);
     if (decision->deadline_ms > parent_deadline_ms)
         decision->deadline_ms = parent_deadline_ms;
@@ -113,7 +113,7 @@ lapse_result decision_check_review(struct apply *apply, const struct grant *term
     if (reviews_of_requester(apply->store, requester) >= LIMIT_REVIEWS_PER_REQUESTER)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u break-glass reviews of %.*s are open, which is the limit; ask an approver to close some",
-                          LIMIT_REVIEWS_PER_REQUESTER, SHOWN(requester));
+                          LIMIT_REVIEWS_PER_REQUESTER, TRUNCATED(requester));
     return lapse_ok();
 }
 
@@ -131,7 +131,7 @@ lapse_result decision_check_locks(struct apply *apply, uint32_t slot, const stru
             result = lapse_fail(
                 apply_error(apply), LAPSE_FAILED_PRECONDITION,
                 "the earlier approver %.*s is locked; request the grant again, or ask an operator to lift the lock",
-                SHOWN(approver));
+                TRUNCATED(approver));
     }
     return result;
 }

@@ -80,7 +80,7 @@ static void visit_people(const struct store *store, struct visiting *visiting)
     visit_logins(store, visiting);
     const uint32_t max = principal_is_group(visiting->name) ? LIMIT_SUGGESTION_SCAN : compute_scan_max(visiting);
     for (uint32_t slot = 1; slot < store->records.n_items && slot < max; slot++) {
-        const struct record *record = store_record(store, slot);
+        const struct grant_record *record = store_record(store, slot);
         if (record->state == GRANT_NONE)
             continue;
         if (record->subject != last)
@@ -103,7 +103,7 @@ static void visit_resources(const struct store *store, struct visiting *visiting
 {
     string_id last = 0;
     for (uint32_t slot = 1; slot < store->records.n_items && slot < LIMIT_SUGGESTION_SCAN; slot++) {
-        const struct record *record = store_record(store, slot);
+        const struct grant_record *record = store_record(store, slot);
         if (record->state != GRANT_NONE && record->resource != last)
             visiting->visit(visiting->arg, store_string(store, record->resource));
         last = record->state != GRANT_NONE ? record->resource : last;

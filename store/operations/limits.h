@@ -29,7 +29,7 @@
 #define LIMIT_REQUEST_IDS 1000000u
 /* Maximum number of pairs of resource and action that one call evaluates to list the resources that a user may request.
  * Each pair is evaluated like a request. */
-#define LIMIT_OFFERS_JUDGED 256u
+#define LIMIT_OFFERS_EVALUATED 256u
 /* Maximum number of assignments of the role enforcer that a node examines to determine that no enforcement point serves
  * a resource. With more assignments, the resource is not reported as missing. */
 #define LIMIT_CATALOG_BINDINGS 16u

@@ -95,9 +95,9 @@ const char *object_kinds_link(struct store *store)
     for (int kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++)
         for (uint32_t i = 0; i < store->objects.kinds[kind].n; i++) {
             const struct object *object = object_at(&store->objects, (enum object_kind)kind, i);
-            const char *why = modules[kind]->check(store, object);
-            if (why != NULL)
-                return why;
+            const char *reason = modules[kind]->check(store, object);
+            if (reason != NULL)
+                return reason;
             objects_add_to_index(store, object);
         }
     return NULL;

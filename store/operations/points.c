@@ -87,10 +87,10 @@ bool store_session_get(const struct store *store, struct random_id id, struct se
 bool store_session_list(const struct store *store, struct session_cursor *cursor, uint32_t scan_max,
                         store_session_cb visit, void *arg)
 {
-    const struct sessions *sessions = &store->sessions;
+    const struct session_table *sessions = &store->sessions;
     struct session session;
     for (uint32_t i = sessions_upper_bound(sessions, cursor->point, &cursor->session); i < sessions->order.n;) {
-        const uint32_t item = (uint32_t)order_at(&sessions->order, i++);
+        const uint32_t item = (uint32_t)sorted_list_at(&sessions->order, i++);
         const struct session_item *stored = session_at(sessions, item);
         *cursor = (struct session_cursor){u48_get(stored->registered), stored->id};
         if (!session_is_live(stored, points_at(&store->points, stored->point))) {

@@ -85,7 +85,7 @@ static bool token_acts_as_subject(const struct apply *apply)
 {
     if (apply->token_slot == 0)
         return true;
-    const struct record *record = store_record(apply->store, apply->token_slot);
+    const struct grant_record *record = store_record(apply->store, apply->token_slot);
     struct task task;
     return record->requester == record->subject ||
            (!principal_is_person(apply->command->principal) && tasks_find(apply->store, task_of_token(apply), &task) &&
@@ -111,19 +111,19 @@ struct holdings {
     uint64_t stopped_revision, approved_revision;
 };
 
-/* Returns true if the grant's binding matches the credentials in `shown` that the client presented. `shown` is NULL for
- * an enforcement point's request, which matches an earlier request with the same binding. */
-static bool is_presented(const struct grant *grant, const struct grant *terms, const struct grant_query *shown)
+/* Returns true if the grant's binding matches the credentials in `presented` that the client presented. `presented` is
+ * NULL for an enforcement point's request, which matches an earlier request with the same binding. */
+static bool is_presented(const struct grant *grant, const struct grant *terms, const struct grant_query *presented)
 {
     const struct grant_binding *has = &grant->binding, *requested = &terms->binding;
-    if (shown == NULL)
+    if (presented == NULL)
         return grant->requested_via.len > 0 && slice_equal(has->certificate_sha256, requested->certificate_sha256) &&
                has->n_networks == requested->n_networks &&
                (has->n_networks == 0 || slice_equal(has->networks[0], requested->networks[0]));
-    struct grant_query query = *shown;
+    struct grant_query query = *presented;
     query.resource = grant->resource;
     query.action = grant->actions[0];
-    return shown->subject.len == 0 || grant_allows(grant, &query, 0) != GRANT_BINDING_MISSING;
+    return presented->subject.len == 0 || grant_allows(grant, &query, 0) != GRANT_BINDING_MISSING;
 }
 
 /* Returns true if the existing grant is relevant to this request. The token of a grant in a task gives access only to
@@ -146,7 +146,7 @@ static bool is_newer(const struct store *store, uint32_t slot, uint32_t other)
 }
 
 /* Updates `found` with one grant. The result does not depend on the order of the grants. */
-static void classify_grant(const struct apply *apply, uint32_t slot, const struct grant_query *shown,
+static void classify_grant(const struct apply *apply, uint32_t slot, const struct grant_query *presented,
                            struct holdings *found)
 {
     const struct grant *terms = &apply->command->request.terms;
@@ -176,7 +176,7 @@ static void classify_grant(const struct apply *apply, uint32_t slot, const struc
     }
     if (grant_state_is_ended(state) || (grant.max_uses > 0 && grant.uses == grant.max_uses) ||
         tasks_used_up(apply->store, &grant) || (slot != apply->token_slot && !token_acts_as_subject(apply)) ||
-        !is_presented(&grant, terms, shown))
+        !is_presented(&grant, terms, presented))
         return;
     uint32_t *best = !covers ? &found->part : state == GRANT_ACTIVE ? &found->has : &found->waits;
     if (is_newer(apply->store, slot, *best))
@@ -185,7 +185,7 @@ static void classify_grant(const struct apply *apply, uint32_t slot, const struc
 
 struct holdings_search {
     const struct apply *apply;
-    const struct grant_query *shown;
+    const struct grant_query *presented;
     struct holdings *found;
     uint32_t n_examined;
 };
@@ -193,7 +193,7 @@ struct holdings_search {
 static bool visit_holding(struct subject_search *search, uint32_t slot)
 {
     struct holdings_search *holdings = search->arg;
-    classify_grant(holdings->apply, slot, holdings->shown, holdings->found);
+    classify_grant(holdings->apply, slot, holdings->presented, holdings->found);
     return ++holdings->n_examined < LIMIT_POLICY_GRANT_SCAN;
 }
 
@@ -212,15 +212,15 @@ static void scan_oldest_grants(struct holdings_search *holdings)
     for (uint32_t slot = list->head; holdings->n_examined < LIMIT_POLICY_GRANT_SCAN;
          slot = index_next(store, INDEX_SUBJECT, list->string, slot), holdings->n_examined++)
         if (resource_overlaps(store_string(store, store_record(store, slot)->resource), terms->resource))
-            classify_grant(holdings->apply, slot, holdings->shown, holdings->found);
+            classify_grant(holdings->apply, slot, holdings->presented, holdings->found);
 }
 
 /* Finds the subject's grants that are relevant to the request. Returns the number of examined grants, which is at most
  * LIMIT_POLICY_GRANT_SCAN. */
-static uint32_t find_holdings(const struct apply *apply, const struct grant_query *shown, struct holdings *found)
+static uint32_t find_holdings(const struct apply *apply, const struct grant_query *presented, struct holdings *found)
 {
     const struct grant *terms = &apply->command->request.terms;
-    struct holdings_search holdings = {apply, shown, found};
+    struct holdings_search holdings = {apply, presented, found};
     *found = (struct holdings){0};
     /* If there are too many grants, the replicated rule for an extension considers only the oldest. */
     if (!apply->previews && has_too_many_grants(apply))
@@ -251,7 +251,7 @@ static lapse_result request_as_presenter(struct apply *apply)
     apply->stopped_slot = found.stopped;
     if (same == 0)
         return apply_request(apply);
-    const struct record *record = store_record(apply->store, same);
+    const struct grant_record *record = store_record(apply->store, same);
     apply->outcome->repeated = true;
     apply->outcome->grant = record->id;
     apply->outcome->revision = u48_get(record->revision);
@@ -377,7 +377,7 @@ static lapse_result preview_request(struct apply *apply, struct access_preview *
     return result;
 }
 
-static uint32_t build_preview(struct apply *apply, const struct grant_query *shown,
+static uint32_t build_preview(struct apply *apply, const struct grant_query *presented,
                               struct access_preview *access_preview)
 {
     const struct command *command = apply->command;
@@ -392,7 +392,7 @@ static uint32_t build_preview(struct apply *apply, const struct grant_query *sho
         path[resource.len - 1] = '?';
     const struct grant_query whole = {
         .subject = command->principal, .resource = slice_of(path, resource.len), .key = command->login};
-    const uint32_t n_examined = find_holdings(apply, shown, &found);
+    const uint32_t n_examined = find_holdings(apply, presented, &found);
     const uint32_t own = found.has != 0 ? found.has : found.waits;
     const bool is_locked = locks_deny(apply->store, &whole, apply->now_ms);
     *access_preview = (struct access_preview){.availability = AVAILABILITY_REFUSED};

@@ -163,7 +163,7 @@ static uint32_t scan_method_of(uint64_t cursor)
 static bool visit_if_matches(const struct walk *walk, uint32_t slot, store_visit_cb visit, void *arg)
 {
     struct grant grant;
-    const struct record *record = store_record(walk->store, slot);
+    const struct grant_record *record = store_record(walk->store, slot);
     if ((walk->filter->states != 0 && (walk->filter->states & 1u << record->state) == 0) ||
         (walk->resource != 0 && walk->resource != record->resource))
         return true;
@@ -277,7 +277,7 @@ static enum grant_verdict evaluate_grant(const struct search *search, uint32_t s
 
 static void consider_grant(struct search *search, uint32_t slot)
 {
-    const struct record *record = store_record(search->store, slot);
+    const struct grant_record *record = store_record(search->store, slot);
     enum grant_verdict verdict = evaluate_grant(search, slot);
     uint64_t order = u48_get(verdict == GRANT_ALLOWS ? record->deadline_ms : record->revision);
     int rank = rank_of(verdict), best = search->slot == 0 ? -1 : rank_of(search->verdict);

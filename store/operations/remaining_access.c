@@ -12,7 +12,7 @@
 
 struct remaining_search {
     const struct store *store;
-    const struct selection *selection;
+    const struct exposure_selection *selection;
     int64_t now_ms;
     store_remaining_cb visit;
     void *arg;
@@ -103,7 +103,7 @@ static void search_nearby(struct remaining_search *search, struct slice name, st
 static bool search_near_revoked(void *arg, const struct grant *grant)
 {
     struct remaining_search *search = arg;
-    const struct selection *selection = search->selection;
+    const struct exposure_selection *selection = search->selection;
     if (grant->ended_revision > selection->id && grant->ended_revision <= selection->revision)
         search_nearby(search, grant->subject, grant->resource);
     return search->budget > 0;
@@ -129,7 +129,7 @@ static enum remaining_result search_near_each(struct remaining_search *search, c
 static enum remaining_result search_selection(struct remaining_search *search, const struct barrier *barrier)
 {
     const struct store *store = search->store;
-    const struct selection *selection = search->selection;
+    const struct exposure_selection *selection = search->selection;
     const struct store_filter *filter = &selection->selector.filter;
     const struct slice name = filter->subject.len > 0 ? filter->subject : filter->person;
     switch (selection->selector.kind) {
@@ -162,7 +162,7 @@ enum remaining_result store_barrier_remaining(const struct store *store, uint64_
                                               store_remaining_cb visit, void *arg)
 {
     const uint32_t item = barriers_find(&store->barriers, id);
-    struct selection selection;
+    struct exposure_selection selection;
     struct barrier barrier;
     if (item == 0)
         return REMAINING_UNKNOWN;

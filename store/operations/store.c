@@ -11,7 +11,7 @@
 #include "store/lookup/accounts_index.h"
 #include "store/lookup/eligibility_index.h"
 #include "store/lookup/lock_lookup.h"
-#include "store/lookup/login_shares.h"
+#include "store/lookup/login_quotas.h"
 #include "store/lookup/object_orders.h"
 #include "store/lookup/policy_index.h"
 #include "store/lookup/review_index.h"
@@ -138,7 +138,7 @@ struct store *store_new(const struct store_options *options)
     buf_init(&store->scratch, SCRATCH_BYTES);
     buf_init(&store->event_buf, EVENT_BUFFER_BYTES);
     buf_init(&store->receipts, EVENT_BUFFER_BYTES);
-    slabs_init(&store->records, sizeof(struct record));
+    slabs_init(&store->records, sizeof(struct grant_record));
     strings_init(&store->strings, store->seed);
     keys_init(&store->keys, keys_max, store->seed);
     item_pool_init(&store->links, sizeof(struct links));
@@ -185,7 +185,7 @@ void store_free(struct store *store)
     policies_free(store);
     reviews_free(store);
     eligibility_free(store);
-    login_shares_free(store);
+    login_quotas_free(store);
     accounts_free(store);
     tokens_free(store);
     key_index_free(&store->key_index);
@@ -215,9 +215,9 @@ static uint64_t bytes_held(const struct store *store)
     for (int kind = 0; kind < 2; kind++)
         bytes += store->heaps[kind].capacity * sizeof(struct timer);
     bytes += object_table_bytes(&store->objects) + bulk_revocations_bytes(store) + tokens_bytes(store) +
-             eligibility_bytes(store) + accounts_bytes(store) + login_shares_bytes(store);
-    bytes +=
-        exposure_index_bytes(&store->exposures) + order_bytes(&store->resources) + key_index_bytes(&store->key_index);
+             eligibility_bytes(store) + accounts_bytes(store) + login_quotas_bytes(store);
+    bytes += exposure_index_bytes(&store->exposures) + sorted_list_bytes(&store->resources) +
+             key_index_bytes(&store->key_index);
     bytes += item_pool_bytes(&store->subject_nodes) + object_orders_bytes(store);
     bytes += store->n_live_words * sizeof store->live[0];
     return bytes + sizeof *store;

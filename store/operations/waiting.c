@@ -52,7 +52,7 @@ lapse_result waiting_check_capacity(struct apply *apply, struct slice subject)
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                       "too many requests are waiting: %u wait until %.*s logs in for the first time, including %u of "
                       "yours (the limits are %u and %u); cancel some of them",
-                      count.n, SHOWN(subject), count.own, LIMIT_WAITING_PER_PERSON, LIMIT_WAITING_PER_REQUESTER);
+                      count.n, TRUNCATED(subject), count.own, LIMIT_WAITING_PER_PERSON, LIMIT_WAITING_PER_REQUESTER);
 }
 
 bool waiting_is_complete(const struct grant *grant)
@@ -66,7 +66,7 @@ lapse_result waiting_refuse_more(struct apply *apply, const struct grant *grant)
                ? lapse_fail(
                      apply_error(apply), LAPSE_FAILED_PRECONDITION,
                      "the request is already approved, and the grant starts when %.*s has logged in for the first time",
-                     SHOWN(grant->subject))
+                     TRUNCATED(grant->subject))
                : lapse_ok();
 }
 
@@ -76,7 +76,7 @@ lapse_result waiting_refuse_more(struct apply *apply, const struct grant *grant)
 static void deny_request(struct apply *apply, uint32_t slot, struct slice subject)
 {
     char text[LIMIT_REASON];
-    int len = snprintf(text, sizeof text, "%.*s has logged in for the first time: %s", SHOWN(subject),
+    int len = snprintf(text, sizeof text, "%.*s has logged in for the first time: %s", TRUNCATED(subject),
                        apply_error(apply)->message);
     struct slice reason = slice_of(text, (size_t)len < sizeof text ? (size_t)len : sizeof text - 1);
     while (!slice_is_text(reason, true))
@@ -117,7 +117,7 @@ struct waiting_requests {
 static bool collect_request(struct subject_search *search, uint32_t slot)
 {
     struct waiting_requests *requests = search->arg;
-    const struct record *record = store_record(requests->store, slot);
+    const struct grant_record *record = store_record(requests->store, slot);
     if (record->requester != record->subject) {
         ARRAY_GROW(requests->slots, requests->n, requests->capacity);
         requests->slots[requests->n++] = slot;

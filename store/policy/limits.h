@@ -14,7 +14,7 @@
 #define LIMIT_ROLE_EXPIRY_WARN_MS (21LL * 24 * 3600 * 1000)
 /* Time by which the cluster extends the last operator's role whenever it expires, to prevent a lockout. Each extension
  * emits an event. */
-#define LIMIT_ROLE_EXPIRY_KEPT_MS (24LL * 3600 * 1000)
+#define LIMIT_ROLE_EXPIRY_RETENTION_MS (24LL * 3600 * 1000)
 /* Maximum number of rules in all policies. Every request is compared with all rules, which normally takes 0.1 ms at
  * this limit. It takes 7 ms if each rule checks and rejects the longest justification, and 74 ms with the worst
  * possible pattern. */

@@ -36,9 +36,9 @@ static const char *check_policy_object(const struct store *store, const struct o
     struct policy *policy;
     if (!lapse_is_ok(policy_decode(object->value, &policy, NULL)))
         return "invalid policy";
-    const char *why = check_decoded(store, object, policy);
+    const char *reason = check_decoded(store, object, policy);
     policy_free(policy);
-    return why;
+    return reason;
 }
 
 const struct object_module policy_module = {.check = check_policy_object};
@@ -135,7 +135,7 @@ static struct store_filter filter_of(const struct policy *policy)
 static bool affects_few(const struct apply *apply, const struct index_list *list)
 {
     const struct store *store = apply->store;
-    string_id subjects[LIMIT_BULK_REVOCATION_JUDGED];
+    string_id subjects[LIMIT_BULK_REVOCATION_EVALUATED];
     uint32_t n = 0;
     if (list->count > ARRAY_LEN(subjects))
         return false;
@@ -163,14 +163,14 @@ static void revoke_disallowed(struct apply *apply, const struct policy *policy)
     bulk_revocations_begin(apply, &bulk_revocation, true);
 }
 
-uint64_t policies_revoke_disallowed(struct apply *apply, struct slice name, uint32_t *judged_max)
+uint64_t policies_revoke_disallowed(struct apply *apply, struct slice name, uint32_t *evaluated_max)
 {
     const struct policy *policy = policies_find(apply->store, name);
     const struct index_list *list = index_find(apply->store, INDEX_POLICY, name);
     const uint64_t before = apply->store->revision;
-    if (!policy->revoke_disallowed || list == NULL || list->count > *judged_max)
+    if (!policy->revoke_disallowed || list == NULL || list->count > *evaluated_max)
         return 0;
-    *judged_max -= list->count;
+    *evaluated_max -= list->count;
     revoke_disallowed(apply, policy);
     return apply->store->revision > before ? before + 1 : 0;
 }

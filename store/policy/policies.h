@@ -9,9 +9,9 @@ extern const struct object_module policy_module;
 /* Validates a command that applies or removes a policy. */
 lapse_result policies_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 /* Revokes the grants that the policy no longer allows, after a change set has applied it with `revoke_disallowed`.
- * Examines at most `*judged_max` grants and reduces that budget; if the budget is insufficient,
+ * Examines at most `*evaluated_max` grants and reduces that budget; if the budget is insufficient,
  * store/lifecycle/movers.c revokes the grants later. Returns the barrier's ID, or 0. */
-uint64_t policies_revoke_disallowed(struct apply *apply, struct slice name, uint32_t *judged_max);
+uint64_t policies_revoke_disallowed(struct apply *apply, struct slice name, uint32_t *evaluated_max);
 /* Applies or removes a policy. */
 lapse_result policies_apply(struct apply *apply) LAPSE_MUST_USE;
 

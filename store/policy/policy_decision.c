@@ -107,7 +107,7 @@ static lapse_result decide_by_builtin_rule(struct apply *apply, struct grant *te
         return lapse_fail(
             apply_error(apply), LAPSE_PERMISSION_DENIED,
             "a request for a role needs a policy with a rule that names %.*s, but the cluster has no policies",
-            SHOWN(terms->resource));
+            TRUNCATED(terms->resource));
     if (!terms->break_glass)
         return basis_fill(apply, NULL, NULL, terms);
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,

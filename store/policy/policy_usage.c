@@ -73,7 +73,7 @@ static bool is_continued(const struct usage_count *count, uint32_t slot)
  * grant active long after its last use, so that it can be revoked while a background job may be running. */
 static bool is_retained(const struct store *store, uint32_t slot)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     struct grant terms;
     if (store->level < LEVEL_SECOND || record->uses == 0)
         return false;

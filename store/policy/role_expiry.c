@@ -44,7 +44,7 @@ static lapse_result refuse_last(struct apply *apply, struct slice member)
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                       "%.*s is the last operator; assign the role to another user first (groups, prefixes, locked "
                       "users and roles that expire within %lld days do not count)",
-                      SHOWN(member), (long long)(LIMIT_ROLE_EXPIRY_BRIEF_MS / 86400000));
+                      TRUNCATED(member), (long long)(LIMIT_ROLE_EXPIRY_BRIEF_MS / 86400000));
 }
 
 lapse_result role_expiries_permit_lock(struct apply *apply, struct slice person)
@@ -85,7 +85,7 @@ static lapse_result check_expiry(struct apply *apply, uint32_t roles, int64_t ex
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "only the roles approver, operator and auditor can have an owner and an expiry; assign one "
                           "of them to %.*s, or omit these settings",
-                          SHOWN(member));
+                          TRUNCATED(member));
     if (expires_ms != 0 && (expires_ms <= apply->now_ms || expires_ms > apply->now_ms + LIMIT_ROLE_EXPIRY_MS_MAX))
         return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
                           "the expiry must be within the next %lld days; certify the roles again before they expire",
@@ -93,7 +93,7 @@ static lapse_result check_expiry(struct apply *apply, uint32_t roles, int64_t ex
     if (was != NULL && expires_ms > role_expiries_read(was).expires_ms && eligibility_is_own(apply, member))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "you cannot extend or certify your own roles; ask an operator who does not match %.*s",
-                          SHOWN(member));
+                          TRUNCATED(member));
     return lapse_ok();
 }
 
@@ -245,14 +245,14 @@ bool role_expiry_end(struct apply *apply, const struct object *object, const cha
 {
     struct store *store = apply->store;
     struct role_expiry expiry = role_expiries_read(object);
-    if (!role_expiries_is_kept(store, expiry.member, apply->now_ms)) {
+    if (!role_expiries_is_retained(store, expiry.member, apply->now_ms)) {
         set_binding(apply, STORE_EVENT_ROLES_CHANGED, expiry.member,
                     roles_bound(&store->roles, expiry.member) & ~ADMIN_ROLE_MASK,
                     roles_scope(&store->roles, expiry.member), ended);
         return true;
     }
     expiry.expires_ms = min_i64(expiry.expires_ms, apply->now_ms);
-    expiry.kept_until_ms = apply->now_ms + LIMIT_ROLE_EXPIRY_KEPT_MS;
+    expiry.kept_until_ms = apply->now_ms + LIMIT_ROLE_EXPIRY_RETENTION_MS;
     expiry.revision = store->revision + 1;
     object = store_expiry(store, &expiry);
     emit_roles_event(apply, STORE_EVENT_ROLES_CHANGED, object->name, object);
@@ -271,7 +271,7 @@ void store_admin_counts(const struct store *store, int64_t now_ms, struct store_
     for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_ROLE_EXPIRY, i)) != NULL; i++) {
         const struct role_expiry expiry = role_expiries_read(object);
         if (expiry.kept_until_ms != 0)
-            counts->kept++;
+            counts->retained++;
         else if (!expiry.short_lived && role_expiries_is_due(store, object, now_ms + LIMIT_ROLE_EXPIRY_WARN_MS))
             counts->ending++;
     }

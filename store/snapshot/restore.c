@@ -126,9 +126,9 @@ static const char *read_grant(struct store_restore *restore, struct slice bytes)
 {
     struct store *store = restore->store;
     struct grant grant;
-    const char *why = snapshot_grant_decode(bytes, &grant);
-    if (why != NULL)
-        return why;
+    const char *reason = snapshot_grant_decode(bytes, &grant);
+    if (reason != NULL)
+        return reason;
     if (restore->n_grants > 0 && grant_id_compare(restore->last_id, grant.id) >= 0)
         return "grants out of order";
     if (grant.revision > store->revision || grant.requested_ms > store->time_ms || grant.approved_ms > store->time_ms ||
@@ -259,9 +259,9 @@ static lapse_result read_pending(struct store_restore *restore, struct lapse_err
         struct wire_reader reader = wire_reader(size == SIZE_MAX ? (struct slice){0} : rest);
         if (size == SIZE_MAX || !wire_next(&reader, &field))
             return report_damage(restore, "invalid record", error);
-        const char *why = read_record(restore, field.number, field.bytes);
-        if (why != NULL)
-            return report_damage(restore, why, error);
+        const char *reason = read_record(restore, field.number, field.bytes);
+        if (reason != NULL)
+            return report_damage(restore, reason, error);
         used += size;
         restore->offset += size;
     }
@@ -303,17 +303,17 @@ static lapse_result finish_restore(struct store_restore *restore, struct lapse_e
         return lapse_fail(error, restore->failure.code, "snapshot is damaged; restart the restore with another one");
     if (restore->last_field != DISK_SNAPSHOT_TRAILER || restore->pending.len > 0)
         return report_damage(restore, "it is truncated", error);
-    const char *why = restore_points_link(restore->store);
-    if (why == NULL && !digest_agrees(restore))
-        why = "digest mismatch";
-    if (why == NULL)
-        why = snapshot_grants_link(restore->store);
-    if (why == NULL)
-        why = object_kinds_link(restore->store);
-    if (why == NULL)
-        why = tokens_link(restore->store);
-    if (why != NULL)
-        return report_damage(restore, why, error);
+    const char *reason = restore_points_link(restore->store);
+    if (reason == NULL && !digest_agrees(restore))
+        reason = "digest mismatch";
+    if (reason == NULL)
+        reason = snapshot_grants_link(restore->store);
+    if (reason == NULL)
+        reason = object_kinds_link(restore->store);
+    if (reason == NULL)
+        reason = tokens_link(restore->store);
+    if (reason != NULL)
+        return report_damage(restore, reason, error);
     bulk_revocations_link(restore->store);
     role_grants_link(restore->store);
     movers_link(restore->store);

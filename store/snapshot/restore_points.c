@@ -110,10 +110,10 @@ static uint32_t find_point(const struct store *store, uint64_t revision)
 
 /* Barriers */
 
-/* Returns true if the barrier needs a track, which is the structure that holds its receipts. The revocation of one
+/* Returns true if the barrier needs a receipt list. The revocation of one
  * grant needs one if there are points to confirm it, or if it ended tasks. Bulk revocations and locks always need
  * one. */
-static bool has_track(const struct disk_barrier *barrier)
+static bool has_receipt_list(const struct disk_barrier *barrier)
 {
     return grant_id_is_zero(barrier->grant) || barrier->points > 0 || barrier->revision > barrier->id;
 }
@@ -132,7 +132,7 @@ static bool done_valid(const struct store *store, const struct disk_barrier *bar
 static bool outcome_valid(const struct disk_barrier *barrier)
 {
     struct selector selector = {0};
-    const bool is_complete = !barrier->untracked && (!has_track(barrier) || barrier->done_revision != 0);
+    const bool is_complete = !barrier->untracked && (!has_receipt_list(barrier) || barrier->done_revision != 0);
     if (barrier->outcome > OUTCOME_FAILED || is_complete != (barrier->outcome != OUTCOME_PENDING))
         return false;
     if (!grant_id_is_zero(barrier->grant))
@@ -145,7 +145,7 @@ static bool barrier_valid(const struct store *store, const struct disk_barrier *
     if (!lapse_is_ok(resource_validate(barrier->scope, true, NULL)) || barrier->grants > BARRIER_GRANTS_MAX ||
         barrier->points > LIMIT_POINTS || !outcome_valid(barrier) || !is_past(store, barrier->time_ms))
         return false;
-    if (!has_track(barrier))
+    if (!has_receipt_list(barrier))
         return barrier->revision == 0 && barrier->done_revision == 0 && barrier->done_ms == 0;
     if (grant_id_is_zero(barrier->grant) || barrier->revision > barrier->id)
         return (barrier->revision == 0 ||
@@ -154,17 +154,18 @@ static bool barrier_valid(const struct store *store, const struct disk_barrier *
     return barrier->revision == barrier->id && !barrier->untracked && done_valid(store, barrier);
 }
 
-static void insert_track(struct store *store, uint32_t item, const struct disk_barrier *barrier)
+static void insert_receipt_list(struct store *store, uint32_t item, const struct disk_barrier *barrier)
 {
     struct barriers *barriers = &store->barriers;
-    uint32_t track = slabs_acquire(&barriers->tracks), weight = barrier->points == 0 ? 1 : barrier->points;
-    struct track_item *entry = track_at(barriers, track);
+    uint32_t receipt_list = slabs_acquire(&barriers->receipt_lists),
+             weight = barrier->points == 0 ? 1 : barrier->points;
+    struct receipt_list *entry = receipt_list_at(barriers, receipt_list);
     entry->revision = u48_of(barrier->revision);
     entry->selector = strings_intern(&store->strings, barrier->selector);
     entry->done_ms = u48_of(barrier->done_ms);
     entry->done_revision = u48_of(barrier->done_revision);
     entry->block = barrier->points == 0 ? NULL : receipt_block_new(barriers, barrier->points);
-    barrier_at(barriers, item)->track = track;
+    barrier_at(barriers, item)->receipt_list = receipt_list;
     barriers->n_entries += weight;
     if (barrier->done_revision != 0)
         return; /* restore_points_link() adds a completed barrier to its list later. */
@@ -187,17 +188,17 @@ static void insert_barrier(struct store *store, const struct disk_barrier *barri
     entry->check_only = barrier->check_only & 1;
     entry->untracked = barrier->untracked & 1;
     barriers_index(barriers, item);
-    if (has_track(barrier))
-        insert_track(store, item, barrier);
+    if (has_receipt_list(barrier))
+        insert_receipt_list(store, item, barrier);
     else
-        barriers_append(barriers, &barriers->plain, item);
+        barriers_append(barriers, &barriers->without_points, item);
 }
 
 static bool has_capacity(const struct store *store, const struct disk_barrier *barrier)
 {
     const struct barriers *barriers = &store->barriers;
-    if (!has_track(barrier))
-        return barriers->plain.n < store->ended_max;
+    if (!has_receipt_list(barrier))
+        return barriers->without_points.n < store->ended_max;
     uint32_t weight = barrier->points == 0 ? 1 : barrier->points;
     uint32_t most = LIMIT_RECEIPTS + LIMIT_RECEIPTS_OPEN;
     return barriers->n_entries + weight <= most + LIMIT_BULK_REVOCATIONS + LIMIT_MOVERS_CONFIRMED &&
@@ -230,28 +231,28 @@ static bool is_receipt_entry_valid(const struct disk_receipt_entry *entry)
            (!waits || (entry->time_ms == 0 && entry->reason.len == 0 && !entry->not_ended && !entry->emitted));
 }
 
-static uint32_t count_filled_entries(const struct track_item *track)
+static uint32_t count_filled_entries(const struct receipt_list *receipt_list)
 {
     uint32_t n = 0;
-    for (size_t level = 0; level < ARRAY_LEN(track->counts); level++)
-        n += track->counts[level];
+    for (size_t level = 0; level < ARRAY_LEN(receipt_list->counts); level++)
+        n += receipt_list->counts[level];
     return n;
 }
 
 static const char *insert_receipt_entry(struct store *store, const struct barrier_item *barrier,
-                                        struct track_item *track, const struct disk_receipt_entry *record)
+                                        struct receipt_list *receipt_list, const struct disk_receipt_entry *record)
 {
-    uint32_t n = count_filled_entries(track), item = find_point(store, record->point);
-    struct receipt_entry *entries = track->block == NULL ? NULL : track->block->entries;
-    if (entries == NULL || n == track->block->n)
+    uint32_t n = count_filled_entries(receipt_list), item = find_point(store, record->point);
+    struct receipt_entry *entries = receipt_list->block == NULL ? NULL : receipt_list->block->entries;
+    if (entries == NULL || n == receipt_list->block->n)
         return "a barrier has more receipts than points";
-    if (item == 0 || record->point >= u48_get(track->revision) ||
+    if (item == 0 || record->point >= u48_get(receipt_list->revision) ||
         (n > 0 && record->point <= u48_get(entries[n - 1].revision)))
         return "receipts out of order";
     struct point_item *point = points_at(&store->points, item);
-    if (record->level == 0 && (point->state == POINT_DEREGISTERED || u48_get(track->done_revision) != 0))
+    if (record->level == 0 && (point->state == POINT_DEREGISTERED || u48_get(receipt_list->done_revision) != 0))
         return "a barrier waits for a receipt that can never arrive";
-    if (record->emitted && u48_get(track->done_revision) != 0)
+    if (record->emitted && u48_get(receipt_list->done_revision) != 0)
         return "invalid receipt";
     entries[n] = (struct receipt_entry){
         .revision = u48_of(record->point),
@@ -262,13 +263,13 @@ static const char *insert_receipt_entry(struct store *store, const struct barrie
         .not_ended = record->not_ended,
         .emitted = record->emitted,
     };
-    track->members += receipt_member(record->point);
-    point->named++;
+    receipt_list->members += receipt_member(record->point);
+    point->refs++;
     if (record->level == 0) {
         point->waits++;
-        track->counts[0]++;
+        receipt_list->counts[0]++;
     } else {
-        track_count(track, u48_get(barrier->id), n, store->strings.chunks, &store->sum);
+        receipt_list_count(receipt_list, u48_get(barrier->id), n, store->strings.chunks, &store->sum);
     }
     return NULL;
 }
@@ -281,16 +282,17 @@ const char *restore_receipts(struct store *store, struct restored_points *read, 
         return "invalid receipts";
     uint32_t item = barriers_find(&store->barriers, field.value), n = 0;
     const struct barrier_item *barrier = item == 0 ? NULL : barrier_at(&store->barriers, item);
-    if (barrier == NULL || barrier->track == 0)
+    if (barrier == NULL || barrier->receipt_list == 0)
         return "receipts refer to a missing barrier";
     for (; wire_next(&reader, &field); n++) {
         struct disk_receipt_entry entry = {0};
         if (field.number != DISK_BARRIER_RECEIPTS_ENTRIES || field.type != WIRE_BYTES ||
             !disk_receipt_entry_read(field.bytes, &entry) || !is_receipt_entry_valid(&entry))
             return "invalid receipt";
-        const char *why = insert_receipt_entry(store, barrier, track_at(&store->barriers, barrier->track), &entry);
-        if (why != NULL)
-            return why;
+        const char *reason =
+            insert_receipt_entry(store, barrier, receipt_list_at(&store->barriers, barrier->receipt_list), &entry);
+        if (reason != NULL)
+            return reason;
     }
     if (reader.failed || n == 0 || n > SNAPSHOT_RECEIPT_ENTRIES)
         return "invalid receipts";
@@ -329,26 +331,26 @@ const char *restore_session(struct store *store, struct restored_points *read, s
 
 /* Final checks */
 
-struct kept {
+struct completed_barrier {
     uint64_t done_revision;
     uint32_t item;
 };
 
-static int compare_kept(const void *a, const void *b)
+static int compare_completed(const void *a, const void *b)
 {
-    const struct kept *x = a, *y = b;
+    const struct completed_barrier *x = a, *y = b;
     return x->done_revision < y->done_revision ? -1 : x->done_revision > y->done_revision;
 }
 
 /* Builds the list of completed barriers, in order of completion. */
-static const char *list_kept(struct barriers *barriers, struct kept *kept, uint32_t n)
+static const char *list_completed(struct barriers *barriers, struct completed_barrier *completed, uint32_t n)
 {
     if (n > 0)
-        qsort(kept, n, sizeof kept[0], compare_kept);
+        qsort(completed, n, sizeof completed[0], compare_completed);
     for (uint32_t i = 0; i < n; i++) {
-        if (i > 0 && kept[i].done_revision == kept[i - 1].done_revision)
+        if (i > 0 && completed[i].done_revision == completed[i - 1].done_revision)
             return "two barriers have the same completion revision";
-        barriers_append(barriers, &barriers->kept, kept[i].item);
+        barriers_append(barriers, &barriers->completed, completed[i].item);
     }
     return NULL;
 }
@@ -361,32 +363,34 @@ static bool is_in_progress(const struct store *store, uint64_t id)
     return movers_confirmed(store, id) + leavers_confirmed(store, id) > 0;
 }
 
-static const char *check_track(const struct store *store, const struct barrier_item *barrier, uint32_t *n_in_progress)
+static const char *check_receipt_list(const struct store *store, const struct barrier_item *barrier,
+                                      uint32_t *n_in_progress)
 {
-    const struct track_item *track = track_at(&store->barriers, barrier->track);
-    if (count_filled_entries(track) != (track->block == NULL ? 0 : track->block->n))
+    const struct receipt_list *receipt_list = receipt_list_at(&store->barriers, barrier->receipt_list);
+    if (count_filled_entries(receipt_list) != (receipt_list->block == NULL ? 0 : receipt_list->block->n))
         return "a barrier has fewer receipts than points";
-    if (u48_get(track->revision) == 0) {
+    if (u48_get(receipt_list->revision) == 0) {
         ++*n_in_progress;
         return is_in_progress(store, u48_get(barrier->id)) ? NULL : "a barrier refers to a missing bulk revocation";
     }
-    bool open = u48_get(track->done_revision) == 0;
-    return open == (track->counts[0] > 0) ? NULL : "a barrier's state does not match its outstanding receipts";
+    bool open = u48_get(receipt_list->done_revision) == 0;
+    return open == (receipt_list->counts[0] > 0) ? NULL : "a barrier's state does not match its outstanding receipts";
 }
 
-static const char *check_barriers(struct store *store, struct kept *kept, uint32_t *n_kept)
+static const char *check_barriers(struct store *store, struct completed_barrier *completed, uint32_t *n_completed)
 {
     struct barriers *barriers = &store->barriers;
     uint32_t n_in_progress = 0;
     for (uint32_t item = 1; item < barriers->items.n_items; item++) {
         const struct barrier_item *barrier = barrier_at(barriers, item);
-        const struct track_item *track = barrier->track == 0 ? NULL : track_at(barriers, barrier->track);
-        const char *why = track == NULL ? NULL : check_track(store, barrier, &n_in_progress);
-        if (why != NULL)
-            return why;
-        if (track != NULL && u48_get(track->done_revision) != 0)
-            kept[(*n_kept)++] = (struct kept){u48_get(track->done_revision), item};
-        digest_add(&store->sum, barrier_digest(barrier, track, store->strings.chunks));
+        const struct receipt_list *receipt_list =
+            barrier->receipt_list == 0 ? NULL : receipt_list_at(barriers, barrier->receipt_list);
+        const char *reason = receipt_list == NULL ? NULL : check_receipt_list(store, barrier, &n_in_progress);
+        if (reason != NULL)
+            return reason;
+        if (receipt_list != NULL && u48_get(receipt_list->done_revision) != 0)
+            completed[(*n_completed)++] = (struct completed_barrier){u48_get(receipt_list->done_revision), item};
+        digest_add(&store->sum, barrier_digest(barrier, receipt_list, store->strings.chunks));
     }
     return n_in_progress == store->bulk_revocations.n + movers_confirmed(store, 0) + leavers_confirmed(store, 0)
                ? NULL
@@ -397,7 +401,7 @@ static const char *check_points(const struct store *store)
 {
     for (uint32_t item = 1; item < store->points.items.n_items; item++) {
         const struct point_item *point = points_at(&store->points, item);
-        if (point->state == POINT_DEREGISTERED && point->named == 0)
+        if (point->state == POINT_DEREGISTERED && point->refs == 0)
             return "no receipt refers to a deregistered point";
         if (point_is_departing(point) && point->waits == 0)
             return "no barrier waits for a departing point";
@@ -407,13 +411,13 @@ static const char *check_points(const struct store *store)
 
 const char *restore_points_link(struct store *store)
 {
-    struct kept *kept = mem_alloc(store->barriers.tracks.n_items * sizeof kept[0]);
+    struct completed_barrier *completed = mem_alloc(store->barriers.receipt_lists.n_items * sizeof completed[0]);
     uint32_t n = 0;
-    const char *why = check_points(store);
-    if (why == NULL)
-        why = check_barriers(store, kept, &n);
-    if (why == NULL)
-        why = list_kept(&store->barriers, kept, n);
-    free(kept);
-    return why;
+    const char *reason = check_points(store);
+    if (reason == NULL)
+        reason = check_barriers(store, completed, &n);
+    if (reason == NULL)
+        reason = list_completed(&store->barriers, completed, n);
+    free(completed);
+    return reason;
 }

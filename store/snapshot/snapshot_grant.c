@@ -10,35 +10,35 @@
 
 static const char *check_strings(const struct grant *grant)
 {
-    bool good = lapse_is_ok(terms_validate(grant, NULL)) &&
-                lapse_is_ok(principal_validate(grant->requester, "requester", NULL)) &&
-                lapse_is_ok(text_validate(grant->reason, LIMIT_REASON, "reason", NULL)) && grant->deadline_ms >= 0 &&
-                grant->not_before_ms >= 0 && grant->pending_until_ms >= 0;
+    bool is_valid = lapse_is_ok(terms_validate(grant, NULL)) &&
+                    lapse_is_ok(principal_validate(grant->requester, "requester", NULL)) &&
+                    lapse_is_ok(text_validate(grant->reason, LIMIT_REASON, "reason", NULL)) &&
+                    grant->deadline_ms >= 0 && grant->not_before_ms >= 0 && grant->pending_until_ms >= 0;
     if (grant->ended_by.len > 0)
-        good = good && lapse_is_ok(principal_validate(grant->ended_by, "ended_by", NULL));
+        is_valid = is_valid && lapse_is_ok(principal_validate(grant->ended_by, "ended_by", NULL));
     for (uint32_t i = 0; i < grant->n_approvals; i++)
-        good = good && lapse_is_ok(principal_validate(grant->approvals[i].approver, "approver", NULL)) &&
-               lapse_is_ok(text_validate(grant->approvals[i].comment, LIMIT_REASON, "comment", NULL));
-    return good ? NULL : "a grant has an invalid string or time";
+        is_valid = is_valid && lapse_is_ok(principal_validate(grant->approvals[i].approver, "approver", NULL)) &&
+                   lapse_is_ok(text_validate(grant->approvals[i].comment, LIMIT_REASON, "comment", NULL));
+    return is_valid ? NULL : "a grant has an invalid string or time";
 }
 
 /* Checks that a policy rule can have produced these parameters. */
 static const char *check_rule(const struct grant *grant)
 {
-    bool good = lapse_is_ok(printable_validate(grant->rule, LIMIT_POLICY, "rule", NULL)) &&
-                grant->reviewers.len <= LIMIT_STEP_PATTERNS && grant->login_by.len <= LIMIT_STEP_PATTERNS &&
-                grant->token_rule <= TOKEN_RULE_BOUND && grant->delegation_depth <= LIMIT_GRANT_DEPTH &&
-                grant->review_within_ms <= LIMIT_REVIEW_MS_MAX && grant_approvals_needed(grant) <= LIMIT_APPROVALS;
+    bool is_valid = lapse_is_ok(printable_validate(grant->rule, LIMIT_POLICY, "rule", NULL)) &&
+                    grant->reviewers.len <= LIMIT_STEP_PATTERNS && grant->login_by.len <= LIMIT_STEP_PATTERNS &&
+                    grant->token_rule <= TOKEN_RULE_BOUND && grant->delegation_depth <= LIMIT_GRANT_DEPTH &&
+                    grant->review_within_ms <= LIMIT_REVIEW_MS_MAX && grant_approvals_needed(grant) <= LIMIT_APPROVALS;
     for (uint32_t i = 0; i < grant->n_steps; i++)
-        good = good && grant->steps[i].count > 0 && grant->steps[i].count <= LIMIT_APPROVALS &&
-               grant->steps[i].approvers.len <= LIMIT_STEP_PATTERNS;
-    good = good && (grant->responsible.len == 0) == (grant->responsible_by == RESPONSIBLE_BY_NONE) &&
-           lapse_is_ok(kept_claims_validate(grant->claims, grant->n_claims, NULL));
-    good = good && (grant->token_sha256.len == 0 || grant->activated_revision > 0);
+        is_valid = is_valid && grant->steps[i].count > 0 && grant->steps[i].count <= LIMIT_APPROVALS &&
+                   grant->steps[i].approvers.len <= LIMIT_STEP_PATTERNS;
+    is_valid = is_valid && (grant->responsible.len == 0) == (grant->responsible_by == RESPONSIBLE_BY_NONE) &&
+               lapse_is_ok(stored_claims_validate(grant->claims, grant->n_claims, NULL));
+    is_valid = is_valid && (grant->token_sha256.len == 0 || grant->activated_revision > 0);
     /* A break-glass grant never stays APPROVED to wait for a later start, because its review opens in the command that
      * approves it. */
-    good = good && !(grant->break_glass && grant->state == GRANT_APPROVED);
-    return good ? NULL : "a grant has invalid rule settings";
+    is_valid = is_valid && !(grant->break_glass && grant->state == GRANT_APPROVED);
+    return is_valid ? NULL : "a grant has invalid rule settings";
 }
 
 /* Each approval has its own revision, after that of the request. The last approval has the revision
@@ -50,22 +50,22 @@ static const char *check_approvals(struct grant *grant)
     int64_t before_ms = grant->requested_ms;
     uint32_t n = grant->n_approvals;
     bool approved = grant->approved_revision > 0;
-    bool good = !approved || n == grant_approvals_needed(grant);
+    bool is_valid = !approved || n == grant_approvals_needed(grant);
     if (n == 1 && approved) {
-        good = good && grant->approvals[0].revision != grant->approved_revision;
+        is_valid = is_valid && grant->approvals[0].revision != grant->approved_revision;
         if (grant->approvals[0].revision == 0)
             grant->approvals[0].revision = grant->approved_revision;
     }
     for (uint32_t i = 0; i < n; i++) {
         const struct grant_approval *approval = &grant->approvals[i];
-        good = good && approval->revision > before && approval->revision <= grant->revision &&
-               approval->time_ms >= before_ms;
+        is_valid = is_valid && approval->revision > before && approval->revision <= grant->revision &&
+                   approval->time_ms >= before_ms;
         before = approval->revision;
         before_ms = approval->time_ms;
     }
-    good = good && n <= grant_approvals_needed(grant) && (!approved || before <= grant->approved_revision);
+    is_valid = is_valid && n <= grant_approvals_needed(grant) && (!approved || before <= grant->approved_revision);
     grant->approved_ms = approved ? before_ms : 0;
-    return good ? NULL : "a grant has inconsistent approvals";
+    return is_valid ? NULL : "a grant has inconsistent approvals";
 }
 
 /* Checks that the grant has passed through the states that precede its current state, in order. */
@@ -73,22 +73,22 @@ static const char *check_steps(const struct grant *grant)
 {
     bool approved = grant->approved_revision > 0, activated = grant->activated_revision > 0;
     bool ended = grant_state_is_ended(grant->state);
-    bool good = grant->requested_revision > 0 && grant->requested_revision <= grant->revision;
-    good = good && (!approved || (grant->approved_revision > grant->requested_revision &&
-                                  grant->approved_revision <= grant->revision && grant->deadline_ms > 0));
-    good = good && (!activated || (approved && grant->activated_revision > grant->approved_revision &&
-                                   grant->activated_revision <= grant->revision));
-    good = good && (activated || grant->activated_ms == 0) && (ended || grant->end_recorded_ms == 0);
-    good = good && (ended || (grant->ended_by.len == 0 && grant->reason.len == 0));
-    good = good && (ended || approved == (grant->state != GRANT_PENDING));
-    good = good && (ended || activated == (grant->state == GRANT_ACTIVE));
-    good = good && (grant->max_uses == 0 || grant->uses <= grant->max_uses) && grant->uses <= LIMIT_USES_MAX;
-    good = good && (grant->times_used == 0 ? grant->last_use_ms == 0 : activated) && grant->first_use_ms >= 0 &&
-           grant->first_use_ms <= grant->last_use_ms && grant->last_use_ms <= LIMIT_TIME_MS_MAX;
-    good = good && (grant->duration_ms > 0 || grant->deadline_ms > 0);
-    good = good && grant_id_is_zero(grant->extends) == (grant->access_started_ms == 0) &&
-           grant->access_started_ms <= grant->requested_ms;
-    return good ? NULL : "a grant has an inconsistent history";
+    bool is_valid = grant->requested_revision > 0 && grant->requested_revision <= grant->revision;
+    is_valid = is_valid && (!approved || (grant->approved_revision > grant->requested_revision &&
+                                          grant->approved_revision <= grant->revision && grant->deadline_ms > 0));
+    is_valid = is_valid && (!activated || (approved && grant->activated_revision > grant->approved_revision &&
+                                           grant->activated_revision <= grant->revision));
+    is_valid = is_valid && (activated || grant->activated_ms == 0) && (ended || grant->end_recorded_ms == 0);
+    is_valid = is_valid && (ended || (grant->ended_by.len == 0 && grant->reason.len == 0));
+    is_valid = is_valid && (ended || approved == (grant->state != GRANT_PENDING));
+    is_valid = is_valid && (ended || activated == (grant->state == GRANT_ACTIVE));
+    is_valid = is_valid && (grant->max_uses == 0 || grant->uses <= grant->max_uses) && grant->uses <= LIMIT_USES_MAX;
+    is_valid = is_valid && (grant->times_used == 0 ? grant->last_use_ms == 0 : activated) && grant->first_use_ms >= 0 &&
+               grant->first_use_ms <= grant->last_use_ms && grant->last_use_ms <= LIMIT_TIME_MS_MAX;
+    is_valid = is_valid && (grant->duration_ms > 0 || grant->deadline_ms > 0);
+    is_valid = is_valid && grant_id_is_zero(grant->extends) == (grant->access_started_ms == 0) &&
+               grant->access_started_ms <= grant->requested_ms;
+    return is_valid ? NULL : "a grant has an inconsistent history";
 }
 
 static bool has_valid_token(const struct grant *grant)
@@ -105,12 +105,12 @@ const char *snapshot_grant_decode(struct slice bytes, struct grant *grant)
     memset(grant, 0, sizeof *grant);
     if (!disk_grant_read(bytes, grant) || grant_id_is_zero(grant->id) || grant->state == 0 || !has_valid_token(grant))
         return "invalid grant";
-    const char *why = check_strings(grant);
-    if (why == NULL)
-        why = check_rule(grant);
-    if (why == NULL)
-        why = check_approvals(grant);
-    return why != NULL ? why : check_steps(grant);
+    const char *reason = check_strings(grant);
+    if (reason == NULL)
+        reason = check_rule(grant);
+    if (reason == NULL)
+        reason = check_approvals(grant);
+    return reason != NULL ? reason : check_steps(grant);
 }
 
 void snapshot_grant_insert(struct store *store, const struct grant *grant)
@@ -119,7 +119,7 @@ void snapshot_grant_insert(struct store *store, const struct grant *grant)
     slot_set_terms(store, slot, grant, grant->requester);
     if (grant_state_is_ended(grant->state))
         slot_set_ending(store, slot, grant->ended_by, grant->reason);
-    struct record *record = record_edit(&store->records, slot);
+    struct grant_record *record = record_edit(&store->records, slot);
     record->state = (uint8_t)grant->state;
     record->uses = grant->uses;
     record->times_used = grant->times_used;
@@ -238,9 +238,9 @@ static const char *link_all(struct store *store, struct step *steps)
             return "two grants have the same revision";
         for (int kind = 0; kind < INDEX_APPROVER; kind++)
             index_add(store, steps[i].slot, (enum index_kind)kind);
-        const char *why = link_parent(store, steps[i].slot);
-        if (why != NULL)
-            return why;
+        const char *reason = link_parent(store, steps[i].slot);
+        if (reason != NULL)
+            return reason;
         subject_index_add(store, steps[i].slot);
     }
     link_approvals(store);
@@ -252,7 +252,7 @@ static const char *link_all(struct store *store, struct step *steps)
 const char *snapshot_grants_link(struct store *store)
 {
     struct step *steps = mem_alloc(store->records.n_items * sizeof *steps);
-    const char *why = link_all(store, steps);
+    const char *reason = link_all(store, steps);
     free(steps);
-    return why;
+    return reason;
 }

@@ -155,7 +155,7 @@ static void sort_grants(struct store_view *view)
     uint32_t n = 0;
     view->sorted = mem_alloc(view->n_grants * sizeof view->sorted[0]);
     for (uint32_t slot = 1; slot < view->n_slots; slot++) {
-        const struct record *record = record_at(view->slabs, slot);
+        const struct grant_record *record = record_at(view->slabs, slot);
         if (record->state == 0)
             continue;
         CHECK(n < view->n_grants);
@@ -190,7 +190,7 @@ static void put_role(struct wire_writer *writer, const struct role_entry *entry)
 }
 
 /* Writes the parameters as they were requested, without the values that record_read() derives. */
-static void put_terms(struct wire_writer *writer, const struct record *record, uint8_t *const *chunks)
+static void put_terms(struct wire_writer *writer, const struct grant_record *record, uint8_t *const *chunks)
 {
     struct grant own;
     struct slice shared = string_at(chunks, record->shared);
@@ -210,8 +210,8 @@ static void put_terms(struct wire_writer *writer, const struct record *record, u
 
 /* The revision of a single approval is omitted if it equals approved_revision. The two revisions differ only if the
  * grant was waiting for its subject's login. */
-static void read_approvals(const struct record *record, const struct extra_approvals *extra, uint8_t *const *chunks,
-                           struct grant *grant)
+static void read_approvals(const struct grant_record *record, const struct extra_approvals *extra,
+                           uint8_t *const *chunks, struct grant *grant)
 {
     grant->n_approvals = record->n_approvals;
     for (uint32_t i = 0; i < record->n_approvals; i++) {
@@ -228,7 +228,7 @@ static void read_approvals(const struct record *record, const struct extra_appro
 static void put_grant(struct wire_writer *writer, const struct store_view *view, uint32_t slot)
 {
     uint8_t *const *chunks = view->chunks;
-    const struct record *record = record_at(view->slabs, slot);
+    const struct grant_record *record = record_at(view->slabs, slot);
     const struct extra_approvals *extra = extra_approvals_view_find(&view->extra_approvals, slot);
     struct grant grant; /* The grant's requested parameters stay unset here, because put_terms() writes them. */
     grant.id = record->id;

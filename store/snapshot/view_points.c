@@ -16,12 +16,12 @@ void points_view_freeze(struct points_view *view, struct store *store)
     const struct barriers *barriers = &store->barriers;
     *view = (struct points_view){
         .n_points = store->points.n + store->points.n_deregistered,
-        .n_barriers = barriers->open.n + barriers->kept.n + barriers->plain.n,
+        .n_barriers = barriers->open.n + barriers->completed.n + barriers->without_points.n,
         .n_sessions = store->sessions.n,
     };
     freeze_slabs(&view->points, &store->points.items);
     freeze_slabs(&view->barriers, &store->barriers.items);
-    freeze_slabs(&view->tracks, &store->barriers.tracks);
+    freeze_slabs(&view->receipt_lists, &store->barriers.receipt_lists);
     freeze_slabs(&view->sessions, &store->sessions.items);
     barriers_freeze(&store->barriers);
 }
@@ -30,7 +30,7 @@ void points_view_thaw(struct points_view *view, struct store *store)
 {
     slabs_thaw(&store->points.items, view->points.directory, view->points.n_slabs);
     slabs_thaw(&store->barriers.items, view->barriers.directory, view->barriers.n_slabs);
-    slabs_thaw(&store->barriers.tracks, view->tracks.directory, view->tracks.n_slabs);
+    slabs_thaw(&store->barriers.receipt_lists, view->receipt_lists.directory, view->receipt_lists.n_slabs);
     slabs_thaw(&store->sessions.items, view->sessions.directory, view->sessions.n_slabs);
     barriers_thaw(&store->barriers);
     free(view->sorted_points);
@@ -100,15 +100,15 @@ static bool read_session(const struct points_view *view, const void *item, struc
     return session_is_live(session, frozen_at(&view->points, session->point));
 }
 
-static const struct track_item *track_of(const struct points_view *view, const struct barrier_item *barrier)
+static const struct receipt_list *receipt_list_of(const struct points_view *view, const struct barrier_item *barrier)
 {
-    return barrier->track == 0 ? NULL : frozen_at(&view->tracks, barrier->track);
+    return barrier->receipt_list == 0 ? NULL : frozen_at(&view->receipt_lists, barrier->receipt_list);
 }
 
 static uint32_t count_entries(const struct points_view *view, uint32_t item)
 {
-    const struct track_item *track = track_of(view, frozen_at(&view->barriers, item));
-    return track == NULL || track->block == NULL ? 0 : track->block->n;
+    const struct receipt_list *receipt_list = receipt_list_of(view, frozen_at(&view->barriers, item));
+    return receipt_list == NULL || receipt_list->block == NULL ? 0 : receipt_list->block->n;
 }
 
 static void build_batches(struct points_view *view)
@@ -121,7 +121,7 @@ static void build_batches(struct points_view *view)
     for (uint32_t i = 0; i < view->n_barriers; i++) {
         uint32_t item = view->sorted_barriers[i].item, n_entries = count_entries(view, item);
         for (uint32_t first = 0; first < n_entries; first += SNAPSHOT_RECEIPT_ENTRIES)
-            view->batches[view->n_batches++] = (struct batch){item, first};
+            view->batches[view->n_batches++] = (struct receipt_batch){item, first};
     }
     CHECK(view->n_batches == n);
 }
@@ -171,46 +171,47 @@ void points_view_put_point(const struct points_view *view, uint32_t i, uint8_t *
 void points_view_put_barrier(const struct points_view *view, uint32_t i, uint8_t *const *chunks,
                              struct wire_writer *writer)
 {
-    static const struct track_item none;
+    static const struct receipt_list none;
     uint32_t item = view->sorted_barriers[i].item;
     const struct barrier_item *barrier = frozen_at(&view->barriers, item);
-    const struct track_item *track = barrier->track == 0 ? &none : track_of(view, barrier);
+    const struct receipt_list *receipt_list = barrier->receipt_list == 0 ? &none : receipt_list_of(view, barrier);
     disk_barrier_put(writer, DISK_SNAPSHOT_BARRIERS,
                      &(struct disk_barrier){
                          .id = u48_get(barrier->id),
-                         .revision = u48_get(track->revision),
+                         .revision = u48_get(receipt_list->revision),
                          .grant = barrier->grant,
                          .scope = string_at(chunks, barrier->scope),
                          .time_ms = u48_get(barrier->time_ms),
                          .grants = barrier->grants,
                          .points = count_entries(view, item),
-                         .done_ms = u48_get(track->done_ms),
-                         .done_revision = u48_get(track->done_revision),
+                         .done_ms = u48_get(receipt_list->done_ms),
+                         .done_revision = u48_get(receipt_list->done_revision),
                          .untracked = barrier->untracked,
                          .outcome = barrier->outcome,
                          .check_only = barrier->check_only,
-                         .selector = string_at(chunks, track->selector),
+                         .selector = string_at(chunks, receipt_list->selector),
                      });
 }
 
 void points_view_put_receipts(const struct points_view *view, uint32_t i, uint8_t *const *chunks,
                               struct wire_writer *writer)
 {
-    const struct batch *batch = &view->batches[i];
+    const struct receipt_batch *batch = &view->batches[i];
     const struct barrier_item *barrier = frozen_at(&view->barriers, batch->barrier);
-    const struct receipt_block *block = track_of(view, barrier)->block;
-    const bool is_open = u48_get(track_of(view, barrier)->done_revision) == 0;
+    const struct receipt_block *block = receipt_list_of(view, barrier)->block;
+    const bool is_open = u48_get(receipt_list_of(view, barrier)->done_revision) == 0;
     size_t mark = wire_begin(writer, DISK_SNAPSHOT_RECEIPTS);
     wire_put_uint(writer, DISK_BARRIER_RECEIPTS_BARRIER, u48_get(barrier->id));
-    for (uint32_t place = batch->first; place < block->n && place < batch->first + SNAPSHOT_RECEIPT_ENTRIES; place++) {
+    for (uint32_t position = batch->first; position < block->n && position < batch->first + SNAPSHOT_RECEIPT_ENTRIES;
+         position++) {
         disk_receipt_entry_put(writer, DISK_BARRIER_RECEIPTS_ENTRIES,
                                &(struct disk_receipt_entry){
-                                   .point = u48_get(block->entries[place].revision),
-                                   .level = block->entries[place].level,
-                                   .time_ms = u48_get(block->entries[place].time_ms),
-                                   .reason = string_at(chunks, block->entries[place].reason),
-                                   .not_ended = block->entries[place].not_ended,
-                                   .emitted = block->entries[place].emitted && is_open,
+                                   .point = u48_get(block->entries[position].revision),
+                                   .level = block->entries[position].level,
+                                   .time_ms = u48_get(block->entries[position].time_ms),
+                                   .reason = string_at(chunks, block->entries[position].reason),
+                                   .not_ended = block->entries[position].not_ended,
+                                   .emitted = block->entries[position].emitted && is_open,
                                });
     }
     wire_end(writer, mark);

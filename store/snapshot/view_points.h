@@ -21,16 +21,16 @@ struct sorted_item {
 };
 
 /* One snapshot record of receipts. */
-struct batch {
+struct receipt_batch {
     uint32_t barrier; /* The barrier's item. */
     uint32_t first;   /* Position of the first entry in the barrier's block. */
 };
 
 struct points_view {
-    struct frozen_slabs points, barriers, tracks, sessions;
+    struct frozen_slabs points, barriers, receipt_lists, sessions;
     uint32_t n_points, n_barriers, n_sessions, n_batches;
     struct sorted_item *sorted_points, *sorted_barriers, *sorted_sessions;
-    struct batch *batches;
+    struct receipt_batch *batches;
 };
 
 /* Call points_view_freeze() and points_view_thaw() on the store's thread. */

@@ -28,8 +28,8 @@ struct apply {
     bool any_login;        /* Also skip the rule's conditions on the login. */
     const struct policy_rule *rule; /* The rule that allowed the request; NULL for the built-in rule. */
     bool records_refusal;           /* The request is rejected, and its task records the refusal. */
-    bool is_item;   /* The command is an item of a change set, so revocations are deferred until after the last item. */
-    bool rehearses; /* The item will be rolled back, so its events are not emitted. */
+    bool is_item;  /* The command is an item of a change set, so revocations are deferred until after the last item. */
+    bool is_trial; /* The item will be rolled back, so its events are not emitted. */
     size_t event_bytes; /* The total size of the events that the command has emitted. */
     /* The barrier that the command's events refer to, with the number of enforcement points that it waits for. The ID
      * is 0 while no barrier has been prepared with barrier_announce(). */
@@ -60,10 +60,10 @@ static inline bool apply_acts(const struct apply *apply, lapse_result checked)
     return lapse_is_ok(checked) && !apply->is_dry_run;
 }
 
-/* SHOWN() gives the arguments for "%.*s" in an error message. It truncates the string to SHOWN_MAX bytes, so that
- * the advice at the end of the message fits. */
-#define SHOWN_MAX 90u
-#define SHOWN(text)                                                                                                    \
-    (int)((text).len < SHOWN_MAX ? (text).len : SHOWN_MAX), (text).len == 0 ? "" : (const char *)(text).data
+/* TRUNCATED() gives the arguments for "%.*s" in an error message. It truncates the string to TRUNCATED_MAX bytes, so
+ * that the advice at the end of the message fits. */
+#define TRUNCATED_MAX 90u
+#define TRUNCATED(text)                                                                                                \
+    (int)((text).len < TRUNCATED_MAX ? (text).len : TRUNCATED_MAX), (text).len == 0 ? "" : (const char *)(text).data
 
 #endif

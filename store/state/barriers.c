@@ -24,19 +24,19 @@ void barriers_init(struct barriers *barriers)
 {
     *barriers = (struct barriers){0};
     slabs_init(&barriers->items, sizeof(struct barrier_item));
-    slabs_init(&barriers->tracks, sizeof(struct track_item));
+    slabs_init(&barriers->receipt_lists, sizeof(struct receipt_list));
     table_init(&barriers->table, &table_ops, barriers);
 }
 
 void barriers_free(struct barriers *barriers)
 {
-    for (uint32_t track = 1; track < barriers->tracks.n_items; track++) {
-        free(track_at(barriers, track)->block);
-        free(track_at(barriers, track)->unemitted);
+    for (uint32_t receipt_list = 1; receipt_list < barriers->receipt_lists.n_items; receipt_list++) {
+        free(receipt_list_at(barriers, receipt_list)->block);
+        free(receipt_list_at(barriers, receipt_list)->unemitted);
     }
     barriers_drain(barriers, UINT32_MAX);
     slabs_free(&barriers->items);
-    slabs_free(&barriers->tracks);
+    slabs_free(&barriers->receipt_lists);
     table_free(&barriers->table);
     free(barriers->matched);
     *barriers = (struct barriers){0};
@@ -44,13 +44,13 @@ void barriers_free(struct barriers *barriers)
 
 size_t barriers_bytes(const struct barriers *barriers)
 {
-    return slabs_bytes(&barriers->items) + slabs_bytes(&barriers->tracks) + table_bytes(&barriers->table) +
+    return slabs_bytes(&barriers->items) + slabs_bytes(&barriers->receipt_lists) + table_bytes(&barriers->table) +
            barriers->n_entries * sizeof(struct receipt_entry);
 }
 
 void barriers_freeze(struct barriers *barriers)
 {
-    /* Free the blocks that were kept for the previous snapshot, so that all blocks set aside from now on belong to the
+    /* Free the blocks that were kept for the previous snapshot, so that all blocks retired from now on belong to the
      * new one. */
     barriers_drain(barriers, UINT32_MAX);
     barriers->frozen = true;
@@ -67,13 +67,13 @@ void barriers_drain(struct barriers *barriers, uint32_t max)
 {
     if (barriers->frozen)
         return;
-    for (; max > 0 && barriers->n_aside > 0; max--)
-        free(barriers->aside[--barriers->n_aside]);
-    if (barriers->n_aside > 0 || barriers->aside == NULL)
+    for (; max > 0 && barriers->n_retired > 0; max--)
+        free(barriers->retired[--barriers->n_retired]);
+    if (barriers->n_retired > 0 || barriers->retired == NULL)
         return;
-    free(barriers->aside);
-    barriers->aside = NULL;
-    barriers->aside_capacity = 0;
+    free(barriers->retired);
+    barriers->retired = NULL;
+    barriers->retired_capacity = 0;
 }
 
 uint32_t barriers_find(const struct barriers *barriers, uint64_t id)
@@ -91,10 +91,10 @@ void barriers_index(struct barriers *barriers, uint32_t item)
 
 void barriers_append(struct barriers *barriers, struct barrier_list *list, uint32_t item)
 {
-    uint32_t track = barrier_at(barriers, item)->track;
+    uint32_t receipt_list = barrier_at(barriers, item)->receipt_list;
     barrier_at(barriers, item)->newer = 0;
-    if (track != 0)
-        track_at(barriers, track)->older = list->newest;
+    if (receipt_list != 0)
+        receipt_list_at(barriers, receipt_list)->older = list->newest;
     if (list->n++ == 0)
         list->oldest = item;
     else
@@ -125,26 +125,26 @@ struct receipt_entry *receipt_find(const struct receipt_block *block, uint64_t r
     return (struct receipt_entry *)&block->entries[low];
 }
 
-uint32_t track_count_unemitted(const struct track_item *track)
+uint32_t receipt_list_count_unemitted(const struct receipt_list *receipt_list)
 {
     uint32_t n = 0;
-    for (size_t level = 1; level < ARRAY_LEN(track->counts); level++)
-        n += track->counts[level];
-    return n - track->emitted;
+    for (size_t level = 1; level < ARRAY_LEN(receipt_list->counts); level++)
+        n += receipt_list->counts[level];
+    return n - receipt_list->emitted;
 }
 
-void track_count(struct track_item *track, uint64_t barrier, uint32_t position, uint8_t *const *chunks,
-                 struct store_digest *sum)
+void receipt_list_count(struct receipt_list *receipt_list, uint64_t barrier, uint32_t position, uint8_t *const *chunks,
+                        struct store_digest *sum)
 {
-    const struct receipt_entry *entry = &track->block->entries[position];
+    const struct receipt_entry *entry = &receipt_list->block->entries[position];
     const struct store_digest digest = receipt_digest(barrier, entry, chunks);
     if (entry->emitted)
-        track->emitted++;
-    else if (track->unemitted != NULL)
-        track->unemitted[track_count_unemitted(track)] = position;
-    track->counts[entry->level]++;
-    track->not_ended += entry->not_ended;
-    digest_add(&track->receipts_sum, digest);
+        receipt_list->emitted++;
+    else if (receipt_list->unemitted != NULL)
+        receipt_list->unemitted[receipt_list_count_unemitted(receipt_list)] = position;
+    receipt_list->counts[entry->level]++;
+    receipt_list->not_ended += entry->not_ended;
+    digest_add(&receipt_list->receipts_sum, digest);
     digest_add(sum, digest);
 }
 
@@ -157,41 +157,41 @@ uint64_t receipt_member(uint64_t revision)
     return revision ^ revision >> 33;
 }
 
-static void read_track(const struct track_item *track, struct barrier *barrier)
+static void read_receipt_list(const struct receipt_list *receipt_list, struct barrier *barrier)
 {
-    barrier->revision = u48_get(track->revision);
-    barrier->done_ms = (int64_t)u48_get(track->done_ms);
-    barrier->done = u48_get(track->done_revision) != 0 && !barrier->untracked;
-    barrier->enforced = track->counts[RECEIPT_ENFORCED];
-    barrier->received = track->counts[RECEIPT_RECEIVED];
-    barrier->not_ended = track->not_ended;
-    barrier->failed = track->counts[RECEIPT_FAILED];
-    barrier->lease_expired = track->counts[RECEIPT_LEASE_EXPIRED];
-    barrier->left = track->counts[RECEIPT_LEFT];
-    barrier->points = track->block == NULL ? 0 : track->block->n;
+    barrier->revision = u48_get(receipt_list->revision);
+    barrier->done_ms = (int64_t)u48_get(receipt_list->done_ms);
+    barrier->done = u48_get(receipt_list->done_revision) != 0 && !barrier->untracked;
+    barrier->enforced = receipt_list->counts[RECEIPT_ENFORCED];
+    barrier->received = receipt_list->counts[RECEIPT_RECEIVED];
+    barrier->not_ended = receipt_list->not_ended;
+    barrier->failed = receipt_list->counts[RECEIPT_FAILED];
+    barrier->lease_expired = receipt_list->counts[RECEIPT_LEASE_EXPIRED];
+    barrier->left = receipt_list->counts[RECEIPT_LEFT];
+    barrier->points = receipt_list->block == NULL ? 0 : receipt_list->block->n;
 }
 
 void barrier_read(const struct barriers *barriers, uint32_t item, uint8_t *const *chunks, struct barrier *barrier)
 {
-    const struct barrier_item *place = barrier_at(barriers, item);
+    const struct barrier_item *stored = barrier_at(barriers, item);
     *barrier = (struct barrier){
-        .id = u48_get(place->id),
-        .revision = u48_get(place->id),
-        .grant = place->grant,
-        .scope = string_at(chunks, place->scope),
-        .time_ms = (int64_t)u48_get(place->time_ms),
-        .done_ms = place->untracked ? 0 : (int64_t)u48_get(place->time_ms),
-        .done = !place->untracked,
-        .untracked = place->untracked,
-        .grants = place->grants,
-        .outcome = (enum outcome)place->outcome,
-        .first_outcome = (enum outcome)place->outcome,
+        .id = u48_get(stored->id),
+        .revision = u48_get(stored->id),
+        .grant = stored->grant,
+        .scope = string_at(chunks, stored->scope),
+        .time_ms = (int64_t)u48_get(stored->time_ms),
+        .done_ms = stored->untracked ? 0 : (int64_t)u48_get(stored->time_ms),
+        .done = !stored->untracked,
+        .untracked = stored->untracked,
+        .grants = stored->grants,
+        .outcome = (enum outcome)stored->outcome,
+        .first_outcome = (enum outcome)stored->outcome,
     };
-    if (place->track != 0)
-        read_track(track_at(barriers, place->track), barrier);
+    if (stored->receipt_list != 0)
+        read_receipt_list(receipt_list_at(barriers, stored->receipt_list), barrier);
 }
 
-struct store_digest barrier_digest(const struct barrier_item *item, const struct track_item *track,
+struct store_digest barrier_digest(const struct barrier_item *item, const struct receipt_list *receipt_list,
                                    uint8_t *const *chunks)
 {
     struct digest_message message;
@@ -202,15 +202,15 @@ struct store_digest barrier_digest(const struct barrier_item *item, const struct
     digest_put(&message, &item->time_ms, sizeof item->time_ms);
     digest_put(&message, numbers, sizeof numbers);
     digest_put_string(&message, chunks, item->scope);
-    if (track != NULL) {
-        digest_put_string(&message, chunks, track->selector);
-        digest_put(&message, &track->revision, sizeof track->revision);
-        digest_put(&message, &track->done_ms, sizeof track->done_ms);
-        digest_put(&message, &track->done_revision, sizeof track->done_revision);
-        digest_put(&message, track->counts, sizeof track->counts);
-        digest_put(&message, &track->not_ended, sizeof track->not_ended);
-        digest_put(&message, &track->members, sizeof track->members);
-        digest_put(&message, &track->emitted, sizeof track->emitted);
+    if (receipt_list != NULL) {
+        digest_put_string(&message, chunks, receipt_list->selector);
+        digest_put(&message, &receipt_list->revision, sizeof receipt_list->revision);
+        digest_put(&message, &receipt_list->done_ms, sizeof receipt_list->done_ms);
+        digest_put(&message, &receipt_list->done_revision, sizeof receipt_list->done_revision);
+        digest_put(&message, receipt_list->counts, sizeof receipt_list->counts);
+        digest_put(&message, &receipt_list->not_ended, sizeof receipt_list->not_ended);
+        digest_put(&message, &receipt_list->members, sizeof receipt_list->members);
+        digest_put(&message, &receipt_list->emitted, sizeof receipt_list->emitted);
     }
     return digest_of_message(DIGEST_BARRIER, &message);
 }

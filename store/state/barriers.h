@@ -1,14 +1,14 @@
 /* Storage for barriers, which track the enforcement points that each revocation waits for. Internal to store/.
  *
- *   barrier_open --+-- no point in scope, or untracked ------> plain (48 bytes) --+
- *                  |                                                              +--retention or limit--> removed
- *                  '--> open --last receipt: BARRIER_COMPLETED--> kept -----------+
+ *   barrier_open --+-- no point in scope, or untracked ------> without_points --+
+ *                  |                                                            +--retention or limit--> removed
+ *                  '--> open --last receipt: BARRIER_COMPLETED--> completed ----+
  *                        ^
  *   barrier_begin -------'  (a bulk revocation in progress)
  *
- * A barrier with enforcement points also has a "track", which holds one receipt entry for each point that was in scope,
- * in order of registration. The three lists of barriers are in insertion order: open barriers by ID, and plain and kept
- * barriers by the revision at which they completed. */
+ * A barrier with enforcement points also has a receipt list, with one entry for each point that was in scope, in order
+ * of registration. The three lists of barriers are in insertion order: open barriers by ID, and the others by the
+ * revision at which they completed. */
 #ifndef LAPSE_STORE_STATE_BARRIERS_H
 #define LAPSE_STORE_STATE_BARRIERS_H
 
@@ -36,7 +36,7 @@ struct receipt_block {
     struct receipt_entry entries[];
 };
 
-struct track_item {
+struct receipt_list {
     uint32_t next;  /* Link in the free list. */
     uint32_t older; /* Link in the list of open barriers; derived. */
     /* Replicated state. */
@@ -60,7 +60,7 @@ struct barrier_item {
     uint32_t next;  /* Link in the hash chain of IDs. */
     uint32_t newer; /* Link in the barrier's list; derived. */
     /* Replicated state. */
-    uint32_t track; /* The barrier's item in `tracks`, which holds its receipts; 0 if it has none. */
+    uint32_t receipt_list; /* Item in `receipt_lists`, or 0. */
     string_id scope;
     struct grant_id grant;
     struct u48 id, time_ms;
@@ -76,17 +76,17 @@ struct barrier_list {
 };
 
 struct barriers {
-    struct slabs items, tracks;
+    struct slabs items, receipt_lists;
     struct table table; /* By ID. */
-    struct barrier_list open, kept, plain;
-    uint32_t n_entries;      /* Number of receipt entries of all barriers. A track without entries counts as one. */
+    struct barrier_list open, completed, without_points;
+    uint32_t n_entries; /* Number of receipt entries of all barriers. A receipt list without entries counts as one. */
     uint32_t n_open_entries; /* Number of receipt entries of open barriers, counted like `n_entries`. */
     uint32_t *matched;       /* Scratch array of point items. */
     uint32_t matched_capacity;
     uint32_t generation;
     bool frozen;
-    struct receipt_block **aside; /* Replaced blocks of receipts that the current or last snapshot view refers to. */
-    uint32_t n_aside, aside_capacity;
+    struct receipt_block **retired; /* Replaced blocks of receipts that the current or last snapshot view refers to. */
+    uint32_t n_retired, retired_capacity;
 };
 
 void barriers_init(struct barriers *barriers);
@@ -101,9 +101,9 @@ static inline struct barrier_item *barrier_at(const struct barriers *barriers, u
 {
     return slabs_at(&barriers->items, item);
 }
-static inline struct track_item *track_at(const struct barriers *barriers, uint32_t track)
+static inline struct receipt_list *receipt_list_at(const struct barriers *barriers, uint32_t receipt_list)
 {
-    return slabs_at(&barriers->tracks, track);
+    return slabs_at(&barriers->receipt_lists, receipt_list);
 }
 /* Returns the item of the barrier with this ID, or 0. */
 uint32_t barriers_find(const struct barriers *barriers, uint64_t id);
@@ -113,16 +113,16 @@ struct receipt_block *receipt_block_new(const struct barriers *barriers, uint32_
 /* Returns the entry of the point that registered at `revision`, or NULL if the point is not in scope. */
 struct receipt_entry *receipt_find(const struct receipt_block *block, uint64_t revision);
 /* Returns the number of an open barrier's receipts that have not been emitted. */
-uint32_t track_count_unemitted(const struct track_item *track);
-/* Counts an entry that has just received its receipt, and adds the receipt to `sum`. The caller updates the track's
- * `counts[0]`. */
-void track_count(struct track_item *track, uint64_t barrier, uint32_t position, uint8_t *const *chunks,
-                 struct store_digest *sum);
-/* Returns one point's contribution to track_item.members, the hash of the points in a barrier's scope. */
+uint32_t receipt_list_count_unemitted(const struct receipt_list *receipt_list);
+/* Counts an entry that has just received its receipt, and adds the receipt to `sum`. The caller updates the receipt
+ * list's `counts[0]`. */
+void receipt_list_count(struct receipt_list *receipt_list, uint64_t barrier, uint32_t position, uint8_t *const *chunks,
+                        struct store_digest *sum);
+/* Returns one point's contribution to receipt_list.members, the hash of the points in a barrier's scope. */
 uint64_t receipt_member(uint64_t revision);
 
 void barrier_read(const struct barriers *barriers, uint32_t item, uint8_t *const *chunks, struct barrier *barrier);
-struct store_digest barrier_digest(const struct barrier_item *item, const struct track_item *track,
+struct store_digest barrier_digest(const struct barrier_item *item, const struct receipt_list *receipt_list,
                                    uint8_t *const *chunks);
 struct store_digest receipt_digest(uint64_t barrier, const struct receipt_entry *entry, uint8_t *const *chunks);
 

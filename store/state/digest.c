@@ -27,13 +27,13 @@ struct store_digest digest_of_message(enum digest_part part, const struct digest
     return digest_of(part, message->bytes, message->len);
 }
 
-static void start_grant_message(struct digest_message *message, const struct record *record)
+static void start_grant_message(struct digest_message *message, const struct grant_record *record)
 {
     message->len = 0;
     digest_put(message, record->id.bytes, sizeof record->id.bytes);
 }
 
-struct store_digest digest_grant_terms(const struct record *record, uint8_t *const *chunks)
+struct store_digest digest_grant_terms(const struct grant_record *record, uint8_t *const *chunks)
 {
     struct digest_message message;
     start_grant_message(&message, record);
@@ -47,12 +47,12 @@ struct store_digest digest_grant_terms(const struct record *record, uint8_t *con
     return digest_of_message(DIGEST_GRANT_TERMS, &message);
 }
 
-struct store_digest digest_grant_numbers(const struct record *record)
+struct store_digest digest_grant_numbers(const struct grant_record *record)
 {
-    return digest_of(DIGEST_GRANT_NUMBERS, record, offsetof(struct record, subject));
+    return digest_of(DIGEST_GRANT_NUMBERS, record, offsetof(struct grant_record, subject));
 }
 
-struct store_digest digest_grant_approval(const struct record *record, uint8_t *const *chunks)
+struct store_digest digest_grant_approval(const struct grant_record *record, uint8_t *const *chunks)
 {
     struct digest_message message;
     start_grant_message(&message, record);
@@ -61,7 +61,7 @@ struct store_digest digest_grant_approval(const struct record *record, uint8_t *
     return digest_of_message(DIGEST_GRANT_APPROVAL, &message);
 }
 
-struct store_digest digest_grant_ending(const struct record *record, uint8_t *const *chunks)
+struct store_digest digest_grant_ending(const struct grant_record *record, uint8_t *const *chunks)
 {
     struct digest_message message;
     start_grant_message(&message, record);
@@ -69,7 +69,7 @@ struct store_digest digest_grant_ending(const struct record *record, uint8_t *co
     return digest_of_message(DIGEST_GRANT_ENDING, &message);
 }
 
-struct store_digest digest_grant_use(const struct record *record)
+struct store_digest digest_grant_use(const struct grant_record *record)
 {
     struct digest_message message;
     if (record->times_used == 0)
@@ -81,7 +81,7 @@ struct store_digest digest_grant_use(const struct record *record)
     return digest_of_message(DIGEST_GRANT_USE, &message);
 }
 
-struct store_digest digest_grant(const struct record *record, uint8_t *const *chunks)
+struct store_digest digest_grant(const struct grant_record *record, uint8_t *const *chunks)
 {
     struct store_digest sum = digest_grant_terms(record, chunks);
     digest_add(&sum, digest_grant_numbers(record));

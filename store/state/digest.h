@@ -60,13 +60,13 @@ struct store_digest digest_of_message(enum digest_part part, const struct digest
  * event), its first approval, and the actor and reason of its final state. The approval and the final state are added
  * to the digest when they occur. Further approvals are stored in an extra entry, which is a separate part
  * (extra_approvals.h). */
-struct store_digest digest_grant_terms(const struct record *record, uint8_t *const *chunks);
-struct store_digest digest_grant_numbers(const struct record *record);
-struct store_digest digest_grant_approval(const struct record *record, uint8_t *const *chunks);
-struct store_digest digest_grant_ending(const struct record *record, uint8_t *const *chunks);
+struct store_digest digest_grant_terms(const struct grant_record *record, uint8_t *const *chunks);
+struct store_digest digest_grant_numbers(const struct grant_record *record);
+struct store_digest digest_grant_approval(const struct grant_record *record, uint8_t *const *chunks);
+struct store_digest digest_grant_ending(const struct grant_record *record, uint8_t *const *chunks);
 /* Returns zero for a grant without recorded use. */
-struct store_digest digest_grant_use(const struct record *record);
+struct store_digest digest_grant_use(const struct grant_record *record);
 /* Returns the sum of the hashes of all parts of the grant, excluding its entry in extra_approvals.h. */
-struct store_digest digest_grant(const struct record *record, uint8_t *const *chunks);
+struct store_digest digest_grant(const struct grant_record *record, uint8_t *const *chunks);
 
 #endif

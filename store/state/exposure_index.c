@@ -22,21 +22,21 @@ bool exposure_index_pins(const struct exposure_index *index, struct grant_id id)
     if (index->pins.n == 0)
         return false;
     const uint64_t hash = hash_id(id);
-    const uint32_t i = order_lower_bound(&index->pins, is_less, &hash);
-    return i < index->pins.n && order_at(&index->pins, i) == hash;
+    const uint32_t i = sorted_list_lower_bound(&index->pins, is_less, &hash);
+    return i < index->pins.n && sorted_list_at(&index->pins, i) == hash;
 }
 
 static void set_pin(struct store *store, struct grant_id id, bool is_pinned)
 {
     if (grant_id_is_zero(id))
         return;
-    struct order *pins = &store->exposures.pins;
+    struct sorted_list *pins = &store->exposures.pins;
     const uint64_t hash = hash_id(id);
-    const uint32_t i = order_lower_bound(pins, is_less, &hash), slot = slot_find(store, id);
+    const uint32_t i = sorted_list_lower_bound(pins, is_less, &hash), slot = slot_find(store, id);
     if (is_pinned)
-        order_insert(pins, i, hash);
+        sorted_list_insert(pins, i, hash);
     else
-        order_remove(pins, i);
+        sorted_list_remove(pins, i);
     if (slot != 0)
         timers_arm(store, slot);
 }
@@ -69,12 +69,12 @@ static bool is_before_window(uint64_t value, const void *arg)
 uint32_t exposure_index_window_from(const struct exposure_index *index, struct slice pattern, int64_t until_ms)
 {
     const struct exposure first = {.until_ms = until_ms};
-    return order_lower_bound(&index->windows, is_before_window, &(struct window_entry){pattern, &first});
+    return sorted_list_lower_bound(&index->windows, is_before_window, &(struct window_entry){pattern, &first});
 }
 
 static struct window_entry *window_at(const struct exposure_index *index, uint32_t i)
 {
-    return (struct window_entry *)(uintptr_t)order_at(&index->windows, i);
+    return (struct window_entry *)(uintptr_t)sorted_list_at(&index->windows, i);
 }
 
 const struct window_entry *exposure_index_window_at(const struct exposure_index *index, uint32_t i)
@@ -87,21 +87,21 @@ static void set_window(struct exposure_index *index, const struct exposure *expo
     struct window_entry key = {slice_str(""), exposure};
     struct slice rest = exposure->scope;
     for (bool has_next = exposure->after_revision != 0; has_next; has_next = scope_next(&rest, &key.pattern)) {
-        uint32_t i = order_lower_bound(&index->windows, is_before_window, &key);
+        uint32_t i = sorted_list_lower_bound(&index->windows, is_before_window, &key);
         if (is_present) {
-            order_insert(&index->windows, i, (uintptr_t)memcpy(mem_alloc(sizeof key), &key, sizeof key));
+            sorted_list_insert(&index->windows, i, (uintptr_t)memcpy(mem_alloc(sizeof key), &key, sizeof key));
             continue;
         }
         while (window_at(index, i)->exposure != exposure)
             i++;
         free(window_at(index, i));
-        order_remove(&index->windows, i);
+        sorted_list_remove(&index->windows, i);
     }
 }
 
 static struct exposure *decoded_at(const struct exposure_index *index, uint32_t i)
 {
-    return (struct exposure *)(uintptr_t)order_at(&index->decoded, i);
+    return (struct exposure *)(uintptr_t)sorted_list_at(&index->decoded, i);
 }
 
 const struct exposure *exposure_index_at(const struct exposure_index *index, uint32_t i)
@@ -115,8 +115,8 @@ void exposure_index_add(struct store *store, const struct object *object)
     struct exposure *exposure = mem_alloc(sizeof *exposure);
     *exposure = (struct exposure){0};
     CHECK(exposure_read(object->value, exposure));
-    order_insert(&index->decoded, object_lower_bound(&store->objects, OBJECT_EXPOSURE, object->name),
-                 (uintptr_t)exposure);
+    sorted_list_insert(&index->decoded, object_lower_bound(&store->objects, OBJECT_EXPOSURE, object->name),
+                       (uintptr_t)exposure);
     index->n_open += exposure_is_open(exposure);
     set_pins(store, exposure, true);
     set_window(index, exposure, true);
@@ -127,7 +127,7 @@ void exposure_index_remove(struct store *store, const struct object *object)
     struct exposure_index *index = &store->exposures;
     const uint32_t i = object_lower_bound(&store->objects, OBJECT_EXPOSURE, object->name);
     struct exposure *exposure = decoded_at(index, i);
-    order_remove(&index->decoded, i);
+    sorted_list_remove(&index->decoded, i);
     index->n_open -= exposure_is_open(exposure);
     set_pins(store, exposure, false);
     set_window(index, exposure, false);
@@ -140,13 +140,14 @@ void exposure_index_free(struct exposure_index *index)
         free(decoded_at(index, i));
     for (uint32_t i = 0; i < index->windows.n; i++)
         free(window_at(index, i));
-    order_free(&index->windows);
-    order_free(&index->decoded);
-    order_free(&index->pins);
+    sorted_list_free(&index->windows);
+    sorted_list_free(&index->decoded);
+    sorted_list_free(&index->pins);
 }
 
 size_t exposure_index_bytes(const struct exposure_index *index)
 {
-    return order_bytes(&index->decoded) + order_bytes(&index->pins) + index->decoded.n * sizeof(struct exposure) +
-           order_bytes(&index->windows) + index->windows.n * sizeof(struct window_entry);
+    return sorted_list_bytes(&index->decoded) + sorted_list_bytes(&index->pins) +
+           index->decoded.n * sizeof(struct exposure) + sorted_list_bytes(&index->windows) +
+           index->windows.n * sizeof(struct window_entry);
 }

@@ -3,7 +3,7 @@
 #define LAPSE_STORE_STATE_EXPOSURE_INDEX_H
 
 #include "proto/command/exposure.h"
-#include "store/memory/order.h"
+#include "store/memory/sorted_list.h"
 
 struct object;
 struct store;
@@ -15,9 +15,9 @@ struct window_entry {
 };
 
 struct exposure_index {
-    struct order decoded; /* Pointers to the decoded exposures, in the order of their objects. */
-    struct order pins;    /* Hashes of the grant and task IDs that exposures name, sorted, with duplicates. */
-    struct order windows; /* Pointers to struct window_entry, sorted by pattern, `until_ms` and ID. */
+    struct sorted_list decoded; /* Pointers to the decoded exposures, in the order of their objects. */
+    struct sorted_list pins;    /* Hashes of the grant and task IDs that exposures name, sorted, with duplicates. */
+    struct sorted_list windows; /* Pointers to struct window_entry, sorted by pattern, `until_ms` and ID. */
     uint32_t n_open;
 };
 

@@ -74,7 +74,7 @@ struct list_node *extra_approvals_node(const struct store *store, uint32_t slot,
 /* A whole entry is one part of the digest. */
 static struct store_digest digest_extra_approvals(const struct store *store, const struct extra_approvals *extra)
 {
-    const struct record *record = store_record(store, extra->slot);
+    const struct grant_record *record = store_record(store, extra->slot);
     uint8_t *const *chunks = store->strings.chunks;
     struct digest_message message;
     message.len = 0;
@@ -139,7 +139,7 @@ void extra_approvals_drop(struct store *store, uint32_t slot)
 
 static void add_first(struct store *store, uint32_t slot, const struct grant_approval *approval, bool last)
 {
-    struct record *record = record_edit(&store->records, slot);
+    struct grant_record *record = record_edit(&store->records, slot);
     record->approver = strings_intern(&store->strings, approval->approver);
     record->comment = strings_intern(&store->strings, approval->comment);
     record->approval_ms = u48_of((uint64_t)approval->time_ms);
@@ -169,7 +169,7 @@ void approvals_add(struct store *store, uint32_t slot, const struct grant_approv
     end_edit(store, extra);
 }
 
-struct approval approval_of(const struct record *record, const struct extra_approvals *extra, uint32_t i)
+struct approval approval_of(const struct grant_record *record, const struct extra_approvals *extra, uint32_t i)
 {
     if (i > 0)
         return extra->more[i - 1];
@@ -186,7 +186,7 @@ struct approval approval_at(const struct store *store, uint32_t slot, uint32_t i
 
 uint32_t approval_by(const struct store *store, uint32_t slot, string_id approver)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     uint32_t i = 0;
     if (record->n_approvals == 0 || record->approver == approver)
         return 0;

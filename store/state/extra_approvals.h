@@ -63,7 +63,7 @@ void extra_approvals_drop(struct store *store, uint32_t slot);
  * approved_revision and adds the approval to the index. */
 void approvals_add(struct store *store, uint32_t slot, const struct grant_approval *approval, bool last);
 /* Returns approval `i` of a record in a store or in a view. `extra` is the record's entry, or NULL. */
-struct approval approval_of(const struct record *record, const struct extra_approvals *extra, uint32_t i);
+struct approval approval_of(const struct grant_record *record, const struct extra_approvals *extra, uint32_t i);
 struct approval approval_at(const struct store *store, uint32_t slot, uint32_t i);
 /* Returns the position of this approver's approval, or n_approvals if there is none. */
 uint32_t approval_by(const struct store *store, uint32_t slot, string_id approver);

@@ -35,7 +35,7 @@ uint64_t task_key(struct grant_id task)
 
 uint64_t series_key(const struct store *store, uint32_t slot)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     const struct slice resource = store_string(store, record->resource);
     return XXH3_64bits_withSeed(resource.data, resource.len,
                                 grant_key(KEY_SERIES, store_string(store, record->subject)));
@@ -102,16 +102,16 @@ static uint64_t make_entry(uint64_t key, uint32_t payload)
     return (key & ~(uint64_t)PAYLOAD_MASK) | payload;
 }
 
-static void set_entries(struct order *order, const uint64_t *keys, uint32_t n, uint32_t payload, bool is_present)
+static void set_entries(struct sorted_list *list, const uint64_t *keys, uint32_t n, uint32_t payload, bool is_present)
 {
     for (uint32_t i = 0; i < n; i++) {
         const uint64_t entry = make_entry(keys[i], payload);
-        const uint32_t position = order_lower_bound(order, is_less, &entry);
+        const uint32_t position = sorted_list_lower_bound(list, is_less, &entry);
         if (is_present) {
-            order_insert(order, position, entry);
+            sorted_list_insert(list, position, entry);
         } else {
-            CHECK(order_at(order, position) == entry);
-            order_remove(order, position);
+            CHECK(sorted_list_at(list, position) == entry);
+            sorted_list_remove(list, position);
         }
     }
 }
@@ -126,7 +126,7 @@ static void set_grant(struct store *store, uint32_t slot, bool is_present)
     grant.requester = store_string(store, store_record(store, slot)->requester);
     while (index->n_blocks <= slot / BLOCK_SLOTS) {
         ARRAY_GROW(index->blocks, index->n_blocks, index->capacity);
-        index->blocks[index->n_blocks++] = (struct order){0};
+        index->blocks[index->n_blocks++] = (struct sorted_list){0};
     }
     set_entries(&index->blocks[slot / BLOCK_SLOTS], keys, list_indexed_keys(&grant, keys), slot % BLOCK_SLOTS,
                 is_present);
@@ -157,38 +157,38 @@ void key_index_remove_task(struct key_index *index, const struct task *task)
 void key_index_free(struct key_index *index)
 {
     for (uint32_t i = 0; i < index->n_blocks; i++)
-        order_free(&index->blocks[i]);
+        sorted_list_free(&index->blocks[i]);
     free(index->blocks);
-    order_free(&index->tasks);
+    sorted_list_free(&index->tasks);
 }
 
 size_t key_index_bytes(const struct key_index *index)
 {
-    size_t bytes = index->capacity * sizeof index->blocks[0] + order_bytes(&index->tasks);
+    size_t bytes = index->capacity * sizeof index->blocks[0] + sorted_list_bytes(&index->tasks);
     for (uint32_t i = 0; i < index->n_blocks; i++)
-        bytes += order_bytes(&index->blocks[i]);
+        bytes += sorted_list_bytes(&index->blocks[i]);
     return bytes;
 }
 
 /* --- Searches --- */
 
-static uint32_t find_first(const struct order *order, uint64_t key)
+static uint32_t find_first(const struct sorted_list *list, uint64_t key)
 {
     const uint64_t first = make_entry(key, 0);
-    return order_lower_bound(order, is_less, &first);
+    return sorted_list_lower_bound(list, is_less, &first);
 }
 
-static bool has_key_at(const struct order *order, uint32_t position, uint64_t key)
+static bool has_key_at(const struct sorted_list *list, uint32_t position, uint64_t key)
 {
-    return position < order->n && make_entry(order_at(order, position), 0) == make_entry(key, 0);
+    return position < list->n && make_entry(sorted_list_at(list, position), 0) == make_entry(key, 0);
 }
 
 bool key_index_visit(const struct key_index *index, uint64_t key, key_index_slot_cb visit, void *arg)
 {
     for (uint32_t block = 0; block < index->n_blocks; block++) {
-        const struct order *order = &index->blocks[block];
-        for (uint32_t i = find_first(order, key); has_key_at(order, i, key); i++)
-            if (!visit(arg, block * BLOCK_SLOTS + (uint32_t)(order_at(order, i) & PAYLOAD_MASK)))
+        const struct sorted_list *list = &index->blocks[block];
+        for (uint32_t i = find_first(list, key); has_key_at(list, i, key); i++)
+            if (!visit(arg, block * BLOCK_SLOTS + (uint32_t)(sorted_list_at(list, i) & PAYLOAD_MASK)))
                 return false;
     }
     return true;
@@ -197,7 +197,7 @@ bool key_index_visit(const struct key_index *index, uint64_t key, key_index_slot
 bool key_index_visit_tasks(const struct key_index *index, uint64_t key, key_index_task_cb visit, void *arg)
 {
     for (uint32_t i = find_first(&index->tasks, key); has_key_at(&index->tasks, i, key); i++)
-        if (!visit(arg, key_of_task_hash(order_at(&index->tasks, i) & PAYLOAD_MASK)))
+        if (!visit(arg, key_of_task_hash(sorted_list_at(&index->tasks, i) & PAYLOAD_MASK)))
             return false;
     return true;
 }

@@ -9,7 +9,7 @@
 #define LAPSE_STORE_STATE_GRANT_KEYS_H
 
 #include "proto/policy/task.h"
-#include "store/memory/order.h"
+#include "store/memory/sorted_list.h"
 
 struct store;
 
@@ -30,9 +30,9 @@ enum key_kind {
 #define GRANT_KEYS_MAX (LIMIT_LABELS + LIMIT_APPROVALS + 11u)
 
 struct key_index {
-    struct order *blocks; /* One sorted list for each range of slots, so that an insertion moves little data. */
+    struct sorted_list *blocks; /* One sorted list for each range of slots, so that an insertion moves little data. */
     uint32_t n_blocks, capacity;
-    struct order tasks;
+    struct sorted_list tasks;
 };
 
 /* A callback that returns false to stop. */

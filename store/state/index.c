@@ -42,7 +42,7 @@ void index_free(struct store *store)
 {
     table_free(&store->lists);
     item_pool_free(&store->list_pool);
-    order_free(&store->resources);
+    sorted_list_free(&store->resources);
     free(store->policy_lists);
 }
 
@@ -71,7 +71,7 @@ static bool is_before_resource(uint64_t item, const void *arg)
 
 uint32_t index_resource_position(const struct store *store, struct slice resource)
 {
-    return order_lower_bound(&store->resources, is_before_resource, &(struct resource_key){store, resource});
+    return sorted_list_lower_bound(&store->resources, is_before_resource, &(struct resource_key){store, resource});
 }
 
 static uint32_t find_or_create_list(struct store *store, uint32_t kind, string_id string)
@@ -82,7 +82,7 @@ static uint32_t find_or_create_list(struct store *store, uint32_t kind, string_i
         *list_at(store, item) = (struct index_list){.string = string, .kind = kind};
         table_insert(&store->lists, item, hash_list(store, kind, string));
         if (kind == INDEX_RESOURCE)
-            order_insert(&store->resources, index_resource_position(store, store_string(store, string)), item);
+            sorted_list_insert(&store->resources, index_resource_position(store, store_string(store, string)), item);
         if (kind == INDEX_POLICY) {
             ARRAY_GROW(store->policy_lists, store->n_policy_lists, store->policy_lists_capacity);
             store->policy_lists[store->n_policy_lists++] = item;
@@ -92,7 +92,7 @@ static uint32_t find_or_create_list(struct store *store, uint32_t kind, string_i
 }
 
 /* Returns the string under which a grant is indexed by the link `link_number`. */
-static string_id string_of(const struct record *record, uint32_t link_number)
+static string_id string_of(const struct grant_record *record, uint32_t link_number)
 {
     switch (link_number) {
     case INDEX_SUBJECT:
@@ -110,7 +110,7 @@ static string_id string_of(const struct record *record, uint32_t link_number)
 
 static string_id string_at_link(const struct store *store, uint32_t slot, uint32_t link_number)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     if (link_number < INDEX_APPROVER)
         return string_of(record, link_number);
     uint32_t i = link_number - INDEX_APPROVER;
@@ -187,7 +187,7 @@ static void remove_from(struct store *store, uint32_t slot, uint32_t link_number
         if (store->policy_lists[i] == item)
             store->policy_lists[i] = store->policy_lists[--store->n_policy_lists];
     if (kind == INDEX_RESOURCE)
-        order_remove(&store->resources, index_resource_position(store, store_string(store, string)));
+        sorted_list_remove(&store->resources, index_resource_position(store, store_string(store, string)));
     table_remove(&store->lists, item, hash_list(store, kind, string));
     item_pool_release(&store->list_pool, item);
 }
@@ -259,7 +259,7 @@ bool index_visit_scope(const struct store *store, struct slice scope, uint32_t m
         const struct slice prefix = slice_of(pattern.data, pattern.len - 1);
         for (uint32_t i = is_subtree ? index_resource_position(store, prefix) : UINT32_MAX; i < store->resources.n;
              i++) {
-            const struct index_list *list = list_at(store, (uint32_t)order_at(&store->resources, i));
+            const struct index_list *list = list_at(store, (uint32_t)sorted_list_at(&store->resources, i));
             if (!slice_starts_with(store_string(store, list->string), prefix))
                 break;
             if (!visit_list(store, list, &max, visit, arg))
@@ -272,7 +272,7 @@ bool index_visit_scope(const struct store *store, struct slice scope, uint32_t m
 const struct index_list *index_next_in_scope(const struct store *store, struct slice scope, uint32_t *position)
 {
     while (*position < store->resources.n) {
-        const struct index_list *list = list_at(store, (uint32_t)order_at(&store->resources, (*position)++));
+        const struct index_list *list = list_at(store, (uint32_t)sorted_list_at(&store->resources, (*position)++));
         if (scope_overlaps(scope, store_string(store, list->string)))
             return list;
         /* Skip to the next pattern that covers a part of the scope, or to the start of the next subtree. */

@@ -127,7 +127,7 @@ struct store {
     struct roles roles;
     struct points points;
     struct barriers barriers;
-    struct sessions sessions;
+    struct session_table sessions;
     struct bulk_revocations bulk_revocations;
     struct object_table objects;
     struct chain_head chain; /* The head of the audit chain at `revision`. */
@@ -141,15 +141,15 @@ struct store {
     struct table ids;
     struct table lists;
     struct item_pool list_pool;
-    struct order resources; /* Items of the INDEX_RESOURCE lists, sorted by resource. */
-    uint32_t *policy_lists; /* Items of the INDEX_POLICY lists, in any order. */
+    struct sorted_list resources; /* Items of the INDEX_RESOURCE lists, sorted by resource. */
+    uint32_t *policy_lists;       /* Items of the INDEX_POLICY lists, in any order. */
     uint32_t n_policy_lists, policy_lists_capacity;
     struct {
         bool has_work; /* The next ADVANCE has work to do. */
         uint32_t next; /* The next slot that the scan over all grants examines, or 0 if it must be looked up. */
     } movers;
     struct item_pool subject_nodes;
-    struct order logins_by_token, unfinished_tasks, stopped_tasks; /* See store/lookup/object_orders.h. */
+    struct sorted_list logins_by_token, unfinished_tasks, stopped_tasks; /* See store/lookup/object_orders.h. */
     struct requesters requesters;
     struct key_index key_index;
     struct item_pool parent_index;
@@ -158,7 +158,7 @@ struct store {
     struct heap heaps[2];
     uint32_t states[GRANT_TIMED_OUT + 1]; /* Number of grants in each state. */
     uint32_t locked_logins;
-    struct login_shares *login_shares; /* NULL before the first login. */
+    struct login_quotas *login_quotas; /* NULL before the first login. */
     uint32_t other_names;              /* Number of certificate names that are linked to people as additional names. */
     uint32_t locked_subjects, locked_resources; /* Number of locks of each kind. */
     struct role_grants role_grants;
@@ -186,7 +186,7 @@ static inline struct links *links_at(const struct store *store, uint32_t slot)
 {
     return item_pool_at(&store->links, slot);
 }
-static inline const struct record *store_record(const struct store *store, uint32_t slot)
+static inline const struct grant_record *store_record(const struct store *store, uint32_t slot)
 {
     return record_at(store->records.slabs, slot);
 }

@@ -44,9 +44,9 @@ void keys_free(struct keys *keys)
 {
     for (uint32_t i = 0; i < keys->segments_capacity; i++)
         free(keys->segments[i]);
-    for (uint32_t i = 0; i < keys->n_aside; i++)
-        free(keys->aside[i]);
-    free(keys->aside);
+    for (uint32_t i = 0; i < keys->n_retired; i++)
+        free(keys->retired[i]);
+    free(keys->retired);
     free(keys->segments);
     free(keys->order);
     table_free(&keys->table);
@@ -93,8 +93,8 @@ static void drop_first_segment(struct keys *keys)
 {
     uint32_t number = segment_number(keys, 0);
     if (keys->frozen) {
-        ARRAY_GROW(keys->aside, keys->n_aside, keys->aside_capacity);
-        keys->aside[keys->n_aside++] = keys->segments[number];
+        ARRAY_GROW(keys->retired, keys->n_retired, keys->retired_capacity);
+        keys->retired[keys->n_retired++] = keys->segments[number];
     } else {
         free(keys->segments[number]);
     }
@@ -130,8 +130,8 @@ const struct key_entry *keys_newest(const struct keys *keys)
 {
     if (keys->n == 0)
         return NULL;
-    uint32_t place = keys->first + keys->n - 1;
-    return &keys->segments[segment_number(keys, place / KEY_SEGMENT)]->entries[place % KEY_SEGMENT];
+    uint32_t position = keys->first + keys->n - 1;
+    return &keys->segments[segment_number(keys, position / KEY_SEGMENT)]->entries[position % KEY_SEGMENT];
 }
 
 struct store_digest keys_digest(const struct key_entry *entry)
@@ -143,11 +143,11 @@ struct store_digest keys_digest(const struct key_entry *entry)
 
 void keys_append(struct keys *keys, const struct key_entry *entry, struct store_digest *sum)
 {
-    uint32_t place = keys->first + keys->n;
+    uint32_t position = keys->first + keys->n;
     CHECK(keys->n < keys->max);
-    if (place == keys->n_segments * KEY_SEGMENT)
+    if (position == keys->n_segments * KEY_SEGMENT)
         add_segment(keys);
-    uint32_t item = segment_number(keys, place / KEY_SEGMENT) * KEY_SEGMENT + place % KEY_SEGMENT + 1;
+    uint32_t item = segment_number(keys, position / KEY_SEGMENT) * KEY_SEGMENT + position % KEY_SEGMENT + 1;
     *entry_at(keys, item) = *entry;
     keys->n++;
     table_insert(&keys->table, item, hash_key(keys, &entry->key));
@@ -197,13 +197,13 @@ struct key_segment **keys_freeze(struct keys *keys)
 void keys_thaw(struct keys *keys)
 {
     CHECK(keys->frozen);
-    for (uint32_t i = 0; i < keys->n_aside; i++)
-        free(keys->aside[i]);
-    keys->n_aside = 0;
+    for (uint32_t i = 0; i < keys->n_retired; i++)
+        free(keys->retired[i]);
+    keys->n_retired = 0;
     keys->frozen = false;
 }
 
 size_t keys_bytes(const struct keys *keys)
 {
-    return (size_t)(keys->n_segments + keys->n_aside) * sizeof(struct key_segment) + table_bytes(&keys->table);
+    return (size_t)(keys->n_segments + keys->n_retired) * sizeof(struct key_segment) + table_bytes(&keys->table);
 }

@@ -41,8 +41,8 @@ struct keys {
     uint64_t seed;
     struct table table;
     bool frozen;
-    struct key_segment **aside;
-    uint32_t n_aside, aside_capacity;
+    struct key_segment **retired;
+    uint32_t n_retired, retired_capacity;
 };
 
 void keys_init(struct keys *keys, uint32_t max, uint64_t seed);

@@ -35,9 +35,9 @@ void points_free(struct points *points)
     slabs_free(&points->items);
     table_free(&points->table);
     for (int order = 0; order < POINT_ORDERS; order++)
-        order_free(&points->orders[order]);
-    order_free(&points->owners);
-    order_free(&points->idle_owners);
+        sorted_list_free(&points->orders[order]);
+    sorted_list_free(&points->owners);
+    sorted_list_free(&points->idle_owners);
     free(points->changes);
     *points = (struct points){0};
 }
@@ -45,9 +45,9 @@ void points_free(struct points *points)
 size_t points_bytes(const struct points *points)
 {
     size_t bytes = slabs_bytes(&points->items) + table_bytes(&points->table);
-    bytes += order_bytes(&points->owners) + order_bytes(&points->idle_owners);
+    bytes += sorted_list_bytes(&points->owners) + sorted_list_bytes(&points->idle_owners);
     for (int order = 0; order < POINT_ORDERS; order++)
-        bytes += order_bytes(&points->orders[order]);
+        bytes += sorted_list_bytes(&points->orders[order]);
     return bytes;
 }
 
@@ -97,12 +97,12 @@ static bool is_before(uint64_t value, const void *arg)
 
 static uint32_t find_position(struct key key)
 {
-    return order_lower_bound(&key.points->orders[key.order], is_before, &key);
+    return sorted_list_lower_bound(&key.points->orders[key.order], is_before, &key);
 }
 
 uint32_t points_listed(const struct points *points, enum point_order order, uint32_t position)
 {
-    return position < points->orders[order].n ? (uint32_t)order_at(&points->orders[order], position) : 0;
+    return position < points->orders[order].n ? (uint32_t)sorted_list_at(&points->orders[order], position) : 0;
 }
 
 uint32_t points_upper_bound(const struct points *points, uint8_t *const *chunks, struct slice id, uint64_t revision)
@@ -132,11 +132,11 @@ static void set_value(struct points *points, uint8_t *const *chunks, enum point_
 {
     uint32_t position = find_position(key_of(&(struct key){points, chunks, order}, value));
     if (is_in) {
-        order_insert(&points->orders[order], position, value);
+        sorted_list_insert(&points->orders[order], position, value);
         return;
     }
     CHECK(points_listed(points, order, position) == (uint32_t)value);
-    order_remove(&points->orders[order], position);
+    sorted_list_remove(&points->orders[order], position);
 }
 
 /* Adds the item to the lists of registered instances, or removes it from them. */

@@ -10,7 +10,7 @@
 #ifndef LAPSE_STORE_STATE_POINT_TABLE_H
 #define LAPSE_STORE_STATE_POINT_TABLE_H
 
-#include "store/memory/order.h"
+#include "store/memory/sorted_list.h"
 #include "store/memory/slabs.h"
 #include "store/memory/table.h"
 #include "store/points.h"
@@ -42,7 +42,7 @@ struct point_item {
     struct u48 revision;
     /* Derived data, written in place. */
     uint32_t waits;                   /* Number of open barriers that wait for this instance's receipt. */
-    uint32_t named;                   /* Number of receipt entries, in all barriers, that refer to this instance. */
+    uint32_t refs;                    /* Number of receipt entries, in all barriers, that refer to this instance. */
     uint32_t sessions;                /* Number of open sessions. */
     uint32_t first_session;           /* Head of its list of sessions. */
     struct store_digest sessions_sum; /* Sum of the sessions' digests, so that they are removed in one step. */
@@ -73,9 +73,9 @@ enum point_order {
 struct points {
     struct slabs items;
     struct table table; /* By instance. */
-    struct order orders[POINT_ORDERS];
-    struct order owners, idle_owners; /* See store/enforcement/point_owners.c. */
-    uint32_t n;                       /* Number of registered instances. */
+    struct sorted_list orders[POINT_ORDERS];
+    struct sorted_list owners, idle_owners; /* See store/enforcement/point_owners.c. */
+    uint32_t n;                             /* Number of registered instances. */
     uint32_t n_deregistered;
     struct random_id *changes; /* A ring of LIMIT_POINT_CHANGES instances; NULL before the first change. */
     uint64_t n_changes;

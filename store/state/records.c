@@ -13,8 +13,8 @@ int64_t pending_until_ms(const struct grant *terms, int64_t requested_ms)
 }
 
 /* A grant's approval time is that of its last approval or, if it needs none, that of its request. */
-static void read_approvals(const struct record *record, const struct extra_approvals *extra, uint8_t *const *chunks,
-                           struct grant *grant)
+static void read_approvals(const struct grant_record *record, const struct extra_approvals *extra,
+                           uint8_t *const *chunks, struct grant *grant)
 {
     int64_t last_ms = (int64_t)u48_get(record->requested_ms);
     grant->n_approvals = record->n_approvals;
@@ -37,7 +37,7 @@ static int64_t earlier_time(uint64_t recorded_ms, int64_t limit_ms)
 
 /* A cluster that was down records overdue transitions late. The reported times are clamped, because no access starts or
  * ends after its deadline, and no request stays pending beyond its timeout. */
-static void read_steps(const struct record *record, struct grant *grant)
+static void read_steps(const struct grant_record *record, struct grant *grant)
 {
     bool ended = grant_state_is_ended(grant->state), decided = grant->approved_revision > 0;
     grant->activated_ms = earlier_time(u48_get(record->activated_ms), grant->deadline_ms);
@@ -51,7 +51,7 @@ static void read_steps(const struct record *record, struct grant *grant)
     grant->ended_revision = ended ? grant->revision : 0;
 }
 
-void record_read(const struct record *record, const struct extra_approvals *extra, uint8_t *const *chunks,
+void record_read(const struct grant_record *record, const struct extra_approvals *extra, uint8_t *const *chunks,
                  struct grant *grant)
 {
     /* Arrays keep stale entries beyond their counts. Clearing those entries would cost more than the rest of this

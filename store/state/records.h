@@ -31,7 +31,7 @@ static inline struct u48 u48_of(uint64_t value)
 
 #define U48_MAX ((1ULL << 48) - 1)
 
-struct record {
+struct grant_record {
     /* The numeric fields, from here up to `subject`, are hashed as raw bytes. */
     struct grant_id id;
     struct u48 requested_ms, activated_ms, end_recorded_ms;
@@ -56,17 +56,17 @@ struct record {
     uint32_t times_used;
     struct u48 first_use_ms, last_use_ms;
 };
-_Static_assert(sizeof(struct record) == 132, "the digest requires a record without padding");
-_Static_assert(SLAB_ITEMS == 4096 / sizeof(struct record), "a slab fills one page");
+_Static_assert(sizeof(struct grant_record) == 132, "the digest requires a record without padding");
+_Static_assert(SLAB_ITEMS == 4096 / sizeof(struct grant_record), "a slab fills one page");
 
 /* Returns the record in a directory of slabs, which is either the store's or a view's. */
-static inline const struct record *record_at(uint8_t *const *directory, uint32_t slot)
+static inline const struct grant_record *record_at(uint8_t *const *directory, uint32_t slot)
 {
-    return slabs_in(directory, sizeof(struct record), slot);
+    return slabs_in(directory, sizeof(struct grant_record), slot);
 }
 
 /* Returns the record for writing (see slabs_edit). */
-static inline struct record *record_edit(struct slabs *records, uint32_t slot)
+static inline struct grant_record *record_edit(struct slabs *records, uint32_t slot)
 {
     return slabs_edit(records, slot);
 }
@@ -74,7 +74,7 @@ static inline struct record *record_edit(struct slabs *records, uint32_t slot)
 /* record_read() expands a record and its extra entry, which may be NULL, into `grant`. The slices point into the chunks
  * and the entry. */
 struct extra_approvals;
-void record_read(const struct record *record, const struct extra_approvals *extra, uint8_t *const *chunks,
+void record_read(const struct grant_record *record, const struct extra_approvals *extra, uint8_t *const *chunks,
                  struct grant *grant);
 /* Returns the time at which an undecided request with these parameters times out. */
 int64_t pending_until_ms(const struct grant *terms, int64_t requested_ms);

@@ -57,7 +57,7 @@ static uint32_t find_requester(const struct store *store, string_id name)
 /* Returns the size that is charged for the grant. None of the counted strings changes while the grant exists. */
 static uint64_t charged_bytes(const struct store *store, uint32_t slot)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     const string_id ids[] = {record->subject, record->resource, record->ticket,
                              record->policy,  record->shared,   record->justification_and_task};
     uint64_t bytes = GRANT_BYTES;
@@ -88,7 +88,7 @@ static void remove_if_idle(struct store *store, uint32_t item)
 
 void requesters_add(struct store *store, uint32_t slot)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     bool ended = grant_state_is_ended((enum grant_state)record->state);
     uint64_t bytes = charged_bytes(store, slot);
     uint32_t item = find_or_add(store, record->requester);

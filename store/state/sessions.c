@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "proto/grant/hash.h"
 
-static uint64_t hash_id(const struct sessions *sessions, const struct random_id *id)
+static uint64_t hash_id(const struct session_table *sessions, const struct random_id *id)
 {
     return XXH3_64bits_withSeed(id->bytes, sizeof id->bytes, sessions->seed);
 }
@@ -22,28 +22,28 @@ static uint32_t *next_item(const void *owner, uint32_t item)
 
 static const struct table_ops table_ops = {hash_item, next_item, NULL};
 
-void sessions_init(struct sessions *sessions, uint64_t seed)
+void sessions_init(struct session_table *sessions, uint64_t seed)
 {
-    *sessions = (struct sessions){.seed = seed};
+    *sessions = (struct session_table){.seed = seed};
     slabs_init(&sessions->items, sizeof(struct session_item));
     table_init(&sessions->table, &table_ops, sessions);
 }
 
-void sessions_free(struct sessions *sessions)
+void sessions_free(struct session_table *sessions)
 {
     slabs_free(&sessions->items);
     table_free(&sessions->table);
-    order_free(&sessions->order);
+    sorted_list_free(&sessions->order);
     free(sessions->gone);
-    *sessions = (struct sessions){0};
+    *sessions = (struct session_table){0};
 }
 
-size_t sessions_bytes(const struct sessions *sessions)
+size_t sessions_bytes(const struct session_table *sessions)
 {
-    return slabs_bytes(&sessions->items) + table_bytes(&sessions->table) + order_bytes(&sessions->order);
+    return slabs_bytes(&sessions->items) + table_bytes(&sessions->table) + sorted_list_bytes(&sessions->order);
 }
 
-uint32_t sessions_find(const struct sessions *sessions, const struct points *points, const struct random_id *id)
+uint32_t sessions_find(const struct session_table *sessions, const struct points *points, const struct random_id *id)
 {
     uint32_t item = table_first(&sessions->table, hash_id(sessions, id));
     for (; item != 0; item = session_at(sessions, item)->next) {
@@ -56,7 +56,7 @@ uint32_t sessions_find(const struct sessions *sessions, const struct points *poi
 }
 
 struct session_key {
-    const struct sessions *sessions;
+    const struct session_table *sessions;
     uint64_t registered;
     const struct random_id *id;
 };
@@ -70,12 +70,12 @@ static bool is_at_or_before(uint64_t item, const void *arg)
                                          : memcmp(session->id.bytes, key->id->bytes, sizeof key->id->bytes) <= 0;
 }
 
-uint32_t sessions_upper_bound(const struct sessions *sessions, uint64_t registered, const struct random_id *id)
+uint32_t sessions_upper_bound(const struct session_table *sessions, uint64_t registered, const struct random_id *id)
 {
-    return order_lower_bound(&sessions->order, is_at_or_before, &(struct session_key){sessions, registered, id});
+    return sorted_list_lower_bound(&sessions->order, is_at_or_before, &(struct session_key){sessions, registered, id});
 }
 
-uint32_t sessions_insert(struct sessions *sessions, struct points *points, const struct session_item *session,
+uint32_t sessions_insert(struct session_table *sessions, struct points *points, const struct session_item *session,
                          struct store_digest digest)
 {
     struct point_item *point = points_at(points, session->point);
@@ -92,21 +92,22 @@ uint32_t sessions_insert(struct sessions *sessions, struct points *points, const
     digest_add(&point->sessions_sum, digest);
     sessions->n++;
     table_insert(&sessions->table, item, hash_id(sessions, &stored->id));
-    order_insert(&sessions->order, sessions_upper_bound(sessions, u48_get(stored->registered), &stored->id), item);
+    sorted_list_insert(&sessions->order, sessions_upper_bound(sessions, u48_get(stored->registered), &stored->id),
+                       item);
     return item;
 }
 
-static void free_item(struct sessions *sessions, uint32_t item)
+static void free_item(struct session_table *sessions, uint32_t item)
 {
     const struct session_item *session = session_at(sessions, item);
     const uint32_t position = sessions_upper_bound(sessions, u48_get(session->registered), &session->id) - 1;
-    CHECK(order_at(&sessions->order, position) == item);
-    order_remove(&sessions->order, position);
+    CHECK(sorted_list_at(&sessions->order, position) == item);
+    sorted_list_remove(&sessions->order, position);
     table_remove(&sessions->table, item, hash_item(sessions, item));
     slabs_release(&sessions->items, item);
 }
 
-void sessions_erase(struct sessions *sessions, struct points *points, uint32_t item, struct store_digest digest)
+void sessions_erase(struct session_table *sessions, struct points *points, uint32_t item, struct store_digest digest)
 {
     const struct session_item *stored = session_at(sessions, item);
     struct point_item *point = points_at(points, stored->point);
@@ -123,7 +124,7 @@ void sessions_erase(struct sessions *sessions, struct points *points, uint32_t i
     free_item(sessions, item);
 }
 
-void sessions_leave(struct sessions *sessions, struct point_item *point)
+void sessions_leave(struct session_table *sessions, struct point_item *point)
 {
     if (point->sessions == 0)
         return;
@@ -135,7 +136,7 @@ void sessions_leave(struct sessions *sessions, struct point_item *point)
     point->sessions_sum = (struct store_digest){{0}};
 }
 
-string_id sessions_reap(struct sessions *sessions)
+string_id sessions_reap(struct session_table *sessions)
 {
     CHECK(sessions->n_gone > 0);
     uint32_t item = sessions->gone[sessions->n_gone - 1];
@@ -148,8 +149,8 @@ string_id sessions_reap(struct sessions *sessions)
     return description;
 }
 
-void session_read(const struct sessions *sessions, const struct points *points, uint32_t item, uint8_t *const *chunks,
-                  struct session *session)
+void session_read(const struct session_table *sessions, const struct points *points, uint32_t item,
+                  uint8_t *const *chunks, struct session *session)
 {
     const struct session_item *stored = session_at(sessions, item);
     const struct point_item *point = points_at(points, stored->point);

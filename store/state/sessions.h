@@ -6,7 +6,7 @@
 #ifndef LAPSE_STORE_STATE_SESSIONS_H
 #define LAPSE_STORE_STATE_SESSIONS_H
 
-#include "store/memory/order.h"
+#include "store/memory/sorted_list.h"
 #include "store/state/digest.h"
 #include "store/state/point_table.h"
 
@@ -24,21 +24,21 @@ struct session_item {
     struct grant_id grant;
 };
 
-struct sessions {
+struct session_table {
     struct slabs items;
-    struct table table; /* By ID. */
-    struct order order; /* All items, including stale ones, by `registered` and ID. */
+    struct table table;       /* By ID. */
+    struct sorted_list order; /* All items, including stale ones, by `registered` and ID. */
     uint32_t n;
     uint64_t seed;
     uint32_t *gone; /* Heads of the session lists of removed points. */
     uint32_t n_gone, gone_capacity;
 };
 
-void sessions_init(struct sessions *sessions, uint64_t seed);
-void sessions_free(struct sessions *sessions);
-size_t sessions_bytes(const struct sessions *sessions);
+void sessions_init(struct session_table *sessions, uint64_t seed);
+void sessions_free(struct session_table *sessions);
+size_t sessions_bytes(const struct session_table *sessions);
 
-static inline struct session_item *session_at(const struct sessions *sessions, uint32_t item)
+static inline struct session_item *session_at(const struct session_table *sessions, uint32_t item)
 {
     return slabs_at(&sessions->items, item);
 }
@@ -48,21 +48,21 @@ static inline bool session_is_live(const struct session_item *session, const str
            u48_get(point->revision) == u48_get(session->registered);
 }
 /* Returns the item of the open session with this ID, or 0. */
-uint32_t sessions_find(const struct sessions *sessions, const struct points *points, const struct random_id *id);
+uint32_t sessions_find(const struct session_table *sessions, const struct points *points, const struct random_id *id);
 /* Returns the position in `order` of the first session after (`registered`, `id`). */
-uint32_t sessions_upper_bound(const struct sessions *sessions, uint64_t registered, const struct random_id *id);
+uint32_t sessions_upper_bound(const struct session_table *sessions, uint64_t registered, const struct random_id *id);
 /* Adds a new session to its point's list, and takes ownership of its description. */
-uint32_t sessions_insert(struct sessions *sessions, struct points *points, const struct session_item *session,
+uint32_t sessions_insert(struct session_table *sessions, struct points *points, const struct session_item *session,
                          struct store_digest digest);
 /* Removes and frees the item. The caller releases its description and updates the store's digest. */
-void sessions_erase(struct sessions *sessions, struct points *points, uint32_t item, struct store_digest digest);
+void sessions_erase(struct session_table *sessions, struct points *points, uint32_t item, struct store_digest digest);
 /* Discards all sessions of a point that is being removed. */
-void sessions_leave(struct sessions *sessions, struct point_item *point);
+void sessions_leave(struct session_table *sessions, struct point_item *point);
 /* Frees one session of a removed point. `n_gone` must not be 0. The caller releases the returned description. */
-string_id sessions_reap(struct sessions *sessions);
+string_id sessions_reap(struct session_table *sessions);
 
-void session_read(const struct sessions *sessions, const struct points *points, uint32_t item, uint8_t *const *chunks,
-                  struct session *session);
+void session_read(const struct session_table *sessions, const struct points *points, uint32_t item,
+                  uint8_t *const *chunks, struct session *session);
 struct store_digest session_digest(const struct session_item *item, const struct point_item *point,
                                    uint8_t *const *chunks);
 

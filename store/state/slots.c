@@ -23,7 +23,7 @@ uint32_t slot_find(const struct store *store, struct grant_id id)
 
 void slot_prefetch(const struct store *store, uint32_t slot)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     __builtin_prefetch(links_at(store, slot), 1);
     __builtin_prefetch((const uint8_t *)record + 64, 1);
     __builtin_prefetch(string_cell(store->strings.chunks, record->subject));
@@ -66,7 +66,7 @@ uint32_t slot_acquire(struct store *store, struct grant_id id)
         uint32_t same = item_pool_acquire(&store->links);
         CHECK(same == slot);
     }
-    struct record *record = record_edit(&store->records, slot);
+    struct grant_record *record = record_edit(&store->records, slot);
     memset(record, 0, sizeof *record);
     record->id = id;
     table_insert(&store->ids, slot, hash_id(store, id));
@@ -106,7 +106,7 @@ uint32_t slot_next_live(const struct store *store, uint32_t from)
 void slot_release(struct store *store, uint32_t slot)
 {
     extra_approvals_drop(store, slot);
-    struct record *record = record_edit(&store->records, slot);
+    struct grant_record *record = record_edit(&store->records, slot);
     table_remove(&store->ids, slot, hash_id(store, record->id));
     const string_id ids[] = {record->subject,
                              record->resource,
@@ -137,7 +137,7 @@ static string_id intern_pair(struct store *store, struct slice first, struct sli
 
 void slot_set_terms(struct store *store, uint32_t slot, const struct grant *terms, struct slice requester)
 {
-    struct record *record = record_edit(&store->records, slot);
+    struct grant_record *record = record_edit(&store->records, slot);
     record->subject = strings_intern(&store->strings, terms->subject);
     record->resource = strings_intern(&store->strings, terms->resource);
     /* Most requesters are also the subject. */

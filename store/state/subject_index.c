@@ -48,7 +48,7 @@ void subject_index_free(struct store *store)
  * Returns 0 for a grant that has no uses left. */
 static uint64_t compute_due_ms(const struct store *store, uint32_t slot)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     struct grant terms;
     if (parent_index_parent(store, slot) != 0)
         return 0;
@@ -60,7 +60,7 @@ static uint64_t compute_due_ms(const struct store *store, uint32_t slot)
     return (uint64_t)pending_until_ms(&terms, (int64_t)u48_get(record->requested_ms));
 }
 
-static bool is_denied(const struct store *store, const struct record *record)
+static bool is_denied(const struct store *store, const struct grant_record *record)
 {
     struct slice by, reason;
     if (record->state != GRANT_DENIED && record->state != GRANT_REVOKED)
@@ -70,7 +70,7 @@ static bool is_denied(const struct store *store, const struct record *record)
 }
 
 /* Returns the revision of the grant's denial or else of its approval by an approver, or 0 if there is neither. */
-static uint64_t get_review_revision(const struct store *store, const struct record *record)
+static uint64_t get_review_revision(const struct store *store, const struct grant_record *record)
 {
     if (is_denied(store, record))
         return u48_get(record->revision);
@@ -86,7 +86,7 @@ static bool is_task_or_tool(const struct store *store, uint32_t slot)
 
 static uint64_t compute_key(const struct store *store, uint32_t slot, enum subject_criterion criterion)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     const bool is_live = !grant_state_is_ended((enum grant_state)record->state);
     switch (criterion) {
     case SUBJECT_REQUESTED_AFTER:
@@ -201,7 +201,7 @@ static int compare_strings(const struct store *store, string_id a, string_id b)
 /* Returns the side of `node` on which another grant belongs. */
 static int side_of(const struct store *store, const struct node *node, uint32_t slot)
 {
-    const struct record *a = store_record(store, slot), *b = store_record(store, node->slot);
+    const struct grant_record *a = store_record(store, slot), *b = store_record(store, node->slot);
     int order = compare_strings(store, a->policy, b->policy);
     if (order == 0)
         order = compare_strings(store, a->resource, b->resource);
@@ -288,7 +288,7 @@ struct range {
 /* Returns a negative number if the grant is before the range, a positive one if it is after it, and otherwise 0. */
 static int compare_with_range(const struct range *range, uint32_t slot)
 {
-    const struct record *record = store_record(range->store, slot);
+    const struct grant_record *record = store_record(range->store, slot);
     const struct slice resource = store_string(range->store, record->resource);
     if (record->policy != range->policy)
         return compare_strings(range->store, record->policy, range->policy);
@@ -366,7 +366,7 @@ static void search_list(const struct store *store, struct subject_search *search
     string_id visited[LIMIT_SUBJECT_SCAN];
     uint32_t n_visited = 0;
     for (uint32_t slot = tail; slot != 0; slot = links_at(store, slot)->index[INDEX_SUBJECT].prev) {
-        const struct record *record = store_record(store, slot);
+        const struct grant_record *record = store_record(store, slot);
         if ((policy == 0 || record->policy == policy) &&
             is_key_selected(search, compute_key(store, slot, search->criterion)) &&
             (search->resource.len == 0 || resource_overlaps(store_string(store, record->resource), search->resource)) &&

@@ -134,7 +134,7 @@ void timers_disarm(struct store *store, uint32_t slot)
 /* Determines the timer that the grant's state requires. Returns false if it requires none. */
 static bool compute_timer(const struct store *store, uint32_t slot, enum heap_kind *kind, int64_t *due_ms)
 {
-    const struct record *record = store_record(store, slot);
+    const struct grant_record *record = store_record(store, slot);
     struct grant terms;
     *kind = HEAP_LIVE;
     switch ((enum grant_state)record->state) {

@@ -17,7 +17,7 @@
 #define LIMIT_TASK_PAUSE_MS_DEFAULT (3600 * 1000LL)
 /* How long a task stays readable after it has ended. If the `pause` of the task's budget is longer, the task stays
  * readable for that time. */
-#define LIMIT_TASK_KEPT_MS (3600 * 1000LL)
+#define LIMIT_TASK_RETENTION_MS (3600 * 1000LL)
 /* Interval at which the store checks whether it can remove an ended task that it retains only because an exposure
  * refers to it. */
 #define LIMIT_PINNED_TASK_MS (600LL * 1000)

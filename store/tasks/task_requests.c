@@ -82,7 +82,7 @@ static void find_carried(struct apply *apply, struct task_request *request)
             continue;
         best = rank;
         request->task = task;
-        request->relation = !active ? TASK_PAUSED : is_agent ? TASK_WITHIN : TASK_PERHAPS;
+        request->relation = !active ? TASK_PAUSED : is_agent ? TASK_WITHIN : TASK_OPTIONAL;
         if (active && is_own && is_reachable)
             return;
     }
@@ -107,7 +107,7 @@ static lapse_result find_task(struct apply *apply, struct grant *terms, struct t
     } else if (!tasks_find(apply->store, named, &request->task) ||
                !tasks_involve(apply->store, &request->task, caller)) {
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                          "%.*s has no task with that ID; see `lapse task list`", SHOWN(caller));
+                          "%.*s has no task with that ID; see `lapse task list`", TRUNCATED(caller));
     }
     request->relation = TASK_WITHIN;
     return tasks_find_active(apply, terms->task_id, &request->task);
@@ -164,8 +164,8 @@ static void require_approval_after_refusals(const struct store *store, struct gr
         if (!again && policies_purposes_differ(store, refusal->resource, terms->resource))
             continue;
         (void)snprintf(request->manual_approval_reason, sizeof request->manual_approval_reason,
-                       "%.*s was refused in its task%s%.*s, and %s", SHOWN(refusal->resource),
-                       refusal->by.len > 0 ? " by " : "", SHOWN(refusal->by),
+                       "%.*s was refused in its task%s%.*s, and %s", TRUNCATED(refusal->resource),
+                       refusal->by.len > 0 ? " by " : "", TRUNCATED(refusal->by),
                        again ? "this request asks for it again" : "this request may serve the same purpose");
         require_manual_approval(terms, request);
         if (again)
@@ -189,7 +189,7 @@ static lapse_result check_started(struct apply *apply, struct grant *terms, stru
                           id);
     (void)snprintf(request->manual_approval_reason, sizeof request->manual_approval_reason,
                    "its task %s is not approved, and this request would start it with the budget of rule %.*s", id,
-                   SHOWN(task->rule));
+                   TRUNCATED(task->rule));
     require_manual_approval(terms, request);
     return lapse_ok();
 }
@@ -249,7 +249,7 @@ static lapse_result check_pause(struct apply *apply, bool begins, struct task_re
     if (begins)
         (void)snprintf(request->manual_approval_reason, sizeof request->manual_approval_reason,
                        "the task %s of %.*s has just ended, and this request would give it a new budget", id,
-                       SHOWN(command->principal));
+                       TRUNCATED(command->principal));
     return lapse_ok();
 }
 
@@ -265,7 +265,7 @@ static lapse_result start_task(struct apply *apply, struct grant *terms, struct 
         return lapse_fail(
             apply_error(apply), LAPSE_FAILED_PRECONDITION,
             "cannot extend a grant without a task under rule %.*s, which starts a task; request a new one",
-            SHOWN(terms->rule));
+            TRUNCATED(terms->rule));
     if (request->manual_approval_reason[0] != '\0')
         require_manual_approval(terms, request);
     request->relation = TASK_BEGINS;
@@ -296,7 +296,7 @@ lapse_result task_request_decide(struct apply *apply, struct grant *terms, struc
     lapse_result result = request->relation == TASK_PAUSED ? check_pause(apply, has_budget, request) : lapse_ok();
     if (!lapse_is_ok(result))
         return result;
-    if (request->relation == TASK_WITHIN || (request->relation == TASK_PERHAPS && (has_budget || needs_task))) {
+    if (request->relation == TASK_WITHIN || (request->relation == TASK_OPTIONAL && (has_budget || needs_task))) {
         request->relation = TASK_WITHIN;
         terms->task_id = request->task.id;
         result = check_started(apply, terms, request, has_budget);
@@ -310,7 +310,7 @@ lapse_result task_request_decide(struct apply *apply, struct grant *terms, struc
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "policy %.*s, rule %.*s: this access is allowed only within a task; start one under a rule "
                           "that has a budget",
-                          SHOWN(terms->policy), SHOWN(terms->rule));
+                          TRUNCATED(terms->policy), TRUNCATED(terms->rule));
     }
     /* Give the grant a `max_uses`, because enforcement points charge uses only for grants that have one. A grant of an
      * admin role is exempt, because no enforcement point uses it. */
@@ -354,7 +354,8 @@ void task_request_carry_out(struct apply *apply, const struct grant *terms, stru
 
 /* --- Decisions ---------------------------------------------------------------------------------------------------- */
 
-lapse_result tasks_cut_deadline(struct apply *apply, const struct grant *terms, int64_t start_ms, int64_t *deadline_ms)
+lapse_result tasks_limit_deadline(struct apply *apply, const struct grant *terms, int64_t start_ms,
+                                  int64_t *deadline_ms)
 {
     struct task task = {.approved_ms = 0};
     struct grant extended = {.deadline_ms = 0};
@@ -416,7 +417,7 @@ lapse_result tasks_permit_approval(struct apply *apply, const struct grant *gran
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                       "%.*s takes part in the same task and cannot approve this request; ask another approver",
-                      SHOWN(approver));
+                      TRUNCATED(approver));
 }
 
 /* --- Uses --------------------------------------------------------------------------------------------------------- */

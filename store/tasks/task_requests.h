@@ -8,10 +8,10 @@
 struct task_request {
     enum {
         TASK_NONE,
-        TASK_WITHIN,  /* The request belongs to `task`. */
-        TASK_PERHAPS, /* A person is a member of `task`; the request joins the task only if its rule is for tasks. */
-        TASK_PAUSED,  /* `task` is no longer active, but its pause still restricts the requester. */
-        TASK_BEGINS   /* The request starts `task`. */
+        TASK_WITHIN,   /* The request belongs to `task`. */
+        TASK_OPTIONAL, /* A person is a member of `task`; the request joins the task only if its rule is for tasks. */
+        TASK_PAUSED,   /* `task` is no longer active, but its pause still restricts the requester. */
+        TASK_BEGINS    /* The request starts `task`. */
     } relation;
     struct task task;
     bool new_helper;
@@ -32,8 +32,8 @@ lapse_result task_request_decide(struct apply *apply, struct grant *terms, struc
 void task_request_carry_out(struct apply *apply, const struct grant *terms, struct task_request *request);
 /* Limits `*deadline_ms` to the deadline of the grant's task. Returns FAILED_PRECONDITION if the task is no longer
  * active or no time would remain. */
-lapse_result tasks_cut_deadline(struct apply *apply, const struct grant *terms, int64_t start_ms,
-                                int64_t *deadline_ms) LAPSE_MUST_USE;
+lapse_result tasks_limit_deadline(struct apply *apply, const struct grant *terms, int64_t start_ms,
+                                  int64_t *deadline_ms) LAPSE_MUST_USE;
 /* Called when the grant in `slot` is approved. Later requests of the grant's subject then join the task. The task's
  * time budget starts with its first approval. */
 void tasks_start(struct apply *apply, uint32_t slot);

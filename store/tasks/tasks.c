@@ -91,9 +91,9 @@ int64_t tasks_paused_until(const struct task *task)
     return (task->ended_ms > 0 ? task->ended_ms : task->deadline_ms) + pause_ms;
 }
 
-static int64_t kept_until(const struct task *task)
+static int64_t retained_until(const struct task *task)
 {
-    return max_i64(tasks_paused_until(task), task->ended_ms + LIMIT_TASK_KEPT_MS);
+    return max_i64(tasks_paused_until(task), task->ended_ms + LIMIT_TASK_RETENTION_MS);
 }
 
 /* Returns the next time at which the task's timer fires, for a task whose pause after its end is not over yet. */
@@ -201,7 +201,7 @@ lapse_result tasks_check_capacity(struct apply *apply, const struct task *task, 
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%.*s has reached the limit of %u tasks, including ended tasks whose pause (the waiting time "
                           "after a task) has not elapsed; give each AI agent a name of its own, or set a shorter pause",
-                          SHOWN(member), LIMIT_TASKS_CARRIED);
+                          TRUNCATED(member), LIMIT_TASKS_CARRIED);
     const bool has_many =
         store_objects_count(store, OBJECT_TASK_CARRIED, requested_name(task->requester, none, name)) >= LIMIT_TASKS_FEW;
     /* Part of the limit on members is reserved for the AI agents that start tasks, so other members cannot use it. */
@@ -209,11 +209,11 @@ lapse_result tasks_check_capacity(struct apply *apply, const struct task *task, 
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "all tasks together have %u AI agents and helpers, so the tasks of %.*s cannot have another "
                           "helper; try again later",
-                          members, SHOWN(task->requester));
+                          members, TRUNCATED(task->requester));
     if (begins && (tasks >= (has_many ? LIMIT_TASKS / 2 : LIMIT_TASKS) || members + 2 > LIMIT_TASK_MEMBERS))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "the cluster stores %u tasks and has no capacity for another task of %.*s; try again later",
-                          tasks, SHOWN(task->requester));
+                          tasks, TRUNCATED(task->requester));
     return lapse_ok();
 }
 
@@ -476,8 +476,8 @@ void tasks_clean_up(struct apply *apply, const struct object *object)
     if (second_at(store, OBJECT_TASK_MEMBER, object->name, 0, &member)) {
         object_remove(&store->objects, &store->sum, OBJECT_TASK_CARRIED, join_names(member, object->name, name));
         object_remove(&store->objects, &store->sum, OBJECT_TASK_MEMBER, join_names(object->name, member, name));
-    } else if (apply->now_ms < kept_until(&task)) {
-        objects_write(store, &(struct object){OBJECT_TASK, object->name, object->value, kept_until(&task)});
+    } else if (apply->now_ms < retained_until(&task)) {
+        objects_write(store, &(struct object){OBJECT_TASK, object->name, object->value, retained_until(&task)});
     } else if (exposure_index_pins(&store->exposures, task.id) ||
                (store->exposures.windows.n > 0 && key_index_has_task(&store->key_index, task.id))) {
         /* An exposure concerns, or may concern, a grant of the task, and selectors can name the task's people. */
@@ -509,14 +509,15 @@ const char *tasks_check_object(const struct store *store, const struct object *o
         !lapse_is_ok(resource_validate(task.scope, true, NULL)))
         return "invalid task";
     const struct task_budget *budget = &task.budget;
-    bool good = budget->time_ms > 0 && budget->time_ms <= LIMIT_DURATION_MS_MAX && budget->uses <= LIMIT_USES_MAX &&
-                budget->pause_ms <= LIMIT_TASK_PAUSE_MS_MAX && task.uses <= budget->uses && task.started_ms > 0 &&
-                task.started_ms <= store->time_ms && task.deadline_ms > task.started_ms &&
-                (task.state != TASK_ACTIVE || task.ended_ms == 0) && task.refused <= LIMIT_TASK_REFUSALS_RECORDED &&
-                object_find(&store->objects, OBJECT_TASK_CARRIED, requested_name(task.requester, object->name, name));
-    bool is_due = object->due_ms == due_of(&task) || (task.ended_ms > 0 && object->due_ms >= kept_until(&task) &&
+    bool is_valid =
+        budget->time_ms > 0 && budget->time_ms <= LIMIT_DURATION_MS_MAX && budget->uses <= LIMIT_USES_MAX &&
+        budget->pause_ms <= LIMIT_TASK_PAUSE_MS_MAX && task.uses <= budget->uses && task.started_ms > 0 &&
+        task.started_ms <= store->time_ms && task.deadline_ms > task.started_ms &&
+        (task.state != TASK_ACTIVE || task.ended_ms == 0) && task.refused <= LIMIT_TASK_REFUSALS_RECORDED &&
+        object_find(&store->objects, OBJECT_TASK_CARRIED, requested_name(task.requester, object->name, name));
+    bool is_due = object->due_ms == due_of(&task) || (task.ended_ms > 0 && object->due_ms >= retained_until(&task) &&
                                                       !second_at(store, OBJECT_TASK_MEMBER, object->name, 0, &member));
-    return good && is_due ? NULL : "a task has inconsistent fields";
+    return is_valid && is_due ? NULL : "a task has inconsistent fields";
 }
 
 /* Validates a member of a task. Each member has an OBJECT_TASK_MEMBER and an OBJECT_TASK_CARRIED, each of which
@@ -532,14 +533,15 @@ static const char *check_member(const struct store *store, const struct object *
     const struct slice id = slice_of(object->name.data + (is_carried ? len + 1 : 0), ID_LEN),
                        member = slice_of(object->name.data + (is_carried ? 0 : ID_LEN + 1), len);
     const struct object *task = object_find(&store->objects, OBJECT_TASK, id);
-    bool good = task != NULL && object->name.data[is_carried ? len : ID_LEN] == ' ';
-    if (good && is_carried && member.data[0] == ' ')
-        good = slice_equal(object->name, requested_name(tasks_read(task).requester, id, name));
-    else if (good)
-        good = is_principal(member) &&
-               (is_carried ? object_find(&store->objects, OBJECT_TASK_MEMBER, join_names(id, member, name))
-                           : object_find(&store->objects, OBJECT_TASK_CARRIED, join_names(member, id, name))) != NULL;
-    return good ? NULL : "a task member refers to a missing task";
+    bool is_valid = task != NULL && object->name.data[is_carried ? len : ID_LEN] == ' ';
+    if (is_valid && is_carried && member.data[0] == ' ')
+        is_valid = slice_equal(object->name, requested_name(tasks_read(task).requester, id, name));
+    else if (is_valid)
+        is_valid =
+            is_principal(member) &&
+            (is_carried ? object_find(&store->objects, OBJECT_TASK_MEMBER, join_names(id, member, name))
+                        : object_find(&store->objects, OBJECT_TASK_CARRIED, join_names(member, id, name))) != NULL;
+    return is_valid ? NULL : "a task member refers to a missing task";
 }
 
 const struct object_module task_member_module = {.check = check_member};

@@ -19,7 +19,7 @@ Cluster.timing = {}  # These tests exercise elections.
 # machine.
 LONG_ELECTION_TIMEOUT = {"raft-election-timeout-ms": 5000, "raft-heartbeat-ms": 50}
 # For this many seconds, a new follower is still learning the usual gaps between messages, and waits for the full
-# election timeout. See LEARN_MS in raft/consensus/consensus_silence.c.
+# election timeout. See LEARN_MS in raft/consensus/consensus_failure_detector.c.
 LEARN_S = 60
 
 

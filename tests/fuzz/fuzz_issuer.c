@@ -83,7 +83,7 @@ static void check_subject(const struct issuer *issuer, const struct issuer_ident
           lapse_is_ok(person_validate(slice_str(identity->responsible), "responsible", NULL)));
     for (uint32_t i = 0; i < identity->n_claims; i++) {
         const struct slice claim = slice_str(identity->claims[i]);
-        CHECK(lapse_is_ok(kept_claims_validate(&claim, 1, NULL)));
+        CHECK(lapse_is_ok(stored_claims_validate(&claim, 1, NULL)));
     }
 }
 

@@ -38,11 +38,11 @@ static void walk_rest(const struct lease_frame *frame)
     if (frame->kind == LEASE_PROGRESS)
         list = frame->progress.waiting;
     else
-        admissions = frame->answer.admissions, ends = frame->answer.ends;
+        admissions = frame->response.admissions, ends = frame->response.ends;
     while (lease_admission_next(&admissions, &admission))
         CHECK(admission.request > 0);
     while (lease_ending_next(&ends, &end))
-        CHECK(end.why >= LEASE_END_EXPIRED && end.why <= LEASE_END_UNKNOWN);
+        CHECK(end.reason >= LEASE_END_EXPIRED && end.reason <= LEASE_END_UNKNOWN);
     while (lease_waiting_next(&list, &waiting)) {
         read_all(waiting.point);
         read_all(waiting.reason);

@@ -2,12 +2,12 @@
 fuzz_targets = {
   'command': [store_dep],
   'snapshot': [store_dep],
-  'log': [raft_room_dep, files('../sim/virtual_disk.c')],
+  'log': [replica_dep, files('../sim/virtual_disk.c')],
   'spiffe': [net_dep],
   'proxy_protocol': [net_dep],
   'policy': [store_dep],
-  'peer_bytes': [raft_room_dep],
-  'peer_frame': [raft_room_dep],
+  'peer_bytes': [replica_dep],
+  'peer_frame': [replica_dep],
   'lease': [store_dep, lease_frame_sources],
   'messages': [proto_dep],
   'h2_server': [json_dep, files('../e2e/grpc_echo/echo_service.c')],
@@ -43,7 +43,7 @@ endforeach
 make_corpus = executable('make-corpus',
   'seeds/make_corpus.c', 'seeds/make_corpus_agent.c', 'seeds/make_corpus_scim.c', 'seeds/make_corpus_events.c', 'seeds/make_corpus_h2.c', 'seeds/make_corpus_issuer.c', 'seeds/make_corpus_lease.c', 'seeds/make_corpus_mcp.c', 'seeds/make_corpus_messages.c', 'seeds/make_corpus_peers.c', 'seeds/make_corpus_policy.c', 'seeds/make_corpus_postgres.c', 'seeds/make_corpus_store.c',
   lease_frame_sources, files('../e2e/grpc_echo/echo_service.c', '../sim/virtual_disk.c', '../unit/store/governance/governed_fixture.c', '../unit/raft/log_fixture.c', '../unit/store/store_fixture.c'),
-  implicit_include_directories: false, build_by_default: false, dependencies: [json_dep, postgres_dep, raft_room_dep])
+  implicit_include_directories: false, build_by_default: false, dependencies: [json_dep, postgres_dep, replica_dep])
 alias_target('make-corpus', make_corpus)
 
 # Decodes the same seeds with generated code, to check that the hand-written encoders match the .proto files.

@@ -138,7 +138,7 @@ static void restrict_message(const struct attacker *attacker, const struct sim_n
     }
     if (target->status.state == REPLICA_LEADER) {
         /* Echoing the leader's timestamp would confirm that the sender was in this term at that time. */
-        envelope->echo_life = 0;
+        envelope->echo_incarnation = 0;
     }
     /* Send an honest time, because a new leader uses the cluster time that voters report. */
     if (!envelope->leading || envelope->term < target->status.term) {
@@ -190,7 +190,7 @@ static void name_accomplice(struct sim_node *node, uint64_t by)
 static struct attack_target inspect_target(const struct attacker *attacker, const struct sim_node *node)
 {
     uint64_t index;
-    struct attack_target target = {.life = replica_life(node->replica),
+    struct attack_target target = {.incarnation = replica_incarnation(node->replica),
                                    .boot_us = node_boot_us(node),
                                    .names = store_local_domains(replica_store(node->replica))->revision,
                                    .configuration = replica_configuration(node->replica, &index),
@@ -222,7 +222,7 @@ static void deliver_frame(struct sim_node *node, uint64_t from, struct slice fra
 {
     struct lapse_error error;
     lapse_result result = node_hear(node, from, frame, &error);
-    sim_trace(node->sim, node->id, "attacked", from, result.code, replica_is_welcome(node->replica, from));
+    sim_trace(node->sim, node->id, "attacked", from, result.code, replica_accepts_peer(node->replica, from));
     if (node->sim->trace && !lapse_is_ok(result)) {
         printf("             %s\n", error.message);
     }
@@ -280,7 +280,7 @@ static void check_expelled(struct attacker *attacker, const struct sim_node *nod
 {
     uint64_t id = attacker->stolen->id;
     if (node->up && is_outsider(attacker, node, id) &&
-        (replica_is_welcome(node->replica, id) || replica_is_welcome(node->replica, ACCOMPLICE))) {
+        (replica_accepts_peer(node->replica, id) || replica_accepts_peer(node->replica, ACCOMPLICE))) {
         sim_fail(attacker->sim, "G2",
                  "node %llu still accepts frames from a removed member, or from a node that this member named",
                  (unsigned long long)node->id);

@@ -68,9 +68,9 @@ static struct message_envelope draw_envelope(struct sim *sim, const struct attac
     return (struct message_envelope){
         .term = draw_number(sim, target->status.term),
         .leading = sim_chance(sim, 500000),
-        .life = 1 + sim_below(sim, 3),
+        .incarnation = 1 + sim_below(sim, 3),
         .stamp = 1 + draw_number(sim, (uint64_t)sim->now_us),
-        .echo_life = sim_chance(sim, 800000) ? target->life : 0,
+        .echo_incarnation = sim_chance(sim, 800000) ? target->incarnation : 0,
         .echo_stamp = draw_number(sim, (uint64_t)target->boot_us - 1000),
         .time_us = draw_time(sim, now_us),
         .time_era = draw_number(sim, target->leader.time_era),
@@ -93,8 +93,8 @@ static void draw_command(struct sim *sim, const struct attack_target *target, st
         /* A cluster at an older feature level rejects ROLE_PROBER. */
         command.set_roles.roles = ROLE_ALL & ~ROLE_PROBER;
     } else {
-        command.type = COMMAND_REVOKE_MATCHING;
-        command.revoke_matching.reason = slice_str("nobody asked for it");
+        command.type = COMMAND_BULK_REVOKE;
+        command.bulk_revoke.reason = slice_str("nobody asked for it");
     }
     lapse_result result = command_encode(&command, out);
     CHECK(lapse_is_ok(result));
@@ -320,7 +320,8 @@ struct message attack_draw(struct sim *sim, const struct attack_target *target, 
         message.read.sequence = sim_below(sim, 1000);
         break;
     case MESSAGE_READ_INDEX:
-        message.read_index.sequence = target->life / 2 + sim_below(sim, 300); /* Read rounds start at life / 2. */
+        /* Read rounds start at life / 2. */
+        message.read_index.sequence = target->incarnation / 2 + sim_below(sim, 300);
         message.read_index.index = draw_number(sim, last);
         message.read_index.end = draw_number(sim, last);
         break;
@@ -334,8 +335,8 @@ struct message attack_draw(struct sim *sim, const struct attack_target *target, 
         message.shortage.shortage = 1 + (uint32_t)sim_below(sim, MESSAGE_SHORTAGE_MAX);
         message.shortage.size = draw_number(sim, 1 << 20);
         break;
-    case MESSAGE_SNAPSHOT_TURN:
-        message.snapshot_turn.turn = (uint32_t)sim_below(sim, MESSAGE_TURN_WRITES + 1);
+    case MESSAGE_SNAPSHOT_STATUS:
+        message.snapshot_status.status = (uint32_t)sim_below(sim, SNAPSHOT_STATUS_WRITES + 1);
         break;
     case MESSAGE_PROBE:
     case MESSAGE_PROBE_ACK:

@@ -9,7 +9,7 @@
 /* The attacker's information about the cluster and the target node. */
 struct attack_target {
     struct replica_status status;
-    uint64_t life;
+    uint64_t incarnation;
     int64_t boot_us;
     uint64_t names;                 /* Revision of the list of local domains. */
     struct message_envelope leader; /* Envelope of the latest frame from a leader; zeroed before the first. */

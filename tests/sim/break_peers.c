@@ -11,11 +11,11 @@ void break_peers(enum sim_break broken)
     planted = broken;
 }
 
-bool __real_replica_is_welcome(const struct replica *replica, uint64_t id);
-bool __wrap_replica_is_welcome(const struct replica *replica, uint64_t id);
-bool __wrap_replica_is_welcome(const struct replica *replica, uint64_t id)
+bool __real_replica_accepts_peer(const struct replica *replica, uint64_t id);
+bool __wrap_replica_accepts_peer(const struct replica *replica, uint64_t id);
+bool __wrap_replica_accepts_peer(const struct replica *replica, uint64_t id)
 {
-    return planted == BREAK_NON_MEMBERS || __real_replica_is_welcome(replica, id);
+    return planted == BREAK_NON_MEMBERS || __real_replica_accepts_peer(replica, id);
 }
 
 /* Accepts every claim to lead a term. A leader still checks the frames of its own term, because libraft corrupts the
@@ -32,11 +32,11 @@ lapse_result __wrap_consensus_check_terms(const struct consensus *core, int64_t 
                                                    : __real_consensus_check_terms(core, wall_ms, from, message, error);
 }
 
-uint64_t __real_evidence_since_for_reader(const struct evidence *evidence, uint64_t self, uint64_t asker);
-uint64_t __wrap_evidence_since_for_reader(const struct evidence *evidence, uint64_t self, uint64_t asker);
-uint64_t __wrap_evidence_since_for_reader(const struct evidence *evidence, uint64_t self, uint64_t asker)
+uint64_t __real_quorum_evidence_since_for_reader(const struct quorum_evidence *evidence, uint64_t self, uint64_t asker);
+uint64_t __wrap_quorum_evidence_since_for_reader(const struct quorum_evidence *evidence, uint64_t self, uint64_t asker);
+uint64_t __wrap_quorum_evidence_since_for_reader(const struct quorum_evidence *evidence, uint64_t self, uint64_t asker)
 {
-    return planted == BREAK_READ_VOTE ? UINT64_MAX : __real_evidence_since_for_reader(evidence, self, asker);
+    return planted == BREAK_READ_VOTE ? UINT64_MAX : __real_quorum_evidence_since_for_reader(evidence, self, asker);
 }
 
 /* --break unread: entries are written without being parsed first. */

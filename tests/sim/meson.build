@@ -13,8 +13,8 @@ sim_exe = executable('lapse-sim',
   link_args: next_command_args + ['-Wl,--wrap=level_admits', '-Wl,--wrap=locks_of_login', '-Wl,--wrap=store_epoch_start',
     '-Wl,--wrap=login_encode', '-Wl,--wrap=accounts_identify',
     '-Wl,--wrap=tasks_spend', '-Wl,--wrap=tasks_named', '-Wl,--wrap=policies_purposes_differ',
-    '-Wl,--wrap=replica_is_welcome', '-Wl,--wrap=consensus_check_terms', '-Wl,--wrap=replica_can_apply', '-Wl,--wrap=evidence_since_for_reader'],
-  override_options: busy_options, dependencies: [raft_room_dep, store_dep, base_dep, threads_dep])
+    '-Wl,--wrap=replica_accepts_peer', '-Wl,--wrap=consensus_check_terms', '-Wl,--wrap=replica_can_apply', '-Wl,--wrap=quorum_evidence_since_for_reader'],
+  override_options: busy_options, dependencies: [replica_dep, store_dep, base_dep, threads_dep])
 
 quick += sim_exe
 checked += sim_exe

@@ -135,7 +135,7 @@ static void receive_members(struct sim_node *node)
         struct members members;
         uint64_t index;
         if (peer == node || !peer->up || !network_is_up(node->sim->network, i, node->place) ||
-            !replica_is_welcome(node->replica, peer->id)) {
+            !replica_accepts_peer(node->replica, peer->id)) {
             continue;
         }
         struct slice configuration = replica_configuration(peer->replica, &index);
@@ -169,7 +169,7 @@ static void process_input(struct sim_node *node, struct input *input)
     struct input_spec *spec = &input->spec;
     if (spec->frame != NULL) {
         struct lapse_error error;
-        if (!replica_is_welcome(node->replica, spec->from)) {
+        if (!replica_accepts_peer(node->replica, spec->from)) {
             receive_members(node);
         }
         attacker_overhears(node->sim->attacker, node, spec->from, blob_slice(spec->frame));

@@ -27,7 +27,7 @@ struct change {
 
 struct inode {
     unsigned refs; /* Counts names, pending name changes and open files. */
-    uint64_t born;
+    uint64_t birth_time;
     struct content now;
     struct content durable;
     struct change *changes;
@@ -152,7 +152,7 @@ static void inode_unref(struct inode *inode)
 static struct inode *inode_new(struct virtual_disk *disk)
 {
     struct inode *inode = mem_calloc(1, sizeof *inode);
-    inode->born = ++disk->births;
+    inode->birth_time = ++disk->births;
     return inode;
 }
 
@@ -370,7 +370,7 @@ static lapse_result virtual_born(struct disk *base, struct disk_file *file, uint
 {
     if (disk_of(base)->stopped)
         return fail_injected(error, file->name);
-    *born = file->inode->born;
+    *born = file->inode->birth_time;
     return lapse_ok();
 }
 
@@ -506,7 +506,7 @@ static const struct disk_ops virtual_ops = {
     .open = virtual_open,
     .close = virtual_close,
     .size = virtual_size,
-    .born = virtual_born,
+    .birth_time = virtual_born,
     .read = virtual_read,
     .write = virtual_write,
     .truncate = virtual_truncate,
@@ -549,7 +549,7 @@ struct disk *virtual_disk_clone(const struct disk *base)
         struct inode *inode = find_inode(disk_of(copy), disk->now.entries[i].name);
         content_copy(&inode->now, &disk->now.entries[i].inode->now);
         content_copy(&inode->durable, &disk->now.entries[i].inode->now);
-        inode->born = disk->now.entries[i].inode->born;
+        inode->birth_time = disk->now.entries[i].inode->birth_time;
     }
     disk_of(copy)->births = disk->births;
     return copy;

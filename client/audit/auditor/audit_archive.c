@@ -100,12 +100,12 @@ static int count_begun(const struct directory *directory, int64_t time_ms)
 
 static lapse_result read_export(struct audit_verify *verify, const char *path, struct lapse_error *error)
 {
-    struct lapse_error why;
+    struct lapse_error cause;
     lapse_result result = audit_file_read(path, audit_verify_line, verify, error);
     if (!lapse_is_ok(result))
         return result;
-    result = audit_verify_next(verify, &why);
-    return lapse_is_ok(result) ? result : lapse_fail(error, why.code, "%s: %s", path, why.message);
+    result = audit_verify_next(verify, &cause);
+    return lapse_is_ok(result) ? result : lapse_fail(error, cause.code, "%s: %s", path, cause.message);
 }
 
 static bool is_directory(const char *path)

@@ -30,12 +30,12 @@ static lapse_result read_more(struct lines *lines, struct lapse_error *error)
     lines->end -= lines->begin;
     lines->begin = 0;
     int n = gzread(lines->file, lines->text + lines->end, (unsigned)(TEXT_BYTES - lines->end));
-    const char *why = gzerror(lines->file, &code);
+    const char *reason = gzerror(lines->file, &code);
     if (code == Z_ERRNO)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s: %s", lines->path, strerror(errno));
     if (n < 0 || (code != Z_OK && code != Z_STREAM_END))
         return lapse_fail(error, LAPSE_DATA_LOSS, "%s is corrupt or truncated: decompression failed: %s", lines->path,
-                          why);
+                          reason);
     lines->end += (size_t)n;
     return lapse_ok();
 }
@@ -71,13 +71,13 @@ static lapse_result read_lines(struct lines *lines, audit_file_cb on_line, void 
     bool is_last = false;
     lapse_result result = next_line(lines, &line, &is_last, error);
     for (uint64_t number = 1; lapse_is_ok(result) && !is_last; number++) {
-        struct lapse_error why;
+        struct lapse_error cause;
         result = line.len > LIMIT_AUDIT_LINE
-                     ? lapse_fail(&why, LAPSE_INVALID_ARGUMENT, "the line is longer than %u bytes", LIMIT_AUDIT_LINE)
+                     ? lapse_fail(&cause, LAPSE_INVALID_ARGUMENT, "the line is longer than %u bytes", LIMIT_AUDIT_LINE)
                  : is_blank(line) ? lapse_ok()
-                                  : on_line(arg, (const char *)line.data, line.len, &why);
+                                  : on_line(arg, (const char *)line.data, line.len, &cause);
         if (!lapse_is_ok(result))
-            return lapse_fail(error, why.code, "%s, line %" PRIu64 ": %s", lines->path, number, why.message);
+            return lapse_fail(error, cause.code, "%s, line %" PRIu64 ": %s", lines->path, number, cause.message);
         result = next_line(lines, &line, &is_last, error);
     }
     return result;

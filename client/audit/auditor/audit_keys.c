@@ -94,15 +94,15 @@ static bool load_pem(struct audit_keys *keys, const char *path)
     size_t len = sizeof raw;
     FILE *file = fopen(path, "re");
     EVP_PKEY *key = file == NULL ? NULL : PEM_read_PUBKEY(file, NULL, NULL, NULL);
-    bool good = key != NULL && EVP_PKEY_id(key) == EVP_PKEY_ED25519 &&
-                EVP_PKEY_get_raw_public_key(key, raw, &len) == 1 && len == sizeof raw;
-    if (good)
+    bool ok = key != NULL && EVP_PKEY_id(key) == EVP_PKEY_ED25519 && EVP_PKEY_get_raw_public_key(key, raw, &len) == 1 &&
+              len == sizeof raw;
+    if (ok)
         audit_keys_add(keys, &(struct lapse_node_key){0, {raw, sizeof raw}});
     EVP_PKEY_free(key);
     ERR_clear_error(); /* Most files are not PEM keys, which is not an error. */
     if (file != NULL)
         (void)fclose(file); /* The file was only read, so ignore errors. */
-    return good;
+    return ok;
 }
 
 static lapse_result load_file(struct audit_keys *keys, const char *path, struct lapse_error *error)
@@ -150,11 +150,11 @@ static bool is_signed(const struct lapse_signed_head *head)
     EVP_PKEY *key = EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, NULL, head->public_key.data, head->public_key.len);
     EVP_MD_CTX *context = EVP_MD_CTX_new();
     CHECK(context != NULL);
-    bool good = key != NULL && EVP_DigestVerifyInit(context, NULL, NULL, NULL, key) == 1 &&
-                EVP_DigestVerify(context, head->signature.data, head->signature.len, bytes, len) == 1;
+    bool ok = key != NULL && EVP_DigestVerifyInit(context, NULL, NULL, NULL, key) == 1 &&
+              EVP_DigestVerify(context, head->signature.data, head->signature.len, bytes, len) == 1;
     EVP_MD_CTX_free(context);
     EVP_PKEY_free(key);
-    return good;
+    return ok;
 }
 
 lapse_result audit_head_check(const struct audit_keys *keys, const struct lapse_signed_head *head,

@@ -520,14 +520,14 @@ lapse_result audit_verify_line(void *arg, const char *text, size_t len, struct l
     struct audit_verify *verify = arg;
     struct lapse_audit_record record;
     struct audit_line line;
-    struct lapse_error why;
+    struct lapse_error cause;
     if (verify->state == RECORDS && audit_record_read(&verify->reader, slice_of(text, len), &record))
         return verify_exact_record(verify, &record, error);
-    lapse_result result = audit_line_parse(text, len, &line, &why);
+    lapse_result result = audit_line_parse(text, len, &line, &cause);
     if (!lapse_is_ok(result) && is_before_header(verify))
-        return lapse_fail(error, LAPSE_DATA_LOSS, "invalid header: %s", why.message);
+        return lapse_fail(error, LAPSE_DATA_LOSS, "invalid header: %s", cause.message);
     if (!lapse_is_ok(result))
-        return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 ": %s", verify->next, why.message);
+        return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 ": %s", verify->next, cause.message);
     result = verify_parsed_line(verify, &line, error);
     audit_line_release(&line);
     return result;

@@ -39,15 +39,15 @@ static lapse_result begin_live(const struct audit_source *source, struct audit_v
                                const struct lapse_signed_head *newest, uint64_t *from, struct lapse_error *error)
 {
     uint8_t previous[LAPSE_AUDIT_HASH_BYTES];
-    struct record_range kept = {.first = source->from};
+    struct record_range retained = {.first = source->from};
     lapse_result result = lapse_ok();
     if (source->n_files > 0) {
         result = audit_source_behind(verify, newest, error);
         *from = audit_verify_position(verify, previous);
     } else {
         if (source->from == 0)
-            result = record_source_first(source->client, source->timeout_ms, &kept, error);
-        *from = kept.first;
+            result = record_source_first(source->client, source->timeout_ms, &retained, error);
+        *from = retained.first;
         if (lapse_is_ok(result))
             result = record_source_previous(source->client, source->timeout_ms, *from, previous, error);
     }

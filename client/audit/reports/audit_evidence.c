@@ -528,11 +528,11 @@ static void handle_point(struct evidence *evidence, const json_t *event)
 static void handle_policy(struct evidence *evidence, const json_t *event)
 {
     const json_t *policy = audit_member(event, "policy");
-    json_t *kept =
+    json_t *copy =
         json_pack("{s:I, s:s, s:s, s:I, s:s}", "version", (json_int_t)audit_number(policy, "version"), "source",
                   audit_text(policy, "source"), "applied_by", audit_text(policy, "applied_by"), "applied_ms",
                   (json_int_t)audit_number(policy, "applied_ms"), "description", audit_text(policy, "description"));
-    json_object_set_new(evidence->policies, audit_text(policy, "name"), kept);
+    json_object_set_new(evidence->policies, audit_text(policy, "name"), copy);
 }
 
 static bool lock_has_name(const json_t *lock, const char *name)

@@ -169,11 +169,11 @@ void evidence_add_receipts(struct evidence *evidence, const struct lapse_audit_r
     json_array_foreach (audit_member(event, "receipts"), i, receipt) {
         if (!is_named(evidence, (uint64_t)audit_number(receipt, "barrier")))
             continue;
-        json_t *kept = json_deep_copy(receipt);
-        json_object_set_new(kept, "record", json_integer((json_int_t)record->revision));
-        json_object_set_new(kept, "hash", audit_base64(record->hash));
-        json_object_set_new(kept, "epoch", json_integer((json_int_t)record->epoch));
-        json_array_append_new(evidence->receipts, kept);
+        json_t *copy = json_deep_copy(receipt);
+        json_object_set_new(copy, "record", json_integer((json_int_t)record->revision));
+        json_object_set_new(copy, "hash", audit_base64(record->hash));
+        json_object_set_new(copy, "epoch", json_integer((json_int_t)record->epoch));
+        json_array_append_new(evidence->receipts, copy);
         note_receipt(evidence, event, receipt);
     }
 }

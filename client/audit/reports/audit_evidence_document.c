@@ -38,10 +38,10 @@ static void check_add(struct checks *checks, const char *what, const char *statu
 
 static void check_request(struct checks *checks, const struct evidence *evidence)
 {
-    const char *why = audit_text(evidence->grant, "justification");
+    const char *reason = audit_text(evidence->grant, "justification");
     if (!evidence->requested)
         check_add(checks, "Request", "MISSING", "the request is not among the available audit records");
-    else if (*why == '\0')
+    else if (*reason == '\0')
         check_add(checks, "Request", "MISSING", "the request has no reason");
     else
         check_add(checks, "Request", "PRESENT", "the requester, the reason and the requested access are recorded");

@@ -90,40 +90,40 @@ static json_t *sort_findings(json_t *findings)
 
 /* Returns the state of a scan: "COMPLETE", "INCOMPLETE" or "STALE". Unless it is complete, writes the reason to
  * `why`. */
-static const char *classify_scan(const json_t *scan, size_t n_known, int64_t end_ms, char *why, size_t size)
+static const char *classify_scan(const json_t *scan, size_t n_known, int64_t end_ms, char *reason, size_t size)
 {
     char clock[AUDIT_CLOCK_SIZE];
     if (end_ms - audit_number(scan, "reported_ms") > 2 * audit_number(scan, "interval_ms")) {
-        snprintf(why, size, "no scan has been reported since %s",
+        snprintf(reason, size, "no scan has been reported since %s",
                  audit_clock(audit_number(scan, "reported_ms"), clock));
         return "STALE";
     }
-    snprintf(why, size, "%s",
+    snprintf(reason, size, "%s",
              *audit_text(scan, "problem") != '\0'       ? audit_text(scan, "problem")
              : json_is_true(audit_member(scan, "more")) ? "the scan has reported only some of its changes"
              : audit_number(scan, "findings") != (int64_t)n_known
                  ? "some findings are older than the first available audit record"
                  : "");
-    return *why == '\0' ? "COMPLETE" : "INCOMPLETE";
+    return *reason == '\0' ? "COMPLETE" : "INCOMPLETE";
 }
 
 static json_t *database_json(const json_t *entry, int64_t end_ms)
 {
     const json_t *scan = audit_member(entry, "scan");
     json_t *findings = sort_findings(audit_member(entry, "findings")), *finding;
-    char why[LIMIT_REASON + 1], clock[AUDIT_CLOCK_SIZE];
+    char reason[LIMIT_REASON + 1], clock[AUDIT_CLOCK_SIZE];
     size_t i, n_expected = 0;
     json_array_foreach (findings, i, finding)
         n_expected += json_is_true(audit_member(finding, "expected"));
     const size_t n = json_array_size(findings) - n_expected;
-    const char *state = classify_scan(scan, json_array_size(findings), end_ms, why, sizeof why);
+    const char *state = classify_scan(scan, json_array_size(findings), end_ms, reason, sizeof reason);
     const int64_t complete_ms = audit_number(scan, "complete_ms");
     json_t *summary =
-        *why == '\0'
+        *reason == '\0'
             ? json_sprintf("%zu unexpected, %zu expected; scanned at %s", n, n_expected,
                            audit_clock(complete_ms, clock))
-            : json_sprintf("UNKNOWN: %s. Findings so far: %zu unexpected, %zu expected; last complete scan: %s", why, n,
-                           n_expected, complete_ms == 0 ? "never" : audit_clock(complete_ms, clock));
+            : json_sprintf("UNKNOWN: %s. Findings so far: %zu unexpected, %zu expected; last complete scan: %s", reason,
+                           n, n_expected, complete_ms == 0 ? "never" : audit_clock(complete_ms, clock));
     return json_pack("{s:s, s:s, s:s, s:s, s:s, s:o?, s:I, s:I, s:I, s:I, s:o, s:I, s:o}", "resource",
                      audit_text(scan, "resource"), "database", audit_text(scan, "database"), "program",
                      audit_text(scan, "program"), "reported_by", audit_text(scan, "reported_by"), "state", state,
@@ -138,7 +138,7 @@ json_t *report_standing_json(const struct report *report, int64_t from_ms, int64
     json_t *array = json_array(), *entry;
     const char *name;
     json_object_foreach (report->scans, name, entry) {
-        if (from_ms - audit_number(entry, "scan.reported_ms") < LIMIT_STANDING_KEPT_MS)
+        if (from_ms - audit_number(entry, "scan.reported_ms") < LIMIT_STANDING_RETENTION_MS)
             json_array_append_new(array, database_json(entry, end_ms));
     }
     return array;

@@ -180,10 +180,10 @@ void unused_add_record(void *unused, const struct lapse_audit_record *record)
 
 bool unused_is_never(struct use_gaps *gaps, const struct use_span *span, char detail[UNUSED_DETAIL_SIZE])
 {
-    char why[USE_WHY_SIZE], clock[AUDIT_CLOCK_SIZE];
-    int64_t until_ms = use_gaps_known_until(gaps, span, why);
+    char reason[USE_WHY_SIZE], clock[AUDIT_CLOCK_SIZE];
+    int64_t until_ms = use_gaps_known_until(gaps, span, reason);
     if (until_ms == 0)
-        snprintf(detail, UNUSED_DETAIL_SIZE, "no use on record; %s", why);
+        snprintf(detail, UNUSED_DETAIL_SIZE, "no use on record; %s", reason);
     else if (until_ms == INT64_MAX)
         snprintf(detail, UNUSED_DETAIL_SIZE, "never used");
     else

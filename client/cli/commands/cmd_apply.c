@@ -54,10 +54,10 @@ static lapse_result write_file(const char *dir, const char *below, const char *n
     /* Prefix a name that starts with a dot, because hidden files are not read. */
     (void)snprintf(path, sizeof path, "%s%s/%s%s.yaml", dir, below, name[0] == '.' ? "+" : "", name);
     FILE *file = fopen(path, "wxe");
-    bool good = file != NULL && fwrite(text->data, 1, text->len, file) == text->len;
-    good = file != NULL && fclose(file) == 0 && good;
+    bool ok = file != NULL && fwrite(text->data, 1, text->len, file) == text->len;
+    ok = file != NULL && fclose(file) == 0 && ok;
     buf_clear(text);
-    return good ? lapse_ok() : lapse_fail(error, LAPSE_INTERNAL, "cannot write %.200s: %s", path, strerror(errno));
+    return ok ? lapse_ok() : lapse_fail(error, LAPSE_INTERNAL, "cannot write %.200s: %s", path, strerror(errno));
 }
 
 /* Writes the entries of one kind, which begin at `*at`. */

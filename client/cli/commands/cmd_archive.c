@@ -184,17 +184,17 @@ static void read_record_time(void *arg, const struct lapse_audit_record *record)
 /* Finds the first record to write: the record after the archive's last, or else the first that the nodes still have. */
 static lapse_result find_begin(const struct archiving *archiving, uint64_t *from, struct lapse_error *error)
 {
-    struct record_range kept = {0};
-    lapse_result result = record_source_first(archiving->cli->client, archiving->cli->timeout_ms, &kept, error);
+    struct record_range retained = {0};
+    lapse_result result = record_source_first(archiving->cli->client, archiving->cli->timeout_ms, &retained, error);
     if (!lapse_is_ok(result))
         return result;
-    *from = archiving->verdict.records == 0 ? kept.first : archiving->verdict.last + 1;
-    if (kept.first > *from)
+    *from = archiving->verdict.records == 0 ? retained.first : archiving->verdict.last + 1;
+    if (retained.first > *from)
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
             "%s ends with record %" PRIu64 ", but the nodes' oldest record is %" PRIu64
             "; copy the missing records from another archive, or start a new archive in another directory",
-            archiving->directory, *from - 1, kept.first);
+            archiving->directory, *from - 1, retained.first);
     return result;
 }
 
@@ -388,15 +388,15 @@ static lapse_result confirm_to_node(const struct archiving *archiving, const cha
                                                    .audit_revision = revision};
     struct lapse_backup_confirmation confirmation;
     struct lapse_client *client = NULL;
-    struct record_range kept = {0};
+    struct record_range retained = {0};
     lapse_result result = lapse_client_new(&options, &client, error);
     if (lapse_is_ok(result))
-        result = record_source_first(client, timeout_ms, &kept, error);
-    if (lapse_is_ok(result) && kept.first < archiving->first)
+        result = record_source_first(client, timeout_ms, &retained, error);
+    if (lapse_is_ok(result) && retained.first < archiving->first)
         result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                             "the node's oldest record is %" PRIu64 ", but %s starts with %" PRIu64
                             "; restore the missing files, or move the directory aside and back up from this node",
-                            kept.first, archiving->directory, archiving->first);
+                            retained.first, archiving->directory, archiving->first);
     if (lapse_is_ok(result))
         result = lapse_confirm_backup(client, &args, timeout_ms, &confirmation, error);
     lapse_client_free(client);

@@ -288,10 +288,10 @@ static void write_text(void *out, struct slice line)
 static int parse_range(struct cli *cli, const struct lapse_audit_head *newest, struct audit_export *export)
 {
     struct lapse_error error;
-    struct record_range kept = {0};
-    if (!lapse_is_ok(record_source_first(cli->client, cli->timeout_ms, &kept, &error)))
+    struct record_range retained = {0};
+    if (!lapse_is_ok(record_source_first(cli->client, cli->timeout_ms, &retained, &error)))
         return cli_fail(&error);
-    const uint64_t first = kept.first, last = newest->head.revision;
+    const uint64_t first = retained.first, last = newest->head.revision;
     export->from = cli_given(cli, "from-revision") ? (uint64_t)cli_number(cli, "from-revision") : first;
     export->to = cli_given(cli, "to-revision") ? (uint64_t)cli_number(cli, "to-revision") : last;
     if (export->from >= first && export->from <= export->to && export->to <= last)
@@ -491,12 +491,12 @@ static int cmd_audit_verify(struct cli *cli)
         result = verify_all(cli, source.keys, &found, &error);
     record_flags_free(&source);
     if (!lapse_is_ok(result)) {
-        json_t *why = json_string(error.message);
-        if (why == NULL) /* The JSON string could not be created, because the message quotes invalid UTF-8. */
-            why = json_string("the file is not valid text");
+        json_t *reason = json_string(error.message);
+        if (reason == NULL) /* The JSON string could not be created, because the message quotes invalid UTF-8. */
+            reason = json_string("the file is not valid text");
         if (error.code == LAPSE_DATA_LOSS && cli_output(cli) == CLI_JSON)
-            output_json_line(cli->out, json_pack("{s:b, s:O}", "verified", false, "bad", why));
-        json_decref(why);
+            output_json_line(cli->out, json_pack("{s:b, s:O}", "verified", false, "bad", reason));
+        json_decref(reason);
         return cli_fail_records(&error);
     }
     print_found(cli, &found);

@@ -573,18 +573,18 @@ static lapse_result list_members(struct cli *cli, int64_t timeout_ms, struct mem
 
 static lapse_result wait_for_removal(struct cli *cli, uint64_t id, int64_t until_ms, struct lapse_error *error)
 {
-    struct lapse_error why;
-    (void)lapse_fail(&why, LAPSE_DEADLINE_EXCEEDED, "the timeout has expired");
+    struct lapse_error cause;
+    (void)lapse_fail(&cause, LAPSE_DEADLINE_EXCEEDED, "the timeout has expired");
     for (int64_t left_ms; (left_ms = until_ms - clock_boot_ms()) > 0; (void)usleep(POLL_INTERVAL_MS * 1000)) {
         struct membership membership;
-        if (!lapse_is_ok(list_members(cli, left_ms, &membership, &why)))
+        if (!lapse_is_ok(list_members(cli, left_ms, &membership, &cause)))
             break;
         if (membership_find(&membership, id) == NULL)
             return lapse_ok();
     }
-    return lapse_fail(error, why.code,
+    return lapse_fail(error, cause.code,
                       "cannot confirm that node %" PRIu64 " was removed: %.120s. Run the command again", id,
-                      why.message);
+                      cause.message);
 }
 
 static int cmd_remove_node(struct cli *cli)

@@ -87,9 +87,9 @@ static void on_resync(void *arg, const char *reason)
         "query`");
 }
 
-static void on_end(void *arg, const struct lapse_error *why)
+static void on_end(void *arg, const struct lapse_error *cause)
 {
-    finish_evidence(arg, why->code, why->message);
+    finish_evidence(arg, cause->code, cause->message);
 }
 
 static const struct lapse_watch_callbacks callbacks = {.on_event = on_event, .on_resync = on_resync, .on_end = on_end};

@@ -92,14 +92,14 @@ static int cmd_list(struct cli *cli)
 /* ---- check */
 
 /* Suggests a resource of the subject's grants that resembles the requested one. */
-static void print_nearest_grant(struct cli *cli, const struct lapse_check_args *asked)
+static void print_nearest_grant(struct cli *cli, const struct lapse_check_args *requested)
 {
-    struct suggestion near = {.typed = asked->resource};
-    const struct lapse_list_args args = {.filter = {.subject = asked->subject}, .page_size = LIMIT_PAGE};
+    struct suggestion near = {.typed = requested->resource};
+    const struct lapse_list_args args = {.filter = {.subject = requested->subject}, .page_size = LIMIT_PAGE};
     struct lapse_grant_list page;
     struct lapse_error error;
     char text[SUGGEST_TEXT_SIZE];
-    if (asked->subject == NULL || !lapse_is_ok(lapse_list(cli->client, &args, cli->timeout_ms, &page, &error)))
+    if (requested->subject == NULL || !lapse_is_ok(lapse_list(cli->client, &args, cli->timeout_ms, &page, &error)))
         return;
     for (size_t i = 0; i < page.n_grants; i++)
         suggest_offer(&near, page.grants[i].resource);
@@ -122,14 +122,15 @@ static void print_ended(FILE *out, const struct lapse_decision *decision)
     }
 }
 
-static void print_refusal(struct cli *cli, const struct lapse_check_args *asked, const struct lapse_decision *decision)
+static void print_refusal(struct cli *cli, const struct lapse_check_args *requested,
+                          const struct lapse_decision *decision)
 {
     const struct lapse_grant *grant = &decision->grant;
     if (strcmp(decision->verdict, "LOCKED") == 0) {
         fprintf(cli->out, "no: %s", reason_text(decision->verdict));
     } else if (*grant->id == '\0' || strcmp(decision->verdict, "OTHER_RESOURCE") == 0) {
         fputs("no: no grant for this resource", cli->out);
-        print_nearest_grant(cli, asked);
+        print_nearest_grant(cli, requested);
     } else if (strcmp(decision->verdict, "PAST_DEADLINE") == 0 || lapse_grant_state_is_terminal(grant->state)) {
         print_ended(cli->out, decision);
     } else {
@@ -138,14 +139,15 @@ static void print_refusal(struct cli *cli, const struct lapse_check_args *asked,
     }
     fputc('\n', cli->out);
     output_advice(cli->out, output_reason(decision->verdict, grant),
-                  &(struct reason_case){asked->resource, asked->action, grant->id, asked->subject});
+                  &(struct reason_case){requested->resource, requested->action, grant->id, requested->subject});
 }
 
-static void print_decision(struct cli *cli, const struct lapse_check_args *asked, const struct lapse_decision *decision)
+static void print_decision(struct cli *cli, const struct lapse_check_args *requested,
+                           const struct lapse_decision *decision)
 {
     char duration[32];
     if (!decision->allowed) {
-        print_refusal(cli, asked, decision);
+        print_refusal(cli, requested, decision);
         return;
     }
     duration_format(decision->valid_for_ms, duration, sizeof duration);

@@ -150,9 +150,9 @@ struct check {
     uint32_t accounts, matched, other_ids;
 };
 
-static void add_finding(struct check *check, const char *who, const char *id, json_t *what)
+static void add_finding(struct check *check, const char *name, const char *id, json_t *what)
 {
-    json_array_append_new(check->findings, json_pack("{s:s, s:s, s:o}", "who", who, "id", id, "finding", what));
+    json_array_append_new(check->findings, json_pack("{s:s, s:s, s:o}", "who", name, "id", id, "finding", what));
 }
 
 static const char *fold_case(const char *name, char buffer[LIMIT_SCIM_NAME + 1])
@@ -246,10 +246,10 @@ static void print_check(FILE *out, const struct check *check)
     static const char *const titles[] = {"PERSON", "ID", "FINDING"};
     struct output_table *table = output_table_new(3, titles);
     for (size_t i = 0; i < json_array_size(check->findings); i++) {
-        const char *who, *id, *what;
-        CHECK(json_unpack(json_array_get(check->findings, i), "{s:s, s:s, s:s}", "who", &who, "id", &id, "finding",
+        const char *name, *id, *what;
+        CHECK(json_unpack(json_array_get(check->findings, i), "{s:s, s:s, s:s}", "who", &name, "id", &id, "finding",
                           &what) == 0);
-        output_table_strings(table, who, id, what, NULL);
+        output_table_strings(table, name, id, what, NULL);
     }
     fprintf(out, "%" PRIu32 " of %" PRIu32 " accounts at %s match a user of %s.\n\n", check->matched, check->accounts,
             check->issuer, check->sender);

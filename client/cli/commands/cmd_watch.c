@@ -33,12 +33,12 @@ struct watching {
     bool is_stale;          /* The watch was reported as stale, and has not caught up. */
 };
 
-static void finish_watch(struct watching *w, const struct lapse_error *why)
+static void finish_watch(struct watching *w, const struct lapse_error *cause)
 {
     pthread_mutex_lock(&w->lock);
     if (!w->done) {
         w->done = true;
-        w->why = why == NULL ? (struct lapse_error){.code = LAPSE_OK} : *why;
+        w->why = cause == NULL ? (struct lapse_error){.code = LAPSE_OK} : *cause;
         pthread_kill(w->main, WAKE);
     }
     pthread_mutex_unlock(&w->lock);
@@ -309,9 +309,9 @@ static void on_status(void *arg, const struct lapse_watch_status *status)
     }
 }
 
-static void on_end(void *arg, const struct lapse_error *why)
+static void on_end(void *arg, const struct lapse_error *cause)
 {
-    finish_watch(arg, why);
+    finish_watch(arg, cause);
 }
 
 static const struct lapse_watch_callbacks callbacks = {

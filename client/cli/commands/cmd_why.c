@@ -28,7 +28,7 @@
 struct asked {
     struct inquiry *inquiry;
     struct lapse_client *client;
-    struct lapse_explanation answer; /* The node's response; its node_id is 0 if there was none. */
+    struct lapse_explanation response; /* The node's response; its node_id is 0 if there was none. */
     struct lapse_error error;
 };
 
@@ -40,13 +40,13 @@ struct inquiry {
     struct lapse_cluster_status status;
 };
 
-static void on_response(void *arg, const struct lapse_explanation *answer, const struct lapse_error *error)
+static void on_response(void *arg, const struct lapse_explanation *response, const struct lapse_error *error)
 {
     struct asked *asked = arg;
     struct inquiry *inquiry = asked->inquiry;
     pthread_mutex_lock(&inquiry->lock);
-    if (answer != NULL)
-        codec_copy(&schema_explanation, answer, &asked->answer);
+    if (response != NULL)
+        codec_copy(&schema_explanation, response, &asked->response);
     asked->error = *error;
     inquiry->n_done++;
     pthread_cond_signal(&inquiry->changed);
@@ -76,8 +76,8 @@ static size_t count_reachable(const struct lapse_cluster_status *status)
 static const struct lapse_explanation *response_of(const struct inquiry *inquiry, uint64_t node_id)
 {
     for (size_t i = 0; i < inquiry->n; i++)
-        if (inquiry->asked[i].answer.node_id != 0 && (node_id == 0 || inquiry->asked[i].answer.node_id == node_id))
-            return &inquiry->asked[i].answer;
+        if (inquiry->asked[i].response.node_id != 0 && (node_id == 0 || inquiry->asked[i].response.node_id == node_id))
+            return &inquiry->asked[i].response;
     return NULL;
 }
 
@@ -86,7 +86,7 @@ static size_t count_nodes_done(const struct inquiry *inquiry)
 {
     size_t n = inquiry->n_done;
     for (const struct asked *asked = inquiry->asked; asked < inquiry->asked + inquiry->n; asked++)
-        n -= asked->answer.node_id != 0 && response_of(inquiry, asked->answer.node_id) != &asked->answer;
+        n -= asked->response.node_id != 0 && response_of(inquiry, asked->response.node_id) != &asked->response;
     return n;
 }
 
@@ -146,15 +146,15 @@ static struct told *collect_refusals(const struct inquiry *inquiry, int64_t at_m
 {
     size_t most = 1;
     for (size_t i = 0; i < inquiry->n; i++)
-        most += inquiry->asked[i].answer.n_refusals;
+        most += inquiry->asked[i].response.n_refusals;
     struct told *told = mem_calloc(most, sizeof *told);
     *n = 0;
     for (size_t i = 0; i < inquiry->n; i++) {
-        const struct lapse_explanation *answer = &inquiry->asked[i].answer;
+        const struct lapse_explanation *response = &inquiry->asked[i].response;
         /* Two endpoints may belong to one node. */
-        for (size_t j = 0; j < answer->n_refusals && response_of(inquiry, answer->node_id) == answer; j++)
+        for (size_t j = 0; j < response->n_refusals && response_of(inquiry, response->node_id) == response; j++)
             told[(*n)++] =
-                (struct told){&answer->refusals[j], answer->node_id, distance_ms(&answer->refusals[j], at_ms)};
+                (struct told){&response->refusals[j], response->node_id, distance_ms(&response->refusals[j], at_ms)};
     }
     qsort(told, *n, sizeof *told, by_distance);
     return told;
@@ -250,21 +250,21 @@ static void print_last_ended_grant(struct cli *cli, const char *subject, int64_t
 
 /* --- The current verdict ------------------------------------------------------------------------------------------ */
 
-static void print_now(struct cli *cli, const struct lapse_explanation *answer)
+static void print_now(struct cli *cli, const struct lapse_explanation *response)
 {
     char duration[32];
-    if (strcmp(answer->verdict, "ALLOWS") == 0) {
-        duration_format(answer->valid_for_ms, duration, sizeof duration);
-        fprintf(cli->out, "Now: allowed by grant %s, for %s more.\n", answer->grant.id, duration);
-    } else if (output_awaits_login(&answer->grant) && strcmp(answer->verdict, "LOCKED") != 0) {
-        fprintf(cli->out, "Now: denied. Grant %s is approved, and starts when ", answer->grant.id);
-        output_text(cli->out, answer->subject);
+    if (strcmp(response->verdict, "ALLOWS") == 0) {
+        duration_format(response->valid_for_ms, duration, sizeof duration);
+        fprintf(cli->out, "Now: allowed by grant %s, for %s more.\n", response->grant.id, duration);
+    } else if (output_awaits_login(&response->grant) && strcmp(response->verdict, "LOCKED") != 0) {
+        fprintf(cli->out, "Now: denied. Grant %s is approved, and starts when ", response->grant.id);
+        output_text(cli->out, response->subject);
         fputs(" logs in for the first time (lapse login).\n", cli->out);
     } else {
-        fprintf(cli->out, "Now: denied, %s.\n", reason_text(output_reason(answer->verdict, &answer->grant)));
-        output_advice(cli->out, output_reason(answer->verdict, &answer->grant),
+        fprintf(cli->out, "Now: denied, %s.\n", reason_text(output_reason(response->verdict, &response->grant)));
+        output_advice(cli->out, output_reason(response->verdict, &response->grant),
                       &(struct reason_case){cli->operands[cli->n_operands - 2], cli->operands[cli->n_operands - 1],
-                                            answer->grant.id, cli->n_operands == 3 ? answer->subject : NULL});
+                                            response->grant.id, cli->n_operands == 3 ? response->subject : NULL});
     }
 }
 
@@ -297,8 +297,8 @@ static int print_explanation(struct cli *cli, const struct inquiry *inquiry)
     at_ms = at_ms > 0 ? at_ms : any->time_ms + at_ms;
     struct told *told = collect_refusals(inquiry, at_ms, &n);
     for (size_t i = 0; i < inquiry->n && cli_output(cli) == CLI_JSON; i++)
-        if (inquiry->asked[i].answer.node_id != 0)
-            output_json_message(cli->out, &schema_explanation, &inquiry->asked[i].answer);
+        if (inquiry->asked[i].response.node_id != 0)
+            output_json_message(cli->out, &schema_explanation, &inquiry->asked[i].response);
     if (cli_output(cli) != CLI_JSON)
         print_all(cli, inquiry, told, n, at_ms);
     free(told);
@@ -328,7 +328,7 @@ static int cmd_why(struct cli *cli)
         result = query_all_nodes(cli, inquiry, &args, &error);
     int code = lapse_is_ok(result) ? print_explanation(cli, inquiry) : cli_fail(&error);
     for (size_t i = 0; i < inquiry->n; i++)
-        lapse_explanation_free(&inquiry->asked[i].answer);
+        lapse_explanation_free(&inquiry->asked[i].response);
     lapse_cluster_status_free(&inquiry->status);
     free(inquiry);
     return code;

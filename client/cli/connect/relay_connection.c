@@ -130,7 +130,7 @@ static void on_proxy_data(struct stream *proxy, struct slice bytes)
 }
 
 /* A proxy that closes without sending data may have rejected the connection or may be down, so try the next proxy. */
-static void on_proxy_close(struct stream *proxy, const struct lapse_error *why)
+static void on_proxy_close(struct stream *proxy, const struct lapse_error *cause)
 {
     struct relay_connection *connection = connection_of(proxy);
     connection->proxy = NULL;
@@ -139,14 +139,14 @@ static void on_proxy_close(struct stream *proxy, const struct lapse_error *why)
     } else if (connection->state == RELAY_BEHIND) {
         (void)uv_timer_start(&connection->shared->again, on_retry, RETRY_INTERVAL_MS,
                              0); /* Fails if the relay is stopping. */
-    } else if (connection->proxy_responded || why->code == LAPSE_OK) {
+    } else if (connection->proxy_responded || cause->code == LAPSE_OK) {
         stream_close(connection->client, NULL);
     } else if (!connection->is_cancel && ++connection->tried < connection->shared->options->n_proxies) {
         connection->at = (connection->at + 1) % connection->shared->options->n_proxies;
         dial_proxy(connection);
     } else {
         char message[LAPSE_ERROR_MESSAGE_SIZE + 64];
-        (void)snprintf(message, sizeof message, "cannot reach the proxy: %s", why->message);
+        (void)snprintf(message, sizeof message, "cannot reach the proxy: %s", cause->message);
         reject_client(connection, "08001", message);
     }
 }
@@ -333,10 +333,10 @@ static void on_client_data(struct stream *client, struct slice bytes)
     }
 }
 
-static void on_client_close(struct stream *client, const struct lapse_error *why)
+static void on_client_close(struct stream *client, const struct lapse_error *cause)
 {
     struct relay_connection *connection = connection_of(client);
-    (void)why;
+    (void)cause;
     connection->client = NULL;
     if (connection->proxy != NULL)
         stream_close(connection->proxy, NULL);

@@ -26,7 +26,7 @@ struct browser {
     char redirect_uri[40];
     struct MHD_Daemon *daemon;
     char *state, *url;
-    sem_t answered;
+    sem_t responded;
     /* Owned by the server's thread until `answered` is posted. */
     char *code, *refusal;
 };
@@ -66,7 +66,7 @@ static enum MHD_Result send_page(struct MHD_Connection *connection, unsigned sta
     }
     CHECK(fclose(out) == 0);
     enum MHD_Result queued =
-        http1_answer(connection, status, "text/html; charset=utf-8", headers, ARRAY_LEN(headers), slice_str(text));
+        http1_respond(connection, status, "text/html; charset=utf-8", headers, ARRAY_LEN(headers), slice_str(text));
     free(text);
     return queued;
 }
@@ -109,7 +109,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
                                       : fault != NULL ? fault
                                                       : "it returned no authorization code");
     enum MHD_Result done = send_page(connection, MHD_HTTP_OK, code != NULL ? &page_done : &page_refused, NULL);
-    CHECK(sem_post(&browser->answered) == 0);
+    CHECK(sem_post(&browser->responded) == 0);
     return done;
 }
 
@@ -138,7 +138,7 @@ lapse_result browser_listen(uint16_t port, struct browser **out, const char **re
     browser->is_other = is_other;
     (void)snprintf(browser->redirect_uri, sizeof browser->redirect_uri, "http://127.0.0.1:%u/",
                    (unsigned)listen_port(fd));
-    CHECK(sem_init(&browser->answered, 0, 0) == 0);
+    CHECK(sem_init(&browser->responded, 0, 0) == 0);
     *out = browser;
     *redirect_uri = browser->redirect_uri;
     return lapse_ok();
@@ -183,7 +183,7 @@ lapse_result browser_authorize(struct browser *browser, const char *state, const
     browser_open(entrance);
     CHECK(clock_gettime(CLOCK_REALTIME, &until) == 0);
     until.tv_sec += timeout_ms / 1000;
-    while ((waited = sem_timedwait(&browser->answered, &until)) != 0 && errno == EINTR)
+    while ((waited = sem_timedwait(&browser->responded, &until)) != 0 && errno == EINTR)
         ;
     if (waited != 0)
         return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "timed out waiting for the login in the browser; try again");
@@ -202,7 +202,7 @@ void browser_close(struct browser *browser)
         MHD_stop_daemon(browser->daemon);
     if (browser->fd >= 0)
         (void)close(browser->fd);
-    CHECK(sem_destroy(&browser->answered) == 0);
+    CHECK(sem_destroy(&browser->responded) == 0);
     free(browser->state);
     free(browser->url);
     free(browser->code);

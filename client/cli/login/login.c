@@ -62,7 +62,7 @@ struct login_attempt {
     struct buf url;
     json_t *described; /* The cluster's DescribeLoginResponse. */
     json_t *issuer;    /* The chosen issuer; points into `described`. */
-    json_t *answer;    /* The LogInResponse. */
+    json_t *response;  /* The LogInResponse. */
 };
 
 const char *login_file(const char *directory, const char *name, char path[LOGIN_PATH_SIZE])
@@ -191,7 +191,7 @@ void login_close(struct login_attempt *attempt)
     EVP_PKEY_free(attempt->key);
     file_unlock(attempt->lock);
     json_decref(attempt->described);
-    json_decref(attempt->answer);
+    json_decref(attempt->response);
     json_decref(attempt->port.nodes);
     arena_free(&attempt->strings);
     free(attempt);
@@ -352,7 +352,7 @@ static lapse_result begin_browser(struct login_attempt *attempt, struct lapse_er
 static lapse_result send_code(struct login_attempt *attempt, json_t *body, struct lapse_error *error)
 {
     const struct login_request request = {.method = "LogIn", .body = body, .is_single_use = true};
-    return login_call(&attempt->port, &request, &attempt->answer, error);
+    return login_call(&attempt->port, &request, &attempt->response, error);
 }
 
 static lapse_result finish_browser(struct login_attempt *attempt, const char *code, struct lapse_error *error)
@@ -375,7 +375,7 @@ static lapse_result log_in_with_token(struct login_attempt *attempt, struct laps
         if (attempt->is_issuer_implied)
             CHECK(json_object_del(request, "issuer") == 0);
         lapse_result result = login_call(&attempt->port, &(struct login_request){.method = "LogIn", .body = request},
-                                         &attempt->answer, error);
+                                         &attempt->response, error);
         if (result.code == LAPSE_INVALID_ARGUMENT && attempt->is_issuer_implied && attempt->issuer != NULL) {
             attempt->is_issuer_implied = false; /* The token matches several issuers. */
             continue;
@@ -439,10 +439,10 @@ static lapse_result write_state(const char *directory, const json_t *state, stru
 static lapse_result store_state(const struct login_attempt *attempt, const char *shown, struct lapse_error *error)
 {
     const struct login_port *port = &attempt->port;
-    const json_t *login = json_object_get(attempt->answer, "login");
+    const json_t *login = json_object_get(attempt->response, "login");
     json_t *state = json_pack("{s:s, s:s*, s:O*, s:s, s:s, s:s, s:I, s:s*}", "address", port->address, "ca_file",
                               port->ca_file, "nodes", port->nodes, "issuer", text_of(login, "issuer"), "login",
-                              text_of(login, "name"), "refresh_token", text_of(attempt->answer, "refresh_token"),
+                              text_of(login, "name"), "refresh_token", text_of(attempt->response, "refresh_token"),
                               "until_ms", (json_int_t)number_of(login, "until_ms"), "shown", shown);
     lapse_result result = write_state(attempt->options.directory, state, error);
     json_decref(state);
@@ -468,7 +468,7 @@ static lapse_result store_key(const struct login_attempt *attempt, struct lapse_
 static lapse_result store_login(const struct login_attempt *attempt, struct login_done *done, struct lapse_error *error)
 {
     const char *directory = attempt->options.directory, *token = attempt->options.token;
-    const json_t *login = json_object_get(attempt->answer, "login");
+    const json_t *login = json_object_get(attempt->response, "login");
     json_t *group;
     size_t i, len = 0;
     char path[LOGIN_PATH_SIZE], shown[SECRET_SIZE];
@@ -485,12 +485,12 @@ static lapse_result store_login(const struct login_attempt *attempt, struct logi
     if (lapse_is_ok(result) && !attempt->is_key_kept)
         result = store_key(attempt, error);
     if (lapse_is_ok(result))
-        result = write_login_file(directory, "certificate.pem", text_of(attempt->answer, "certificate"), error);
+        result = write_login_file(directory, "certificate.pem", text_of(attempt->response, "certificate"), error);
     file_unlock(lock);
     if (!lapse_is_ok(result))
         return result;
     *done = (struct login_done){.until_ms = number_of(login, "until_ms"),
-                                .groups_omitted = (uint32_t)number_of(attempt->answer, "groups_omitted")};
+                                .groups_omitted = (uint32_t)number_of(attempt->response, "groups_omitted")};
     (void)snprintf(done->endpoints, sizeof done->endpoints, "%s", text_of(attempt->described, "endpoints"));
     (void)snprintf(done->subject, sizeof done->subject, "%s", text_of(login, "subject"));
     json_array_foreach (json_object_get(login, "groups"), i, group)
@@ -643,15 +643,15 @@ static lapse_result before_renewal(void *arg, json_t *body, struct lapse_error *
 
 /* Stores a renewal. The refresh token is written before the certificate, because an issuer may accept each token only
  * once. */
-static lapse_result store_renewal(struct renewal *renewal, const json_t *answer, struct lapse_error *error)
+static lapse_result store_renewal(struct renewal *renewal, const json_t *response, struct lapse_error *error)
 {
-    const char *token = text_of(answer, "refresh_token");
-    bool is_token_valid = *token != '\0' || !json_is_true(json_object_get(answer, "unconfirmed"));
+    const char *token = text_of(response, "refresh_token");
+    bool is_token_valid = *token != '\0' || !json_is_true(json_object_get(response, "unconfirmed"));
     if (*token != '\0')
         CHECK(json_object_set_new(renewal->state, "refresh_token", json_string(token)) == 0);
     lapse_result result = write_renewal(renewal, renewal->port.is_unanswered && !is_token_valid, error);
     return lapse_is_ok(result)
-               ? write_login_file(renewal->directory, "certificate.pem", text_of(answer, "certificate"), error)
+               ? write_login_file(renewal->directory, "certificate.pem", text_of(response, "certificate"), error)
                : result;
 }
 
@@ -660,7 +660,7 @@ static lapse_result renew_certificate(const char *directory, json_t *state, stru
 {
     char path[LOGIN_PATH_SIZE];
     EVP_PKEY *key;
-    json_t *answer = NULL;
+    json_t *response = NULL;
     if (json_is_true(json_object_get(state, "is_token_lost")))
         return lapse_fail(error, LAPSE_ABORTED, TOKEN_LOST);
     lapse_result result = read_key(login_file(directory, "key.pem", path), &key, error);
@@ -681,15 +681,15 @@ static lapse_result renew_certificate(const char *directory, json_t *state, stru
                                                         csr, "refresh_token", text_of(state, "refresh_token")),
                                           .before_send = before_renewal,
                                           .arg = &renewal};
-    result = login_call(&renewal.port, &request, &answer, error);
+    result = login_call(&renewal.port, &request, &response, error);
     if (result.code == LAPSE_ABORTED)
         CHECK(json_object_set_new(state, "is_token_lost", json_true()) == 0);
     if (lapse_is_ok(result))
-        result = store_renewal(&renewal, answer, error);
+        result = store_renewal(&renewal, response, error);
     else if (renewal.is_sent) /* If this write fails, the next renewal counts as a retry, which is safe. */
         (void)lapse_is_ok(write_renewal(&renewal, renewal.port.is_unanswered, NULL));
     free(csr);
-    json_decref(answer);
+    json_decref(response);
     json_decref(renewal.port.nodes);
     EVP_PKEY_free(key);
     return result;

@@ -118,7 +118,7 @@ static void start_request(struct probe *probe, const char *method, const char *b
                                                                .posts = true,
                                                                .body = slice_str(body),
                                                                .timeout_ms = timeout_ms,
-                                                               .answer = &probe->received});
+                                                               .response = &probe->received});
     CHECK(curl_multi_add_handle(selection->multi, probe->client.curl) == CURLM_OK);
 }
 

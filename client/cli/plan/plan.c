@@ -192,7 +192,7 @@ const char *plan_part_name(const struct plan_machine *machine, char part[PLAN_PA
 static bool remove_from_list(struct plan_machines *list, const char *part, char host[PLAN_HOST_SIZE])
 {
     char name[PLAN_PART_SIZE];
-    uint32_t i = 0, n_kept = 0;
+    uint32_t i = 0, n_retained = 0;
     while (i < list->n && strcmp(plan_part_name(find_host(list, list->at[i].host), name), part) != 0)
         i++;
     if (i == list->n)
@@ -200,8 +200,8 @@ static bool remove_from_list(struct plan_machines *list, const char *part, char 
     memcpy(host, list->at[i].host, PLAN_HOST_SIZE);
     for (i = 0; i < list->n; i++)
         if (strcmp(list->at[i].host, host) != 0)
-            list->at[n_kept++] = list->at[i];
-    list->n = n_kept;
+            list->at[n_retained++] = list->at[i];
+    list->n = n_retained;
     return true;
 }
 

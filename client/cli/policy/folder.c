@@ -174,12 +174,13 @@ void folder_free(struct folder *folder)
 static lapse_result add_at(struct folder *folder, const struct yaml_tree *tree, const struct yaml_at *at,
                            const struct change_item *item, struct lapse_error *error)
 {
-    struct lapse_error why;
+    struct lapse_error cause;
     const size_t size = strlen(yaml_file(tree)) + sizeof ":4294967295";
     char *source_location = arena_alloc(&folder->arena, size);
     (void)snprintf(source_location, size, "%s:%u", yaml_file(tree), at->line);
-    return lapse_is_ok(folder_add(folder, item, source_location, &why)) ? lapse_ok()
-                                                                        : yaml_fail(tree, at, error, "%s", why.message);
+    return lapse_is_ok(folder_add(folder, item, source_location, &cause))
+               ? lapse_ok()
+               : yaml_fail(tree, at, error, "%s", cause.message);
 }
 
 /* Parses `until`. Relative times are rejected, because the meaning of a file must not depend on when it is read. */
@@ -201,7 +202,7 @@ static lapse_result parse_roles(struct folder *folder, struct yaml_tree *tree, c
                                 struct lapse_error *error)
 {
     struct form form = {0};
-    struct lapse_error why;
+    struct lapse_error cause;
     uint32_t bits = 0;
     lapse_result result = yaml_decode(tree, at, roles_keys, &form, error);
     if (!lapse_is_ok(result))
@@ -221,8 +222,8 @@ static lapse_result parse_roles(struct folder *folder, struct yaml_tree *tree, c
     struct change_item item = {ITEM_ROLES, form.member,
                                .roles = folder_roles(folder, bits, form.scope.items, form.scope.n)};
     item.roles.owner = form.owner;
-    if (!lapse_is_ok(scope_validate(item.roles.scope, &why)))
-        return yaml_fail(tree, at, error, "%s", why.message);
+    if (!lapse_is_ok(scope_validate(item.roles.scope, &cause)))
+        return yaml_fail(tree, at, error, "%s", cause.message);
     result = parse_until(tree, at, &item.roles.expires_ms, error);
     return lapse_is_ok(result) ? add_at(folder, tree, at, &item, error) : result;
 }
@@ -261,9 +262,9 @@ static lapse_result parse_eligibility(struct folder *folder, struct yaml_tree *t
 static lapse_result parse_domain(struct folder *folder, struct yaml_tree *tree, const struct yaml_at *at,
                                  struct lapse_error *error)
 {
-    struct lapse_error why;
-    if (!lapse_is_ok(domain_validate(at->text, &why)))
-        return yaml_fail(tree, at, error, "%s", why.message);
+    struct lapse_error cause;
+    if (!lapse_is_ok(domain_validate(at->text, &cause)))
+        return yaml_fail(tree, at, error, "%s", cause.message);
     return add_at(folder, tree, at, &(struct change_item){ITEM_DOMAIN, at->text}, error);
 }
 
@@ -398,7 +399,7 @@ static lapse_result name_entry(struct folder *folder, struct folder_entry *entry
 lapse_result folder_name(struct folder *folder, struct slice own, struct lapse_error *error)
 {
     struct buf domains;
-    struct lapse_error why;
+    struct lapse_error cause;
     buf_init(&domains, SIZE_MAX / 2);
     lapse_result result = buf_append(&domains, own.data, own.len);
     for (uint32_t i = 0; i < folder->n && lapse_is_ok(result); i++) {
@@ -407,9 +408,9 @@ lapse_result folder_name(struct folder *folder, struct slice own, struct lapse_e
             result = buf_printf(&domains, "%s%.*s", domains.len > 0 ? " " : "", (int)item->name.len, item->name.data);
     }
     for (uint32_t i = 0; i < folder->n && lapse_is_ok(result); i++)
-        if (!lapse_is_ok(name_entry(folder, &folder->entries[i], buf_slice(&domains), &why)))
+        if (!lapse_is_ok(name_entry(folder, &folder->entries[i], buf_slice(&domains), &cause)))
             result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.100s: %s", folder->entries[i].source_location,
-                                why.message);
+                                cause.message);
     buf_free(&domains);
     folder_sort(folder);
     for (uint32_t i = 1; i < folder->n && lapse_is_ok(result); i++) {

@@ -152,7 +152,7 @@ static void convert_grant(const struct lapse_grant *from, struct grant *grant)
                             .access_started_ms = from->access_started_ms};
     for (size_t i = 0; i < from->n_actions && i < LIMIT_ACTIONS; i++)
         grant->actions[grant->n_actions++] = slice_str(from->actions[i]);
-    for (size_t i = 0; i < from->n_claims && i < LIMIT_KEPT_CLAIMS; i++)
+    for (size_t i = 0; i < from->n_claims && i < LIMIT_STORED_CLAIMS; i++)
         grant->claims[grant->n_claims++] = slice_str(from->claims[i]);
     if (!lapse_is_ok(grant_id_parse(slice_str(from->parent), &grant->parent)))
         grant->parent = (struct grant_id){{0}};

@@ -95,9 +95,9 @@ static lapse_result workload_check(const struct policy_case *test_request, struc
     if (test_request->responsible.len > 0 && test_request->login_responsible.len > 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the login and the request cannot both name a responsible person; omit one of them");
-    if (test_request->claims.n > LIMIT_KEPT_CLAIMS)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %d claims", LIMIT_KEPT_CLAIMS);
-    lapse_result result = kept_claims_validate(test_request->claims.items, test_request->claims.n, error);
+    if (test_request->claims.n > LIMIT_STORED_CLAIMS)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %d claims", LIMIT_STORED_CLAIMS);
+    lapse_result result = stored_claims_validate(test_request->claims.items, test_request->claims.n, error);
     if (lapse_is_ok(result) && responsible.len > 0)
         result = person_validate(responsible, "responsible", error);
     return result;

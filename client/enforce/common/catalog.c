@@ -32,7 +32,7 @@ static void on_response(void *arg, const struct lapse_roles_change *result, cons
     struct catalog_sender *sender = arg;
     (void)result;
     sender->outcome = *error;
-    atomic_store(&sender->answered, true);
+    atomic_store(&sender->responded, true);
 }
 
 static void handle_outcome(struct catalog_sender *sender)
@@ -54,7 +54,7 @@ static void handle_outcome(struct catalog_sender *sender)
 void catalog_sender_tick(struct point *point, bool deciding)
 {
     struct catalog_sender *sender = &point->catalog;
-    if (atomic_exchange(&sender->answered, false))
+    if (atomic_exchange(&sender->responded, false))
         handle_outcome(sender);
     /* Send the catalog again after an outage, because the cluster may have been restored from an older backup. */
     sender->is_sent = sender->is_sent && deciding;

@@ -28,7 +28,7 @@ struct catalog_sender {
     int64_t again_ms; /* Boot time before which no retry starts. */
     struct lapse_client *client; /* Set while a request is in flight. */
     /* The cluster has responded. The client's thread sets this member after it has written `outcome`. */
-    atomic_bool answered;
+    atomic_bool responded;
     struct lapse_error outcome;
     enum lapse_code logged; /* The last result, so that a recurring failure is logged once. */
 };

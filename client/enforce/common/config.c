@@ -184,10 +184,10 @@ lapse_result point_config_load_client(const char *file, const struct settings_pa
                                       struct point_config *config, struct lapse_error *error)
 {
     struct setting table[ARRAY_LEN(point_settings)];
-    size_t n_kept = 0;
+    size_t n_retained = 0;
     for (size_t i = 0; i < ARRAY_LEN(point_settings); i++)
         if (point_settings[i].key == NULL || strcmp(point_settings[i].section, "point") != 0)
-            table[n_kept++] = point_settings[i];
+            table[n_retained++] = point_settings[i];
     return load_with_table(file, table, others, n, config, error);
 }
 

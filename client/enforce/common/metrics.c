@@ -85,10 +85,10 @@ bool point_is_ready(struct lapse_guard *guard, char line[METRICS_READINESS_SIZE]
     struct lapse_guard_status status;
     lapse_guard_get_status(guard, &status);
     bool ready = status.state == LAPSE_GUARD_DECIDING;
-    const char *why = ready || status.message == NULL ? "" : status.message;
+    const char *reason = ready || status.message == NULL ? "" : status.message;
     (void)snprintf(line, METRICS_READINESS_SIZE, "%s%s%s%.160s",
                    ready ? "ready" : "not ready: ", ready ? "" : lapse_guard_state_name(status.state),
-                   *why == '\0' ? "" : ": ", why);
+                   *reason == '\0' ? "" : ": ", reason);
     return ready;
 }
 

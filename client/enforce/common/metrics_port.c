@@ -22,7 +22,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     unsigned status = MHD_HTTP_OK;
     (void)version, (void)upload, (void)upload_size;
     if (*state == NULL) {
-        visitors_record_activity(&port->http.visitors, http1_visitor(connection));
+        connection_limiter_record_activity(&port->http.limiter, http1_limited_connection(connection));
         *state = port;
         if (!http1_announces_body(connection))
             return MHD_YES;
@@ -47,7 +47,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     const char *type = page.len > 0 ? EXPOSITION_TYPE : HTTP1_TEXT;
     if (page.len == 0)
         CHECK(lapse_is_ok(buf_printf(&page, "%s\n", line)));
-    enum MHD_Result queued = http1_answer(connection, status, type, NULL, 0, buf_slice(&page));
+    enum MHD_Result queued = http1_respond(connection, status, type, NULL, 0, buf_slice(&page));
     buf_free(&page);
     return queued;
 }

@@ -58,9 +58,9 @@ static void on_history(void *arg, const struct lapse_guard_history *history)
     history_file_save_known(point->history, history);
 }
 
-static void record_guard_progress(struct client_turn *turn)
+static void record_guard_progress(struct client_turn *deferred)
 {
-    (void)turn;
+    (void)deferred;
     liveness_record("guard", clock_boot_ms());
 }
 
@@ -191,7 +191,7 @@ static void on_timer(uv_timer_t *timer)
 {
     struct point *point = timer->data;
     struct lapse_guard_status status;
-    int64_t paused_ms = clock_paused_news_ms();
+    int64_t paused_ms = clock_unreported_pause_ms();
     if (paused_ms > 0)
         log_warn("detected that this machine and its clock were paused", LOG_I64("ms", paused_ms));
     /* Notify systemd's watchdog, which must detect a hung process, because a hung process terminates no sessions. */

@@ -194,42 +194,42 @@ static void destroy_ask(struct mcp_ask *ask)
  * `ask`. */
 static void answer_call(struct mcp_ask *ask)
 {
-    struct mcp_answer *answer = &ask->answer;
+    struct mcp_answer *response = &ask->response;
     const int64_t now_us = clock_boot_us();
-    if (answer->outcome != MCP_UNLESS_UNKNOWN &&
-        counters_count(&ask->access->point->counters, answer->verdict, now_us - ask->began_us, now_us))
-        log_info("denied", LOG_STR("reason", answer->verdict), LOG_STR("subject", ask->agent.subject),
+    if (response->outcome != MCP_UNLESS_UNKNOWN &&
+        counters_count(&ask->access->point->counters, response->verdict, now_us - ask->began_us, now_us))
+        log_info("denied", LOG_STR("reason", response->verdict), LOG_STR("subject", ask->agent.subject),
                  LOG_STR("resource", ask->target.resource), LOG_STR("action", ask->target.action),
                  LOG_STR("grant", ask->grant.id[0] != '\0' ? ask->grant.id : ask->request));
-    if (strcmp(answer->verdict, "DENIED") == 0)
+    if (strcmp(response->verdict, "DENIED") == 0)
         memcpy(ask->known->reported_denials[ask->known->n_reported_denials++ % MCP_AGENT_REPORTED_DENIALS],
                ask->request, sizeof ask->request);
     mcp_renewal_set(ask, ask->session != NULL);
     for (const struct mcp_ask *each = ask->first; each != NULL && ask->session != NULL; each = each->next)
         if (each->session == NULL)
             return;
-    if (answer->outcome == MCP_UNLESS_UNKNOWN && ask->first->awaits_resume)
+    if (response->outcome == MCP_UNLESS_UNKNOWN && ask->first->awaits_resume)
         return;
-    ask->first->awaits_resume = answer->outcome == MCP_UNLESS_UNKNOWN;
-    ask->callback(ask->arg, answer);
+    ask->first->awaits_resume = response->outcome == MCP_UNLESS_UNKNOWN;
+    ask->callback(ask->arg, response);
 }
 
 /* The callback may free the ask. */
 static void answer(struct mcp_ask *ask)
 {
-    const bool is_permitted = ask->purpose == ASK_FOR_CALL ? ask->session != NULL : ask->answer.verdict == NULL;
+    const bool is_permitted = ask->purpose == ASK_FOR_CALL ? ask->session != NULL : ask->response.verdict == NULL;
     pass_turn(ask);
     ask->state = ASK_ANSWERED;
-    if (ask->answer.outcome != MCP_UNLESS_UNKNOWN)
-        ask->answer.outcome = is_permitted ? MCP_PERMITTED : MCP_NOT_PERMITTED;
-    ask->answer.text = is_permitted ? "" : ask->text;
+    if (ask->response.outcome != MCP_UNLESS_UNKNOWN)
+        ask->response.outcome = is_permitted ? MCP_PERMITTED : MCP_NOT_PERMITTED;
+    ask->response.text = is_permitted ? "" : ask->text;
     if (ask->purpose == ASK_FOR_LIST) {
         mcp_list_finish(ask);
         ask->listed_callback(ask->arg);
     } else if (ask->purpose == ASK_FOR_CALL) {
         answer_call(ask);
     } else {
-        ask->callback(ask->arg, &ask->answer);
+        ask->callback(ask->arg, &ask->response);
     }
 }
 
@@ -342,7 +342,7 @@ static void conclude_ask(struct mcp_ask *ask, const char *verdict)
         return;
     }
     if (ask->session != NULL)
-        ask->answer.verdict = verdict;
+        ask->response.verdict = verdict;
     else
         mcp_ask_refuse_as_guard(ask, verdict);
     answer(ask);
@@ -423,7 +423,7 @@ static void on_timer(uv_timer_t *timer)
         TAILQ_REMOVE(&access->waiting, ask, entry);
         const bool is_over = !ask->awaits_expiry && clock_boot_ms() >= ask->wait_until_ms;
         ask->awaits_expiry = false;
-        ask->answer.verdict = is_over ? "PENDING" : NULL;
+        ask->response.verdict = is_over ? "PENDING" : NULL;
         ask->state = ASK_NEW;
         make_ready(ask);
     }
@@ -464,7 +464,7 @@ static void wait_for_approver(struct mcp_ask *ask)
 static void after_asking(struct mcp_ask *ask)
 {
     struct mcp_agent_state *known = ask->known;
-    if (ask->answer.verdict != NULL && strcmp(ask->answer.verdict, "PENDING") == 0 &&
+    if (ask->response.verdict != NULL && strcmp(ask->response.verdict, "PENDING") == 0 &&
         clock_boot_ms() < ask->wait_until_ms) {
         wait_for_approver(ask);
         return;
@@ -473,7 +473,7 @@ static void after_asking(struct mcp_ask *ask)
         retry_later(ask);
         return;
     }
-    if (ask->answer.verdict != NULL || ask->purpose != ASK_FOR_CALL) {
+    if (ask->response.verdict != NULL || ask->purpose != ASK_FOR_CALL) {
         answer(ask);
         return;
     }
@@ -492,7 +492,7 @@ static void after_spending(struct mcp_ask *ask)
     struct mcp_known_grant *known = ask->known == NULL ? NULL : mcp_agent_grant(ask->known, &ask->target);
     if ((in_vain || ask->is_last_use) && known != NULL && strcmp(known->id, ask->grant.id) == 0)
         known->id[0] = '\0';
-    if (ask->answer.verdict != NULL) {
+    if (ask->response.verdict != NULL) {
         answer(ask);
     } else if (in_vain) {
         uses_leave(ask);
@@ -510,7 +510,7 @@ static void step_ask(struct mcp_ask *ask)
         after_asking(ask);
     else if (ask->state == ASK_SPENDING)
         after_spending(ask);
-    else if (ask->answer.verdict != NULL)
+    else if (ask->response.verdict != NULL)
         answer(ask);
     else if (ask->purpose != ASK_FOR_CALL)
         query_cluster(ask);
@@ -563,12 +563,12 @@ static void extract_text(json_t *params, const char *argument, const char *meta,
     struct slice rest = slice_of(json_string_value(given), json_string_length(given));
     size_t len = 0;
     while (rest.len > 0) {
-        char shown[TEXT_SHOWN_SIZE];
-        if (text_is_space(text_show(&rest, shown)))
-            memcpy(shown, " ", sizeof " ");
-        if (len + strlen(shown) >= size)
+        char escaped[TEXT_ESCAPED_SIZE];
+        if (text_is_space(text_escape_next(&rest, escaped)))
+            memcpy(escaped, " ", sizeof " ");
+        if (len + strlen(escaped) >= size)
             break;
-        len = (size_t)(stpcpy(out + len, shown) - out);
+        len = (size_t)(stpcpy(out + len, escaped) - out);
     }
     if (text_is_blank(slice_str(out)))
         out[0] = '\0';
@@ -578,19 +578,19 @@ static void extract_text(json_t *params, const char *argument, const char *meta,
 
 /* Creates the pending decision for one target of a call. It copies the AI agent's reason from `previous`, unless that
  * is NULL. */
-static struct mcp_ask *add_target(struct mcp_access *access, const struct mcp_question *question,
+static struct mcp_ask *add_target(struct mcp_access *access, const struct mcp_question *request,
                                   struct mcp_ask *previous, mcp_answer_cb callback, void *arg)
 {
-    struct mcp_ask *ask = mcp_ask_new(access, ASK_FOR_CALL, question->agent, arg);
+    struct mcp_ask *ask = mcp_ask_new(access, ASK_FOR_CALL, request->agent, arg);
     ask->callback = callback;
-    ask->data = question->data;
-    ask->dry_run = question->dry_run;
+    ask->data = request->data;
+    ask->dry_run = request->dry_run;
     /* A resource always counts as offered by the server, because no list contains all valid URIs. */
-    ask->is_offered = question->kind == MCP_RESOURCE;
+    ask->is_offered = request->kind == MCP_RESOURCE;
     ask->first = previous == NULL ? ask : previous->first;
     if (previous == NULL) {
-        extract_text(question->params, MCP_REASON_ARGUMENT, MCP_REASON_META, ask->reason, sizeof ask->reason);
-        extract_text(question->params, MCP_TICKET_ARGUMENT, MCP_TICKET_META, ask->ticket, sizeof ask->ticket);
+        extract_text(request->params, MCP_REASON_ARGUMENT, MCP_REASON_META, ask->reason, sizeof ask->reason);
+        extract_text(request->params, MCP_TICKET_ARGUMENT, MCP_TICKET_META, ask->ticket, sizeof ask->ticket);
     } else {
         memcpy(ask->reason, previous->reason, sizeof ask->reason);
         memcpy(ask->ticket, previous->ticket, sizeof ask->ticket);
@@ -599,18 +599,18 @@ static struct mcp_ask *add_target(struct mcp_access *access, const struct mcp_qu
     return ask;
 }
 
-struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_question *question, mcp_answer_cb callback,
+struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_question *request, mcp_answer_cb callback,
                                void *arg)
 {
-    struct mcp_ask *ask = add_target(access, question, NULL, callback, arg);
+    struct mcp_ask *ask = add_target(access, request, NULL, callback, arg);
     struct mcp_targets targets;
     struct lapse_error error;
-    const bool is_valid = lapse_is_ok(mcp_targets_of_call(&access->config.mappings, access->server, question->kind,
-                                                          question->params, &targets, &error));
+    const bool is_valid = lapse_is_ok(mcp_targets_of_call(&access->config.mappings, access->server, request->kind,
+                                                          request->params, &targets, &error));
     if (!is_valid)
         mcp_ask_refuse(ask, "BAD_VALUE", "The call is invalid: %s.", error.message);
     for (uint32_t i = 0; is_valid && i < targets.n; i++) {
-        ask = i == 0 ? ask : add_target(access, question, ask, callback, arg);
+        ask = i == 0 ? ask : add_target(access, request, ask, callback, arg);
         ask->target = targets.items[i];
     }
     free(targets.items);
@@ -629,10 +629,10 @@ void mcp_ask_resume(struct mcp_ask *first, bool is_offered)
 {
     first->awaits_resume = false;
     for (struct mcp_ask *ask = first; ask != NULL; ask = ask->next) {
-        if (ask->state != ASK_ANSWERED || ask->answer.outcome != MCP_UNLESS_UNKNOWN)
+        if (ask->state != ASK_ANSWERED || ask->response.outcome != MCP_UNLESS_UNKNOWN)
             continue;
         ask->is_offered = is_offered;
-        ask->answer = (struct mcp_answer){0};
+        ask->response = (struct mcp_answer){0};
         if (!is_offered)
             mcp_ask_refuse(ask, "UNKNOWN_NAME",
                            "The server does not offer this name. Check the spelling against the server's list.");
@@ -685,12 +685,12 @@ void mcp_ask_set_running(struct mcp_ask *ask, bool is_running)
         mcp_renewal_set(ask, is_running);
 }
 
-void mcp_ask_report_failure(struct mcp_ask *ask, const char *why)
+void mcp_ask_report_failure(struct mcp_ask *ask, const char *reason)
 {
     for (; ask != NULL; ask = ask->next) {
-        lapse_guard_session_failed(ask->session, why);
+        lapse_guard_session_failed(ask->session, reason);
         if (ask->token_session != NULL)
-            lapse_guard_session_failed(ask->token_session, why);
+            lapse_guard_session_failed(ask->token_session, reason);
     }
 }
 

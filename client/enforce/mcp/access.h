@@ -92,11 +92,11 @@ struct mcp_answer {
     const char *text; /* For a refusal: what happened and how to proceed, written for the model. */
 };
 /* `answer` lives as long as the ask. */
-typedef void (*mcp_answer_cb)(void *arg, const struct mcp_answer *answer);
+typedef void (*mcp_answer_cb)(void *arg, const struct mcp_answer *response);
 
 /* Starts the decision about a call. The call is permitted if all of its targets are, and is refused as soon as one of
  * them is. The decision takes at most `wait_ms` plus LIMIT_MCP_ACCESS_CALL_MS. */
-struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_question *question, mcp_answer_cb callback,
+struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_question *request, mcp_answer_cb callback,
                                void *arg);
 /* Continues after MCP_UNLESS_UNKNOWN. If the server does not offer the tool or prompt, the call is refused without an
  * access request to the cluster. */
@@ -115,7 +115,7 @@ struct lapse_guard_session_status mcp_ask_get_status(const struct mcp_ask *ask);
 /* Sets whether the call is running, which it initially is. Only the grants of running calls are extended. */
 void mcp_ask_set_running(struct mcp_ask *ask, bool is_running);
 /* Calls lapse_guard_session_failed for all sessions. */
-void mcp_ask_report_failure(struct mcp_ask *ask, const char *why);
+void mcp_ask_report_failure(struct mcp_ask *ask, const char *reason);
 /* Closes all sessions. `advisory` is as in lapse_guard_session_result. */
 void mcp_ask_close_sessions(struct mcp_ask *ask, enum lapse_tool_call_outcome outcome, const char *advisory);
 
@@ -136,7 +136,7 @@ struct mcp_retained_status {
 };
 struct mcp_retained_status mcp_retained_get_status(const struct mcp_retained *retained);
 /* Reports the sessions that have lost access as exposures, until mcp_retained_close. */
-void mcp_retained_expose(struct mcp_retained *retained, const char *why);
+void mcp_retained_expose(struct mcp_retained *retained, const char *reason);
 /* Closes all sessions. `failure` is NULL if all processes of the server are dead (see lapse_guard_session_result). */
 void mcp_retained_close(struct mcp_retained *retained, const char *failure);
 

@@ -17,8 +17,8 @@ bool mcp_agent_is_same(const struct mcp_agent *a, const struct mcp_agent *b)
 
 struct mcp_agent_state *mcp_agent_hold(struct mcp_access *access, const struct mcp_agent *agent)
 {
-    const uint8_t *shown = agent->has_token ? agent->token_sha256 : agent->key_sha256;
-    const size_t bucket = hash_chain(0, shown, sizeof agent->key_sha256) % MCP_AGENT_BUCKETS;
+    const uint8_t *presented = agent->has_token ? agent->token_sha256 : agent->key_sha256;
+    const size_t bucket = hash_chain(0, presented, sizeof agent->key_sha256) % MCP_AGENT_BUCKETS;
     struct mcp_agent_state *known = LIST_FIRST(&access->agents[bucket]);
     while (known != NULL && !mcp_agent_is_same(&known->who, agent))
         known = LIST_NEXT(known, in_bucket);

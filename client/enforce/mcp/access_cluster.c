@@ -33,7 +33,7 @@ void mcp_ask_refuse(struct mcp_ask *ask, const char *verdict, const char *format
     for (size_t i = 0; !slice_is_text(slice_str(ask->text), true) && ask->text[i] != '\0'; i++)
         if ((unsigned char)ask->text[i] >= 0x7f || ask->text[i] < ' ')
             ask->text[i] = '?';
-    ask->answer.verdict = verdict;
+    ask->response.verdict = verdict;
 }
 
 void mcp_ask_refuse_as_guard(struct mcp_ask *ask, const char *verdict)
@@ -118,13 +118,13 @@ static uint32_t time_left_ms(const struct mcp_ask *ask)
 
 static struct lapse_presenter presenter_of(const struct mcp_agent *agent)
 {
-    const struct lapse_guard_query shown = mcp_query_of(agent, NULL, NULL);
+    const struct lapse_guard_query presented = mcp_query_of(agent, NULL, NULL);
     return (struct lapse_presenter){.subject = agent->subject,
-                                    .login_sha256 = agent->has_login ? shown.key_sha256 : (struct lapse_bytes){0},
-                                    .token_sha256 = shown.token_sha256,
-                                    .spiffe_id = shown.spiffe_id,
-                                    .certificate_sha256 = shown.certificate_sha256,
-                                    .address = shown.address};
+                                    .login_sha256 = agent->has_login ? presented.key_sha256 : (struct lapse_bytes){0},
+                                    .token_sha256 = presented.token_sha256,
+                                    .spiffe_id = presented.spiffe_id,
+                                    .certificate_sha256 = presented.certificate_sha256,
+                                    .address = presented.address};
 }
 
 lapse_result mcp_cluster_preview(struct mcp_ask *ask, const struct lapse_preview_item *items, size_t n,
@@ -216,8 +216,8 @@ static bool interrupt_if_unknown(struct mcp_ask *ask, const struct lapse_access_
     if (!lapse_is_ok(has_any_access(ask, &has_access, &error)))
         refuse_as_cluster(ask, &error);
     else if (has_access)
-        ask->answer = (struct mcp_answer){.outcome = MCP_UNLESS_UNKNOWN, .verdict = "REFUSED"};
-    return ask->answer.verdict != NULL;
+        ask->response = (struct mcp_answer){.outcome = MCP_UNLESS_UNKNOWN, .verdict = "REFUSED"};
+    return ask->response.verdict != NULL;
 }
 
 static bool was_reported(const struct mcp_ask *ask, const char *id)
@@ -279,7 +279,7 @@ static bool refuse_if_incomplete(struct mcp_ask *ask, const struct lapse_access_
                        no_reason && no_ticket ? "; and with" : "",
                        no_ticket ? " the argument \"" MCP_TICKET_ARGUMENT "\": the ticket that you are working on"
                                  : "");
-    return ask->answer.verdict != NULL;
+    return ask->response.verdict != NULL;
 }
 
 static void request(struct mcp_ask *ask, const struct lapse_access_preview *access_preview)
@@ -385,8 +385,8 @@ void mcp_cluster_extend(struct mcp_ask *ask)
     /* The second attempt finds an extension that another gateway has requested at the same time. */
     for (int attempt = 0; attempt < 2 && !is_done && lapse_is_ok(get_grant(ask, ask->grant.id, &view)); attempt++) {
         if (view.grant.requested_via[0] == '\0')
-            ask->answer.verdict = "NO_GRANT";
-        is_done = ask->answer.verdict != NULL || select_extension(ask, view.extended_by) ||
+            ask->response.verdict = "NO_GRANT";
+        is_done = ask->response.verdict != NULL || select_extension(ask, view.extended_by) ||
                   (attempt == 0 && request_extension(ask, &view.grant));
         lapse_grant_view_free(&view);
     }

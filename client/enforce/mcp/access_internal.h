@@ -121,7 +121,7 @@ struct mcp_ask {
     bool is_exposed; /* mcp_retained_expose has reported the ask's sessions. */
     char reported_denials[MCP_AGENT_REPORTED_DENIALS]
                          [GRANT_ID_TEXT_SIZE]; /* The worker's copy of the AI agent's reported denials. */
-    struct mcp_answer answer;                  /* `verdict` is NULL until there is an answer. */
+    struct mcp_answer response;                /* `verdict` is NULL until there is an answer. */
     char text[MCP_TEXT_SIZE];
 
     /* The renewal of a permitted call's grant. */

@@ -27,13 +27,13 @@ static int64_t time_left_ms(struct lapse_guard_session *session)
     return status.left_ms;
 }
 
-static void on_renewal(void *arg, const struct mcp_answer *answer)
+static void on_renewal(void *arg, const struct mcp_answer *response)
 {
     struct mcp_ask *ask = arg;
     const struct mcp_ask *renewal = ask->renewal;
-    const char *verdict = answer->verdict == NULL ? "" : answer->verdict;
+    const char *verdict = response->verdict == NULL ? "" : response->verdict;
     ask->renew_at_ms = clock_boot_ms() + RENEWAL_RETRY_MS;
-    if (answer->outcome == MCP_PERMITTED) {
+    if (response->outcome == MCP_PERMITTED) {
         /* Ignore a failure, which also occurs if the guard has already moved the session to the extension. */
         (void)lapse_guard_session_move(ask->session, renewal->grant.id);
         ask->grant = renewal->grant;

@@ -66,13 +66,13 @@ struct mcp_retained_status mcp_retained_get_status(const struct mcp_retained *re
     return total;
 }
 
-void mcp_retained_expose(struct mcp_retained *retained, const char *why)
+void mcp_retained_expose(struct mcp_retained *retained, const char *reason)
 {
     for (struct mcp_ask *ask = retained->asks; ask != NULL; ask = ask->next) {
         struct lapse_guard_session *const sessions[] = {ask->session, ask->token_session};
         for (size_t i = 0; i < ARRAY_LEN(sessions); i++)
             if (sessions[i] != NULL && !lapse_guard_session_is_valid(sessions[i])) {
-                lapse_guard_session_failed(sessions[i], why);
+                lapse_guard_session_failed(sessions[i], reason);
                 ask->is_exposed = true;
             }
     }

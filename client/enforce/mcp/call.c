@@ -65,15 +65,15 @@ static json_t *failure_new(const struct mcp_message *request, const char *text)
                                                       : mcp_error_new(request->id, MCP_REFUSED, "%s", text);
 }
 
-void mcp_call_answer(struct mcp_call *call, json_t *answer)
+void mcp_call_answer(struct mcp_call *call, json_t *response)
 {
     const struct mcp_session *session = call->session;
     bool awaited = call->awaited;
     call->awaited = false;
-    CHECK(json_object_set(answer, "id", call->request.id) == 0);
+    CHECK(json_object_set(response, "id", call->request.id) == 0);
     if (awaited)
-        session->front->send(session->owner, call->route, answer, true);
-    json_decref(answer);
+        session->front->send(session->owner, call->route, response, true);
+    json_decref(response);
 }
 
 void mcp_call_fail(struct mcp_call *call, const char *text)
@@ -190,15 +190,15 @@ static void refuse_call(struct mcp_call *call, const char *text)
     mcp_call_finish(call, LAPSE_TOOL_CALL_NOT_SENT);
 }
 
-static void on_answer(void *arg, const struct mcp_answer *answer)
+static void on_answer(void *arg, const struct mcp_answer *response)
 {
     struct mcp_call *call = arg;
-    call->has_permit = answer->outcome == MCP_PERMITTED;
+    call->has_permit = response->outcome == MCP_PERMITTED;
     call->session->is_admitted |= call->has_permit;
-    if (answer->outcome == MCP_UNLESS_UNKNOWN)
+    if (response->outcome == MCP_UNLESS_UNKNOWN)
         mcp_lookup_start(call);
     else if (!call->has_permit)
-        refuse_call(call, answer->text);
+        refuse_call(call, response->text);
     else if (!call_record_mark(call->session->core->options.call_record))
         refuse_call(call,
                     "The call was not made, because the gateway cannot write to its state directory. Tell your user.");
@@ -207,11 +207,11 @@ static void on_answer(void *arg, const struct mcp_answer *answer)
     /* If the call has already lost access, the guard's termination callback is pending and will supply the reason. */
 }
 
-static void on_admission(void *arg, const struct mcp_answer *answer)
+static void on_admission(void *arg, const struct mcp_answer *response)
 {
     struct mcp_call *call = arg;
-    if (answer->outcome != MCP_PERMITTED) {
-        refuse_call(call, answer->text);
+    if (response->outcome != MCP_PERMITTED) {
+        refuse_call(call, response->text);
         return;
     }
     mcp_ask_free(call->ask);
@@ -224,17 +224,17 @@ static void request_access(struct mcp_call *call)
 {
     const struct mcp_message *request = &call->request;
     json_t *ref = json_object_get(request->params, "ref"), *named = ref != NULL ? ref : request->params;
-    const struct mcp_question question = {.agent = &call->agent,
-                                          .kind = strcmp(request->method, "tools/call") == 0 ? MCP_TOOL
-                                                  : json_object_get(named, "uri") != NULL    ? MCP_RESOURCE
-                                                                                             : MCP_PROMPT,
-                                          .params = named,
-                                          .data = (void *)call->serial,
-                                          .dry_run = ref != NULL};
+    const struct mcp_question authz_request = {.agent = &call->agent,
+                                               .kind = strcmp(request->method, "tools/call") == 0 ? MCP_TOOL
+                                                       : json_object_get(named, "uri") != NULL    ? MCP_RESOURCE
+                                                                                                  : MCP_PROMPT,
+                                               .params = named,
+                                               .data = (void *)call->serial,
+                                               .dry_run = ref != NULL};
     if (request->version != NULL)
         call->arguments = json_copy(json_object_get(request->params, "arguments"));
     mcp_call_set_state(call, CALL_ASKING);
-    call->ask = mcp_access_ask(call->session->core->options.access, &question, on_answer, call);
+    call->ask = mcp_access_ask(call->session->core->options.access, &authz_request, on_answer, call);
 }
 
 /* Finds the call that this message continues. From MCP_VERSION_NEW on, a server requests input or a header in its
@@ -310,8 +310,8 @@ static struct mcp_dispatch_result handle_request(struct mcp_session *session, co
     if (!has_capacity(session, message, !repeats)) {
         core->messages_refused++;
         return (struct mcp_dispatch_result){
-            .answer = failure_new(message, "The call was not made, because too many calls are in "
-                                           "progress at the gateway. Retry after some have finished.")};
+            .response = failure_new(message, "The call was not made, because too many calls are in "
+                                             "progress at the gateway. Retry after some have finished.")};
     }
     if (repeats) {
         /* Forward the checked arguments, from which the AI agent's reason has been removed. */
@@ -361,27 +361,27 @@ static void handle_cancellation(struct mcp_session *session, const struct mcp_me
 static void handle_response(struct mcp_session *session, const struct mcp_message *message)
 {
     for (uint32_t i = 0; i < session->n_questions; i++) {
-        const struct question question = session->questions[i];
-        if (question.number != json_integer_value(message->id))
+        const struct question request = session->questions[i];
+        if (request.number != json_integer_value(message->id))
             continue;
         session->questions[i] = session->questions[--session->n_questions];
-        const struct mcp_call *call = mcp_core_find_call(session->core, question.call);
-        json_t *answer = json_copy(message->json);
-        CHECK(json_object_set_new(answer, "id", question.id) == 0);
-        if (question.call == 0 || (call != NULL && mcp_call_may_pass(call)))
-            mcp_session_send(session, NULL, answer);
-        json_decref(answer);
+        const struct mcp_call *call = mcp_core_find_call(session->core, request.call);
+        json_t *response = json_copy(message->json);
+        CHECK(json_object_set_new(response, "id", request.id) == 0);
+        if (request.call == 0 || (call != NULL && mcp_call_may_pass(call)))
+            mcp_session_send(session, NULL, response);
+        json_decref(response);
         return;
     }
 }
 
-struct mcp_dispatch_result mcp_session_dispatch(struct mcp_session *session, const struct mcp_agent *shown,
+struct mcp_dispatch_result mcp_session_dispatch(struct mcp_session *session, const struct mcp_agent *presented,
                                                 const struct mcp_message *message, void *route)
 {
     struct mcp_core *core = session->core;
     struct lapse_error error;
-    if (shown != NULL)
-        session->agent = *shown;
+    if (presented != NULL)
+        session->agent = *presented;
     if (message->treatment == MCP_CANCEL) {
         handle_cancellation(session, message);
         return (struct mcp_dispatch_result){0};
@@ -390,17 +390,17 @@ struct mcp_dispatch_result mcp_session_dispatch(struct mcp_session *session, con
     if (lapse_is_ok(result) && (session->gone || core->stopping))
         result = lapse_fail(&error, LAPSE_UNAVAILABLE, "This session is closed. Please reconnect.");
     if (!lapse_is_ok(result))
-        return (struct mcp_dispatch_result){.answer = message->form == MCP_REQUEST ? failure_new(message, error.message)
-                                                                                   : NULL};
+        return (struct mcp_dispatch_result){
+            .response = message->form == MCP_REQUEST ? failure_new(message, error.message) : NULL};
     if (message->form == MCP_RESPONSE) {
         handle_response(session, message);
     } else if (message->treatment == MCP_UNKNOWN) {
         core->messages_refused++;
         if (message->form == MCP_REQUEST)
             return (struct mcp_dispatch_result){
-                .answer = mcp_error_new(message->id, MCP_METHOD_NOT_FOUND,
-                                        "the gateway rejects the method %s, because it cannot check access for it",
-                                        message->method)};
+                .response = mcp_error_new(message->id, MCP_METHOD_NOT_FOUND,
+                                          "the gateway rejects the method %s, because it cannot check access for it",
+                                          message->method)};
     } else if (message->form == MCP_REQUEST) {
         return handle_request(session, &session->agent, message, route);
     } else if (!session->initialized) {

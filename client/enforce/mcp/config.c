@@ -22,12 +22,12 @@ static lapse_result set_url(const struct setting *setting, const char *value, vo
     char *user = NULL;
     CURLU *parts = curl_url();
     CHECK(parts != NULL);
-    bool good = (strncmp(value, "http://", 7) == 0 || strncmp(value, "https://", 8) == 0) &&
-                curl_url_set(parts, CURLUPART_URL, value, 0) == CURLUE_OK &&
-                curl_url_get(parts, CURLUPART_USER, &user, 0) == CURLUE_NO_USER;
+    bool ok = (strncmp(value, "http://", 7) == 0 || strncmp(value, "https://", 8) == 0) &&
+              curl_url_set(parts, CURLUPART_URL, value, 0) == CURLUE_OK &&
+              curl_url_get(parts, CURLUPART_USER, &user, 0) == CURLUE_NO_USER;
     curl_free(user);
     curl_url_cleanup(parts);
-    return good ? setting_text(setting, value, config, error) : setting_refuse(setting, value, error);
+    return ok ? setting_text(setting, value, config, error) : setting_refuse(setting, value, error);
 }
 
 static lapse_result set_listen(const struct setting *setting, const char *value, void *config,

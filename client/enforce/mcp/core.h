@@ -35,7 +35,7 @@ struct mcp_front_ops {
     void (*dismiss)(void *owner, void *route);
     /* The session has lost its server, and its calls have received errors. The front end must call mcp_session_close,
      * now or later. */
-    void (*gone)(void *owner, const char *why);
+    void (*gone)(void *owner, const char *reason);
 };
 
 /* Opens a session and copies `agent`. Returns NULL if the limit for this AI agent or the total limit is reached. */
@@ -47,7 +47,7 @@ void mcp_session_close(struct mcp_session *session);
 
 /* At most one member is set. If neither is, the message needs no response. */
 struct mcp_dispatch_result {
-    json_t *answer;        /* An immediate refusal or response, which the front end sends and frees. */
+    json_t *response;      /* An immediate refusal or response, which the front end sends and frees. */
     struct mcp_call *call; /* A call in progress. The front end may use it until the core releases its route. */
 };
 /* Processes an AI agent's message that mcp_message_parse has accepted. The front end still frees it. `agent` holds the
@@ -87,7 +87,7 @@ struct mcp_server_ops {
      *
      * NULL if the back end cannot terminate its server. Otherwise the core keeps tracking cancelled and completed
      * calls, and has the server terminated if they lose access. */
-    void (*kill)(void *link, const char *why);
+    void (*kill)(void *link, const char *reason);
     /* A session's first request starts a server process. The core therefore sends that request only if the AI agent has
      * or may request a grant on this server. */
     bool starts_processes;
@@ -105,14 +105,14 @@ enum mcp_stop_outcome {
 void mcp_server_message(struct mcp_session *session, struct mcp_call *call, struct slice text);
 /* Reports that nothing more will arrive for this call, after `stop` or because its connection broke. `why` is sent to
  * the AI agent if it is still waiting. */
-void mcp_server_stopped(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *why);
+void mcp_server_stopped(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *reason);
 /* Reports that the back end has failed to terminate the call and keeps trying. The AI agent gets an error, and the call
  * is an exposure until mcp_server_stopped or its result. May be called repeatedly. */
-void mcp_server_stalled(struct mcp_call *call, const char *why);
+void mcp_server_stalled(struct mcp_call *call, const char *reason);
 /* Reports that the session's server process has exited. Call it before mcp_server_stopped for the process's calls. */
-void mcp_server_exited(struct mcp_session *session, enum mcp_stop_outcome stop_outcome, const char *why);
+void mcp_server_exited(struct mcp_session *session, enum mcp_stop_outcome stop_outcome, const char *reason);
 /* Calls mcp_server_stopped for every call of a session whose process has exited, or that the server has discarded. */
-void mcp_server_gone(struct mcp_session *session, enum mcp_stop_outcome stop_outcome, const char *why);
+void mcp_server_gone(struct mcp_session *session, enum mcp_stop_outcome stop_outcome, const char *reason);
 
 /* Returns true if the call still has access at the current time. */
 bool mcp_call_may_pass(const struct mcp_call *call);

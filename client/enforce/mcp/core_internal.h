@@ -130,7 +130,7 @@ struct mcp_call *mcp_call_send_own(struct mcp_session *session, const struct mcp
                                    const struct mcp_message *message);
 void mcp_call_set_state(struct mcp_call *call, enum call_state state);
 /* Sends the response to the AI agent if it is still waiting. Takes ownership of `answer`. */
-void mcp_call_answer(struct mcp_call *call, json_t *answer);
+void mcp_call_answer(struct mcp_call *call, json_t *response);
 /* Like mcp_call_answer, with an error message from the gateway in the form that the call's method uses for failures. */
 void mcp_call_fail(struct mcp_call *call, const char *text);
 /* Makes the back end release the call. */

@@ -34,10 +34,10 @@ static void restore_subscription(const struct mcp_call *call, json_t *holder)
 
 /* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-static void fail_unanswered(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *why)
+static void fail_unanswered(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *reason)
 {
     char text[600];
-    (void)snprintf(text, sizeof text, "The gateway received no result from the MCP server: %.400s. %s", why,
+    (void)snprintf(text, sizeof text, "The gateway received no result from the MCP server: %.400s. %s", reason,
                    stop_outcome == MCP_STOP_UNSENT ? "The call was not made." : "The call may have had an effect.");
     mcp_call_fail(call, text);
 }
@@ -63,10 +63,10 @@ static bool handle_greeting(struct mcp_call *call, json_t *result)
     return call->session->version != NULL;
 }
 
-static void handle_response(struct mcp_call *call, json_t *answer)
+static void handle_response(struct mcp_call *call, json_t *response)
 {
     struct mcp_core *core = call->session->core;
-    json_t *result = json_object_get(answer, "result"), *type = json_object_get(result, "resultType");
+    json_t *result = json_object_get(response, "result"), *type = json_object_get(result, "resultType");
     /* A completion only suggests values for an argument, and runs no tool. */
     call->has_run = call->has_permit && core->options.server_ops->kill != NULL &&
                     strcmp(call->request.method, "completion/complete") != 0;
@@ -102,14 +102,14 @@ static void handle_response(struct mcp_call *call, json_t *answer)
         CHECK(json_object_update_new(result, json_pack("{s:s, s:i}", "cacheScope", "private", "ttlMs", 0)) == 0);
     if (call->request.treatment == MCP_LIST && result != NULL) {
         mcp_call_set_state(call, CALL_LISTING);
-        call->list = json_incref(answer);
+        call->list = json_incref(response);
         call->ask = mcp_access_list(core->options.access, &call->agent, result, on_listed, call);
         return;
     }
     if (call->request.treatment == MCP_HANDSHAKE && result != NULL && !handle_greeting(call, result))
         mcp_call_fail(call, "The MCP server uses a protocol version that the gateway does not support. Upgrade Lapse.");
-    mcp_call_answer(call, json_incref(answer));
-    json_t *code = json_object_get(json_object_get(answer, "error"), "code");
+    mcp_call_answer(call, json_incref(response));
+    json_t *code = json_object_get(json_object_get(response, "error"), "code");
     if (call->has_permit && call->request.version != NULL &&
         (string_equals(type, "input_required") || json_integer_value(code) == MCP_HEADER_MISMATCH))
         mcp_call_set_state(call, CALL_REPEATING);
@@ -161,11 +161,11 @@ static bool track_server_request(struct mcp_session *session, const struct mcp_c
     if (session->n_questions == LIMIT_MCP_QUESTIONS)
         return false;
     ARRAY_GROW(session->questions, session->n_questions, session->questions_capacity);
-    const struct question question = {.number = ++session->core->number,
-                                      .id = json_incref(json_object_get(message, "id")),
-                                      .call = call == NULL ? 0 : call->serial};
-    session->questions[session->n_questions++] = question;
-    CHECK(json_object_set_new(message, "id", json_integer(question.number)) == 0);
+    const struct question request = {.number = ++session->core->number,
+                                     .id = json_incref(json_object_get(message, "id")),
+                                     .call = call == NULL ? 0 : call->serial};
+    session->questions[session->n_questions++] = request;
+    CHECK(json_object_set_new(message, "id", json_integer(request.number)) == 0);
     return true;
 }
 
@@ -173,13 +173,13 @@ static bool track_server_request(struct mcp_session *session, const struct mcp_c
 static bool cancel_server_request(struct mcp_session *session, json_t *params)
 {
     for (uint32_t i = 0; i < session->n_questions; i++) {
-        struct question *question = &session->questions[i];
-        if (!json_equal(question->id, json_object_get(params, "requestId")))
+        struct question *request = &session->questions[i];
+        if (!json_equal(request->id, json_object_get(params, "requestId")))
             continue;
-        CHECK(json_object_set_new(params, "requestId", json_integer(question->number)) == 0);
+        CHECK(json_object_set_new(params, "requestId", json_integer(request->number)) == 0);
         (void)json_object_del(params, "reason");
-        json_decref(question->id);
-        *question = session->questions[--session->n_questions];
+        json_decref(request->id);
+        *request = session->questions[--session->n_questions];
         return true;
     }
     return false;
@@ -243,35 +243,35 @@ void mcp_server_message(struct mcp_session *session, struct mcp_call *call, stru
 
 /* --- Calls without a response ------------------------------------------------------------------------------------- */
 
-void mcp_server_stalled(struct mcp_call *call, const char *why)
+void mcp_server_stalled(struct mcp_call *call, const char *reason)
 {
-    fail_unanswered(call, MCP_STOP_UNKNOWN, why);
+    fail_unanswered(call, MCP_STOP_UNKNOWN, reason);
     mcp_call_set_state(call, CALL_STOPPING);
     if (call->has_permit)
-        mcp_ask_report_failure(call->ask, why);
+        mcp_ask_report_failure(call->ask, reason);
 }
 
-void mcp_server_stopped(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *why)
+void mcp_server_stopped(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *reason)
 {
-    fail_unanswered(call, stop_outcome, why);
+    fail_unanswered(call, stop_outcome, reason);
     mcp_call_finish(call, stop_outcome == MCP_STOP_UNSENT ? LAPSE_TOOL_CALL_NOT_SENT
                           : stop_outcome == MCP_STOP_DEAD ? LAPSE_TOOL_CALL_KILLED
                                                           : LAPSE_TOOL_CALL_CANCEL_REQUESTED);
 }
 
-void mcp_server_gone(struct mcp_session *session, enum mcp_stop_outcome stop_outcome, const char *why)
+void mcp_server_gone(struct mcp_session *session, enum mcp_stop_outcome stop_outcome, const char *reason)
 {
     bool known = session->gone;
     session->gone = true;
     for (struct mcp_call *call = TAILQ_FIRST(&session->calls), *next; call != NULL; call = next) {
         next = TAILQ_NEXT(call, in_session);
         if (call->sent) {
-            mcp_server_stopped(call, stop_outcome, why);
+            mcp_server_stopped(call, stop_outcome, reason);
         } else {
             mcp_call_fail(call, "The MCP server closed this session, so the call was not made. Please reconnect.");
             mcp_call_cancel(call, false);
         }
     }
     if (!known && session->front != NULL)
-        session->front->gone(session->owner, why);
+        session->front->gone(session->owner, reason);
 }

@@ -10,10 +10,10 @@
 
 void http_connection_close(struct http_connection *connection, bool gently)
 {
-    struct lapse_error why;
-    (void)lapse_fail(&why, LAPSE_UNAVAILABLE, "the gateway has closed the connection");
+    struct lapse_error cause;
+    (void)lapse_fail(&cause, LAPSE_UNAVAILABLE, "the gateway has closed the connection");
     connection->state = HTTP_CLOSING;
-    stream_close(connection->stream, gently ? NULL : &why);
+    stream_close(connection->stream, gently ? NULL : &cause);
 }
 
 const char *http_header(const struct http_connection *connection, const char *name)
@@ -225,10 +225,10 @@ static void on_data(struct stream *stream, struct slice bytes)
         http_connection_close(connection, false);
 }
 
-static void on_close(struct stream *stream, const struct lapse_error *why)
+static void on_close(struct stream *stream, const struct lapse_error *cause)
 {
     struct http_connection *connection = stream->owner;
-    (void)why;
+    (void)cause;
     connection->state = HTTP_CLOSING;
     buf_free(&connection->target);
     buf_free(&connection->name);

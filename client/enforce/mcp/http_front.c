@@ -67,7 +67,7 @@ struct client {
     /* State of the request that is being read or served. */
     struct mcp_agent agent;
     lapse_result admitted;
-    struct lapse_error why;
+    struct lapse_error reason;
     struct conversation *conversation; /* Set while the client waits for a response or holds a GET stream. */
     struct mcp_call *call;
     bool is_handshake, accepts_events, is_subscription;
@@ -183,9 +183,9 @@ static void on_dismiss(void *owner, void *route)
     dismiss_route(route);
 }
 
-static void on_gone(void *owner, const char *why)
+static void on_gone(void *owner, const char *reason)
 {
-    (void)why;
+    (void)reason;
     ((struct conversation *)owner)->over = true;
 }
 
@@ -288,7 +288,7 @@ static bool join_tenant(struct client *client)
     if (tenant->n_clients >= 2 * (front->config->calls_max + front->config->sessions_max))
         return false;
     if (client->is_pending && front->tls != NULL)
-        tls_stream_welcome(client->http.stream);
+        tls_stream_mark_known(client->http.stream);
     leave_lists(client);
     client->tenant = tenant;
     tenant->n_clients++;
@@ -350,7 +350,7 @@ static bool is_listed(const char *list, const char *item)
 
 /* No part of a body is stored until this function has accepted the head. on_request maps the error code to an HTTP
  * status. */
-static lapse_result admit_request(struct client *client, struct lapse_error *why)
+static lapse_result admit_request(struct client *client, struct lapse_error *cause)
 {
     struct http_connection *http = &client->http;
     const char *origin = http_header(http, "origin");
@@ -359,15 +359,15 @@ static lapse_result admit_request(struct client *client, struct lapse_error *why
     size_t own = MIN(http->announced, (uint64_t)LIMIT_MCP_REQUEST_BYTES), held = own;
     /* A web page from another origin can make a browser present its certificate, and can reach loopback. */
     if (origin != NULL && !is_listed(client->front->config->origins, origin))
-        return lapse_fail(why, LAPSE_PERMISSION_DENIED,
+        return lapse_fail(cause, LAPSE_PERMISSION_DENIED,
                           "this Origin is not allowed; add it to agents.origins in the gateway's configuration");
     if (!slice_equal(target, slice_str("/mcp")) && !slice_starts_with(target, slice_str("/mcp?")))
-        return lapse_fail(why, LAPSE_NOT_FOUND, "not found; the gateway's path is /mcp");
-    lapse_result result = identify_agent(client, why);
+        return lapse_fail(cause, LAPSE_NOT_FOUND, "not found; the gateway's path is /mcp");
+    lapse_result result = identify_agent(client, cause);
     if (!lapse_is_ok(result))
         return result;
     if (!join_tenant(client))
-        return lapse_fail(why, LAPSE_RESOURCE_EXHAUSTED,
+        return lapse_fail(cause, LAPSE_RESOURCE_EXHAUSTED,
                           "this AI agent has too many connections; close some and retry");
     if (own > LIMIT_MCP_HEAD_BYTES) {
         TAILQ_FOREACH (each, &client->tenant->clients, in_tenant)
@@ -375,7 +375,7 @@ static lapse_result admit_request(struct client *client, struct lapse_error *why
     }
     if (held > LIMIT_MCP_AGENT_BYTES)
         return lapse_fail(
-            why, LAPSE_RESOURCE_EXHAUSTED,
+            cause, LAPSE_RESOURCE_EXHAUSTED,
             "this AI agent has too much request data in flight; send fewer or smaller requests at a time");
     buf_init(&http->body, own);
     return lapse_ok();
@@ -384,7 +384,7 @@ static lapse_result admit_request(struct client *client, struct lapse_error *why
 static void on_head(struct http_connection *http)
 {
     struct client *client = CONTAINER_OF(http, struct client, http);
-    client->admitted = admit_request(client, &client->why);
+    client->admitted = admit_request(client, &client->reason);
     /* Close the connection after a rejected request. Otherwise a client with an invalid token could keep occupying its
      * subject's connections. */
     http->keep_alive = http->keep_alive && lapse_is_ok(client->admitted);
@@ -467,9 +467,9 @@ static void handle_message(struct client *client, const struct mcp_message *mess
         conversation->n_waiting++;
         client->conversation = conversation;
         client->call = taken.call;
-        if (taken.answer != NULL)
-            on_send(conversation, client, taken.answer, true);
-        json_decref(taken.answer);
+        if (taken.response != NULL)
+            on_send(conversation, client, taken.response, true);
+        json_decref(taken.response);
     }
 }
 
@@ -514,7 +514,7 @@ static void on_request(struct http_connection *http)
                        : code == LAPSE_NOT_FOUND          ? 404
                        : code == LAPSE_RESOURCE_EXHAUSTED ? 429
                                                           : 503,
-                       client->why.message);
+                       client->reason.message);
     } else if (http->method == HTTP_POST) {
         serve_post(client);
     } else if ((http->method != HTTP_GET && http->method != HTTP_DELETE) || id == NULL || *id == '\0') {

@@ -384,7 +384,7 @@ static void transfer_free(struct transfer *transfer)
 /* Reports a call whose transfer has finished without delivering a response to the core. */
 static void report_loss(struct transfer *transfer)
 {
-    char why[200];
+    char reason[200];
     struct http_server *server = transfer->link->server;
     /* A redirect or a 4xx status normally asserts that the server has not run the call. One exception is 303, which
      * follows a completed action. A proxy may also return 408, 499, or any status after the gateway's half-close, while
@@ -393,27 +393,27 @@ static void report_loss(struct transfer *transfer)
     bool unsent =
         transfer->sent < transfer->request.len || (status > 299 && status < 499 && status != 303 && status != 408);
     if (transfer->stop != STOP_NONE)
-        (void)snprintf(why, sizeof why, "Lapse has stopped the call");
+        (void)snprintf(reason, sizeof reason, "Lapse has stopped the call");
     else if (transfer->status == 401 || transfer->status == 403)
-        (void)snprintf(why, sizeof why,
+        (void)snprintf(reason, sizeof reason,
                        "the server rejected the gateway with HTTP %ld; an operator must check server.secret-file",
                        transfer->status);
     else if (transfer->code == CURLE_WRITE_ERROR)
-        (void)snprintf(why, sizeof why,
+        (void)snprintf(reason, sizeof reason,
                        "the response is longer than %u bytes, or too many large responses arrived at once",
                        LIMIT_MCP_RESULT_BYTES);
     else if (transfer->code != CURLE_OK && transfer->code != CURLE_SEND_FAIL_REWIND)
-        (void)snprintf(why, sizeof why, "%s", curl_easy_strerror(transfer->code));
+        (void)snprintf(reason, sizeof reason, "%s", curl_easy_strerror(transfer->code));
     else if (transfer->status > 200)
-        (void)snprintf(why, sizeof why, "the server returned HTTP %ld", transfer->status);
+        (void)snprintf(reason, sizeof reason, "the server returned HTTP %ld", transfer->status);
     else
-        (void)snprintf(why, sizeof why, "the connection closed without a valid result");
+        (void)snprintf(reason, sizeof reason, "the connection closed without a valid result");
     if (transfer->stop == STOP_NONE && !server->has_logged_failure)
-        log_warn("a call to the MCP server failed without a result", LOG_STR("error", why));
+        log_warn("a call to the MCP server failed without a result", LOG_STR("error", reason));
     server->has_logged_failure |= transfer->stop == STOP_NONE;
     if (transfer->stop == STOP_NONE && transfer->in_session && !unsent)
         send_cancellation(transfer);
-    mcp_server_stopped(transfer->call, unsent ? MCP_STOP_UNSENT : MCP_STOP_UNKNOWN, why);
+    mcp_server_stopped(transfer->call, unsent ? MCP_STOP_UNSENT : MCP_STOP_UNKNOWN, reason);
 }
 
 static void finish_transfer(struct transfer *transfer)

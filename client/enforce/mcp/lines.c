@@ -36,11 +36,11 @@ struct lines {
 
 /* ---- Reading */
 
-static void finish_reading(struct lines *lines, const char *why)
+static void finish_reading(struct lines *lines, const char *reason)
 {
     lines->ended = true;
     (void)uv_poll_stop(&lines->polls[STDIN_FILENO]);
-    lines->callbacks->on_end(lines->arg, why);
+    lines->callbacks->on_end(lines->arg, reason);
 }
 
 /* Returns false if there is no more to read for now. */

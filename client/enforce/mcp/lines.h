@@ -15,7 +15,7 @@ struct lines_callbacks {
     /* `line` is borrowed, has no newline, and is never empty. */
     void (*on_line)(void *arg, struct slice line);
     /* Called once when reading stops, because the peer has closed its side or a line is too long. */
-    void (*on_end)(void *arg, const char *why);
+    void (*on_end)(void *arg, const char *reason);
     /* Called just before bytes of a message with a `tag` are written. If it returns false, the message stays queued
      * until lines_withdraw is called. */
     bool (*may_write)(void *arg, void *tag);

@@ -78,10 +78,10 @@ static lapse_result add_suffix(const struct setting *setting, const char *value,
     struct segment segment;
     uint32_t n_arrays = 0;
     for (const char *rest = value; segment_next(&rest, &segment);) {
-        bool is_good = segment.is_argument ? is_name(segment.text, NAME_LETTERS) && (!segment.is_path || *rest == '\0')
-                                           : lapse_is_ok(resource_validate(segment.text, false, NULL));
+        bool is_valid = segment.is_argument ? is_name(segment.text, NAME_LETTERS) && (!segment.is_path || *rest == '\0')
+                                            : lapse_is_ok(resource_validate(segment.text, false, NULL));
         n_arrays += segment.is_array;
-        if (!is_good || n_arrays > 1)
+        if (!is_valid || n_arrays > 1)
             return setting_refuse(setting, value, error);
     }
     if (len + 1 + strlen(value) >= sizeof mapping->below)

@@ -83,19 +83,19 @@ json_t *mcp_error_new(json_t *id, enum mcp_error_code code, const char *format, 
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
-    json_t *answer = json_pack("{s:s, s:O?, s:{s:i, s:o}}", "jsonrpc", "2.0", "id", id, "error", "code", (int)code,
-                               "message", string_of(text));
-    CHECK(answer != NULL);
-    return answer;
+    json_t *response = json_pack("{s:s, s:O?, s:{s:i, s:o}}", "jsonrpc", "2.0", "id", id, "error", "code", (int)code,
+                                 "message", string_of(text));
+    CHECK(response != NULL);
+    return response;
 }
 
 json_t *mcp_tool_error_new(json_t *id, const char *text)
 {
-    json_t *answer =
+    json_t *response =
         json_pack("{s:s, s:O?, s:{s:s, s:b, s:[{s:s, s:o}]}}", "jsonrpc", "2.0", "id", id, "result", "resultType",
                   "complete", "isError", 1, "content", "type", "text", "text", string_of(text));
-    CHECK(answer != NULL);
-    return answer;
+    CHECK(response != NULL);
+    return response;
 }
 
 lapse_result mcp_message_write(const json_t *message, struct buf *out)

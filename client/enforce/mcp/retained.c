@@ -50,11 +50,11 @@ void mcp_session_check_retained(struct mcp_session *session)
     const bool is_busy = has_valid_call(session);
     const struct mcp_retained_status status =
         mcp_ask_may_pass(retained->asks) ? (struct mcp_retained_status){0} : mcp_retained_get_status(retained);
-    const char *why = find_reason_to_kill(session, &status, is_busy);
+    const char *reason = find_reason_to_kill(session, &status, is_busy);
     const bool is_in_use = is_busy || clock_boot_ms() - session->retained_at_ms < LIMIT_MCP_RETAINED_RENEWAL_MS;
-    mcp_ask_set_running(retained->asks, why == NULL && is_in_use);
-    if (why != NULL)
-        session->core->options.server_ops->kill(session->link, why);
+    mcp_ask_set_running(retained->asks, reason == NULL && is_in_use);
+    if (reason != NULL)
+        session->core->options.server_ops->kill(session->link, reason);
     else if (status.has_expired)
         mcp_retained_expose(retained, "the MCP server that ran this call is still running calls under other grants");
 }
@@ -71,12 +71,12 @@ int64_t mcp_session_retained_ms(const struct mcp_session *session)
     return session->retained.n == 0 ? -1 : mcp_retained_get_status(&session->retained).left_ms;
 }
 
-void mcp_server_exited(struct mcp_session *session, enum mcp_stop_outcome stop_outcome, const char *why)
+void mcp_server_exited(struct mcp_session *session, enum mcp_stop_outcome stop_outcome, const char *reason)
 {
     const bool is_dead = stop_outcome == MCP_STOP_DEAD;
     if (session->retained.n > 0)
         LIST_REMOVE(session, in_retaining);
-    mcp_retained_close(&session->retained, is_dead ? NULL : why);
+    mcp_retained_close(&session->retained, is_dead ? NULL : reason);
     for (struct mcp_call *call = TAILQ_FIRST(&session->calls), *next; call != NULL; call = next) {
         next = TAILQ_NEXT(call, in_session);
         /* The back end does not track a call between two rounds, so it reports no outcome for that call. */

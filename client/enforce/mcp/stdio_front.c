@@ -32,28 +32,28 @@ static void on_dismiss(void *owner, void *route)
 }
 
 /* Does nothing. The gateway restarts a server on standard input, so sessions never lose their server. */
-static void on_gone(void *owner, const char *why)
+static void on_gone(void *owner, const char *reason)
 {
-    (void)owner, (void)why;
+    (void)owner, (void)reason;
 }
 
 static void on_line(void *arg, struct slice line)
 {
     struct stdio_front *front = arg;
     struct mcp_message message = {0};
-    json_t *answer = mcp_message_parse(line, &message);
-    if (answer == NULL)
-        answer = mcp_session_dispatch(front->session, NULL, &message, front).answer;
-    if (answer != NULL)
-        (void)lines_send(front->lines, answer, NULL);
-    json_decref(answer);
+    json_t *response = mcp_message_parse(line, &message);
+    if (response == NULL)
+        response = mcp_session_dispatch(front->session, NULL, &message, front).response;
+    if (response != NULL)
+        (void)lines_send(front->lines, response, NULL);
+    json_decref(response);
     mcp_message_free(&message);
 }
 
-static void on_end(void *arg, const char *why)
+static void on_end(void *arg, const char *reason)
 {
     struct stdio_front *front = arg;
-    log_info("the AI agent disconnected", LOG_STR("reason", why));
+    log_info("the AI agent disconnected", LOG_STR("reason", reason));
     front->ended(front->arg);
 }
 

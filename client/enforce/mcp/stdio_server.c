@@ -51,7 +51,7 @@ struct link {
     enum link_state state;
     struct process *process;
     struct lines *lines;
-    const char *why;     /* KILLING: the reason, or NULL if the process exits by itself */
+    const char *reason;  /* KILLING: the reason, or NULL if the process exits by itself */
     json_t *greeting;    /* The AI agent's `initialize`, or NULL if it has sent none. */
     json_t *initialized; /* The AI agent's notifications/initialized, or NULL. */
     int64_t due_ms;      /* CANCELLING: the end of this state; KILLING: the next attempt */
@@ -93,12 +93,12 @@ static void free_when_done(struct stdio_server *server)
 
 /* --- Terminating a process ---------------------------------------------------------------------------------------- */
 
-static void kill_process(struct link *link, const char *why)
+static void kill_process(struct link *link, const char *reason)
 {
     if (link->state == LINK_KILLING || link->state == LINK_NONE)
         return;
     link->state = LINK_KILLING;
-    link->why = why;
+    link->reason = reason;
     link->due_ms = clock_boot_ms() + LIMIT_MCP_STOP_MS - LIMIT_MCP_CANCEL_MS;
     (void)uv_process_kill(&link->process->handle, SIGTERM);
     step_soon(link);
@@ -129,18 +129,18 @@ static void retry_kill(struct link *link)
 }
 
 /* Reports the outcome of all calls that the process has received to the core. */
-static void leave_process(struct link *link, enum mcp_stop_outcome stop_outcome, const char *why)
+static void leave_process(struct link *link, enum mcp_stop_outcome stop_outcome, const char *reason)
 {
     link->state = LINK_KILLING;
     lines_drain(link->lines);
     link->process = NULL;
     link->is_overdue = false;
     if (link->session != NULL)
-        mcp_server_exited(link->session, stop_outcome, why);
+        mcp_server_exited(link->session, stop_outcome, reason);
     for (struct request *next, *request = TAILQ_FIRST(&link->requests); request != NULL; request = next) {
         next = TAILQ_NEXT(request, entry);
         if (request->waiting == NULL && request->unsent == NULL)
-            mcp_server_stopped(request->call, stop_outcome, why);
+            mcp_server_stopped(request->call, stop_outcome, reason);
     }
     lines_close(link->lines);
     link->lines = NULL;
@@ -165,11 +165,12 @@ static void on_exit_of_supervisor(uv_process_t *handle, int64_t code, int signal
     struct process *process = CONTAINER_OF(handle, struct process, handle);
     struct link *link = process->link;
     const bool all_dead = process->page->all_dead;
-    char why[80];
+    char reason[80];
     uv_close((uv_handle_t *)handle, on_process_closed);
-    (void)snprintf(why, sizeof why, "the server process exited with code %d", signal != 0 ? 128 + signal : (int)code);
-    if (link->why == NULL) {
-        log_warn("the MCP server exited unexpectedly", LOG_STR("error", why));
+    (void)snprintf(reason, sizeof reason, "the server process exited with code %d",
+                   signal != 0 ? 128 + signal : (int)code);
+    if (link->reason == NULL) {
+        log_warn("the MCP server exited unexpectedly", LOG_STR("error", reason));
         /* Fail the waiting requests. Otherwise a server that cannot start would be restarted forever. */
         for (struct request *request = TAILQ_FIRST(&link->requests); request != NULL;
              request = TAILQ_NEXT(request, entry))
@@ -177,9 +178,9 @@ static void on_exit_of_supervisor(uv_process_t *handle, int64_t code, int signal
                 request->unsent = "the server process exited";
     }
     leave_process(link, all_dead ? MCP_STOP_DEAD : MCP_STOP_UNKNOWN,
-                  !all_dead           ? "some of the server's processes may still be running"
-                  : link->why != NULL ? link->why
-                                      : why);
+                  !all_dead              ? "some of the server's processes may still be running"
+                  : link->reason != NULL ? link->reason
+                                         : reason);
 }
 
 /* --- Output of the process ---------------------------------------------------------------------------------------- */
@@ -202,11 +203,11 @@ static void on_line(void *arg, struct slice line)
 
 /* The supervisor also holds the server's output pipe, so the end of the output means that the supervisor is exiting,
  * unless a line was too long. */
-static void on_end(void *arg, const char *why)
+static void on_end(void *arg, const char *reason)
 {
     struct link *link = arg;
     if (link->process != NULL && !link->process->page->all_dead)
-        kill_process(link, why);
+        kill_process(link, reason);
 }
 
 static bool may_write(void *arg, void *tag)
@@ -233,11 +234,11 @@ static bool belongs_to(const struct link *link, const char *subject)
 }
 
 /* The session continues, and its next request starts a new process. */
-static void evict_process(struct link *link, const char *why)
+static void evict_process(struct link *link, const char *reason)
 {
     log_info("stopping an idle MCP server", LOG_STR("subject", mcp_session_subject(link->session)),
-             LOG_STR("reason", why));
-    kill_process(link, why);
+             LOG_STR("reason", reason));
+    kill_process(link, reason);
 }
 
 /* Sessions whose client is connected are evicted last. */
@@ -251,14 +252,14 @@ static bool is_evicted_before(const struct link *link, const struct link *other)
 
 /* Evicts the least recently used idle process of `subject`, or of any subject if that is NULL. Returns false if none is
  * idle. */
-static bool evict_oldest(struct stdio_server *server, const char *subject, const char *why)
+static bool evict_oldest(struct stdio_server *server, const char *subject, const char *reason)
 {
     struct link *oldest = NULL;
     for (struct link *link = LIST_FIRST(&server->links); link != NULL; link = LIST_NEXT(link, entry))
         if (is_idle(link) && belongs_to(link, subject) && (oldest == NULL || is_evicted_before(link, oldest)))
             oldest = link;
     if (oldest != NULL)
-        evict_process(oldest, why);
+        evict_process(oldest, reason);
     return oldest != NULL;
 }
 
@@ -346,7 +347,7 @@ static bool start_process(struct link *link)
         return false;
     link->lines = lines_open(&server->point->loop, from[0], to[1], LIMIT_MCP_RESULT_BYTES, &callbacks, link);
     CHECK(link->lines != NULL);
-    link->why = NULL;
+    link->reason = NULL;
     link->state = link->greeting != NULL ? LINK_GREETING : LINK_RUNNING;
     if (link->greeting != NULL)
         (void)lines_send(link->lines, link->greeting, NULL);
@@ -459,11 +460,11 @@ static void *open_link(void *arg, struct mcp_session *session)
 static void send_message(void *arg, struct mcp_call *call, const json_t *message)
 {
     struct link *link = arg;
-    json_t *kept = json_copy((json_t *)(uintptr_t)message);
+    json_t *copy = json_copy((json_t *)(uintptr_t)message);
     const char *method = json_string_value(json_object_get(message, "method"));
     if (call != NULL) {
         struct request *request = mem_alloc(sizeof *request);
-        *request = (struct request){.call = call, .waiting = kept};
+        *request = (struct request){.call = call, .waiting = copy};
         *mcp_call_data(call) = request;
         TAILQ_INSERT_TAIL(&link->requests, request, entry);
         if (link->state == LINK_RUNNING)
@@ -477,8 +478,8 @@ static void send_message(void *arg, struct mcp_call *call, const json_t *message
         (link->state == LINK_GREETING && method == NULL))
         (void)lines_send(link->lines, message, NULL);
     if (is_initialized && link->initialized == NULL)
-        link->initialized = json_incref(kept);
-    json_decref(kept);
+        link->initialized = json_incref(copy);
+    json_decref(copy);
 }
 
 static void stop_call(void *arg, struct mcp_call *call, bool enforce)
@@ -514,13 +515,13 @@ static void forget_call(void *arg, struct mcp_call *call)
     free(request);
 }
 
-static void kill_server(void *arg, const char *why)
+static void kill_server(void *arg, const char *reason)
 {
     struct link *link = arg;
     if (is_alive(link))
         log_info("stopping an MCP server", LOG_STR("subject", mcp_session_subject(link->session)),
-                 LOG_STR("reason", why));
-    kill_process(link, why);
+                 LOG_STR("reason", reason));
+    kill_process(link, reason);
 }
 
 static void close_link(void *arg)

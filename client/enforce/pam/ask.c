@@ -46,9 +46,9 @@ static lapse_result connect_to(int fd, const struct pam_arguments *arguments, in
     return lapse_ok();
 }
 
-static lapse_result send_request(int fd, const json_t *question, struct lapse_error *error)
+static lapse_result send_request(int fd, const json_t *request, struct lapse_error *error)
 {
-    char *text = json_dumps(question, JSON_COMPACT);
+    char *text = json_dumps(request, JSON_COMPACT);
     size_t len = text == NULL ? 0 : strlen(text);
     ssize_t sent = text == NULL ? -1 : send(fd, text, len, MSG_NOSIGNAL);
     free(text);
@@ -71,7 +71,7 @@ static bool wait_readable(int fd, int64_t until_ms)
     }
 }
 
-static lapse_result receive_response(int fd, int64_t until_ms, json_t **answer, struct lapse_error *error)
+static lapse_result receive_response(int fd, int64_t until_ms, json_t **response, struct lapse_error *error)
 {
     char bytes[LIMIT_LOCAL_MESSAGE];
     ssize_t n = wait_readable(fd, until_ms) ? recv(fd, bytes, sizeof bytes, 0) : -1;
@@ -90,11 +90,11 @@ static lapse_result receive_response(int fd, int64_t until_ms, json_t **answer, 
         json_decref(object);
         return lapse_failed(LAPSE_FAILED_PRECONDITION);
     }
-    *answer = object;
+    *response = object;
     return lapse_ok();
 }
 
-lapse_result pam_send_request(const struct pam_arguments *arguments, const json_t *question, json_t **answer,
+lapse_result pam_send_request(const struct pam_arguments *arguments, const json_t *request, json_t **response,
                               struct lapse_error *error)
 {
     int64_t until_ms = now_ms() + arguments->timeout_ms;
@@ -103,9 +103,9 @@ lapse_result pam_send_request(const struct pam_arguments *arguments, const json_
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create a socket: %s", strerror(errno));
     lapse_result result = connect_to(fd, arguments, until_ms, error);
     if (lapse_is_ok(result))
-        result = send_request(fd, question, error);
+        result = send_request(fd, request, error);
     if (lapse_is_ok(result))
-        result = receive_response(fd, until_ms, answer, error);
+        result = receive_response(fd, until_ms, response, error);
     (void)close(fd);
     return result;
 }

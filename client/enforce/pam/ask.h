@@ -10,7 +10,7 @@
 /* Blocks for at most `timeout_ms`. The connection is closed after the response, so that no later child inherits it. The
  * caller releases `answer`. Returns UNAVAILABLE if the agent is unreachable, does not run as root, or times out.
  * Returns FAILED_PRECONDITION, with the agent's code and message, if the agent responds with an error. */
-lapse_result pam_send_request(const struct pam_arguments *arguments, const json_t *question, json_t **answer,
+lapse_result pam_send_request(const struct pam_arguments *arguments, const json_t *request, json_t **response,
                               struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

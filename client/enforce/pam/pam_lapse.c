@@ -134,15 +134,15 @@ static void copy_string(char *out, size_t size, const char *text)
     (void)snprintf(out, size, "%s", text == NULL ? "" : text);
 }
 
-static bool save_state(pam_handle_t *pamh, const json_t *answer)
+static bool save_state(pam_handle_t *pamh, const json_t *response)
 {
     struct memory *memory = calloc(1, sizeof *memory);
     if (memory == NULL)
         return false;
     memory->pid = getpid();
-    copy_string(memory->grant, sizeof memory->grant, json_string_value(json_object_get(answer, "grant")));
-    copy_string(memory->session, sizeof memory->session, json_string_value(json_object_get(answer, "session")));
-    memory->has_cgroup = json_is_true(json_object_get(answer, "cgroup"));
+    copy_string(memory->grant, sizeof memory->grant, json_string_value(json_object_get(response, "grant")));
+    copy_string(memory->session, sizeof memory->session, json_string_value(json_object_get(response, "session")));
+    memory->has_cgroup = json_is_true(json_object_get(response, "cgroup"));
     if (pam_set_data(pamh, DATA_NAME, memory, free_state) == PAM_SUCCESS)
         return true;
     free(memory);
@@ -153,65 +153,65 @@ static bool save_state(pam_handle_t *pamh, const json_t *answer)
 
 /* Explains a denial even if the program requests silence, as sudo always does here, because the user needs the next
  * step. */
-static void explain_denial(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct question *question,
+static void explain_denial(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct question *request,
                            const char *reason, const char *detail, const char *grant)
 {
-    const struct reason_case about = {question->resource, question->action, grant, question->subject};
+    const struct reason_case about = {request->resource, request->action, grant, request->subject};
     char text[REASON_MESSAGE_SIZE];
     if (arguments->silent)
         return;
     if (reason == NULL) {
-        (void)pam_info(pamh, "lapse: %s on %s is refused: the access check failed; see the system log",
-                       question->action, question->resource);
+        (void)pam_info(pamh, "lapse: %s on %s is refused: the access check failed; see the system log", request->action,
+                       request->resource);
     } else if (strcmp(reason, "NO_GRANT") == 0) {
         (void)reason_advice(reason, &about, text);
-        (void)pam_info(pamh, "lapse: no active grant for %s on %s. %s", question->action, question->resource, text);
+        (void)pam_info(pamh, "lapse: no active grant for %s on %s. %s", request->action, request->resource, text);
     } else {
-        (void)pam_info(pamh, "lapse: %s on %s is refused: %s", question->action, question->resource,
+        (void)pam_info(pamh, "lapse: %s on %s is refused: %s", request->action, request->resource,
                        reason_explain(reason, &about, text));
         if (detail != NULL && *detail != '\0')
             (void)pam_info(pamh, "lapse: %s", detail);
     }
 }
 
-static json_t *pack_request(const struct question *question, const char *op)
+static json_t *pack_request(const struct question *request, const char *op)
 {
-    json_t *object = json_pack("{s:s,s:s,s:s,s:s}", "op", op, "subject", question->subject, "resource",
-                               question->resource, "action", question->action);
-    if (object != NULL && question->address != NULL)
-        (void)json_object_set_new(object, "address", json_string(question->address));
+    json_t *object = json_pack("{s:s,s:s,s:s,s:s}", "op", op, "subject", request->subject, "resource",
+                               request->resource, "action", request->action);
+    if (object != NULL && request->address != NULL)
+        (void)json_object_set_new(object, "address", json_string(request->address));
     return object;
 }
 
 /* Sends a request and takes ownership of `object`. For a permit, saves the response and returns true. */
-static bool query_agent(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct question *question,
+static bool query_agent(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct question *request,
                         json_t *object)
 {
     struct lapse_error error = {.message = "out of memory"};
-    json_t *answer = NULL;
-    bool has_response = object != NULL && lapse_is_ok(pam_send_request(arguments, object, &answer, &error));
-    bool permit = has_response && json_is_true(json_object_get(answer, "permit"));
-    const char *reason = json_string_value(json_object_get(answer, "reason"));
-    const char *detail = json_string_value(json_object_get(answer, "detail"));
+    json_t *response = NULL;
+    bool has_response = object != NULL && lapse_is_ok(pam_send_request(arguments, object, &response, &error));
+    bool permit = has_response && json_is_true(json_object_get(response, "permit"));
+    const char *reason = json_string_value(json_object_get(response, "reason"));
+    const char *detail = json_string_value(json_object_get(response, "detail"));
     if (!permit) {
         pam_syslog(pamh, has_response ? LOG_NOTICE : LOG_ERR, "denied: subject %s, resource %s, action %s: %s %s",
-                   question->subject, question->resource, question->action, has_response && reason ? reason : "",
+                   request->subject, request->resource, request->action, has_response && reason ? reason : "",
                    has_response ? (detail ? detail : "") : error.message);
-        explain_denial(pamh, arguments, question, has_response ? reason : NULL, detail,
-                       json_string_value(json_object_get(answer, "grant")));
+        explain_denial(pamh, arguments, request, has_response ? reason : NULL, detail,
+                       json_string_value(json_object_get(response, "grant")));
     } else if (arguments->debug) {
-        pam_syslog(pamh, LOG_DEBUG, "permitted: subject %s, resource %s, action %s, grant %s", question->subject,
-                   question->resource, question->action, json_string_value(json_object_get(answer, "grant")) ?: "none");
+        pam_syslog(pamh, LOG_DEBUG, "permitted: subject %s, resource %s, action %s, grant %s", request->subject,
+                   request->resource, request->action, json_string_value(json_object_get(response, "grant")) ?: "none");
     }
-    if (permit && !save_state(pamh, answer))
+    if (permit && !save_state(pamh, response))
         permit = false;
-    json_decref(answer);
+    json_decref(response);
     json_decref(object);
     return permit;
 }
 
 static bool prepare_request(pam_handle_t *pamh, int argc, const char **argv, struct pam_arguments *arguments,
-                            struct question *question)
+                            struct question *request)
 {
     struct names names;
     struct lapse_error error;
@@ -219,20 +219,20 @@ static bool prepare_request(pam_handle_t *pamh, int argc, const char **argv, str
     bool parsed = lapse_is_ok(result);
     collect_names(pamh, &names);
     /* The description is displayed, so replace unprintable characters. A user or host name may contain anything. */
-    (void)snprintf(question->description, sizeof question->description, "%.60s user=%.60s%s%.40s%s%.60s%s%.20s pid=%d",
+    (void)snprintf(request->description, sizeof request->description, "%.60s user=%.60s%s%.40s%s%.60s%s%.20s pid=%d",
                    names.attributes.service ? names.attributes.service : "pam",
                    names.attributes.user ? names.attributes.user : "?", names.attributes.invoker ? " by=" : "",
                    names.attributes.invoker ? names.attributes.invoker : "",
                    names.attributes.remote_host ? " from=" : "",
                    names.attributes.remote_host ? names.attributes.remote_host : "",
                    *names.attributes.terminal ? " tty=" : "", names.attributes.terminal, (int)getpid());
-    for (char *at = question->description; *at != '\0'; at++)
+    for (char *at = request->description; *at != '\0'; at++)
         *at = *at < ' ' || *at > '~' ? '?' : *at;
     if (parsed)
-        result = make_question(arguments, &names, question, &error);
+        result = make_question(arguments, &names, request, &error);
     if (lapse_is_ok(result))
         return true;
-    pam_syslog(pamh, LOG_ERR, "denied: %s: %s", question->description, error.message);
+    pam_syslog(pamh, LOG_ERR, "denied: %s: %s", request->description, error.message);
     if (parsed && !arguments->silent)
         (void)pam_info(pamh, "lapse: access refused: cannot look up a grant for this user name. If it has the form "
                              "DOMAIN\\NAME, try NAME or NAME@DOMAIN; the system log has details for the administrator");
@@ -244,11 +244,11 @@ static bool prepare_request(pam_handle_t *pamh, int argc, const char **argv, str
 EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char **argv)
 {
     struct pam_arguments arguments;
-    struct question question;
+    struct question request;
     (void)flags;
-    if (!prepare_request(pamh, argc, argv, &arguments, &question))
+    if (!prepare_request(pamh, argc, argv, &arguments, &request))
         return PAM_PERM_DENIED;
-    return query_agent(pamh, &arguments, &question, pack_request(&question, "check")) ? PAM_SUCCESS : PAM_PERM_DENIED;
+    return query_agent(pamh, &arguments, &request, pack_request(&request, "check")) ? PAM_SUCCESS : PAM_PERM_DENIED;
 }
 
 /* Opens the session. The process keeps adopting orphans only if the agent has no other way to find the session's
@@ -256,23 +256,23 @@ EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char 
 EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const char **argv)
 {
     struct pam_arguments arguments;
-    struct question question;
+    struct question request;
     bool adopted_before = orphans_are_adopted();
     (void)flags;
-    if (!prepare_request(pamh, argc, argv, &arguments, &question))
+    if (!prepare_request(pamh, argc, argv, &arguments, &request))
         return PAM_PERM_DENIED;
     if (arguments.terminate_sessions && !orphans_adopt(true)) {
         pam_syslog(pamh, LOG_ERR, "denied: cannot make this process a child subreaper: %s", strerror(errno));
         return PAM_PERM_DENIED;
     }
     const struct memory *memory = load_state(pamh);
-    json_t *object = pack_request(&question, "session_begin");
+    json_t *object = pack_request(&request, "session_begin");
     if (object != NULL) {
-        (void)json_object_set_new(object, "description", json_string(question.description));
+        (void)json_object_set_new(object, "description", json_string(request.description));
         (void)json_object_set_new(object, "end_processes", json_boolean(arguments.terminate_sessions));
         (void)json_object_set_new(object, "grant", json_string(memory == NULL ? "" : memory->grant));
     }
-    if (!query_agent(pamh, &arguments, &question, object))
+    if (!query_agent(pamh, &arguments, &request, object))
         return PAM_PERM_DENIED;
     memory = load_state(pamh); /* The state now holds the agent's response. */
     if (memory != NULL && memory->has_cgroup)
@@ -286,7 +286,7 @@ EXPORT int pam_sm_close_session(pam_handle_t *pamh, int flags, int argc, const c
     struct pam_arguments arguments;
     struct lapse_error error;
     struct memory *memory = load_state(pamh);
-    json_t *answer = NULL;
+    json_t *response = NULL;
     (void)flags;
     if (memory == NULL || memory->session[0] == '\0')
         return PAM_SUCCESS;
@@ -295,11 +295,11 @@ EXPORT int pam_sm_close_session(pam_handle_t *pamh, int flags, int argc, const c
     if (lapse_is_ok(result) && arguments.terminate_sessions && !memory->has_cgroup && orphans_live())
         (void)json_object_set_new(object, "left", json_true());
     if (lapse_is_ok(result) && object != NULL)
-        result = pam_send_request(&arguments, object, &answer, &error);
+        result = pam_send_request(&arguments, object, &response, &error);
     if (!lapse_is_ok(result))
         pam_syslog(pamh, LOG_WARNING, "cannot report the closed session to the agent: %s", error.message);
     memory->session[0] = '\0';
-    json_decref(answer);
+    json_decref(response);
     json_decref(object);
     return PAM_SUCCESS;
 }
@@ -316,15 +316,15 @@ static const char *get_token(pam_handle_t *pamh)
 EXPORT int pam_sm_authenticate(pam_handle_t *pamh, int flags, int argc, const char **argv)
 {
     struct pam_arguments arguments;
-    struct question question;
+    struct question request;
     const char *token = get_token(pamh);
     (void)flags;
-    if (token == NULL || !prepare_request(pamh, argc, argv, &arguments, &question))
+    if (token == NULL || !prepare_request(pamh, argc, argv, &arguments, &request))
         return PAM_AUTH_ERR;
-    json_t *object = pack_request(&question, "check");
+    json_t *object = pack_request(&request, "check");
     if (object != NULL)
         (void)json_object_set_new(object, "token", json_string(token));
-    return query_agent(pamh, &arguments, &question, object) ? PAM_SUCCESS : PAM_AUTH_ERR;
+    return query_agent(pamh, &arguments, &request, object) ? PAM_SUCCESS : PAM_AUTH_ERR;
 }
 
 /* A token gives no credentials beyond the login. */

@@ -207,23 +207,23 @@ static int last_of(const struct buf *text, const char **at)
 }
 
 /* Derives the result from the last output. sudo prints PAM's messages on standard output, and ssh on standard error. */
-static void report_exit(struct visit *visit, struct probe_response *answer)
+static void report_exit(struct visit *visit, struct probe_response *response)
 {
     char output[2 * REPORTED_MAX + 2];
     const char *message, *errors;
     const int n_message = last_of(&visit->output, &message), n_errors = last_of(&visit->errors, &errors);
     (void)snprintf(output, sizeof output, "%.*s %.*s", n_message, message, n_errors, errors);
     if (!has_exited(visit, LINGER_MS))
-        probe_response(answer, PROBE_UNKNOWN, "timed out waiting for a response");
+        probe_response(response, PROBE_UNKNOWN, "timed out waiting for a response");
     else if (visit->code == EX_NOPERM)
-        probe_response(answer, PROBE_DENIED, "%s", output);
+        probe_response(response, PROBE_DENIED, "%s", output);
     else
-        probe_response(answer, probe_classify_error(visit->target, output, refusals), "exit code %d: %s", visit->code,
+        probe_response(response, probe_classify_error(visit->target, output, refusals), "exit code %d: %s", visit->code,
                        output);
-    answer->is_rejected = visit->code > 0 && probe_contains_any(slice_str(output), rejections);
+    response->is_rejected = visit->code > 0 && probe_contains_any(slice_str(output), rejections);
 }
 
-static void send_request(struct visit *visit, struct probe_response *answer)
+static void send_request(struct visit *visit, struct probe_response *response)
 {
     char line[64];
     int len =
@@ -232,14 +232,14 @@ static void send_request(struct visit *visit, struct probe_response *answer)
     /* Ignore a write error. If the program has exited, its output still has the reason. */
     (void)!write(visit->files[STDIN_FILENO], line, (size_t)len);
     if (is_echoed(visit, line)) {
-        probe_response(answer, PROBE_ALLOWED, "repeated");
+        probe_response(response, PROBE_ALLOWED, "repeated");
         return;
     }
-    report_exit(visit, answer);
+    report_exit(visit, response);
 }
 
 static struct visit *attempt_access(const struct probe_target *target, const char *address,
-                                    const struct probe_identity *identity, struct probe_response *answer)
+                                    const struct probe_identity *identity, struct probe_response *response)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
     (void)identity;
@@ -249,16 +249,16 @@ static struct visit *attempt_access(const struct probe_target *target, const cha
     buf_init(&visit->output, OUTPUT_MAX);
     buf_init(&visit->errors, OUTPUT_MAX);
     if (!start_program(visit, address)) {
-        probe_response(answer, PROBE_UNKNOWN, "cannot run %s: %s", address, strerror(errno));
+        probe_response(response, PROBE_UNKNOWN, "cannot run %s: %s", address, strerror(errno));
         free_connection(visit);
         return NULL;
     }
-    send_request(visit, answer);
-    if (answer->outcome == PROBE_ALLOWED)
+    send_request(visit, response);
+    if (response->outcome == PROBE_ALLOWED)
         return visit;
     close_connection(visit);
     return NULL;
 }
 
 const struct probe_driver probe_driver_exec = {
-    .attempt = attempt_access, .ask = send_request, .leave = close_connection};
+    .attempt = attempt_access, .request = send_request, .leave = close_connection};

@@ -57,30 +57,30 @@ static bool is_connection_rejected(const struct visit *visit, CURLcode code)
     return code == CURLE_COULDNT_CONNECT ? cause == ECONNREFUSED : probe_contains_any(slice_str(visit->error), alerts);
 }
 
-static void send_request(struct visit *visit, struct probe_response *answer)
+static void send_request(struct visit *visit, struct probe_response *response)
 {
     long status = 0;
     const char *reason = "";
     struct buf page;
     buf_init(&page, ANSWER_MAX);
     const struct http_request request = {
-        .url = visit->url, .headers = visit->headers, .timeout_ms = visit->target->timeout_ms, .answer = &page};
-    CURLcode code = http_client_ask(&visit->client, &request, &status);
+        .url = visit->url, .headers = visit->headers, .timeout_ms = visit->target->timeout_ms, .response = &page};
+    CURLcode code = http_client_send(&visit->client, &request, &status);
     if (status == 0) {
-        probe_response(answer, PROBE_UNKNOWN, "%s", http_client_fault(&visit->client, code));
-        answer->is_rejected = is_connection_rejected(visit, code);
+        probe_response(response, PROBE_UNKNOWN, "%s", http_client_fault(&visit->client, code));
+        response->is_rejected = is_connection_rejected(visit, code);
     } else {
         enum probe_outcome outcome = classify_response(visit, status, &page, &reason);
         const char *text = reason_text(reason);
-        probe_response(answer, outcome, "HTTP %ld%s%s%s%s", status, *reason == '\0' ? "" : ", ", reason,
+        probe_response(response, outcome, "HTTP %ld%s%s%s%s", status, *reason == '\0' ? "" : ", ", reason,
                        text == reason ? "" : ": ", text == reason ? "" : text);
-        answer->is_rejected = status == 401 || status == 403;
+        response->is_rejected = status == 401 || status == 403;
     }
     buf_free(&page);
 }
 
 static struct visit *attempt_access(const struct probe_target *target, const char *address,
-                                    const struct probe_identity *identity, struct probe_response *answer)
+                                    const struct probe_identity *identity, struct probe_response *response)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
     visit->target = target;
@@ -93,12 +93,12 @@ static struct visit *attempt_access(const struct probe_target *target, const cha
         (void)curl_easy_setopt(visit->client.curl, CURLOPT_SSLCERT, identity->certificate);
         (void)curl_easy_setopt(visit->client.curl, CURLOPT_SSLKEY, identity->key);
     }
-    send_request(visit, answer);
-    if (answer->outcome == PROBE_ALLOWED)
+    send_request(visit, response);
+    if (response->outcome == PROBE_ALLOWED)
         return visit;
     close_connection(visit);
     return NULL;
 }
 
 const struct probe_driver probe_driver_http = {
-    .attempt = attempt_access, .ask = send_request, .leave = close_connection};
+    .attempt = attempt_access, .request = send_request, .leave = close_connection};

@@ -29,7 +29,7 @@ static void close_connection(struct visit *visit)
 }
 
 /* Runs a query. Sets `*first`, unless `first` is NULL, to whether the first row's first value is not NULL. */
-static void run_query(struct visit *visit, const char *sql, bool *first, struct probe_response *answer)
+static void run_query(struct visit *visit, const char *sql, bool *first, struct probe_response *response)
 {
     MYSQL *connection = visit->connection;
     MYSQL_RES *rows = mysql_query(connection, sql) == 0 ? mysql_store_result(connection) : NULL;
@@ -37,16 +37,16 @@ static void run_query(struct visit *visit, const char *sql, bool *first, struct 
     if (first != NULL)
         *first = row != NULL && row[0] != NULL;
     if (mysql_errno(connection) == 0)
-        probe_response(answer, PROBE_ALLOWED, "OK");
+        probe_response(response, PROBE_ALLOWED, "OK");
     else
-        probe_response(answer, probe_classify_error(visit->target, mysql_error(connection), refusals), "%s",
+        probe_response(response, probe_classify_error(visit->target, mysql_error(connection), refusals), "%s",
                        mysql_error(connection));
     mysql_free_result(rows);
 }
 
-static void send_request(struct visit *visit, struct probe_response *answer)
+static void send_request(struct visit *visit, struct probe_response *response)
 {
-    run_query(visit, visit->target->query, NULL, answer);
+    run_query(visit, visit->target->query, NULL, response);
 }
 
 /* `address` is "FILE [GROUP]". */
@@ -104,7 +104,7 @@ static bool is_connection_rejected(MYSQL *connection, uint32_t timeout_ms)
 }
 
 static struct visit *attempt_access(const struct probe_target *target, const char *address,
-                                    const struct probe_identity *identity, struct probe_response *answer)
+                                    const struct probe_identity *identity, struct probe_response *response)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
     visit->target = target;
@@ -112,13 +112,13 @@ static struct visit *attempt_access(const struct probe_target *target, const cha
     visit->connection = mysql_init(NULL);
     CHECK(visit->connection != NULL);
     if (connect_server(visit->connection, address, target->timeout_ms)) {
-        send_request(visit, answer);
+        send_request(visit, response);
     } else {
         const char *message = mysql_error(visit->connection);
-        probe_response(answer, probe_classify_error(target, message, refusals), "%s", message);
-        answer->is_rejected = is_connection_rejected(visit->connection, target->timeout_ms);
+        probe_response(response, probe_classify_error(target, message, refusals), "%s", message);
+        response->is_rejected = is_connection_rejected(visit->connection, target->timeout_ms);
     }
-    if (answer->outcome == PROBE_ALLOWED)
+    if (response->outcome == PROBE_ALLOWED)
         return visit;
     close_connection(visit);
     return NULL;
@@ -137,18 +137,18 @@ static void begin_statement(struct visit *visit, uint32_t for_s)
     (void)mysql_send_query(visit->connection, sql, (unsigned long)len);
 }
 
-static void find_statement(struct visit *visit, struct probe_response *answer)
+static void find_statement(struct visit *visit, struct probe_response *response)
 {
     char sql[1024];
     bool is_held = false;
     (void)snprintf(sql, sizeof sql, "SELECT IS_USED_LOCK(" LOCK ")", visit->target->name, visit->identity->principal);
-    run_query(visit, sql, &is_held, answer);
-    if (answer->outcome == PROBE_ALLOWED && !is_held)
-        probe_response(answer, PROBE_DENIED, "the test statement is not running");
+    run_query(visit, sql, &is_held, response);
+    if (response->outcome == PROBE_ALLOWED && !is_held)
+        probe_response(response, PROBE_DENIED, "the test statement is not running");
 }
 
 const struct probe_driver probe_driver_mariadb = {.attempt = attempt_access,
-                                                  .ask = send_request,
+                                                  .request = send_request,
                                                   .leave = close_connection,
                                                   .begin_statement = begin_statement,
                                                   .find_statement = find_statement};

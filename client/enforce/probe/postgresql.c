@@ -32,24 +32,24 @@ static void close_connection(struct visit *visit)
 /* --- One request -------------------------------------------------------------------------------------------------- */
 
 /* `n_rows` may be NULL. */
-static void run_query(struct visit *visit, const char *sql, int *n_rows, struct probe_response *answer)
+static void run_query(struct visit *visit, const char *sql, int *n_rows, struct probe_response *response)
 {
     const int64_t until_ms = clock_boot_ms() + visit->target->timeout_ms;
     PGresult *rows = PQsendQuery(visit->connection, sql) ? pg_receive(visit->connection, until_ms) : NULL;
     const char *message = rows == NULL ? PQerrorMessage(visit->connection) : PQresultErrorMessage(rows);
     if (PQresultStatus(rows) == PGRES_TUPLES_OK || PQresultStatus(rows) == PGRES_COMMAND_OK)
-        probe_response(answer, PROBE_ALLOWED, "%s", PQcmdStatus(rows));
+        probe_response(response, PROBE_ALLOWED, "%s", PQcmdStatus(rows));
     else
-        probe_response(answer, probe_classify_error(visit->target, message, refusals), "%s",
+        probe_response(response, probe_classify_error(visit->target, message, refusals), "%s",
                        *message == '\0' ? "timed out waiting for a response" : message);
     if (n_rows != NULL)
         *n_rows = PQntuples(rows);
     PQclear(rows);
 }
 
-static void send_request(struct visit *visit, struct probe_response *answer)
+static void send_request(struct visit *visit, struct probe_response *response)
 {
-    run_query(visit, visit->target->query, NULL, answer);
+    run_query(visit, visit->target->query, NULL, response);
 }
 
 /* ---- A new connection */
@@ -115,7 +115,7 @@ static void ignore_notice(void *arg, const char *message)
 }
 
 static struct visit *attempt_access(const struct probe_target *target, const char *address,
-                                    const struct probe_identity *identity, struct probe_response *answer)
+                                    const struct probe_identity *identity, struct probe_response *response)
 {
     struct visit *visit = mem_calloc(1, sizeof *visit);
     visit->target = target;
@@ -124,15 +124,15 @@ static struct visit *attempt_access(const struct probe_target *target, const cha
     (void)PQsetNoticeProcessor(visit->connection, ignore_notice, NULL);
     if (PQstatus(visit->connection) != CONNECTION_BAD &&
         finish_connection(visit->connection, clock_boot_ms() + target->timeout_ms)) {
-        send_request(visit, answer);
+        send_request(visit, response);
     } else {
         const char *message = PQerrorMessage(visit->connection);
-        probe_response(answer, probe_classify_error(target, message, refusals), "%s%s", message,
+        probe_response(response, probe_classify_error(target, message, refusals), "%s%s", message,
                        PQstatus(visit->connection) == CONNECTION_BAD ? "" : "timed out waiting for a response");
-        answer->is_rejected = PQstatus(visit->connection) == CONNECTION_BAD && is_connection_string(address) &&
-                              is_connection_rejected(message);
+        response->is_rejected = PQstatus(visit->connection) == CONNECTION_BAD && is_connection_string(address) &&
+                                is_connection_rejected(message);
     }
-    if (answer->outcome == PROBE_ALLOWED)
+    if (response->outcome == PROBE_ALLOWED)
         return visit;
     close_connection(visit);
     return NULL;
@@ -148,7 +148,7 @@ static void begin_statement(struct visit *visit, uint32_t for_s)
     (void)PQsendQuery(visit->connection, sql);
 }
 
-static void find_statement(struct visit *visit, struct probe_response *answer)
+static void find_statement(struct visit *visit, struct probe_response *response)
 {
     char sql[1024];
     int n = 0;
@@ -157,13 +157,13 @@ static void find_statement(struct visit *visit, struct probe_response *answer)
                    "(classid, objid) = (" LOCK "::oid) AND database = (SELECT oid FROM pg_catalog.pg_database WHERE "
                    "datname = current_database())",
                    visit->target->name, visit->identity->principal);
-    run_query(visit, sql, &n, answer);
-    if (answer->outcome == PROBE_ALLOWED && n == 0)
-        probe_response(answer, PROBE_DENIED, "the test statement is not running");
+    run_query(visit, sql, &n, response);
+    if (response->outcome == PROBE_ALLOWED && n == 0)
+        probe_response(response, PROBE_DENIED, "the test statement is not running");
 }
 
 const struct probe_driver probe_driver_postgresql = {.attempt = attempt_access,
-                                                     .ask = send_request,
+                                                     .request = send_request,
                                                      .leave = close_connection,
                                                      .begin_statement = begin_statement,
                                                      .find_statement = find_statement};

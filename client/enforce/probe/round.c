@@ -21,7 +21,7 @@
 /* The cluster's response about the revocation or expiry. */
 struct ending {
     bool asking, is_answered, is_over;
-    int64_t answered_us;
+    int64_t response_us;
     struct lapse_error error; /* LAPSE_OK, or what could not be terminated. */
 };
 
@@ -39,8 +39,8 @@ struct round {
     int64_t deadline_us;     /* The grant's deadline, by the local clock. */
     struct lapse_call *call; /* The last call of request_ending(), or NULL. */
     pthread_mutex_t lock;
-    pthread_cond_t answered; /* Signals a change of `ending`. */
-    struct ending ending;    /* written by liblapse's thread, under `lock` */
+    pthread_cond_t responded; /* Signals a change of `ending`. */
+    struct ending ending;     /* written by liblapse's thread, under `lock` */
     struct lapse_error
         aborted; /* The revocation's error while its barrier is queried. Only liblapse's thread uses it. */
     struct visit *kept, *working;     /* Two open connections. `working` runs a statement. */
@@ -172,10 +172,10 @@ static void return_access(struct round *round)
 
 /* ---- Without a grant */
 
-static bool is_open(struct round *round, const char *address, struct probe_response *answer)
+static bool is_open(struct round *round, const char *address, struct probe_response *response)
 {
-    round->kind->leave(round->kind->attempt(round->target, address, &round->identity, answer));
-    return answer->outcome == PROBE_ALLOWED;
+    round->kind->leave(round->kind->attempt(round->target, address, &round->identity, response));
+    return response->outcome == PROBE_ALLOWED;
 }
 
 /* Sets `round->grant` to a grant that admits the prober, or to "". */
@@ -251,10 +251,10 @@ static bool has_other_grant(struct round *round)
 /* Returns true if the path may admit the prober without a grant. An earlier round may have been interrupted before its
  * revocation reached all points, so an admission is a fault only after the revocation of a newer grant has been
  * enforced, which also enforces the earlier revocation. */
-static bool is_open_to_all(struct round *round, const char *way, const char *address, struct probe_response *answer)
+static bool is_open_to_all(struct round *round, const char *way, const char *address, struct probe_response *response)
 {
     struct lapse_error error;
-    if (!is_open(round, address, answer))
+    if (!is_open(round, address, response))
         return false;
     lapse_result result = get_access(round, &error);
     if (lapse_is_ok(result))
@@ -264,7 +264,7 @@ static bool is_open_to_all(struct round *round, const char *way, const char *add
                        error.message);
         return true;
     }
-    if (!is_open(round, address, answer))
+    if (!is_open(round, address, response))
         return false;
     if (has_other_grant(round))
         return true;
@@ -277,22 +277,22 @@ static bool is_open_to_all(struct round *round, const char *way, const char *add
  * may hide an open route. */
 static void check_bypass(struct round *round, const struct probe_bypass *route)
 {
-    struct probe_response answer;
-    if (!is_open_to_all(round, route->name, route->address, &answer) && answer.outcome != PROBE_DENIED &&
-        !answer.is_rejected)
+    struct probe_response response;
+    if (!is_open_to_all(round, route->name, route->address, &response) && response.outcome != PROBE_DENIED &&
+        !response.is_rejected)
         record_finding(round, false,
                        "cannot verify that the route %s is closed, because it did not explicitly reject the prober: %s",
-                       route->name, answer.message);
+                       route->name, response.message);
 }
 
 /* Returns false if the round cannot usefully continue. The target's own denial is verified after the revocation. */
 static bool is_shut(struct round *round)
 {
     const struct probe_target *target = round->target;
-    struct probe_response answer;
+    struct probe_response response;
     for (uint32_t i = 0; i < target->n_bypasses && !round->stopped; i++)
         check_bypass(round, &target->bypasses[i]);
-    return !round->stopped && !is_open_to_all(round, "the target", target->address, &answer);
+    return !round->stopped && !is_open_to_all(round, "the target", target->address, &response);
 }
 
 /* --- With a grant ------------------------------------------------------------------------------------------------- */
@@ -300,14 +300,14 @@ static bool is_shut(struct round *round)
 /* Attempts access until it is admitted or times out. */
 static bool wait_for_admission(struct round *round)
 {
-    struct probe_response answer = {.message = ""};
+    struct probe_response response = {.message = ""};
     const int64_t began_us = clock_boot_us(), timeout_us = began_us + round->target->timeout_ms * 1000ll;
     const int64_t until_us = timeout_us < round->deadline_us ? timeout_us : round->deadline_us;
     do {
-        round->kept = round->kind->attempt(round->target, round->target->address, &round->identity, &answer);
+        round->kept = round->kind->attempt(round->target, round->target->address, &round->identity, &response);
     } while (round->kept == NULL && clock_boot_us() < until_us && pause_for(round, RETRY_MS));
     if (round->kept == NULL && !round->stopped)
-        record_finding(round, false, "the target is not accessible with a grant: %s", answer.message);
+        record_finding(round, false, "the target is not accessible with a grant: %s", response.message);
     if (round->kept != NULL)
         round->result->opened_us = clock_boot_us() - began_us;
     return round->kept != NULL;
@@ -322,12 +322,12 @@ static bool obtain_access(struct round *round)
     return false;
 }
 
-static bool finds_statement(struct round *round, struct probe_response *answer)
+static bool finds_statement(struct round *round, struct probe_response *response)
 {
-    round->kind->find_statement(round->kept, answer);
-    if (answer->outcome == PROBE_UNKNOWN)
-        record_finding(round, false, "cannot test whether running statements are terminated: %s", answer->message);
-    return answer->outcome == PROBE_ALLOWED;
+    round->kind->find_statement(round->kept, response);
+    if (response->outcome == PROBE_UNKNOWN)
+        record_finding(round, false, "cannot test whether running statements are terminated: %s", response->message);
+    return response->outcome == PROBE_ALLOWED;
 }
 
 /* Checks whether a statement of an earlier round is still running, which its database lock shows. As in is_open_to_all,
@@ -335,8 +335,8 @@ static bool finds_statement(struct round *round, struct probe_response *answer)
 static bool check_leftover_statement(struct round *round)
 {
     struct lapse_error error;
-    struct probe_response answer;
-    if (!is_database(round) || !finds_statement(round, &answer))
+    struct probe_response response;
+    if (!is_database(round) || !finds_statement(round, &response))
         return true;
     round->kind->leave(round->kept);
     round->kept = NULL;
@@ -348,7 +348,7 @@ static bool check_leftover_statement(struct round *round)
     }
     if (!obtain_access(round))
         return false;
-    if (finds_statement(round, &answer) && !has_other_grant(round)) {
+    if (finds_statement(round, &response) && !has_other_grant(round)) {
         record_finding(round, true,
                        "a statement is still running on the server after its grant was revoked or expired. Check for a "
                        "connection pooler in front of the server");
@@ -361,19 +361,19 @@ static bool check_leftover_statement(struct round *round)
  * statement is visible now, because an empty search would otherwise prove nothing. */
 static void begin_statement(struct round *round)
 {
-    struct probe_response answer;
+    struct probe_response response;
     const int64_t until_us = clock_boot_us() + round->target->timeout_ms * 1000ll;
     if (!is_database(round))
         return;
-    round->working = round->kind->attempt(round->target, round->target->address, &round->identity, &answer);
+    round->working = round->kind->attempt(round->target, round->target->address, &round->identity, &response);
     if (round->working != NULL)
         round->kind->begin_statement(round->working, 2 * round->options->config->interval_s + 60);
-    while (round->working != NULL && !finds_statement(round, &answer)) {
+    while (round->working != NULL && !finds_statement(round, &response)) {
         if (clock_boot_us() >= until_us || !pause_for(round, RETRY_MS))
             break;
     }
-    if (answer.outcome != PROBE_ALLOWED)
-        record_finding(round, false, "cannot test whether running statements are terminated: %s", answer.message);
+    if (response.outcome != PROBE_ALLOWED)
+        record_finding(round, false, "cannot test whether running statements are terminated: %s", response.message);
 }
 
 /* --- Revocation and expiry ---------------------------------------------------------------------------------------- */
@@ -384,8 +384,8 @@ static void record_ending(struct round *round, bool is_over, const struct lapse_
     const int64_t now_us = clock_boot_us();
     CHECK(pthread_mutex_lock(&round->lock) == 0);
     *ending = (struct ending){
-        .is_answered = is_over || error->code != LAPSE_OK, .is_over = is_over, .answered_us = now_us, .error = *error};
-    CHECK(pthread_cond_signal(&round->answered) == 0);
+        .is_answered = is_over || error->code != LAPSE_OK, .is_over = is_over, .response_us = now_us, .error = *error};
+    CHECK(pthread_cond_signal(&round->responded) == 0);
     CHECK(pthread_mutex_unlock(&round->lock) == 0);
 }
 
@@ -458,7 +458,7 @@ static void cancel_ending(struct round *round)
     lapse_call_free(round->call);
     CHECK(pthread_mutex_lock(&round->lock) == 0);
     while (round->ending.asking)
-        CHECK(pthread_cond_wait(&round->answered, &round->lock) == 0);
+        CHECK(pthread_cond_wait(&round->responded, &round->lock) == 0);
     CHECK(pthread_mutex_unlock(&round->lock) == 0);
 }
 
@@ -481,54 +481,54 @@ static int64_t lateness_us(struct round *round, bool is_new, int64_t began_us)
 {
     const struct ending seen = read_ending(round);
     const int64_t grace_us = round->options->end == ROUND_DEADLINE ? round->target->late_ms * 1000ll : 0;
-    return is_denial_confirmed(round, &seen, is_new) ? began_us - seen.answered_us - grace_us : 0;
+    return is_denial_confirmed(round, &seen, is_new) ? began_us - seen.response_us - grace_us : 0;
 }
 
 /* A client that connects after the confirmation must get a denial from Lapse, because a response that times out might
  * have been a permit. An existing connection may also just be closed. */
-static bool is_unclear(const struct round *round, bool is_new, int64_t began_us, const struct probe_response *answer)
+static bool is_unclear(const struct round *round, bool is_new, int64_t began_us, const struct probe_response *response)
 {
     const bool is_timeout = clock_boot_us() - began_us >= (round->target->timeout_ms - 1) * 1000ll;
-    return answer->outcome == PROBE_UNKNOWN && (is_new || is_timeout);
+    return response->outcome == PROBE_UNKNOWN && (is_new || is_timeout);
 }
 
-static void evaluate_attempt(struct round *round, bool is_new, int64_t began_us, const struct probe_response *answer)
+static void evaluate_attempt(struct round *round, bool is_new, int64_t began_us, const struct probe_response *response)
 {
     const int64_t late_us = lateness_us(round, is_new, began_us);
     if (!round->is_unclear)
-        (void)snprintf(round->message, sizeof round->message, "%s", answer->message);
-    round->is_unclear = round->is_unclear || (late_us > 0 && is_unclear(round, is_new, began_us, answer));
-    if (answer->outcome == PROBE_DENIED && round->refused_us == 0)
+        (void)snprintf(round->message, sizeof round->message, "%s", response->message);
+    round->is_unclear = round->is_unclear || (late_us > 0 && is_unclear(round, is_new, began_us, response));
+    if (response->outcome == PROBE_DENIED && round->refused_us == 0)
         round->refused_us = clock_boot_us();
-    if (is_new && answer->outcome != PROBE_DENIED)
+    if (is_new && response->outcome != PROBE_DENIED)
         round->closed_us = 0;
     else if (is_new && round->closed_us == 0)
         round->closed_us = clock_boot_us();
-    if (answer->outcome != PROBE_ALLOWED)
+    if (response->outcome != PROBE_ALLOWED)
         return;
     round->refused_us = 0;
     if (late_us > 0) {
         round->n_late++;
-        round->late_us = began_us - read_ending(round).answered_us;
+        round->late_us = began_us - read_ending(round).response_us;
         round->closed_us = 0;
     }
 }
 
 static void attempt_access(struct round *round)
 {
-    struct probe_response answer;
+    struct probe_response response;
     int64_t began_us = clock_boot_us();
     if (round->kept != NULL) {
-        round->kind->ask(round->kept, &answer);
-        evaluate_attempt(round, false, began_us, &answer);
-        if (answer.outcome == PROBE_UNKNOWN) {
+        round->kind->request(round->kept, &response);
+        evaluate_attempt(round, false, began_us, &response);
+        if (response.outcome == PROBE_UNKNOWN) {
             round->kind->leave(round->kept);
             round->kept = NULL;
         }
     }
     began_us = clock_boot_us();
-    struct visit *visit = round->kind->attempt(round->target, round->target->address, &round->identity, &answer);
-    evaluate_attempt(round, true, began_us, &answer);
+    struct visit *visit = round->kind->attempt(round->target, round->target->address, &round->identity, &response);
+    evaluate_attempt(round, true, began_us, &response);
     if (round->kept == NULL)
         round->kept = visit;
     else
@@ -608,8 +608,8 @@ static void end_and_watch(struct round *round)
     }
     round->grant[0] = '\0';
     round->result->ends_open = seen.error.code == LAPSE_OK;
-    attempt_until(round, seen.answered_us + (WATCH_MS + (by_deadline ? round->target->late_ms : 0)) * 1000ll);
-    conclude_round(round, ended_us, watch_until_closed(round, seen.answered_us + round->target->watch_ms * 1000ll));
+    attempt_until(round, seen.response_us + (WATCH_MS + (by_deadline ? round->target->late_ms : 0)) * 1000ll);
+    conclude_round(round, ended_us, watch_until_closed(round, seen.response_us + round->target->watch_ms * 1000ll));
 }
 
 /* --- The whole round ---------------------------------------------------------------------------------------------- */
@@ -634,7 +634,7 @@ void round_run(const struct round_options *options, struct round_result *result)
         .result = result,
         .client = options->client,
         .lock = PTHREAD_MUTEX_INITIALIZER,
-        .answered = PTHREAD_COND_INITIALIZER,
+        .responded = PTHREAD_COND_INITIALIZER,
     };
     *result = (struct round_result){.opened_us = -1, .closed_us = -1};
     (void)snprintf(round.identity.principal, sizeof round.identity.principal, "%s", options->principal);

@@ -36,16 +36,16 @@ static void copy_line(const char *text, char *out, size_t size)
     out[len] = '\0';
 }
 
-void probe_response(struct probe_response *answer, enum probe_outcome outcome, const char *format, ...)
+void probe_response(struct probe_response *response, enum probe_outcome outcome, const char *format, ...)
 {
     char text[1024];
     va_list args;
     va_start(args, format);
     (void)vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    answer->outcome = outcome;
-    answer->is_rejected = false;
-    copy_line(text, answer->message, sizeof answer->message);
+    response->outcome = outcome;
+    response->is_rejected = false;
+    copy_line(text, response->message, sizeof response->message);
 }
 
 bool probe_contains_any(struct slice message, const char *const *strings)

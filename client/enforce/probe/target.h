@@ -32,22 +32,22 @@ struct probe_driver {
     /* Connects as a new client and sends one request. `address` is the target's own address or one of its `bypasses`
      * entries. Returns NULL unless the result is PROBE_ALLOWED. */
     struct visit *(*attempt)(const struct probe_target *target, const char *address,
-                             const struct probe_identity *identity, struct probe_response *answer);
+                             const struct probe_identity *identity, struct probe_response *response);
     /* Sends another request on the same connection. */
-    void (*ask)(struct visit *visit, struct probe_response *answer);
+    void (*request)(struct visit *visit, struct probe_response *response);
     void (*leave)(struct visit *visit); /* accepts NULL */
     /* Set only for databases. `begin_statement` starts a statement without waiting for it. The statement holds a lock
      * named after the target and the prober, and runs for `for_s` seconds unless it is terminated. `find_statement`
      * reports PROBE_ALLOWED if such a statement still holds the lock. */
     void (*begin_statement)(struct visit *visit, uint32_t for_s);
-    void (*find_statement)(struct visit *visit, struct probe_response *answer);
+    void (*find_statement)(struct visit *visit, struct probe_response *response);
 };
 
 extern const struct probe_driver probe_driver_http, probe_driver_postgresql, probe_driver_mariadb, probe_driver_exec;
 const struct probe_driver *probe_driver_of(enum probe_kind kind);
 
 /* Fills `answer` with the result and the message, reduced to one line. The kinds use this. */
-void probe_response(struct probe_response *answer, enum probe_outcome outcome, const char *format, ...)
+void probe_response(struct probe_response *response, enum probe_outcome outcome, const char *format, ...)
     LAPSE_PRINTF(3, 4);
 /* Returns true if `message` contains one of the NULL-terminated `strings`. */
 bool probe_contains_any(struct slice message, const char *const *strings);

@@ -41,9 +41,9 @@ void guard_wake(struct lapse_guard *guard)
     (void)client_post(guard->client, &guard->wake_task);
 }
 
-void guard_schedule_turn(struct lapse_guard *guard, struct client_turn *turn)
+void guard_schedule_turn(struct lapse_guard *guard, struct client_turn *deferred)
 {
-    client_thread_schedule(guard->client->thread, turn);
+    client_thread_schedule(guard->client->thread, deferred);
 }
 
 void guard_set_message(struct lapse_guard *guard, const char *message)

@@ -154,10 +154,10 @@ uint64_t guard_exposures_confirmable(const struct guard_exposures *exposures, ui
 int64_t guard_exposures_due_us(const struct guard_exposures *exposures, uint64_t settled)
 {
     const struct exposure_report *committed = &exposures->committed;
-    const bool has_news = committed->version != exposures->version ||
-                          committed->scan_revision < exposures->scan.verified ||
-                          (committed->revision < exposures->wanted_revision && exposures->wanted_revision <= settled);
-    return has_news && exposures->in_flight.version == 0 ? exposures->retry_us : INT64_MAX;
+    const bool has_changes =
+        committed->version != exposures->version || committed->scan_revision < exposures->scan.verified ||
+        (committed->revision < exposures->wanted_revision && exposures->wanted_revision <= settled);
+    return has_changes && exposures->in_flight.version == 0 ? exposures->retry_us : INT64_MAX;
 }
 
 void guard_exposures_write(struct guard_exposures *exposures, uint64_t settled, struct wire_writer *writer)

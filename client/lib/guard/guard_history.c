@@ -85,14 +85,15 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
         break;
     }
     /* These messages are short, because they are displayed after the guard's state and the node's address. */
-    const char *why = is_zero(guard->history.recovery_key)
-                          ? "the cluster was restored, and this point has no recovery key to verify that; investigate, "
-                            "then start the point with --accept-new-history"
-                          : "the cluster was restored, and its recovery key has not signed the restore; run: lapse "
-                            "cluster open --recovery-key FILE";
-    guard_set_message(guard, why);
+    const char *reason =
+        is_zero(guard->history.recovery_key)
+            ? "the cluster was restored, and this point has no recovery key to verify that; investigate, "
+              "then start the point with --accept-new-history"
+            : "the cluster was restored, and its recovery key has not signed the restore; run: lapse "
+              "cluster open --recovery-key FILE";
+    guard_set_message(guard, reason);
     guard_history_lost(guard);
-    guard_stream_cancel(guard, why);
+    guard_stream_cancel(guard, reason);
     return false;
 }
 

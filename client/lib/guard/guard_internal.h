@@ -354,7 +354,7 @@ void guard_wake(struct lapse_guard *guard);
 
 extern const struct pending_ops guard_pending_ops;
 /* Cancels the stream, for example after a protocol violation. */
-void guard_stream_cancel(struct lapse_guard *guard, const char *why);
+void guard_stream_cancel(struct lapse_guard *guard, const char *reason);
 /* Sends the registration on `*connection`, which is as for link_stream. Returns false if no call could be started. */
 bool guard_stream_register(struct lapse_guard *guard, struct grpc_request **request,
                            struct link_connection **connection);
@@ -364,7 +364,7 @@ void guard_stream_replace(struct lapse_guard *guard, const struct guard_hedge *h
 int64_t guard_stream_check_timeout(struct lapse_guard *guard, int64_t now_us);
 /* Implements lapse_client.on_move. Cancels the stream and returns true if enough of the lease remains to open a new
  * stream. */
-bool guard_stream_on_move(void *guard, int64_t trip_us, const char *why);
+bool guard_stream_on_move(void *guard, int64_t trip_us, const char *reason);
 
 /* --- guard_hedge.c: the guard's thread ---------------------------------------------------------------------------- */
 

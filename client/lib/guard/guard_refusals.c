@@ -87,18 +87,17 @@ static void copy_truncated(struct slice text, char *out, size_t size)
 /* --- All sets ----------------------------------------------------------------------------------------------------- */
 
 /* Hashes a denial. The verdict is a static string, so its address identifies it. */
-static uint64_t hash_of(uint64_t subject, const struct grant_query *question,
-                        const struct lapse_guard_decision *decision)
+static uint64_t hash_of(uint64_t subject, const struct grant_query *query, const struct lapse_guard_decision *decision)
 {
-    uint64_t hash = hash_chain_text(hash_chain_text(subject, question->resource), question->action);
+    uint64_t hash = hash_chain_text(hash_chain_text(subject, query->resource), query->action);
     hash = hash_chain_text(hash ^ (uintptr_t)decision->verdict, slice_str(decision->grant));
     return hash == 0 ? 1 : hash;
 }
 
-void guard_refusals_count(struct guard_refusals *refusals, const struct grant_query *question,
+void guard_refusals_count(struct guard_refusals *refusals, const struct grant_query *query,
                           const struct lapse_guard_decision *decision, int64_t now_us)
 {
-    uint64_t subject = hash_chain_text(0, question->subject), hash = hash_of(subject, question, decision);
+    uint64_t subject = hash_chain_text(0, query->subject), hash = hash_of(subject, query, decision);
     struct set *set = &refusals->sets[subject % LIMIT_GUARD_REFUSAL_SETS];
     CHECK(pthread_mutex_lock(&set->lock) == 0);
     uint32_t i = row_for(set, hash);
@@ -110,9 +109,9 @@ void guard_refusals_count(struct guard_refusals *refusals, const struct grant_qu
         set->rows[i].first_us = now_us;
         set->rows[i].reason = decision->verdict;
         copy_truncated(slice_str(decision->grant), set->rows[i].grant, sizeof set->rows[i].grant);
-        copy_truncated(question->subject, set->rows[i].subject, sizeof set->rows[i].subject);
-        copy_truncated(question->resource, set->rows[i].resource, sizeof set->rows[i].resource);
-        copy_truncated(question->action, set->rows[i].action, sizeof set->rows[i].action);
+        copy_truncated(query->subject, set->rows[i].subject, sizeof set->rows[i].subject);
+        copy_truncated(query->resource, set->rows[i].resource, sizeof set->rows[i].resource);
+        copy_truncated(query->action, set->rows[i].action, sizeof set->rows[i].action);
     }
     set->rows[i].count++;
     set->rows[i].last_us = now_us;

@@ -26,7 +26,7 @@ struct guard_refusals;
 struct guard_refusals *guard_refusals_new(void);
 void guard_refusals_free(struct guard_refusals *refusals);
 /* Records a denial. Any thread may call it. */
-void guard_refusals_count(struct guard_refusals *refusals, const struct grant_query *question,
+void guard_refusals_count(struct guard_refusals *refusals, const struct grant_query *query,
                           const struct lapse_guard_decision *decision, int64_t now_us);
 /* Removes one row from `set`, which is below LIMIT_GUARD_REFUSAL_SETS. Returns false if the set is empty. Only the
  * guard's thread may call it. */

@@ -112,7 +112,7 @@ int64_t session_reports_record_due(struct guard_sessions *sessions, int64_t now_
 static void queue_report(struct guard_sessions *sessions, struct session_report *report)
 {
     if (STAILQ_EMPTY(&report->share->ready))
-        TAILQ_INSERT_TAIL(&sessions->turns, report->share, in_turns);
+        TAILQ_INSERT_TAIL(&sessions->round_robin, report->share, in_turns);
     STAILQ_INSERT_TAIL(&report->share->ready, report, entry);
 }
 
@@ -191,12 +191,12 @@ void session_report_end(struct guard_sessions *sessions, struct lapse_guard_sess
 
 const struct session_report *session_reports_take(struct guard_sessions *sessions)
 {
-    struct session_share *share = TAILQ_FIRST(&sessions->turns);
+    struct session_share *share = TAILQ_FIRST(&sessions->round_robin);
     struct session_report *report = STAILQ_FIRST(&share->ready);
     STAILQ_REMOVE_HEAD(&share->ready, entry);
-    TAILQ_REMOVE(&sessions->turns, share, in_turns);
+    TAILQ_REMOVE(&sessions->round_robin, share, in_turns);
     if (!STAILQ_EMPTY(&share->ready))
-        TAILQ_INSERT_TAIL(&sessions->turns, share, in_turns);
+        TAILQ_INSERT_TAIL(&sessions->round_robin, share, in_turns);
     STAILQ_INSERT_TAIL(&sessions->reports_in_flight, report, entry);
     sessions->n_in_flight++;
     return report;
@@ -250,6 +250,6 @@ void session_reports_resend_starts(struct guard_sessions *sessions)
 void session_reports_free(struct guard_sessions *sessions)
 {
     session_reports_requeue(sessions);
-    while (!TAILQ_EMPTY(&sessions->turns))
+    while (!TAILQ_EMPTY(&sessions->round_robin))
         session_reports_conclude(sessions, session_reports_take(sessions)->sequence, false);
 }

@@ -236,7 +236,7 @@ static int64_t send_reports(struct lapse_guard *guard, int64_t now_us)
     struct guard_sessions *sessions = &guard->sessions;
     const uint32_t in_flight_max =
         guard->stream.reports_pause_us == 0 ? LIMIT_GUARD_REPORTS_IN_FLIGHT : REFUSED_REPORTS_IN_FLIGHT;
-    while (!TAILQ_EMPTY(&sessions->turns) && sessions->n_in_flight < in_flight_max && !guard->stream.full) {
+    while (!TAILQ_EMPTY(&sessions->round_robin) && sessions->n_in_flight < in_flight_max && !guard->stream.full) {
         if (!may_send(guard) || now_us < guard->stream.reports_retry_us)
             return max_i64(now_us + 1000, guard->stream.reports_retry_us);
         const struct session_report *report = session_reports_take(sessions);

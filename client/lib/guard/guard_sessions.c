@@ -21,7 +21,7 @@ void guard_sessions_init(struct guard_sessions *sessions, const struct session_o
     TAILQ_INIT(&sessions->ending);
     TAILQ_INIT(&sessions->deferred);
     sessions->record_check_us = INT64_MAX;
-    TAILQ_INIT(&sessions->turns);
+    TAILQ_INIT(&sessions->round_robin);
     STAILQ_INIT(&sessions->reports_in_flight);
     guard_exposures_init(&sessions->exposures);
 }
@@ -406,11 +406,11 @@ static size_t strings_size(const struct session_terms *terms)
 
 static struct slice copy_string(char **at, struct slice text)
 {
-    struct slice kept = slice_of(*at, text.len);
+    struct slice copy = slice_of(*at, text.len);
     if (text.len > 0)
         memcpy(*at, text.data, text.len);
     *at += text.len;
-    return kept;
+    return copy;
 }
 
 static void copy_strings(struct lapse_guard_session *session, const struct session_terms *terms)

@@ -186,7 +186,7 @@ struct guard_sessions {
      * of short sessions wakes the guard's thread only once per delay. */
     int64_t record_check_us;
     LIST_HEAD(session_shares, session_share) shares[SESSION_BUCKETS];
-    TAILQ_HEAD(, session_share) turns; /* The subjects that have reports to send, in round-robin order. */
+    TAILQ_HEAD(, session_share) round_robin; /* The subjects that have reports to send, in round-robin order. */
     struct session_reports reports_in_flight;
     uint32_t n_reports, n_in_flight;
     uint64_t last_sequence;

@@ -37,13 +37,13 @@ static int64_t lease_us(const struct lapse_guard *guard)
     return (int64_t)guard->lease_ms * 1000;
 }
 
-void guard_stream_cancel(struct lapse_guard *guard, const char *why)
+void guard_stream_cancel(struct lapse_guard *guard, const char *reason)
 {
     struct guard_stream *stream = &guard->stream;
     if (stream->request == NULL || stream->fault.code != LAPSE_OK)
         return;
     (void)lapse_fail(&stream->fault, LAPSE_INTERNAL, "disconnected from %s: %s",
-                     link_connection_endpoint(stream->connection), why);
+                     link_connection_endpoint(stream->connection), reason);
     grpc_request_cancel(stream->request);
 }
 
@@ -104,10 +104,10 @@ static void on_ended(void *arg, struct grant_id id)
 
 /* An event that cannot be applied must not count as received, so the guard denies all access until it has a new
  * snapshot. */
-static void refuse_event(struct lapse_guard *guard, const char *why)
+static void refuse_event(struct lapse_guard *guard, const char *reason)
 {
     guard_reset(guard, false);
-    guard_stream_cancel(guard, why);
+    guard_stream_cancel(guard, reason);
 }
 
 /* Applies a grant's event. An inactive grant is removed with its descendants, and their sessions move or are
@@ -533,17 +533,17 @@ static void schedule_reconnect(struct lapse_guard *guard, bool was_admitted, uin
 static void record_close_reason(struct lapse_guard *guard, enum lapse_code code, const char *message)
 {
     const struct guard_stream *stream = &guard->stream;
-    struct lapse_error why;
+    struct lapse_error cause;
     if (guard->state.fenced)
         return; /* The guard's status message has already been set. */
     if (code == LAPSE_INVALID_ARGUMENT && strcmp(message, PREVIEW_NODE_ERROR) == 0)
         message = "the node runs " PREVIEW_RELEASE ": " PREVIEW_MIGRATION;
     if (stream->fault.code != LAPSE_OK)
-        (void)lapse_fail(&why, stream->fault.code, "%s", stream->fault.message);
+        (void)lapse_fail(&cause, stream->fault.code, "%s", stream->fault.message);
     else
-        (void)lapse_fail(&why, code, "%s: %s", link_connection_endpoint(stream->connection),
+        (void)lapse_fail(&cause, code, "%s: %s", link_connection_endpoint(stream->connection),
                          *message == '\0' ? "the node closed the stream" : message);
-    guard_set_message(guard, why.message);
+    guard_set_message(guard, cause.message);
 }
 
 static void forget_stream(struct lapse_guard *guard)
@@ -635,16 +635,16 @@ static void open_stream(struct pending *pending)
     begin_stream(guard, request, connection, guard_now_us(guard));
 }
 
-static void on_failure(struct pending *pending, const struct lapse_error *why)
+static void on_failure(struct pending *pending, const struct lapse_error *cause)
 {
-    guard_set_message(CONTAINER_OF(pending, struct lapse_guard, pending), why->message);
+    guard_set_message(CONTAINER_OF(pending, struct lapse_guard, pending), cause->message);
 }
 
 /* Runs when no endpoint accepts the certificate. The guard retries slowly, because the certificate may be renewed. */
-static void give_up(struct pending *pending, const struct lapse_error *why)
+static void give_up(struct pending *pending, const struct lapse_error *cause)
 {
     struct lapse_guard *guard = CONTAINER_OF(pending, struct lapse_guard, pending);
-    guard_set_message(guard, why->message);
+    guard_set_message(guard, cause->message);
     guard->changed_view = true;
     retry_slowly(guard);
     guard_wake(guard);
@@ -654,7 +654,7 @@ const struct pending_ops guard_pending_ops = {open_stream, give_up, on_failure};
 
 /* --- Moving to another node --------------------------------------------------------------------------------------- */
 
-bool guard_stream_on_move(void *arg, int64_t trip_us, const char *why)
+bool guard_stream_on_move(void *arg, int64_t trip_us, const char *reason)
 {
     struct lapse_guard *guard = arg;
     const int64_t left_us = 1000 * guard_state_valid_for_ms(&guard->state, guard_now_us(guard));
@@ -662,7 +662,7 @@ bool guard_stream_on_move(void *arg, int64_t trip_us, const char *why)
     if (guard->closing || guard->state.resyncing || guard->staging != NULL ||
         (left_us > 0 && left_us < MOVE_TRIPS * trip_us))
         return false;
-    guard_stream_cancel(guard, why);
+    guard_stream_cancel(guard, reason);
     /* A guard that has lost its stream can skip the reconnect delay, because a move requires no handshake. */
     if (guard->pending.waiting && guard->pending.is_idle)
         guard->pending.not_before_ms = 0;
@@ -672,17 +672,17 @@ bool guard_stream_on_move(void *arg, int64_t trip_us, const char *why)
 /* --- Timeouts ----------------------------------------------------------------------------------------------------- */
 
 /* Returns the time from which the stream's next step is overdue, and sets `why` to a description of that step. */
-static int64_t compute_timeout(const struct lapse_guard *guard, const char **why)
+static int64_t compute_timeout(const struct lapse_guard *guard, const char **reason)
 {
     const struct guard_stream *stream = &guard->stream;
     if (stream->request == NULL && (!guard->pending.waiting || guard->failed))
         return INT64_MAX;
     if (stream->admitted && (!guard->state.complete || guard->state.resyncing)) {
-        *why = "timeout waiting for the rest of the snapshot";
+        *reason = "timeout waiting for the rest of the snapshot";
         return stream->last_contact_us + lease_us(guard);
     }
-    *why = stream->admitted ? "timeout waiting for a lease renewal"
-                            : "timeout waiting for the node to register this point";
+    *reason = stream->admitted ? "timeout waiting for a lease renewal"
+                               : "timeout waiting for the node to register this point";
     const int64_t since_us =
         max_i64(stream->step_us, stream->request == NULL ? guard->pending.not_before_ms * 1000 : 0);
     /* After an event, a node with many points is busy with their acknowledgements, so all of them wait longer. */
@@ -701,7 +701,7 @@ static int64_t compute_timeout(const struct lapse_guard *guard, const char **why
 }
 
 /* Sets the guard's status message while its stream is overdue. */
-static void report_overdue(struct lapse_guard *guard, bool is_overdue, const char *why)
+static void report_overdue(struct lapse_guard *guard, bool is_overdue, const char *reason)
 {
     struct guard_stream *stream = &guard->stream;
     char message[LAPSE_ERROR_MESSAGE_SIZE] = "";
@@ -709,16 +709,16 @@ static void report_overdue(struct lapse_guard *guard, bool is_overdue, const cha
         return;
     stream->is_overdue = is_overdue;
     if (is_overdue)
-        (void)snprintf(message, sizeof message, "%s: %s", link_connection_endpoint(stream->connection), why);
+        (void)snprintf(message, sizeof message, "%s: %s", link_connection_endpoint(stream->connection), reason);
     guard_set_message(guard, message);
 }
 
 int64_t guard_stream_check_timeout(struct lapse_guard *guard, int64_t now_us)
 {
-    const char *why = "";
-    const int64_t at_us = compute_timeout(guard, &why);
+    const char *reason = "";
+    const int64_t at_us = compute_timeout(guard, &reason);
     const int64_t interval_us = now_us < at_us ? 0 : guard_hedge_interval_us(guard->state.valid_until_us - now_us);
-    report_overdue(guard, now_us >= at_us, why);
+    report_overdue(guard, now_us >= at_us, reason);
     link_hedge(guard->client->link, (uint32_t)(interval_us / 1000));
     if (now_us < at_us && guard->stream.admitted)
         guard_hedge_cancel(guard, NULL);

@@ -11,6 +11,6 @@ lapse_result guard_open_confined(const struct lapse_guard_options *options,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 /* Schedules `turn` on the guard's thread, like client_thread_schedule. `turn` must stay valid until lapse_guard_close
  * has returned. Any thread may call this function. */
-void guard_schedule_turn(struct lapse_guard *guard, struct client_turn *turn);
+void guard_schedule_turn(struct lapse_guard *guard, struct client_turn *deferred);
 
 #endif

@@ -126,11 +126,11 @@ static lapse_result read_body(const struct kind *kind, json_t *body, struct audi
 
 lapse_result audit_line_parse(const char *text, size_t len, struct audit_line *line, struct lapse_error *error)
 {
-    json_error_t why;
+    json_error_t cause;
     struct audit_line parsed = {0};
-    json_t *json = json_loadb(text, len, JSON_REJECT_DUPLICATES, &why);
+    json_t *json = json_loadb(text, len, JSON_REJECT_DUPLICATES, &cause);
     if (json == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid JSON: %s", why.text);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid JSON: %s", cause.text);
     const struct kind *kind = kind_of(json);
     lapse_result result =
         kind == NULL ? lapse_fail(error, LAPSE_INVALID_ARGUMENT,

@@ -12,13 +12,13 @@ void output_text(FILE *out, const char *text)
     struct slice rest = slice_str(text);
     while (rest.len > 0) {
         size_t plain = text_plain_length(rest);
-        char shown[TEXT_SHOWN_SIZE];
+        char escaped[TEXT_ESCAPED_SIZE];
         fwrite(rest.data, 1, plain, out);
         rest = slice_of(rest.data + plain, rest.len - plain);
         if (rest.len == 0)
             break;
-        uint32_t code = text_show(&rest, shown);
-        fputs(code == '\n' ? "\\n" : code == '\t' ? "\\t" : shown, out);
+        uint32_t code = text_escape_next(&rest, escaped);
+        fputs(code == '\n' ? "\\n" : code == '\t' ? "\\t" : escaped, out);
     }
 }
 

@@ -88,16 +88,16 @@ static void close_all(struct audit_db *db)
         close_segment(db, 0);
 }
 
-static lapse_result set_segment_aside(struct audit_db *db, uint64_t first, int64_t stamp, struct lapse_error *error)
+static lapse_result quarantine_segment(struct audit_db *db, uint64_t first, int64_t stamp, struct lapse_error *error)
 {
     char path[AUDIT_DB_PATH_SIZE];
     path_of(db, first, path);
-    lapse_result result = sqlite_file_set_aside(path, stamp, error);
+    lapse_result result = sqlite_file_quarantine(path, stamp, error);
     return lapse_is_ok(result) ? audit_catalog_remove(&db->catalog, first, error) : result;
 }
 
 /* Removes the gaps that reach `first` or beyond, because their last hash is no longer known. */
-static lapse_result cut_gaps(struct audit_db *db, uint64_t first, struct lapse_error *error)
+static lapse_result truncate_gaps(struct audit_db *db, uint64_t first, struct lapse_error *error)
 {
     struct audit_gap gaps[LIMIT_AUDIT_GAPS];
     uint32_t n = 0;
@@ -107,16 +107,16 @@ static lapse_result cut_gaps(struct audit_db *db, uint64_t first, struct lapse_e
     return lapse_is_ok(result) ? audit_catalog_set_gaps(&db->catalog, gaps, n, error) : result;
 }
 
-static lapse_result set_rest_aside(struct audit_db *db, uint64_t first, int64_t stamp, struct lapse_error *error)
+static lapse_result quarantine_rest(struct audit_db *db, uint64_t first, int64_t stamp, struct lapse_error *error)
 {
     struct audit_catalog_segment segment;
-    lapse_result result = cut_gaps(db, first, error);
+    lapse_result result = truncate_gaps(db, first, error);
     while (lapse_is_ok(result)) {
         result = audit_catalog_next(&db->catalog, first, &segment, error);
         if (result.code == LAPSE_NOT_FOUND)
             return lapse_ok();
         if (lapse_is_ok(result))
-            result = set_segment_aside(db, segment.first, stamp, error);
+            result = quarantine_segment(db, segment.first, stamp, error);
     }
     return result;
 }
@@ -145,7 +145,7 @@ static bool is_followed(struct audit_db *db, const struct audit_catalog_segment 
     return lapse_is_ok(sqlite_done(&next->file, row, &error)) && follows;
 }
 
-lapse_result audit_db_set_aside(struct audit_db *db, int64_t stamp, struct lapse_error *error)
+lapse_result audit_db_quarantine(struct audit_db *db, int64_t stamp, struct lapse_error *error)
 {
     struct audit_catalog_segment segment;
     uint64_t first = audit_db_first(db, db->damage.revision);
@@ -153,25 +153,25 @@ lapse_result audit_db_set_aside(struct audit_db *db, int64_t stamp, struct lapse
     db->unsynced = 0;
     lapse_result result = audit_catalog_next(&db->catalog, first, &segment, error);
     if (result.code == LAPSE_NOT_FOUND || (lapse_is_ok(result) && segment.first != first))
-        return set_rest_aside(db, first, stamp, error);
+        return quarantine_rest(db, first, stamp, error);
     if (!lapse_is_ok(result))
         return result;
     bool is_alone = !db->damage.affects_later && segment.is_closed && is_followed(db, &segment);
     close_all(db);
     if (!is_alone)
-        return set_rest_aside(db, first, stamp, error);
+        return quarantine_rest(db, first, stamp, error);
     const struct audit_gap gap = {.first = first > db->catalog.oldest ? first : db->catalog.oldest,
                                   .last = audit_db_last(db, first),
                                   .head = segment.head};
     result = audit_catalog_add_gap(&db->catalog, &gap, error);
-    return lapse_is_ok(result) ? set_segment_aside(db, first, stamp, error) : result;
+    return lapse_is_ok(result) ? quarantine_segment(db, first, stamp, error) : result;
 }
 
-lapse_result audit_db_set_catalog_aside(const char *dir, int64_t stamp, struct lapse_error *error)
+lapse_result audit_db_quarantine_catalog(const char *dir, int64_t stamp, struct lapse_error *error)
 {
     char path[AUDIT_DB_PATH_SIZE];
     (void)snprintf(path, sizeof path, "%s/" AUDIT_DB_DIR "/" CATALOG_NAME, dir);
-    return sqlite_file_set_aside(path, stamp, error);
+    return sqlite_file_quarantine(path, stamp, error);
 }
 
 /* --- Segments ----------------------------------------------------------------------------------------------------- */
@@ -388,7 +388,7 @@ static void for_each_file(const struct audit_db *db, file_cb each, void *arg)
         (void)closedir(dir);
 }
 
-static bool is_aside(const char *path)
+static bool is_quarantined(const char *path)
 {
     return strstr(strrchr(path, '/'), ".bad-") != NULL;
 }
@@ -396,7 +396,7 @@ static bool is_aside(const char *path)
 static void remove_if_forgotten(const struct audit_db *db, uint64_t first, const char *path, void *arg)
 {
     (void)arg;
-    if (first != 0 && first + db->catalog.segment_records <= db->catalog.oldest && !is_aside(path))
+    if (first != 0 && first + db->catalog.segment_records <= db->catalog.oldest && !is_quarantined(path))
         (void)unlink(path);
 }
 
@@ -404,7 +404,7 @@ static void add_size(const struct audit_db *db, uint64_t first, const char *path
 {
     struct stat about;
     (void)db, (void)first;
-    if (!is_aside(path) && stat(path, &about) == 0 && S_ISREG(about.st_mode))
+    if (!is_quarantined(path) && stat(path, &about) == 0 && S_ISREG(about.st_mode))
         *(uint64_t *)arg += (uint64_t)about.st_size;
 }
 
@@ -415,7 +415,7 @@ uint64_t audit_db_bytes(const struct audit_db *db)
     return bytes;
 }
 
-lapse_result audit_db_set_old_aside(struct audit_db *db, uint64_t oldest, int64_t stamp, struct lapse_error *error)
+lapse_result audit_db_quarantine_old(struct audit_db *db, uint64_t oldest, int64_t stamp, struct lapse_error *error)
 {
     struct audit_catalog_segment segment;
     char path[AUDIT_DB_PATH_SIZE];
@@ -423,7 +423,7 @@ lapse_result audit_db_set_old_aside(struct audit_db *db, uint64_t oldest, int64_
     lapse_result result = audit_catalog_next(&db->catalog, 0, &segment, error);
     while (lapse_is_ok(result) && audit_db_last(db, segment.first) < oldest) {
         path_of(db, segment.first, path);
-        result = sqlite_file_set_aside(path, stamp, error);
+        result = sqlite_file_quarantine(path, stamp, error);
         if (lapse_is_ok(result))
             result = audit_catalog_next(&db->catalog, segment.first + 1, &segment, error);
     }

@@ -80,8 +80,8 @@ lapse_result audit_db_close_segment(struct audit_db *db, uint64_t first, struct 
 lapse_result audit_db_forget(struct audit_db *db, uint64_t oldest, const struct chain_head *before,
                              struct lapse_error *error) LAPSE_MUST_USE;
 /* Renames the segments that hold only records before `oldest` to FILE.bad-`stamp`. Call it before audit_db_forget. */
-lapse_result audit_db_set_old_aside(struct audit_db *db, uint64_t oldest, int64_t stamp,
-                                    struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result audit_db_quarantine_old(struct audit_db *db, uint64_t oldest, int64_t stamp,
+                                     struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns the size on disk, excluding files that were set aside. */
 uint64_t audit_db_bytes(const struct audit_db *db);
 
@@ -99,9 +99,9 @@ lapse_result audit_db_expect(struct audit_db *db, uint64_t revision, const struc
 /* Renames the files that `damage` identifies to FILE.bad-`stamp`. A damaged closed segment becomes a gap, because its
  * last hash is known, and all other segments stay. For any other damage, the database is truncated where the damage
  * starts. */
-lapse_result audit_db_set_aside(struct audit_db *db, int64_t stamp, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result audit_db_quarantine(struct audit_db *db, int64_t stamp, struct lapse_error *error) LAPSE_MUST_USE;
 /* Renames the catalog, which must be closed, to FILE.bad-`stamp`. A new catalog is then built from the existing
  * segments. */
-lapse_result audit_db_set_catalog_aside(const char *dir, int64_t stamp, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result audit_db_quarantine_catalog(const char *dir, int64_t stamp, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -120,7 +120,7 @@ void sqlite_file_close(struct sqlite_file *file)
     file->sqlite = NULL;
 }
 
-lapse_result sqlite_file_set_aside(const char *path, int64_t stamp, struct lapse_error *error)
+lapse_result sqlite_file_quarantine(const char *path, int64_t stamp, struct lapse_error *error)
 {
     for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
         char from[PATH_SIZE], to[PATH_SIZE + 32];

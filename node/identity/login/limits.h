@@ -3,7 +3,7 @@
 #define LAPSE_NODE_IDENTITY_LOGIN_LIMITS_H
 
 /* Maximum size of an OpenID provider's response, including headers. A hundred keys take 50 KiB. */
-#define LIMIT_OIDC_ANSWER (256u * 1024)
+#define LIMIT_OIDC_RESPONSE (256u * 1024)
 /* Maximum size of an identity token. */
 #define LIMIT_IDENTITY_TOKEN (48u * 1024)
 /* Maximum number of logins, and separately of renewals, that wait for one OpenID provider. The provider could not serve
@@ -16,6 +16,6 @@
  * requests a second. */
 #define LIMIT_OIDC_THREADS 16u
 /* The part of LIMIT_OIDC_THREADS that is reserved for login renewals. */
-#define LIMIT_OIDC_THREADS_KEPT 4u
+#define LIMIT_OIDC_THREADS_RESERVED 4u
 
 #endif

@@ -9,24 +9,24 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "node/identity/login/limits.h"
-#include "node/identity/login/oidc_line.h"
+#include "node/identity/login/oidc_queue.h"
 #include "node/identity/login/provider.h"
 
 /* One worker thread of a provider. */
 struct provider_worker {
-    struct desk *desk;
+    struct provider_pool *pool;
     pthread_t thread;
     struct http_client client;
 };
 
 /* One provider's queue and worker threads. There are as many threads as there have been concurrent requests. */
-struct desk {
+struct provider_pool {
     char name[LIMIT_POLICY + 1]; /* The issuer's name. */
-    struct provider_worker clerks[LIMIT_OIDC_THREADS];
-    uint32_t n_clerks; /* struct oidc's lock protects this and `clerks`. */
+    struct provider_worker workers[LIMIT_OIDC_THREADS];
+    uint32_t n_workers; /* struct oidc's lock protects this and `workers`. */
     pthread_mutex_t lock;
     pthread_cond_t wake;
-    struct oidc_line line;
+    struct oidc_queue queue;
     bool stopping;
     int64_t used_ms;
     struct provider provider;
@@ -37,46 +37,46 @@ struct oidc {
     const char *trust_domain;
     pthread_mutex_t lock;
     bool ending;
-    struct desk *desks[LIMIT_ISSUERS];
+    struct provider_pool *pools[LIMIT_ISSUERS];
 };
 
 /* --- Worker threads ----------------------------------------------------------------------------------------------- */
 
-static struct oidc_request *wait_for_request(struct desk *desk)
+static struct oidc_request *wait_for_request(struct provider_pool *pool)
 {
-    CHECK(pthread_mutex_lock(&desk->lock) == 0);
-    struct oidc_request *ask;
-    while ((ask = oidc_line_take(&desk->line, clock_boot_ms())) == NULL && !desk->stopping)
-        CHECK(pthread_cond_wait(&desk->wake, &desk->lock) == 0);
-    CHECK(pthread_mutex_unlock(&desk->lock) == 0);
-    return ask;
+    CHECK(pthread_mutex_lock(&pool->lock) == 0);
+    struct oidc_request *request;
+    while ((request = oidc_queue_take(&pool->queue, clock_boot_ms())) == NULL && !pool->stopping)
+        CHECK(pthread_cond_wait(&pool->wake, &pool->lock) == 0);
+    CHECK(pthread_mutex_unlock(&pool->lock) == 0);
+    return request;
 }
 
 static void *run_worker(void *arg)
 {
     struct provider_worker *provider_worker = arg;
-    struct desk *desk = provider_worker->desk;
-    struct oidc_request *ask;
+    struct provider_pool *pool = provider_worker->pool;
+    struct oidc_request *request;
     char name[sizeof "login-" + LIMIT_POLICY];
-    (void)snprintf(name, sizeof name, "login-%s", desk->name);
+    (void)snprintf(name, sizeof name, "login-%s", pool->name);
     thread_set_name(name);
-    http_client_open(&provider_worker->client, desk->provider.options->ca_file, LIMIT_OIDC_ANSWER, true);
-    while ((ask = wait_for_request(desk)) != NULL) {
-        if (ask->is_wanted == NULL || ask->is_wanted(ask)) {
-            provider_answer(&desk->provider, &provider_worker->client, ask);
+    http_client_open(&provider_worker->client, pool->provider.options->ca_file, LIMIT_OIDC_RESPONSE, true);
+    while ((request = wait_for_request(pool)) != NULL) {
+        if (request->is_wanted == NULL || request->is_wanted(request)) {
+            provider_handle_request(&pool->provider, &provider_worker->client, request);
         } else {
-            ask->fault = OIDC_SILENT;
-            lapse_result result = lapse_fail(&ask->error, LAPSE_CANCELLED, "the client has disconnected");
+            request->fault = OIDC_SILENT;
+            lapse_result result = lapse_fail(&request->error, LAPSE_CANCELLED, "the client has disconnected");
             (void)result;
         }
         /* The caller may free the request once it is answered. */
-        issuer_free(ask->issuer);
-        ask->issuer = NULL;
-        CHECK(pthread_mutex_lock(&desk->lock) == 0);
-        oidc_line_done(&desk->line, ask, clock_boot_ms());
+        issuer_free(request->issuer);
+        request->issuer = NULL;
+        CHECK(pthread_mutex_lock(&pool->lock) == 0);
+        oidc_queue_done(&pool->queue, request, clock_boot_ms());
         /* Wake another thread, because completing this request may have unblocked several queued requests. */
-        CHECK(pthread_cond_signal(&desk->wake) == 0 && pthread_mutex_unlock(&desk->lock) == 0);
-        mailbox_answer(ask->reply_to, &ask->mail);
+        CHECK(pthread_cond_signal(&pool->wake) == 0 && pthread_mutex_unlock(&pool->lock) == 0);
+        mailbox_post_response(request->reply_to, &request->mail);
     }
     http_client_close(&provider_worker->client);
     return NULL;
@@ -84,84 +84,84 @@ static void *run_worker(void *arg)
 
 /* --- Providers ---------------------------------------------------------------------------------------------------- */
 
-static void start_worker(const struct oidc *oidc, struct desk *desk)
+static void start_worker(const struct oidc *oidc, struct provider_pool *pool)
 {
-    struct provider_worker *provider_worker = &desk->clerks[desk->n_clerks];
-    provider_worker->desk = desk;
+    struct provider_worker *provider_worker = &pool->workers[pool->n_workers];
+    provider_worker->pool = pool;
     if (oidc->ending)
         http_client_break_off(&provider_worker->client);
     if (thread_start(&provider_worker->thread, run_worker, provider_worker) == 0)
-        desk->n_clerks++;
+        pool->n_workers++;
     else /* No thread could be started, so the existing threads handle the request. */
-        CHECK(desk->n_clerks > 0);
+        CHECK(pool->n_workers > 0);
 }
 
-static struct desk *desk_open(const struct oidc *oidc, struct slice name)
+static struct provider_pool *pool_open(const struct oidc *oidc, struct slice name)
 {
-    struct desk *desk = mem_calloc(1, sizeof *desk);
-    CHECK(slice_to_cstr(name, desk->name, sizeof desk->name));
-    oidc_line_init(&desk->line);
-    provider_init(&desk->provider, oidc_options_of(oidc->config, name), oidc->trust_domain);
-    CHECK(pthread_mutex_init(&desk->lock, NULL) == 0 && pthread_cond_init(&desk->wake, NULL) == 0);
-    start_worker(oidc, desk);
-    return desk;
+    struct provider_pool *pool = mem_calloc(1, sizeof *pool);
+    CHECK(slice_to_cstr(name, pool->name, sizeof pool->name));
+    oidc_queue_init(&pool->queue);
+    provider_init(&pool->provider, oidc_options_of(oidc->config, name), oidc->trust_domain);
+    CHECK(pthread_mutex_init(&pool->lock, NULL) == 0 && pthread_cond_init(&pool->wake, NULL) == 0);
+    start_worker(oidc, pool);
+    return pool;
 }
 
 /* Makes the threads exit once all queued requests are answered. */
-static void desk_stop(struct desk *desk)
+static void pool_stop(struct provider_pool *pool)
 {
-    CHECK(pthread_mutex_lock(&desk->lock) == 0);
-    desk->stopping = true;
-    CHECK(pthread_cond_broadcast(&desk->wake) == 0 && pthread_mutex_unlock(&desk->lock) == 0);
+    CHECK(pthread_mutex_lock(&pool->lock) == 0);
+    pool->stopping = true;
+    CHECK(pthread_cond_broadcast(&pool->wake) == 0 && pthread_mutex_unlock(&pool->lock) == 0);
 }
 
-static void desk_free(struct desk *desk)
+static void pool_free(struct provider_pool *pool)
 {
-    for (uint32_t i = 0; i < desk->n_clerks; i++)
-        CHECK(pthread_join(desk->clerks[i].thread, NULL) == 0);
-    CHECK(pthread_mutex_destroy(&desk->lock) == 0 && pthread_cond_destroy(&desk->wake) == 0);
-    oidc_line_free(&desk->line);
-    provider_free(&desk->provider);
-    free(desk);
+    for (uint32_t i = 0; i < pool->n_workers; i++)
+        CHECK(pthread_join(pool->workers[i].thread, NULL) == 0);
+    CHECK(pthread_mutex_destroy(&pool->lock) == 0 && pthread_cond_destroy(&pool->wake) == 0);
+    oidc_queue_free(&pool->queue);
+    provider_free(&pool->provider);
+    free(pool);
 }
 
 /* Returns the number of unanswered requests. */
-static uint32_t count_pending(struct desk *desk)
+static uint32_t count_pending(struct provider_pool *pool)
 {
-    CHECK(pthread_mutex_lock(&desk->lock) == 0);
-    uint32_t n = oidc_line_length(&desk->line);
-    CHECK(pthread_mutex_unlock(&desk->lock) == 0);
+    CHECK(pthread_mutex_lock(&pool->lock) == 0);
+    uint32_t n = oidc_queue_length(&pool->queue);
+    CHECK(pthread_mutex_unlock(&pool->lock) == 0);
     return n;
 }
 
 /* Returns the issuer's slot, or else a free one. If no slot is free, evicts the least recently used idle issuer, which
  * may have been removed from the cluster long ago. Returns NULL if all issuers have pending requests. */
-static struct desk **find_desk(struct oidc *oidc, struct slice name)
+static struct provider_pool **find_pool(struct oidc *oidc, struct slice name)
 {
-    struct desk **slot = NULL;
+    struct provider_pool **slot = NULL;
     for (uint32_t i = 0; i < LIMIT_ISSUERS; i++)
-        if (oidc->desks[i] != NULL && slice_equal(slice_str(oidc->desks[i]->name), name))
-            return &oidc->desks[i];
+        if (oidc->pools[i] != NULL && slice_equal(slice_str(oidc->pools[i]->name), name))
+            return &oidc->pools[i];
     for (uint32_t i = 0; i < LIMIT_ISSUERS; i++)
-        if (oidc->desks[i] == NULL)
-            return &oidc->desks[i];
-        else if (count_pending(oidc->desks[i]) == 0 && (slot == NULL || oidc->desks[i]->used_ms < (*slot)->used_ms))
-            slot = &oidc->desks[i];
+        if (oidc->pools[i] == NULL)
+            return &oidc->pools[i];
+        else if (count_pending(oidc->pools[i]) == 0 && (slot == NULL || oidc->pools[i]->used_ms < (*slot)->used_ms))
+            slot = &oidc->pools[i];
     if (slot != NULL) {
-        desk_stop(*slot);
-        desk_free(*slot);
+        pool_stop(*slot);
+        pool_free(*slot);
         *slot = NULL;
     }
     return slot;
 }
 
-static bool enqueue_request(struct desk *desk, struct oidc_request *ask)
+static bool enqueue_request(struct provider_pool *pool, struct oidc_request *request)
 {
-    CHECK(pthread_mutex_lock(&desk->lock) == 0);
-    bool has_space = oidc_line_put(&desk->line, ask);
+    CHECK(pthread_mutex_lock(&pool->lock) == 0);
+    bool has_space = oidc_queue_put(&pool->queue, request);
     if (has_space)
-        CHECK(pthread_cond_signal(&desk->wake) == 0);
-    CHECK(pthread_mutex_unlock(&desk->lock) == 0);
+        CHECK(pthread_cond_signal(&pool->wake) == 0);
+    CHECK(pthread_mutex_unlock(&pool->lock) == 0);
     return has_space;
 }
 
@@ -184,9 +184,9 @@ void oidc_break_off(struct oidc *oidc)
     CHECK(pthread_mutex_lock(&oidc->lock) == 0);
     oidc->ending = true;
     for (uint32_t i = 0; i < LIMIT_ISSUERS; i++)
-        if (oidc->desks[i] != NULL)
-            for (uint32_t k = 0; k < oidc->desks[i]->n_clerks; k++)
-                http_client_break_off(&oidc->desks[i]->clerks[k].client);
+        if (oidc->pools[i] != NULL)
+            for (uint32_t k = 0; k < oidc->pools[i]->n_workers; k++)
+                http_client_break_off(&oidc->pools[i]->workers[k].client);
     CHECK(pthread_mutex_unlock(&oidc->lock) == 0);
 }
 
@@ -196,11 +196,11 @@ void oidc_free(struct oidc *oidc)
         return;
     oidc_break_off(oidc);
     for (uint32_t i = 0; i < LIMIT_ISSUERS; i++)
-        if (oidc->desks[i] != NULL)
-            desk_stop(oidc->desks[i]);
+        if (oidc->pools[i] != NULL)
+            pool_stop(oidc->pools[i]);
     for (uint32_t i = 0; i < LIMIT_ISSUERS; i++)
-        if (oidc->desks[i] != NULL)
-            desk_free(oidc->desks[i]);
+        if (oidc->pools[i] != NULL)
+            pool_free(oidc->pools[i]);
     CHECK(pthread_mutex_destroy(&oidc->lock) == 0);
     free(oidc);
 }
@@ -215,32 +215,32 @@ static struct issuer *copy_issuer(const struct issuer *issuer)
     return copy;
 }
 
-bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_request *ask)
+bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_request *request)
 {
-    ask->issuer = copy_issuer(issuer);
-    ask->requested_ms = clock_boot_ms();
+    request->issuer = copy_issuer(issuer);
+    request->requested_ms = clock_boot_ms();
     CHECK(pthread_mutex_lock(&oidc->lock) == 0);
-    struct desk **slot = find_desk(oidc, issuer->name);
+    struct provider_pool **slot = find_pool(oidc, issuer->name);
     if (slot != NULL && *slot == NULL)
-        *slot = desk_open(oidc, issuer->name);
+        *slot = pool_open(oidc, issuer->name);
     if (slot != NULL)
-        (*slot)->used_ms = ask->requested_ms;
-    bool taken = slot != NULL && enqueue_request(*slot, ask);
-    if (taken && (*slot)->n_clerks < LIMIT_OIDC_THREADS && count_pending(*slot) > (*slot)->n_clerks)
+        (*slot)->used_ms = request->requested_ms;
+    bool taken = slot != NULL && enqueue_request(*slot, request);
+    if (taken && (*slot)->n_workers < LIMIT_OIDC_THREADS && count_pending(*slot) > (*slot)->n_workers)
         start_worker(oidc, *slot);
     CHECK(pthread_mutex_unlock(&oidc->lock) == 0);
     if (!taken) {
-        issuer_free(ask->issuer);
-        ask->issuer = NULL;
+        issuer_free(request->issuer);
+        request->issuer = NULL;
     }
     return taken;
 }
 
-void oidc_request_clear(struct oidc_request *ask)
+void oidc_request_clear(struct oidc_request *request)
 {
-    if (ask->new_refresh_token.len > 0)
-        OPENSSL_cleanse((void *)ask->new_refresh_token.data, ask->new_refresh_token.len);
-    arena_free(&ask->arena);
-    ask->new_refresh_token = ask->authorization_endpoint = slice_of(NULL, 0);
-    ask->device = (struct oidc_device){.interval_ms = 0};
+    if (request->new_refresh_token.len > 0)
+        OPENSSL_cleanse((void *)request->new_refresh_token.data, request->new_refresh_token.len);
+    arena_free(&request->arena);
+    request->new_refresh_token = request->authorization_endpoint = slice_of(NULL, 0);
+    request->device = (struct oidc_device){.interval_ms = 0};
 }

@@ -2,11 +2,11 @@
  * (docs/design/identity.md#identity-tokens).
  *
  *   edge or core loop --oidc_submit()--> a thread of the provider: HTTPS, verify, map
- *                     --mail--> that loop: ask->mail.run
+ *                     --mail--> that loop: request->mail.run
  *
  * Each provider has its own threads, queue and caches, so an unresponsive one delays no logins through the others. Each
  * request completes within the provider's `timeout`, however many are queued. The queue serves the requests' owners
- * (principals or client networks) round-robin, and renewals have priority (oidc_line.h). */
+ * (principals or client networks) round-robin, and renewals have priority (oidc_queue.h). */
 #ifndef LAPSE_NODE_IDENTITY_LOGIN_OIDC_H
 #define LAPSE_NODE_IDENTITY_LOGIN_OIDC_H
 
@@ -66,7 +66,7 @@ struct oidc_request {
     uint32_t owner;   /* The owner for fair queueing: fair_queue_owner() of a principal, or a peer_network(). */
     /* Optional. Called on the provider's thread before the request is sent. If it returns false, the provider is not
      * contacted, no code or token is consumed, and the fault is OIDC_SILENT. */
-    bool (*is_wanted)(const struct oidc_request *ask);
+    bool (*is_wanted)(const struct oidc_request *request);
 
     /* The response. `error.code` is LAPSE_OK on success. Otherwise its message is meant for the user who logs in. */
     struct lapse_error error;
@@ -87,10 +87,10 @@ struct oidc_request {
     struct issuer *issuer;
     struct arena arena; /* Holds the response's strings. */
     int64_t requested_ms;
-    struct fair_entry turn; /* This and the following members belong to oidc_line.c. */
+    struct fair_entry queue_entry; /* This and the following members belong to oidc_queue.c. */
     TAILQ_ENTRY(oidc_request) in_progress;
-    struct oidc_request *behind; /* Waiting renewals of the same login. */
-    uint8_t shown[SHA256_BYTES]; /* REFRESH: hash of the client's token. */
+    struct oidc_request *behind;     /* Waiting renewals of the same login. */
+    uint8_t presented[SHA256_BYTES]; /* REFRESH: hash of the client's token. */
 };
 
 struct oidc;
@@ -107,8 +107,8 @@ void oidc_free(struct oidc *oidc);
 
 /* Queues a request, and copies `issuer`. Never blocks. Any thread. Returns false, without a callback, if the provider's
  * queue or the owner's share of it is full. The caller should report a full queue as RESOURCE_EXHAUSTED. */
-bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_request *ask) LAPSE_MUST_USE;
+bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_request *request) LAPSE_MUST_USE;
 /* Wipes the secrets and frees the response. */
-void oidc_request_clear(struct oidc_request *ask);
+void oidc_request_clear(struct oidc_request *request);
 
 #endif

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "node/config/side_values.h"
+#include "node/config/auxiliary_config.h"
 #include "proto/grant/identifiers.h"
 
 #define TIMEOUT_MS_DEFAULT 10000

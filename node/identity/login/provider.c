@@ -24,54 +24,54 @@ static void unlock_provider(struct provider *provider)
 
 /* Returns whether the cached data belongs to the issuer URL of this request. The URL changes when an operator updates
  * the issuer. The caller must hold the lock. */
-static bool is_current(const struct turn *turn)
+static bool is_current(const struct provider_call *call)
 {
-    return slice_equal(slice_str(turn->provider->url), turn->ask->issuer->url);
+    return slice_equal(slice_str(call->provider->url), call->request->issuer->url);
 }
 
 /* --- Requests ----------------------------------------------------------------------------------------------------- */
 
-static lapse_result fail_unreachable(struct turn *turn, const char *why)
+static lapse_result fail_unreachable(struct provider_call *call, const char *reason)
 {
-    return TURN_FAIL(turn, OIDC_SILENT, LAPSE_UNAVAILABLE,
-                     "cannot query issuer %.*s from this node: %s. Retry, or contact an operator", ISSUER_NAME(turn),
-                     why);
+    return CALL_FAIL(call, OIDC_SILENT, LAPSE_UNAVAILABLE,
+                     "cannot query issuer %.*s from this node: %s. Retry, or contact an operator", ISSUER_NAME(call),
+                     reason);
 }
 
-lapse_result provider_fetch(struct turn *turn, const char *url, const struct buf *form, struct curl_slist *headers,
-                            json_t **json, long *status)
+lapse_result provider_fetch(struct provider_call *call, const char *url, const struct buf *form,
+                            struct curl_slist *headers, json_t **json, long *status)
 {
-    int64_t left_ms = turn->deadline_ms - clock_boot_ms();
-    struct buf answer;
-    buf_init(&answer, LIMIT_OIDC_ANSWER);
-    struct http_request request = {.url = url, .headers = headers, .posts = form != NULL, .answer = &answer};
+    int64_t left_ms = call->deadline_ms - clock_boot_ms();
+    struct buf response;
+    buf_init(&response, LIMIT_OIDC_RESPONSE);
+    struct http_request request = {.url = url, .headers = headers, .posts = form != NULL, .response = &response};
     if (form != NULL)
         request.body = buf_slice(form);
     request.timeout_ms = left_ms > 0 ? (uint32_t)left_ms : 0;
-    CURLcode code = left_ms > 0 ? http_client_ask(turn->client, &request, status) : CURLE_OPERATION_TIMEDOUT;
+    CURLcode code = left_ms > 0 ? http_client_send(call->client, &request, status) : CURLE_OPERATION_TIMEDOUT;
     lapse_result result = lapse_ok();
     if (code == CURLE_OK)
-        *json = json_loadb((const char *)answer.data, answer.len, JSON_REJECT_DUPLICATES, NULL);
+        *json = json_loadb((const char *)response.data, response.len, JSON_REJECT_DUPLICATES, NULL);
     else if (code == CURLE_ABORTED_BY_CALLBACK)
-        result = TURN_FAIL(turn, OIDC_SILENT, LAPSE_CANCELLED, "this node is stopping; log in at another node");
+        result = CALL_FAIL(call, OIDC_SILENT, LAPSE_CANCELLED, "this node is stopping; log in at another node");
     else
-        result = fail_unreachable(turn, code == CURLE_WRITE_ERROR ? "its response is too large"
-                                                                  : http_client_fault(turn->client, code));
-    buf_wipe(&answer);
+        result = fail_unreachable(call, code == CURLE_WRITE_ERROR ? "its response is too large"
+                                                                  : http_client_fault(call->client, code));
+    buf_wipe(&response);
     return result;
 }
 
 /* Fetches a public JSON document. */
-static lapse_result fetch_document(struct turn *turn, const char *url, json_t **json)
+static lapse_result fetch_document(struct provider_call *call, const char *url, json_t **json)
 {
     long status = 0;
-    char why[64];
+    char reason[64];
     json_t *read = NULL;
-    lapse_result result = provider_fetch(turn, url, NULL, NULL, &read, &status);
+    lapse_result result = provider_fetch(call, url, NULL, NULL, &read, &status);
     if (lapse_is_ok(result) && (status != 200 || !json_is_object(read))) {
-        (void)snprintf(why, sizeof why, status == 200 ? "its response is not a JSON object" : "it returned HTTP %ld",
-                       status);
-        result = fail_unreachable(turn, why);
+        (void)snprintf(reason, sizeof reason,
+                       status == 200 ? "its response is not a JSON object" : "it returned HTTP %ld", status);
+        result = fail_unreachable(call, reason);
         json_decref(read);
     } else if (lapse_is_ok(result)) {
         *json = read;
@@ -82,15 +82,15 @@ static lapse_result fetch_document(struct turn *turn, const char *url, json_t **
 /* --- Metadata ----------------------------------------------------------------------------------------------------- */
 
 /* https://openid.net/specs/openid-connect-discovery-1_0.html#ProviderConfig */
-static lapse_result fetch_metadata(struct turn *turn, json_t **metadata)
+static lapse_result fetch_metadata(struct provider_call *call, json_t **metadata)
 {
     static const char path[] = "/.well-known/openid-configuration";
     char url[LIMIT_ISSUER_URL + sizeof path];
-    struct slice issuer = turn->ask->issuer->url;
+    struct slice issuer = call->request->issuer->url;
     size_t len = issuer.len - (issuer.data[issuer.len - 1] == '/');
     (void)snprintf(url, sizeof url, "%.*s%s", (int)len, (const char *)issuer.data, path);
     json_t *read = NULL;
-    lapse_result result = fetch_document(turn, url, &read);
+    lapse_result result = fetch_document(call, url, &read);
     if (!lapse_is_ok(result))
         return result;
     const char *name = json_string_value(json_object_get(read, "issuer"));
@@ -98,41 +98,41 @@ static lapse_result fetch_metadata(struct turn *turn, json_t **metadata)
         *metadata = read;
         return result;
     }
-    result = TURN_FAIL(turn, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
+    result = CALL_FAIL(call, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
                        "issuer %.*s identifies itself as %.128s in its discovery document; an operator must set the "
                        "issuer's url to that value",
-                       ISSUER_NAME(turn), name != NULL ? name : "nothing");
+                       ISSUER_NAME(call), name != NULL ? name : "nothing");
     json_decref(read);
     return result;
 }
 
 /* Takes the cached metadata, and returns whether it is fresh. Only the first thread that finds it stale fetches it,
  * while the others continue to use it. */
-static bool take_metadata(struct turn *turn)
+static bool take_metadata(struct provider_call *call)
 {
-    struct provider *provider = turn->provider;
+    struct provider *provider = call->provider;
     lock_provider(provider);
     bool fresh = provider->metadata != NULL && clock_boot_ms() - provider->metadata_ms < FRESH_MS;
     provider->metadata_ms = fresh ? provider->metadata_ms : clock_boot_ms();
-    json_decref(turn->metadata);
-    turn->metadata = json_incref(provider->metadata);
+    json_decref(call->metadata);
+    call->metadata = json_incref(provider->metadata);
     unlock_provider(provider);
     return fresh;
 }
 
-lapse_result provider_know(struct turn *turn)
+lapse_result provider_know(struct provider_call *call)
 {
-    struct provider *provider = turn->provider;
+    struct provider *provider = call->provider;
     json_t *metadata = NULL;
-    if (turn->metadata != NULL || take_metadata(turn))
+    if (call->metadata != NULL || take_metadata(call))
         return lapse_ok();
-    lapse_result result = fetch_metadata(turn, &metadata);
+    lapse_result result = fetch_metadata(call, &metadata);
     if (!lapse_is_ok(result))
-        return turn->metadata != NULL ? lapse_ok() : result;
+        return call->metadata != NULL ? lapse_ok() : result;
     lock_provider(provider);
-    json_decref(turn->metadata);
-    turn->metadata = metadata;
-    if (is_current(turn)) {
+    json_decref(call->metadata);
+    call->metadata = metadata;
+    if (is_current(call)) {
         json_decref(provider->metadata);
         provider->metadata = json_incref(metadata);
         provider->metadata_ms = clock_boot_ms();
@@ -141,12 +141,12 @@ lapse_result provider_know(struct turn *turn)
     return result;
 }
 
-void provider_leave(struct turn *turn)
+void provider_leave(struct provider_call *call)
 {
-    lock_provider(turn->provider);
-    json_decref(turn->metadata);
-    unlock_provider(turn->provider);
-    turn->metadata = NULL;
+    lock_provider(call->provider);
+    json_decref(call->metadata);
+    unlock_provider(call->provider);
+    call->metadata = NULL;
 }
 
 /* A remote provider must not direct this node to services on the local machine. */
@@ -156,58 +156,58 @@ static bool may_lead_to(struct slice issuer, struct slice url)
     return issuer_url_is_safe(url) && (slice_starts_with(url, https) || !slice_starts_with(issuer, https));
 }
 
-const char *provider_endpoint(struct turn *turn, const char *member)
+const char *provider_endpoint(struct provider_call *call, const char *member)
 {
-    const char *url = json_string_value(json_object_get(turn->metadata, member));
-    if (url != NULL && may_lead_to(turn->ask->issuer->url, slice_str(url)))
+    const char *url = json_string_value(json_object_get(call->metadata, member));
+    if (url != NULL && may_lead_to(call->request->issuer->url, slice_str(url)))
         return url;
     lapse_result result =
-        TURN_FAIL(turn, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
+        CALL_FAIL(call, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
                   "issuer %.*s does not publish %s with an https URL, so it cannot be used for this operation",
-                  ISSUER_NAME(turn), member);
+                  ISSUER_NAME(call), member);
     (void)result;
     return NULL;
 }
 
 /* --- Keys --------------------------------------------------------------------------------------------------------- */
 
-static lapse_result load_keys(struct turn *turn, json_t **set)
+static lapse_result load_keys(struct provider_call *call, json_t **set)
 {
-    const char *file = turn->provider->options->keys_file;
+    const char *file = call->provider->options->keys_file;
     if (file[0] != '\0') {
         FILE *stream = bom_open(file);
         *set = stream != NULL ? json_loadf(stream, 0, NULL) : NULL;
         if (stream != NULL)
             (void)fclose(stream);
-        return *set != NULL ? lapse_ok() : fail_unreachable(turn, "its keys-file cannot be read or is not valid JSON");
+        return *set != NULL ? lapse_ok() : fail_unreachable(call, "its keys-file cannot be read or is not valid JSON");
     }
-    lapse_result result = provider_know(turn);
-    const char *url = lapse_is_ok(result) ? provider_endpoint(turn, "jwks_uri") : NULL;
-    return url != NULL ? fetch_document(turn, url, set) : lapse_failed(turn->ask->error.code);
+    lapse_result result = provider_know(call);
+    const char *url = lapse_is_ok(result) ? provider_endpoint(call, "jwks_uri") : NULL;
+    return url != NULL ? fetch_document(call, url, set) : lapse_failed(call->request->error.code);
 }
 
 /* Fetches the keys. Returns true on success. */
-static bool renew_keys(struct turn *turn)
+static bool renew_keys(struct provider_call *call)
 {
-    struct provider *provider = turn->provider;
+    struct provider *provider = call->provider;
     struct token_keys *keys = NULL;
     struct lapse_error error;
     json_t *set = NULL;
     lock_provider(provider);
     provider->keys_ms = clock_boot_ms();
     unlock_provider(provider);
-    lapse_result result = load_keys(turn, &set);
+    lapse_result result = load_keys(call, &set);
     if (lapse_is_ok(result)) {
         result = token_keys_read(set, &keys, &error);
         json_decref(set);
         if (!lapse_is_ok(result))
-            result = fail_unreachable(turn, error.message);
+            result = fail_unreachable(call, error.message);
     }
     if (!lapse_is_ok(result))
         return false;
     lock_provider(provider);
-    struct token_keys *old = is_current(turn) ? provider->keys : keys;
-    provider->keys = is_current(turn) ? keys : provider->keys;
+    struct token_keys *old = is_current(call) ? provider->keys : keys;
+    provider->keys = is_current(call) ? keys : provider->keys;
     unlock_provider(provider);
     token_keys_free(old);
     return true;
@@ -215,57 +215,57 @@ static bool renew_keys(struct turn *turn)
 
 /* Returns whether a token with an unknown key justifies fetching the keys. A person's token comes from the provider
  * itself. Workload tokens may be forged in any number, so their fetches are rate-limited. */
-static bool may_refetch_keys(const struct turn *turn)
+static bool may_refetch_keys(const struct provider_call *call)
 {
-    lock_provider(turn->provider);
-    int64_t requested_ms = turn->provider->keys_ms;
-    unlock_provider(turn->provider);
-    return turn->ask->op != OIDC_TOKEN || clock_boot_ms() - requested_ms >= KEYS_AGAIN_MS;
+    lock_provider(call->provider);
+    int64_t requested_ms = call->provider->keys_ms;
+    unlock_provider(call->provider);
+    return call->request->op != OIDC_TOKEN || clock_boot_ms() - requested_ms >= KEYS_AGAIN_MS;
 }
 
-bool provider_know_keys(struct turn *turn)
+bool provider_know_keys(struct provider_call *call)
 {
-    struct provider *provider = turn->provider;
+    struct provider *provider = call->provider;
     lock_provider(provider);
     bool any = provider->keys != NULL, fresh = any && clock_boot_ms() - provider->keys_ms < FRESH_MS;
     unlock_provider(provider);
-    return fresh || renew_keys(turn) || any;
+    return fresh || renew_keys(call) || any;
 }
 
-static lapse_result verify_locked(struct turn *turn, struct slice token, const struct token_terms *terms,
+static lapse_result verify_locked(struct provider_call *call, struct slice token, const struct token_terms *terms,
                                   json_t **claims, struct lapse_error *error)
 {
-    lock_provider(turn->provider);
-    lapse_result result = token_verify(token, turn->provider->keys, terms, claims, error);
-    unlock_provider(turn->provider);
+    lock_provider(call->provider);
+    lapse_result result = token_verify(token, call->provider->keys, terms, claims, error);
+    unlock_provider(call->provider);
     return result;
 }
 
-lapse_result provider_verify(struct turn *turn, struct slice token, enum token_nonce nonce, json_t **claims)
+lapse_result provider_verify(struct provider_call *call, struct slice token, enum token_nonce nonce, json_t **claims)
 {
-    struct oidc_request *ask = turn->ask;
+    struct oidc_request *request = call->request;
     struct lapse_error error;
-    struct token_terms terms = {.issuer = ask->issuer->url,
-                                .client_id = ask->issuer->client_id,
-                                .now_ms = ask->now_ms + clock_boot_ms() - ask->requested_ms,
-                                .person = issuer_names_people(ask->issuer),
+    struct token_terms terms = {.issuer = request->issuer->url,
+                                .client_id = request->issuer->client_id,
+                                .now_ms = request->now_ms + clock_boot_ms() - request->requested_ms,
+                                .person = issuer_names_people(request->issuer),
                                 .nonce = nonce};
-    memcpy(terms.key, ask->key, sizeof terms.key);
-    if (!provider_know_keys(turn))
-        return lapse_failed(ask->error.code);
-    lapse_result result = verify_locked(turn, token, &terms, claims, &error);
-    if (result.code == LAPSE_NOT_FOUND && may_refetch_keys(turn)) {
-        if (!renew_keys(turn))
-            return lapse_failed(ask->error.code);
-        result = verify_locked(turn, token, &terms, claims, &error);
+    memcpy(terms.key, request->key, sizeof terms.key);
+    if (!provider_know_keys(call))
+        return lapse_failed(request->error.code);
+    lapse_result result = verify_locked(call, token, &terms, claims, &error);
+    if (result.code == LAPSE_NOT_FOUND && may_refetch_keys(call)) {
+        if (!renew_keys(call))
+            return lapse_failed(request->error.code);
+        result = verify_locked(call, token, &terms, claims, &error);
     }
     if (lapse_is_ok(result))
         return result;
     /* The token of a renewal has just come from the issuer itself, so a problem with the issuer's clock or keys must
      * not terminate the login. */
-    if (ask->op == OIDC_REFRESH && result.code != LAPSE_UNAUTHENTICATED)
-        return fail_unreachable(turn, error.message);
-    return TURN_FAIL(turn, OIDC_BAD, LAPSE_UNAUTHENTICATED, "%s", error.message);
+    if (request->op == OIDC_REFRESH && result.code != LAPSE_UNAUTHENTICATED)
+        return fail_unreachable(call, error.message);
+    return CALL_FAIL(call, OIDC_BAD, LAPSE_UNAUTHENTICATED, "%s", error.message);
 }
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
@@ -286,13 +286,13 @@ void provider_init(struct provider *provider, const struct oidc_options *options
     CHECK(pthread_mutex_init(&provider->lock, NULL) == 0);
 }
 
-void provider_enter(struct turn *turn)
+void provider_enter(struct provider_call *call)
 {
-    struct provider *provider = turn->provider;
+    struct provider *provider = call->provider;
     lock_provider(provider);
-    if (!is_current(turn)) {
+    if (!is_current(call)) {
         clear_cache(provider);
-        CHECK(slice_to_cstr(turn->ask->issuer->url, provider->url, sizeof provider->url));
+        CHECK(slice_to_cstr(call->request->issuer->url, provider->url, sizeof provider->url));
     }
     unlock_provider(provider);
 }

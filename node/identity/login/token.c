@@ -97,18 +97,18 @@ static cjose_jwk_t *import_key(const json_t *value)
 {
     static const char *const strings[] = {"kty", "kid", "crv"}, *const numbers[] = {"n", "e", "x", "y"};
     json_t *public = json_object();
-    bool good = true;
+    bool ok = true;
     for (size_t i = 0; i < ARRAY_LEN(strings); i++)
         if (json_is_string(json_object_get(value, strings[i])))
             CHECK(json_object_set(public, strings[i], json_object_get(value, strings[i])) == 0);
     for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
         json_t *number = json_object_get(value, numbers[i]);
-        good = good && (number == NULL || (json_is_string(number) && json_string_length(number) > 0 &&
-                                           base64url_is_valid(slice_str(json_string_value(number)))));
-        if (good && number != NULL)
+        ok = ok && (number == NULL || (json_is_string(number) && json_string_length(number) > 0 &&
+                                       base64url_is_valid(slice_str(json_string_value(number)))));
+        if (ok && number != NULL)
             CHECK(json_object_set(public, numbers[i], number) == 0);
     }
-    cjose_jwk_t *key = good ? cjose_jwk_import_json(public, NULL) : NULL;
+    cjose_jwk_t *key = ok ? cjose_jwk_import_json(public, NULL) : NULL;
     json_decref(public);
     return key;
 }
@@ -284,9 +284,9 @@ static bool read_time(const json_t *claims, const char *name, int64_t *time_s)
 {
     const json_t *value = json_object_get(claims, name);
     double number = json_number_value(value);
-    bool good = json_is_number(value) && number >= 0 && number <= LIMIT_TIME_MS_MAX / 1000;
-    *time_s = good ? (int64_t)number : 0;
-    return good;
+    bool ok = json_is_number(value) && number >= 0 && number <= LIMIT_TIME_MS_MAX / 1000;
+    *time_s = ok ? (int64_t)number : 0;
+    return ok;
 }
 
 static lapse_result check_times(const json_t *claims, int64_t now_ms, struct lapse_error *error)

@@ -12,7 +12,7 @@ static const char *or_else(const char *given, const char *otherwise)
     return given[0] != '\0' ? given : otherwise;
 }
 
-struct tls_files login_files_shown(const struct config *config)
+struct tls_files login_files_presented(const struct config *config)
 {
     return (struct tls_files){.certificate = or_else(config->login_certificate, config->certificate),
                               .key = or_else(config->login_key, config->key),
@@ -105,15 +105,15 @@ lapse_result login_files_read_server(const struct config *config, const struct t
 lapse_result login_files_read(const struct config *config, bool validates, struct login_files *files,
                               struct lapse_error *error)
 {
-    const struct tls_files shown = login_files_shown(config);
+    const struct tls_files presented = login_files_presented(config);
     *files = (struct login_files){0};
-    lapse_result first = read_ca_certificates(shown.ca_file, &files->ca_certificates, error);
+    lapse_result first = read_ca_certificates(presented.ca_file, &files->ca_certificates, error);
     if (lapse_is_ok(first))
         first = read_signer(config, validates, files, error);
     else
         buf_free(&files->ca_certificates);
     const lapse_result server =
-        login_files_read_server(config, &shown, validates, &files->shown, lapse_is_ok(first) ? error : NULL);
+        login_files_read_server(config, &presented, validates, &files->presented, lapse_is_ok(first) ? error : NULL);
     return lapse_is_ok(first) ? server : first;
 }
 
@@ -121,5 +121,5 @@ void login_files_free(struct login_files *files)
 {
     login_signer_free(files->signer);
     buf_free(&files->ca_certificates);
-    https_certificate_free(&files->shown);
+    https_certificate_free(&files->presented);
 }

@@ -11,11 +11,11 @@ struct login_files {
     struct login_signer *signer;
     struct buf ca_certificates; /* PEM */
     /* The server certificate. This struct owns it until the HTTPS server takes it over. */
-    struct https_certificate shown;
+    struct https_certificate presented;
 };
 
 /* Return the files to watch. The results point into `config`. */
-struct tls_files login_files_shown(const struct config *config);
+struct tls_files login_files_presented(const struct config *config);
 struct tls_files login_files_signing(const struct config *config);
 /* Reads the files, and leaves each unusable member of `files` empty. With `validates`, a certificate that clients would
  * reject is unusable, too. Returns the first error: INVALID_ARGUMENT or UNAUTHENTICATED, with the file's name. Call

@@ -31,7 +31,7 @@ struct login_port {
     struct oidc *oidc;
     struct local_domain_set own; /* The HTTPS thread's copy of the list of local domains. */
     /* Watch the files of the server certificate and of the signing certificate. Used on the core loop. */
-    struct tls_watch shown, signing;
+    struct tls_watch presented, signing;
     struct https_server https;
     struct network_list load_balancers; /* Constant after the start. */
     struct proxy_protocol proxy_protocol;
@@ -42,28 +42,28 @@ struct login_port {
     bool closed;              /* No further requests are sent to the core or to issuers. */
 };
 
-struct login_visit;
+struct login_exchange;
 /* One step of a request. If it fails, its error is the response. */
-typedef lapse_result (*login_step)(struct login_visit *visit);
+typedef lapse_result (*login_step)(struct login_exchange *exchange);
 
 /* One request. The HTTPS thread owns it, except while it is suspended. */
-struct login_visit {
+struct login_exchange {
     struct login_port *port;
     struct MHD_Connection *connection;
     const struct login_method *method;
     const struct schema_method *schema;
     struct buf body;
     bool oversize, begun;
-    login_step next;    /* The step to run after the resumption. NULL if `answer` is complete. */
+    login_step next;    /* The step to run after the resumption. NULL if `response` is complete. */
     struct buf message; /* The request in protobuf. */
     void *request;      /* The request as the generated struct. */
     struct core_call *call;
-    struct oidc_request ask;
+    struct oidc_request oidc_request;
     struct issuer *issuer;
     uint8_t key[LOGIN_KEY_BYTES];
     struct slice certificate_request;
-    struct buf login;  /* The existing lapse.v1.Login. */
-    struct buf answer; /* The response in protobuf. */
+    struct buf login;    /* The existing lapse.v1.Login. */
+    struct buf response; /* The response in protobuf. */
     struct lapse_error error;
 };
 
@@ -78,7 +78,7 @@ extern const size_t n_login_methods;
 
 /* These functions suspend the request until the core or the issuer has responded. `next` is then called, even after an
  * error. */
-lapse_result login_call_core(struct login_visit *visit, struct core_call *call, login_step next) LAPSE_MUST_USE;
-lapse_result login_call_issuer(struct login_visit *visit, login_step next) LAPSE_MUST_USE;
+lapse_result login_call_core(struct login_exchange *exchange, struct core_call *call, login_step next) LAPSE_MUST_USE;
+lapse_result login_call_issuer(struct login_exchange *exchange, login_step next) LAPSE_MUST_USE;
 
 #endif

@@ -45,7 +45,7 @@ static size_t fix_character(uint8_t *at, const uint8_t *end)
 
 json_t *scim_body_parse(uint8_t *body, size_t len, struct scim_error *error)
 {
-    json_error_t why = {0};
+    json_error_t cause = {0};
     size_t delimiters = 0;
     bool in_string = false;
     for (size_t i = 0; i < len; i += in_string && body[i] != '"' ? fix_character(body + i, body + len) : 1) {
@@ -58,10 +58,10 @@ json_t *scim_body_parse(uint8_t *body, size_t len, struct scim_error *error)
                   DELIMITERS_MAX);
         return NULL;
     }
-    json_t *json = len == 0 ? NULL : json_loadb((const char *)body, len, JSON_DECODE_INT_AS_REAL, &why);
+    json_t *json = len == 0 ? NULL : json_loadb((const char *)body, len, JSON_DECODE_INT_AS_REAL, &cause);
     if (json_is_object(json))
         return json;
     json_decref(json);
-    scim_fail(error, 400, "invalidSyntax", "the request body is not a JSON object: error at byte %d", why.position);
+    scim_fail(error, 400, "invalidSyntax", "the request body is not a JSON object: error at byte %d", cause.position);
     return NULL;
 }

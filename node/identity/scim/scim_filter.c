@@ -186,19 +186,19 @@ bool scim_path_parse(enum scim_type type, const char *text, struct scim_path *pa
 {
     struct parser parser = {NULL, type, text};
     struct node node = {0}, inner = {0};
-    bool good = strlen(text) <= LIMIT_SCIM_FILTER && take_name(&parser, scim_attributes(type), &node);
-    if (good && take_char(&parser, '[')) {
+    bool ok = strlen(text) <= LIMIT_SCIM_FILTER && take_name(&parser, scim_attributes(type), &node);
+    if (ok && take_char(&parser, '[')) {
         const struct scim_attribute *parts = node.attribute == NULL ? NULL : node.attribute->parts;
         parser.filter = mem_calloc(1, sizeof *parser.filter);
         parser.filter->root = take_any(&parser, parts, ']');
-        good = parser.filter->root != NULL && node.part == NULL && (node.attribute == NULL || node.attribute->is_list);
-        if (good && take_char(&parser, '.')) {
-            good = take_name(&parser, parts, &inner);
+        ok = parser.filter->root != NULL && node.part == NULL && (node.attribute == NULL || node.attribute->is_list);
+        if (ok && take_char(&parser, '.')) {
+            ok = take_name(&parser, parts, &inner);
             node.part = inner.attribute;
             node.attribute = node.part == NULL ? NULL : node.attribute;
         }
     }
-    if (!good || !take_char(&parser, '\0')) {
+    if (!ok || !take_char(&parser, '\0')) {
         scim_filter_free(parser.filter);
         return scim_fail(error, 400, "invalidPath", "this path is malformed or too long: %.100s", text);
     }

@@ -13,7 +13,7 @@ enum verb { VERB_ADD, VERB_REPLACE, VERB_REMOVE };
 
 void scim_draft_init(struct scim_draft *draft, enum scim_type type, const struct scim_resource *resource)
 {
-    json_t *kept = resource == NULL || resource->attributes.len == 0
+    json_t *copy = resource == NULL || resource->attributes.len == 0
                        ? NULL
                        : json_loadb((const char *)resource->attributes.data, resource->attributes.len, 0, NULL);
     *draft = (struct scim_draft){.type = type, .attributes = json_object(), .members = json_object()};
@@ -25,8 +25,8 @@ void scim_draft_init(struct scim_draft *draft, enum scim_type type, const struct
                             json_stringn((const char *)resource->external_id.data, resource->external_id.len));
     if (type == SCIM_USERS)
         json_object_set_new(draft->attributes, "active", json_boolean(resource == NULL || !resource->inactive));
-    json_object_update_missing(draft->attributes, kept);
-    json_decref(kept);
+    json_object_update_missing(draft->attributes, copy);
+    json_decref(copy);
 }
 
 void scim_draft_free(struct scim_draft *draft)
@@ -139,23 +139,23 @@ static void change_elements(json_t *list, const struct scim_path *path, const js
 static void change_complex(json_t *attributes, enum verb verb, const struct scim_path *path, const json_t *value)
 {
     const struct scim_attribute *attribute = path->attribute;
-    json_t *kept = json_object_get(attributes, attribute->name);
-    if (attribute->is_list ? !json_is_array(kept) : !json_is_object(kept))
-        json_object_set_new(attributes, attribute->name, kept = attribute->is_list ? json_array() : json_object());
+    json_t *copy = json_object_get(attributes, attribute->name);
+    if (attribute->is_list ? !json_is_array(copy) : !json_is_object(copy))
+        json_object_set_new(attributes, attribute->name, copy = attribute->is_list ? json_array() : json_object());
     if (!attribute->is_list) {
-        set_parts(kept, path, value);
+        set_parts(copy, path, value);
     } else if (path->filter != NULL || path->part != NULL) {
-        change_elements(kept, path, value);
+        change_elements(copy, path, value);
     } else {
         if (verb != VERB_ADD)
-            json_array_clear(kept);
+            json_array_clear(copy);
         for (size_t i = 0; i < count_of(value) && i < LIST_MAX; i++) {
             json_t *element = json_object();
             set_parts(element, path, element_of(value, i));
-            append_element(kept, element);
+            append_element(copy, element);
         }
     }
-    if (json_array_size(kept) + json_object_size(kept) == 0)
+    if (json_array_size(copy) + json_object_size(copy) == 0)
         json_object_del(attributes, attribute->name);
 }
 
@@ -178,9 +178,9 @@ static bool change_members(struct scim_draft *draft, enum verb verb, const struc
 {
     if (path->filter != NULL) {
         json_t *ids = json_array();
-        bool good = scim_filter_values(path->filter, ids) && name_members(draft, ids, false, error);
+        bool ok = scim_filter_values(path->filter, ids) && name_members(draft, ids, false, error);
         json_decref(ids);
-        if (!good)
+        if (!ok)
             return scim_fail(error, 400, "invalidFilter",
                              "unsupported member filter: use the form members[value eq \"ID\"]");
         return verb == VERB_REMOVE || name_members(draft, value, true, error);
@@ -227,17 +227,17 @@ static bool change_each(struct scim_draft *draft, enum verb verb, const json_t *
     const char *key;
     json_t *value;
     struct scim_error ignored;
-    bool good = true;
+    bool ok = true;
     if (!json_is_object(values))
         return scim_fail(error, 400, "invalidValue", "the attributes must be a JSON object");
     json_object_foreach ((json_t *)(uintptr_t)values, key, value) {
         struct scim_path path;
         if ((skips_null && json_is_null(value)) || !scim_path_parse(draft->type, key, &path, &ignored))
             continue;
-        good &= change_attribute(draft, verb, &path, value, good ? error : &ignored);
+        ok &= change_attribute(draft, verb, &path, value, ok ? error : &ignored);
         scim_filter_free(path.filter);
     }
-    return good;
+    return ok;
 }
 
 static bool has_name(const struct scim_draft *draft, struct scim_error *error)
@@ -273,23 +273,23 @@ static bool apply_operation(struct scim_draft *draft, const json_t *operation, s
                                    : change_each(draft, verb, value, false, error);
     if (!scim_path_parse(draft->type, json_string_value(target), &path, error))
         return false;
-    bool good = value == NULL && verb != VERB_REMOVE && path.attribute != NULL && path.attribute->is_strict
-                    ? scim_fail(error, 400, "invalidValue", "%s needs a value", verbs[verb])
-                    : change_attribute(draft, verb, &path, value, error);
+    bool ok = value == NULL && verb != VERB_REMOVE && path.attribute != NULL && path.attribute->is_strict
+                  ? scim_fail(error, 400, "invalidValue", "%s needs a value", verbs[verb])
+                  : change_attribute(draft, verb, &path, value, error);
     scim_filter_free(path.filter);
-    return good;
+    return ok;
 }
 
 bool scim_draft_patch(struct scim_draft *draft, const json_t *body, struct scim_error *error)
 {
     const json_t *operations = scim_member(body, "Operations");
     struct scim_error ignored;
-    bool good = true;
+    bool ok = true;
     if (!json_is_array(operations))
         return scim_fail(error, 400, "invalidSyntax", "a PATCH request must contain the array Operations");
     if (json_array_size(operations) > LIMIT_SCIM_OPERATIONS)
         return scim_fail(error, 413, NULL, "a PATCH request may contain at most %u operations", LIMIT_SCIM_OPERATIONS);
     for (size_t i = 0; i < json_array_size(operations); i++)
-        good &= apply_operation(draft, json_array_get(operations, i), good ? error : &ignored);
-    return good && has_name(draft, error);
+        ok &= apply_operation(draft, json_array_get(operations, i), ok ? error : &ignored);
+    return ok && has_name(draft, error);
 }

@@ -12,46 +12,45 @@
 #define CALL_MS 5000
 #define RETRY_US (100 * 1000)
 
-struct question {
-    struct scim_visit *visit;
+struct core_request {
+    struct scim_exchange *exchange;
     scim_read_store_cb read_store;
     void *arg;
     const struct command *command; /* NULL for a read. */
-    sem_t answered;
+    sem_t responded;
 };
 
-static void on_answered(struct core_call *call)
+static void on_core_response(struct core_call *call)
 {
-    CHECK(sem_post(&((struct question *)call->owner)->answered) == 0);
+    CHECK(sem_post(&((struct core_request *)call->owner)->responded) == 0);
 }
 
 /* Checks the token against the store, because the port's copy of the tokens may be stale. */
 static void read_as_client(struct core_call *call, const struct store *store)
 {
-    const struct question *question = call->owner;
-    const struct object *object = store_object(store, OBJECT_SCIM_CLIENT, slice_str(question->visit->client_name));
+    const struct core_request *request = call->owner;
+    const struct object *object = store_object(store, OBJECT_SCIM_CLIENT, slice_str(request->exchange->client_name));
     struct scim_client client;
     if (object != NULL && lapse_is_ok(scim_client_decode(object->value, true, &client, NULL)) &&
-        scim_client_has_token(&client, slice_of(question->visit->token, SHA256_BYTES), call->time_ms))
-        question->read_store(store, &client, question->arg);
+        scim_client_has_token(&client, slice_of(request->exchange->token, SHA256_BYTES), call->time_ms))
+        request->read_store(store, &client, request->arg);
     else
         (void)lapse_fail(&call->error, LAPSE_UNAUTHENTICATED, "this token is no longer valid");
 }
 
 /* Makes one attempt. Returns whether a retry may succeed. */
-static bool submit_once(struct question *question, struct lapse_error *error)
+static bool submit_once(struct core_request *request, struct lapse_error *error)
 {
-    struct scim_port *port = question->visit->port;
-    struct core_call *call =
-        core_call_new(question->command == NULL ? CORE_READ_STORE : CORE_SYSTEM_WRITE, "", CALL_MS);
-    call->owner = question;
-    call->answered = on_answered;
+    struct scim_port *port = request->exchange->port;
+    struct core_call *call = core_call_new(request->command == NULL ? CORE_READ_STORE : CORE_SYSTEM_WRITE, "", CALL_MS);
+    call->owner = request;
+    call->on_response = on_core_response;
     call->read_store = read_as_client;
-    CHECK(question->command == NULL || lapse_is_ok(command_encode(question->command, &call->command)));
+    CHECK(request->command == NULL || lapse_is_ok(command_encode(request->command, &call->command)));
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     bool closed = port->closed, taken = !closed && core_submit(port->core, call);
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
-    while (taken && sem_wait(&question->answered) != 0)
+    while (taken && sem_wait(&request->responded) != 0)
         CHECK(errno == EINTR);
     if (!taken)
         (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE, "this node is overloaded or stopping");
@@ -61,7 +60,7 @@ static bool submit_once(struct question *question, struct lapse_error *error)
            (error->code == LAPSE_UNAVAILABLE || error->code == LAPSE_UNKNOWN || error->code == LAPSE_DEADLINE_EXCEEDED);
 }
 
-static bool submit_with_retries(struct question *question)
+static bool submit_with_retries(struct core_request *request)
 {
     static const struct {
         enum lapse_code code;
@@ -73,27 +72,27 @@ static bool submit_with_retries(struct question *question)
                     {LAPSE_ALREADY_EXISTS, 409, "uniqueness"},
                     {LAPSE_ABORTED, SCIM_CHANGED_MEANWHILE},
                     {LAPSE_RESOURCE_EXHAUSTED, 507}};
-    struct scim_visit *visit = question->visit;
+    struct scim_exchange *exchange = request->exchange;
     struct lapse_error error;
-    CHECK(sem_init(&question->answered, 0, 0) == 0);
-    while (submit_once(question, &error) && clock_boot_ms() < visit->until_ms)
+    CHECK(sem_init(&request->responded, 0, 0) == 0);
+    while (submit_once(request, &error) && clock_boot_ms() < exchange->until_ms)
         (void)usleep(RETRY_US);
-    CHECK(sem_destroy(&question->answered) == 0);
+    CHECK(sem_destroy(&request->responded) == 0);
     for (size_t i = 0; i < ARRAY_LEN(refusals); i++)
         if (error.code == refusals[i].code)
-            return scim_fail(&visit->error, refusals[i].status, refusals[i].type, "%s", error.message);
-    return error.code == LAPSE_OK || scim_fail(&visit->error, 503, NULL, "%s", error.message);
+            return scim_fail(&exchange->error, refusals[i].status, refusals[i].type, "%s", error.message);
+    return error.code == LAPSE_OK || scim_fail(&exchange->error, 503, NULL, "%s", error.message);
 }
 
-bool scim_read_store(struct scim_visit *visit, scim_read_store_cb read_store, void *arg)
+bool scim_read_store(struct scim_exchange *exchange, scim_read_store_cb read_store, void *arg)
 {
-    return submit_with_retries(&(struct question){.visit = visit, .read_store = read_store, .arg = arg});
+    return submit_with_retries(&(struct core_request){.exchange = exchange, .read_store = read_store, .arg = arg});
 }
 
 /* Sets a request key, so that the command takes effect only once, however often it is retried. */
-bool scim_commit(struct scim_visit *visit, const struct command *command)
+bool scim_commit(struct scim_exchange *exchange, const struct command *command)
 {
     struct command once = *command;
     random_bytes(once.key.bytes, sizeof once.key.bytes);
-    return submit_with_retries(&(struct question){.visit = visit, .command = &once});
+    return submit_with_retries(&(struct core_request){.exchange = exchange, .command = &once});
 }

@@ -52,186 +52,187 @@ static struct slice token_of(const char *header, uint8_t decoded[CREDENTIALS_MAX
 }
 
 /* Only hashes are compared, so the timing reveals nothing about a token. */
-static bool authenticate_client(struct scim_visit *visit)
+static bool authenticate_client(struct scim_exchange *exchange)
 {
-    struct scim_port *port = visit->port;
+    struct scim_port *port = exchange->port;
     struct scim_client client;
     uint8_t decoded[CREDENTIALS_MAX + 1];
-    const struct slice token = token_of(http1_header(visit->connection, MHD_HTTP_HEADER_AUTHORIZATION), decoded);
-    sha256_of(&token, 1, visit->token);
+    const struct slice token = token_of(http1_header(exchange->connection, MHD_HTTP_HEADER_AUTHORIZATION), decoded);
+    sha256_of(&token, 1, exchange->token);
     explicit_bzero(decoded, sizeof decoded);
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     for (uint32_t i = 0; i < LIMIT_SCIM_CLIENTS && token.len > 0; i++)
         if (port->clients[i].len > 0 &&
             lapse_is_ok(scim_client_decode(buf_slice(&port->clients[i]), true, &client, NULL)) &&
-            scim_client_has_token(&client, slice_of(visit->token, SHA256_BYTES), core_time_ms(port->core)))
-            CHECK(slice_to_cstr(client.name, visit->client_name, sizeof visit->client_name));
+            scim_client_has_token(&client, slice_of(exchange->token, SHA256_BYTES), core_time_ms(port->core)))
+            CHECK(slice_to_cstr(client.name, exchange->client_name, sizeof exchange->client_name));
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
-    if (visit->client_name[0] != '\0')
+    if (exchange->client_name[0] != '\0')
         return true;
     metric_add(METRIC_SCIM_UNAUTHENTICATED, 1);
     /* A node that has just started or is disconnected may not have applied a new SCIM token yet. Such a node returns
      * 503, because Entra pauses for hours after a 401. */
     if (metric_get(METRIC_READY) == 0)
-        return scim_fail(&visit->error, 503, NULL, "this node is not ready: retry later, or use another node");
-    return scim_fail(&visit->error, 401, NULL,
+        return scim_fail(&exchange->error, 503, NULL, "this node is not ready: retry later, or use another node");
+    return scim_fail(&exchange->error, 401, NULL,
                      "the token is missing or invalid: an operator can create one with `lapse scim add`");
 }
 
 /* --- Headers ------------------------------------------------------------------------------------------------------ */
 
-static bool is_about_resources(const struct scim_visit *visit)
+static bool is_about_resources(const struct scim_exchange *exchange)
 {
-    return strcmp(visit->endpoint, scim_type_name(visit->type)) == 0;
+    return strcmp(exchange->endpoint, scim_type_name(exchange->type)) == 0;
 }
 
 /* Parses "/scim/v2/ENDPOINT" or "/scim/v2/ENDPOINT/ID". Providers append the endpoint to a URL that may end with a
  * slash. */
-static bool route_request(struct scim_visit *visit, const char *path)
+static bool route_request(struct scim_exchange *exchange, const char *path)
 {
     bool is_ours = strncmp(path, SCIM_ROOT "/", strlen(SCIM_ROOT "/")) == 0;
     path += is_ours ? strlen(SCIM_ROOT) + strspn(path + strlen(SCIM_ROOT), "/") : 0;
     size_t len = strcspn(path, "/");
-    if (!is_ours || !slice_to_cstr(slice_of(path, len), visit->endpoint, sizeof visit->endpoint))
-        return scim_fail(&visit->error, 404, NULL,
+    if (!is_ours || !slice_to_cstr(slice_of(path, len), exchange->endpoint, sizeof exchange->endpoint))
+        return scim_fail(&exchange->error, 404, NULL,
                          "this is a Lapse cluster's SCIM port: its paths begin with " SCIM_ROOT);
-    visit->id = path[len] == '/' && path[len + 1] != '\0' ? path + len + 1 : NULL;
-    visit->type = strcmp(visit->endpoint, "Groups") == 0 ? SCIM_GROUPS : SCIM_USERS;
-    if (strcmp(visit->endpoint, "Bulk") == 0 || strcmp(visit->endpoint, "Me") == 0 ||
-        strcmp(visit->id != NULL ? visit->id : visit->endpoint, ".search") == 0)
-        return scim_fail(&visit->error, 501, NULL, "this feature is not supported: see ServiceProviderConfig");
-    const char *method = visit->method;
-    bool changes = visit->id == NULL
+    exchange->id = path[len] == '/' && path[len + 1] != '\0' ? path + len + 1 : NULL;
+    exchange->type = strcmp(exchange->endpoint, "Groups") == 0 ? SCIM_GROUPS : SCIM_USERS;
+    if (strcmp(exchange->endpoint, "Bulk") == 0 || strcmp(exchange->endpoint, "Me") == 0 ||
+        strcmp(exchange->id != NULL ? exchange->id : exchange->endpoint, ".search") == 0)
+        return scim_fail(&exchange->error, 501, NULL, "this feature is not supported: see ServiceProviderConfig");
+    const char *method = exchange->method;
+    bool changes = exchange->id == NULL
                        ? strcmp(method, "POST") == 0
                        : strcmp(method, "PUT") == 0 || strcmp(method, "PATCH") == 0 || strcmp(method, "DELETE") == 0;
-    return strcmp(method, "GET") == 0 || (changes && is_about_resources(visit)) ||
-           scim_fail(&visit->error, 405, NULL, "method %.20s is not allowed for this path", method);
+    return strcmp(method, "GET") == 0 || (changes && is_about_resources(exchange)) ||
+           scim_fail(&exchange->error, 405, NULL, "method %.20s is not allowed for this path", method);
 }
 
 /* Charges the request and its body to its token's quota. The quota is per token, so that requests that were started
  * with a stolen token do not use the quota of the token that replaces it. */
-static bool admit_request(struct scim_visit *visit)
+static bool admit_request(struct scim_exchange *exchange)
 {
-    struct scim_port *port = visit->port;
-    const char *length = http1_header(visit->connection, MHD_HTTP_HEADER_CONTENT_LENGTH);
+    struct scim_port *port = exchange->port;
+    const char *length = http1_header(exchange->connection, MHD_HTTP_HEADER_CONTENT_LENGTH);
     /* A user's attributes may be large, so a request with Content-Length gets the larger limit for groups. A request
      * about a user without that header gets the smaller limit. */
-    size_t most = visit->type == SCIM_GROUPS || length != NULL ? LIMIT_SCIM_GROUP_BODY : LIMIT_SCIM_USER_BODY;
-    uint64_t announced = length != NULL                            ? strtoull(length, NULL, 10)
-                         : http1_announces_body(visit->connection) ? most
-                                                                   : 0;
+    size_t most = exchange->type == SCIM_GROUPS || length != NULL ? LIMIT_SCIM_GROUP_BODY : LIMIT_SCIM_USER_BODY;
+    uint64_t announced = length != NULL                               ? strtoull(length, NULL, 10)
+                         : http1_announces_body(exchange->connection) ? most
+                                                                      : 0;
     if (announced > most)
-        return scim_fail(&visit->error, 413, NULL, "the request body exceeds the limit of %zu bytes", most);
-    size_t n = 0, bytes = visit->body_max = (size_t)announced;
-    const struct scim_visit *other;
+        return scim_fail(&exchange->error, 413, NULL, "the request body exceeds the limit of %zu bytes", most);
+    size_t n = 0, bytes = exchange->body_max = (size_t)announced;
+    const struct scim_exchange *other;
     LIST_FOREACH (other, &port->visits, entry) {
-        bool is_own = memcmp(other->token, visit->token, sizeof visit->token) == 0;
+        bool is_own = memcmp(other->token, exchange->token, sizeof exchange->token) == 0;
         n += is_own;
         bytes += is_own ? other->body_max : 0;
     }
     /* Small bodies are exempt from the limit on the total size of bodies, so that a user can be disabled however many
      * groups are being sent. */
     if (n >= LIMIT_SCIM_REQUESTS || (announced > LIMIT_SCIM_USER_BODY && bytes > LIMIT_SCIM_BODIES) ||
-        !visitors_work(&port->https.http.visitors, http1_visitor(visit->connection)))
-        return scim_fail(&visit->error, 429, NULL, "this SCIM client has too many concurrent requests: retry later");
+        !connection_limiter_protect(&port->https.http.limiter, http1_limited_connection(exchange->connection)))
+        return scim_fail(&exchange->error, 429, NULL, "this SCIM client has too many concurrent requests: retry later");
     return true;
 }
 
-static const char *get_argument(const struct scim_visit *visit, const char *name)
+static const char *get_argument(const struct scim_exchange *exchange, const char *name)
 {
-    const char *value = MHD_lookup_connection_value(visit->connection, MHD_GET_ARGUMENT_KIND, name);
+    const char *value = MHD_lookup_connection_value(exchange->connection, MHD_GET_ARGUMENT_KIND, name);
     return value != NULL && *value != '\0' ? value : NULL;
 }
 
-static void read_address(struct scim_visit *visit)
+static void read_address(struct scim_exchange *exchange)
 {
     static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]";
-    const char *host = http1_header(visit->connection, MHD_HTTP_HEADER_HOST);
+    const char *host = http1_header(exchange->connection, MHD_HTTP_HEADER_HOST);
     bool is_host = host != NULL && host[0] != '\0' && host[strspn(host, plain)] == '\0' && strlen(host) < 270;
-    (void)snprintf(visit->base, sizeof visit->base, "%s%s" SCIM_ROOT, is_host ? "https://" : "", is_host ? host : "");
-    visit->filter = get_argument(visit, "filter");
-    visit->start_index = get_argument(visit, "startIndex");
-    visit->count = get_argument(visit, "count");
-    visit->attributes = get_argument(visit, "attributes");
-    visit->excluded = get_argument(visit, "excludedAttributes");
-    visit->external_id = get_argument(visit, "externalId");
+    (void)snprintf(exchange->base, sizeof exchange->base, "%s%s" SCIM_ROOT, is_host ? "https://" : "",
+                   is_host ? host : "");
+    exchange->filter = get_argument(exchange, "filter");
+    exchange->start_index = get_argument(exchange, "startIndex");
+    exchange->count = get_argument(exchange, "count");
+    exchange->attributes = get_argument(exchange, "attributes");
+    exchange->excluded = get_argument(exchange, "excludedAttributes");
+    exchange->external_id = get_argument(exchange, "externalId");
 }
 
 /* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-/* Takes ownership of `json`. If it is NULL, the response is the visit's error. */
-static void set_answer(struct scim_visit *visit, json_t *json)
+/* Takes ownership of `json`. If it is NULL, the response is the exchange's error. */
+static void set_response(struct scim_exchange *exchange, json_t *json)
 {
     if (json == NULL) {
-        json = scim_error_json(&visit->error);
-        visit->status = visit->error.status;
-        visit->link[0] = visit->location[0] = '\0';
+        json = scim_error_json(&exchange->error);
+        exchange->status = exchange->error.status;
+        exchange->link[0] = exchange->location[0] = '\0';
     }
-    visit->text = json_is_null(json) ? NULL : json_dumps(json, JSON_COMPACT);
+    exchange->text = json_is_null(json) ? NULL : json_dumps(json, JSON_COMPACT);
     json_decref(json);
 }
 
-static enum MHD_Result send_response(struct scim_visit *visit)
+static enum MHD_Result send_response(struct scim_exchange *exchange)
 {
-    bool is_transient = visit->status == 429 || visit->status == 503;
+    bool is_transient = exchange->status == 429 || exchange->status == 503;
     const char *const headers[][2] = {
-        {visit->location[0] != '\0' ? MHD_HTTP_HEADER_LOCATION : NULL, visit->location},
-        {visit->link[0] != '\0' ? MHD_HTTP_HEADER_LINK : NULL, visit->link},
+        {exchange->location[0] != '\0' ? MHD_HTTP_HEADER_LOCATION : NULL, exchange->location},
+        {exchange->link[0] != '\0' ? MHD_HTTP_HEADER_LINK : NULL, exchange->link},
         {is_transient ? MHD_HTTP_HEADER_RETRY_AFTER : NULL, "1"},
-        {visit->status == 401 ? MHD_HTTP_HEADER_WWW_AUTHENTICATE : NULL,
+        {exchange->status == 401 ? MHD_HTTP_HEADER_WWW_AUTHENTICATE : NULL,
          "Bearer realm=\"lapse\", Basic realm=\"lapse\""},
-        {visit->status == 405 ? MHD_HTTP_HEADER_ALLOW : NULL, !is_about_resources(visit) ? "GET"
-                                                              : visit->id == NULL        ? "GET, POST"
-                                                                                         : "GET, PUT, PATCH, DELETE"},
+        {exchange->status == 405 ? MHD_HTTP_HEADER_ALLOW : NULL, !is_about_resources(exchange) ? "GET"
+                                                                 : exchange->id == NULL        ? "GET, POST"
+                                                                                        : "GET, PUT, PATCH, DELETE"},
     };
     /* Log failed changes, because one may leave a leaver with access. Status 409 is not logged, because SCIM clients
      * test whether a resource exists by trying to create it. */
-    if (visit->client_name[0] != '\0' && visit->status >= 400 && visit->status != 409 &&
-        strcmp(visit->method, "GET") != 0) {
+    if (exchange->client_name[0] != '\0' && exchange->status >= 400 && exchange->status != 409 &&
+        strcmp(exchange->method, "GET") != 0) {
         metric_add(METRIC_SCIM_FAILED, 1);
-        log_warn("a change from a SCIM client failed", LOG_STR("scim_client", visit->client_name),
-                 LOG_U64("status", visit->status), LOG_STR("error", visit->error.detail));
+        log_warn("a change from a SCIM client failed", LOG_STR("scim_client", exchange->client_name),
+                 LOG_U64("status", exchange->status), LOG_STR("error", exchange->error.detail));
     }
-    enum MHD_Result done = http1_answer(visit->connection, visit->status, "application/scim+json", headers,
-                                        ARRAY_LEN(headers), slice_str(visit->text));
-    free(visit->text);
-    visit->text = NULL;
+    enum MHD_Result done = http1_respond(exchange->connection, exchange->status, "application/scim+json", headers,
+                                         ARRAY_LEN(headers), slice_str(exchange->text));
+    free(exchange->text);
+    exchange->text = NULL;
     return done;
 }
 
-static enum MHD_Result send_error(struct scim_visit *visit)
+static enum MHD_Result send_error(struct scim_exchange *exchange)
 {
-    set_answer(visit, NULL);
-    return send_response(visit);
+    set_response(exchange, NULL);
+    return send_response(exchange);
 }
 
 /* --- Requests ----------------------------------------------------------------------------------------------------- */
 
-static json_t *serve_request(struct scim_visit *visit)
+static json_t *serve_request(struct scim_exchange *exchange)
 {
-    if (strcmp(visit->method, "GET") != 0)
-        return scim_write(visit);
-    if (is_about_resources(visit))
-        return visit->id != NULL ? scim_get(visit, slice_str(visit->id)) : scim_list(visit);
-    if (strcmp(visit->endpoint, "Receipts") == 0 && visit->id == NULL)
-        return scim_receipts(visit);
-    json_t *json = scim_describe(visit->base, visit->endpoint, visit->id);
+    if (strcmp(exchange->method, "GET") != 0)
+        return scim_write(exchange);
+    if (is_about_resources(exchange))
+        return exchange->id != NULL ? scim_get(exchange, slice_str(exchange->id)) : scim_list(exchange);
+    if (strcmp(exchange->endpoint, "Receipts") == 0 && exchange->id == NULL)
+        return scim_receipts(exchange);
+    json_t *json = scim_describe(exchange->base, exchange->endpoint, exchange->id);
     if (json == NULL)
-        scim_fail(&visit->error, 404, NULL, "endpoint not found: see ResourceTypes");
+        scim_fail(&exchange->error, 404, NULL, "endpoint not found: see ResourceTypes");
     return json;
 }
 
 static void *run_request_thread(void *arg)
 {
-    struct scim_visit *visit = arg;
-    struct scim_port *port = visit->port;
+    struct scim_exchange *exchange = arg;
+    struct scim_port *port = exchange->port;
     thread_set_name("scim request");
-    visit->status = 200;
-    visit->until_ms = clock_boot_ms() + LEADER_TIMEOUT_MS;
-    set_answer(visit, serve_request(visit));
-    if (visit->members > SCIM_MANY_MEMBERS)
+    exchange->status = 200;
+    exchange->until_ms = clock_boot_ms() + LEADER_TIMEOUT_MS;
+    set_response(exchange, serve_request(exchange));
+    if (exchange->members > SCIM_MANY_MEMBERS)
         CHECK(pthread_mutex_unlock(&port->large) == 0);
-    MHD_resume_connection(visit->connection); /* The HTTPS thread owns the request again from here on. */
+    MHD_resume_connection(exchange->connection); /* The HTTPS thread owns the request again from here on. */
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     if (--port->threads == 0)
         CHECK(pthread_cond_signal(&port->idle) == 0);
@@ -239,21 +240,21 @@ static void *run_request_thread(void *arg)
     return NULL;
 }
 
-static enum MHD_Result begin_visit(struct scim_visit *visit)
+static enum MHD_Result begin_exchange(struct scim_exchange *exchange)
 {
-    struct scim_port *port = visit->port;
+    struct scim_port *port = exchange->port;
     pthread_t thread;
-    visit->begun = true;
-    if (visit->oversize) {
-        scim_fail(&visit->error, 413, NULL, "the request body exceeds the limit of %zu bytes", visit->body_max);
-        return send_error(visit);
+    exchange->begun = true;
+    if (exchange->oversize) {
+        scim_fail(&exchange->error, 413, NULL, "the request body exceeds the limit of %zu bytes", exchange->body_max);
+        return send_error(exchange);
     }
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     bool is_open = !port->closed, runs = false;
     if (is_open) {
         MHD_suspend_connection(
-            visit->connection); /* Suspend first, because the thread may finish before thread_start returns. */
-        runs = thread_start(&thread, run_request_thread, visit) == 0;
+            exchange->connection); /* Suspend first, because the thread may finish before thread_start returns. */
+        runs = thread_start(&thread, run_request_thread, exchange) == 0;
         port->threads += runs;
     }
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
@@ -262,26 +263,26 @@ static enum MHD_Result begin_visit(struct scim_visit *visit)
         return MHD_YES;
     }
     if (is_open)
-        MHD_resume_connection(visit->connection);
-    scim_fail(&visit->error, 503, NULL, "this node is overloaded or stopping: use another node");
-    return send_error(visit);
+        MHD_resume_connection(exchange->connection);
+    scim_fail(&exchange->error, 503, NULL, "this node is overloaded or stopping: use another node");
+    return send_error(exchange);
 }
 
 /* Handles the headers. A response from here closes the connection without reading the body. */
 static enum MHD_Result accept_request(struct scim_port *port, struct MHD_Connection *connection, const char *path,
                                       const char *method, void **state)
 {
-    struct scim_visit first = {.port = port, .connection = connection, .method = method};
+    struct scim_exchange first = {.port = port, .connection = connection, .method = method};
     if (!authenticate_client(&first))
         return send_error(&first);
     metric_add(METRIC_SCIM_REQUESTS, 1);
     if (!route_request(&first, path) || !admit_request(&first))
         return send_error(&first);
-    struct scim_visit *visit = memcpy(mem_alloc(sizeof first), &first, sizeof first);
-    read_address(visit);
-    buf_init(&visit->body, visit->body_max);
-    LIST_INSERT_HEAD(&port->visits, visit, entry);
-    *state = visit;
+    struct scim_exchange *exchange = memcpy(mem_alloc(sizeof first), &first, sizeof first);
+    read_address(exchange);
+    buf_init(&exchange->body, exchange->body_max);
+    LIST_INSERT_HEAD(&port->visits, exchange, entry);
+    *state = exchange;
     return MHD_YES;
 }
 
@@ -290,30 +291,30 @@ static enum MHD_Result accept_request(struct scim_port *port, struct MHD_Connect
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
                                   const char *version, const char *upload, size_t *upload_size, void **state)
 {
-    struct scim_visit *visit = *state;
+    struct scim_exchange *exchange = *state;
     (void)version;
-    if (visit == NULL)
+    if (exchange == NULL)
         return accept_request(arg, connection, url, method, state);
     if (*upload_size == 0)
-        return visit->begun ? send_response(visit) : begin_visit(visit);
-    visit->oversize = visit->oversize || !lapse_is_ok(buf_append(&visit->body, upload, *upload_size));
+        return exchange->begun ? send_response(exchange) : begin_exchange(exchange);
+    exchange->oversize = exchange->oversize || !lapse_is_ok(buf_append(&exchange->body, upload, *upload_size));
     *upload_size = 0;
     return MHD_YES;
 }
 
 static void on_completed(void *arg, struct MHD_Connection *connection, void **state,
-                         enum MHD_RequestTerminationCode why)
+                         enum MHD_RequestTerminationCode reason)
 {
     struct scim_port *port = arg;
-    struct scim_visit *visit = *state;
-    (void)why;
-    if (visit == NULL)
+    struct scim_exchange *exchange = *state;
+    (void)reason;
+    if (exchange == NULL)
         return;
-    visitors_record_activity(&port->https.http.visitors, http1_visitor(connection));
-    LIST_REMOVE(visit, entry);
-    buf_wipe(&visit->body);
-    free(visit->text);
-    free(visit);
+    connection_limiter_record_activity(&port->https.http.limiter, http1_limited_connection(connection));
+    LIST_REMOVE(exchange, entry);
+    buf_wipe(&exchange->body);
+    free(exchange->text);
+    free(exchange);
     *state = NULL;
 }
 
@@ -321,7 +322,7 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
 
 static struct tls_files files_of(const struct config *config)
 {
-    const struct tls_files login = login_files_shown(config);
+    const struct tls_files login = login_files_presented(config);
     return (struct tls_files){.certificate =
                                   config->scim_certificate[0] != '\0' ? config->scim_certificate : login.certificate,
                               .key = config->scim_key[0] != '\0' ? config->scim_key : login.key};

@@ -16,7 +16,7 @@
  * response is serialized, so building all such responses at once could take gigabytes. */
 #define SCIM_MANY_MEMBERS 8192u
 
-struct scim_visit;
+struct scim_exchange;
 
 struct scim_port {
     const struct config *config;
@@ -24,20 +24,20 @@ struct scim_port {
     struct tls_watch watch; /* Used on the core loop. */
     struct https_server https;
     uint16_t number;
-    LIST_HEAD(, scim_visit) visits; /* Used on the HTTPS thread. */
-    pthread_mutex_t large;          /* Held while a response with more than SCIM_MANY_MEMBERS group members is built. */
-    pthread_mutex_t lock;           /* Protects the following members. */
-    pthread_cond_t idle;            /* Signalled when `threads` reaches 0. */
+    LIST_HEAD(, scim_exchange) visits; /* Used on the HTTPS thread. */
+    pthread_mutex_t large; /* Held while a response with more than SCIM_MANY_MEMBERS group members is built. */
+    pthread_mutex_t lock;  /* Protects the following members. */
+    pthread_cond_t idle;   /* Signalled when `threads` reaches 0. */
     uint32_t threads;
     bool closed;
     struct buf clients[LIMIT_SCIM_CLIENTS]; /* Encoded copies of the store's SCIM clients. Unused ones are empty. */
 };
 
 /* One request of a SCIM client. The HTTPS thread owns it, except while its own thread runs. */
-struct scim_visit {
+struct scim_exchange {
     struct scim_port *port;
     struct MHD_Connection *connection;
-    LIST_ENTRY(scim_visit) entry;
+    LIST_ENTRY(scim_exchange) entry;
     char client_name[LIMIT_SCIM_CLIENT_NAME + 1];
     uint8_t token[SHA256_BYTES];
     size_t body_max; /* Bytes charged to its token's quota. */
@@ -60,30 +60,30 @@ struct scim_visit {
     char location[SCIM_BASE_SIZE + 16 + SCIM_ID_LEN], link[SCIM_BASE_SIZE + 64 + 3 * LIMIT_PRINCIPAL];
 };
 
-/* The following functions run on the request's thread. If they return false or NULL, `visit->error` is set. */
+/* The following functions run on the request's thread. If they return false or NULL, `exchange->error` is set. */
 
 /* scim_core_calls.c */
 /* Runs `read_store` on the core loop, after a quorum has confirmed that the store is current, and only if the SCIM
  * client's token is still valid there. */
 typedef void (*scim_read_store_cb)(const struct store *store, const struct scim_client *client, void *arg);
-bool scim_read_store(struct scim_visit *visit, scim_read_store_cb read_store, void *arg);
+bool scim_read_store(struct scim_exchange *exchange, scim_read_store_cb read_store, void *arg);
 /* scim_commit returns when the command is committed. It fails with this status if the command was based on an outdated
  * resource. */
 #define SCIM_CHANGED_MEANWHILE 412
-bool scim_commit(struct scim_visit *visit, const struct command *command);
+bool scim_commit(struct scim_exchange *exchange, const struct command *command);
 
 /* scim_reading.c */
 /* Reads the user or group with this id. `resource` points into `bytes`, which the caller frees. Fails with 404 if it
  * does not exist. */
-bool scim_fetch(struct scim_visit *visit, struct slice id, struct buf *bytes, struct scim_resource *resource);
+bool scim_fetch(struct scim_exchange *exchange, struct slice id, struct buf *bytes, struct scim_resource *resource);
 /* Appends the ids of a group's members to `ids`, sorted and without separators. */
-bool scim_fetch_members(struct scim_visit *visit, struct slice group, struct buf *ids);
-json_t *scim_get(struct scim_visit *visit, struct slice id);
-json_t *scim_list(struct scim_visit *visit);
-json_t *scim_receipts(struct scim_visit *visit);
+bool scim_fetch_members(struct scim_exchange *exchange, struct slice group, struct buf *ids);
+json_t *scim_get(struct scim_exchange *exchange, struct slice id);
+json_t *scim_list(struct scim_exchange *exchange);
+json_t *scim_receipts(struct scim_exchange *exchange);
 
 /* scim_writing.c: handles POST, PUT, PATCH and DELETE, and sets the status. Returns JSON null for a response without a
  * body. */
-json_t *scim_write(struct scim_visit *visit);
+json_t *scim_write(struct scim_exchange *exchange);
 
 #endif

@@ -265,7 +265,7 @@ static void send_watch(struct grpc_call *call, lapse_result result, struct buf *
 
 static void answer_watch(struct grpc_call *call, struct slice message)
 {
-    const struct position position = {1, 300, 1767225600000};
+    const struct response_position position = {1, 300, 1767225600000};
     struct grant grant = sample_grant();
     struct buf bytes;
     (void)message;

@@ -21,8 +21,8 @@ static struct buf begin_frame(const struct lease_frame *head)
 static void seed_reports(void)
 {
     struct lease_item wanted = {.instance = instance, .state = LEASE_REQUESTED, .request = 7, .left_us = 2900000};
-    struct lease_item acked = {.instance = instance, .received = 310, .enforced = 309, .goodbye = true};
-    struct lease_item cut = {.instance = instance, .state = LEASE_CUT, .left_us = 1, .received = 5};
+    struct lease_item acked = {.instance = instance, .received = 310, .enforced = 309, .is_leaving = true};
+    struct lease_item cut = {.instance = instance, .state = LEASE_SUSPENDED, .left_us = 1, .received = 5};
     struct lease_item gone = {.instance = instance, .state = LEASE_GONE};
     struct lease_frame head = {.kind = LEASE_REPORT, .report.sent_us = 123456789};
     struct buf ping = begin_frame(&head);
@@ -43,8 +43,8 @@ static void seed_reports(void)
 static void seed_answers(void)
 {
     struct lease_frame answer = {
-        .kind = LEASE_ANSWER,
-        .answer = {.sent_us = 123456789, .applied = 310, .session = 2, .life = 42, .lease = true}};
+        .kind = LEASE_RESPONSE,
+        .response = {.sent_us = 123456789, .applied = 310, .session = 2, .incarnation = 42, .lease = true}};
     struct lease_frame progress = {.kind = LEASE_PROGRESS, .progress = {.barrier = 310, .omitted = 3}};
     struct buf out = begin_frame(&answer);
     lease_frame_put_admission(&out, &(struct lease_admission){instance, 7});

@@ -145,7 +145,7 @@ static void seed_encoded(enum fuzz_message which, const char *name, struct buf *
     buf_clear(bytes);
 }
 
-static const struct position point = {.epoch = 1, .revision = 300, .time_ms = 1767225600000};
+static const struct response_position point = {.epoch = 1, .revision = 300, .time_ms = 1767225600000};
 
 static void seed_watch_answers(struct buf *out)
 {
@@ -167,17 +167,17 @@ static void seed_pages(struct buf *out)
     struct grant grant = sample_grant();
     lapse_result result = PROTO_ENCODE(out, list_response, PROTO_POINT(point));
     for (int i = 0; i < 2 && lapse_is_ok(result); i++)
-        result = PROTO_ENCODE_ITEM(out, grant, ANSWER_LIST_RESPONSE_GRANTS, &grant);
+        result = PROTO_ENCODE_ITEM(out, grant, API_FIELD_LIST_RESPONSE_GRANTS, &grant);
     CHECK(lapse_is_ok(result));
     seed_encoded(FUZZ_OTHERS, "list-answer", out,
                  PROTO_ENCODE(out, list_response, .next_page_token = slice_str("1.2.3")));
     result = PROTO_ENCODE(out, list_roles_response, PROTO_POSITION(point));
     CHECK(lapse_is_ok(result));
-    result = PROTO_ENCODE_ITEM(out, role_binding, ANSWER_LIST_ROLES_RESPONSE_BINDINGS,
+    result = PROTO_ENCODE_ITEM(out, role_binding, API_FIELD_LIST_ROLES_RESPONSE_BINDINGS,
                                &(struct role_binding){slice_str("user:ops"), ROLE_ALL, slice_str("db/prod/*")});
     CHECK(lapse_is_ok(result));
     seed_encoded(FUZZ_OTHERS, "list-roles-answer", out,
-                 PROTO_ENCODE_ITEM(out, role_binding, ANSWER_LIST_ROLES_RESPONSE_BINDINGS,
+                 PROTO_ENCODE_ITEM(out, role_binding, API_FIELD_LIST_ROLES_RESPONSE_BINDINGS,
                                    &(struct role_binding){.member = slice_str("user:req*"), .roles = ROLE_REQUESTER}));
 }
 

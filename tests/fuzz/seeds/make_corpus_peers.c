@@ -27,7 +27,7 @@ static const char *const type_names[MESSAGE_TYPES] = {
     [MESSAGE_LEASE] = "lease",
     [MESSAGE_AUDIT] = "audit",
     [MESSAGE_SHORTAGE] = "shortage",
-    [MESSAGE_SNAPSHOT_TURN] = "snapshot-turn",
+    [MESSAGE_SNAPSHOT_STATUS] = "snapshot-turn",
 };
 
 /* --- Parts -------------------------------------------------------------------------------------------------------- */
@@ -76,9 +76,9 @@ static struct message message_of(enum message_type type, bool leading)
     return (struct message){.type = type,
                             .envelope = {.term = 2,
                                          .leading = leading,
-                                         .life = 0xDEADBEEF00000001,
+                                         .incarnation = 0xDEADBEEF00000001,
                                          .stamp = 123456789,
-                                         .echo_life = 42,
+                                         .echo_incarnation = 42,
                                          .echo_stamp = 99,
                                          .time_us = 1800000000000000,
                                          .time_era = 3,
@@ -183,8 +183,8 @@ static struct message full_message(enum message_type type, struct buf *list, str
     case MESSAGE_AUDIT:
         message.audit.data = slice_str("audit frame");
         break;
-    case MESSAGE_SNAPSHOT_TURN:
-        message.snapshot_turn.turn = MESSAGE_TURN_WRITES;
+    case MESSAGE_SNAPSHOT_STATUS:
+        message.snapshot_status.status = SNAPSHOT_STATUS_WRITES;
         break;
     case MESSAGE_SHORTAGE:
         message.shortage = (struct message_shortage){.shortage = 2, .size = 1 << 28};
@@ -313,7 +313,7 @@ static void seed_frames(struct slice configuration)
 
 static void seed_entries(void)
 {
-    enum command_type types[COMMAND_REVOKE_MATCHING];
+    enum command_type types[COMMAND_BULK_REVOKE];
     for (size_t i = 0; i < ARRAY_LEN(types); i++)
         types[i] = (enum command_type)(COMMAND_REQUEST + i);
     struct blob *one = build_batch(types, 1), *all = build_batch(types, ARRAY_LEN(types));

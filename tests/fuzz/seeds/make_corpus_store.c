@@ -32,7 +32,7 @@ const char *sample_command_name(enum command_type type)
         [COMMAND_DEREGISTER_POINT] = "end-point",
         [COMMAND_REPORT_SESSION_START] = "session-begin",
         [COMMAND_REPORT_SESSION_END] = "session-end",
-        [COMMAND_REVOKE_MATCHING] = "revoke-matching",
+        [COMMAND_BULK_REVOKE] = "revoke-matching",
     };
     return names[type];
 }
@@ -82,13 +82,13 @@ static struct command about_point(enum command_type type)
 
 static struct command bulk_revocation(void)
 {
-    return (struct command){.type = COMMAND_REVOKE_MATCHING,
+    return (struct command){.type = COMMAND_BULK_REVOKE,
                             .key = fixture_key(9),
                             .principal = slice_str("user:a"),
-                            .revoke_matching = {.reason = slice_str("they left"),
-                                                .filter = {.subject = slice_str("user:b"),
-                                                           .resource = slice_str("db/*"),
-                                                           .states = 1u << GRANT_PENDING | 1u << GRANT_ACTIVE}}};
+                            .bulk_revoke = {.reason = slice_str("they left"),
+                                            .filter = {.subject = slice_str("user:b"),
+                                                       .resource = slice_str("db/*"),
+                                                       .states = 1u << GRANT_PENDING | 1u << GRANT_ACTIVE}}};
 }
 
 struct command sample_command(enum command_type type)
@@ -118,7 +118,7 @@ struct command sample_command(enum command_type type)
                                          .cluster = slice_str(FIXTURE_CLUSTER),
                                          .first_operator = slice_str("user:a"),
                                          .roles = ROLE_ALL}};
-    case COMMAND_REVOKE_MATCHING:
+    case COMMAND_BULK_REVOKE:
         return bulk_revocation();
     default:
         return type >= COMMAND_REGISTER_POINT ? about_point(type) : about_grant(type);
@@ -156,7 +156,7 @@ static struct command widest_request(void)
 
 void seed_commands(void)
 {
-    for (enum command_type type = COMMAND_REQUEST; type <= COMMAND_REVOKE_MATCHING; type++) {
+    for (enum command_type type = COMMAND_REQUEST; type <= COMMAND_BULK_REVOKE; type++) {
         struct command command = sample_command(type);
         seed_command(sample_command_name(type), &command);
     }

@@ -92,13 +92,13 @@ WRAP(struct lease_leader *, lease_leader_new,
     broken = is_broken(BREAK_LEASE_POINT)  ? LEASE_BROKEN_POINT
              : is_broken(BREAK_LEASE_NODE) ? LEASE_BROKEN_NODE
              : is_broken(BREAK_LEASE_TERM) ? LEASE_BROKEN_TERM
-             : is_broken(BREAK_LEASE_LIFE) ? LEASE_BROKEN_LIFE
+             : is_broken(BREAK_LEASE_LIFE) ? LEASE_BROKEN_INCARNATION
              : is_broken(BREAK_ADMISSION)  ? LEASE_BROKEN_ADMISSION
                                            : broken;
     return __real_lease_leader_new(store, now_us, broken, is_broken(BREAK_FAR) ? &broken_io : io, arg);
 }
 
-WRAP(struct renewal, renewal_gate_issue, (struct renewal_gate * gate))
+WRAP(struct lease_renewal, renewal_gate_issue, (struct renewal_gate * gate))
 {
     if (!is_broken(BREAK_GATE))
         return __real_renewal_gate_issue(gate);
@@ -106,9 +106,9 @@ WRAP(struct renewal, renewal_gate_issue, (struct renewal_gate * gate))
     return __real_renewal_gate_issue(&copy);
 }
 
-WRAP(uint32_t, lease_cut_renewal_ms, (struct lease_node * node, struct lease_entry *entry, int64_t now_us))
+WRAP(uint32_t, lease_suspend_renewal_ms, (struct lease_node * node, struct lease_entry *entry, int64_t now_us))
 {
-    const uint32_t ttl_ms = __real_lease_cut_renewal_ms(node, entry, now_us);
+    const uint32_t ttl_ms = __real_lease_suspend_renewal_ms(node, entry, now_us);
     return is_broken(BREAK_LAG) && ttl_ms < entry->lease_ms ? 0 : ttl_ms;
 }
 
@@ -260,16 +260,16 @@ WRAP(uint32_t, parent_index_parent, (const struct store *store, uint32_t slot))
 }
 
 /* Returns the revision at which the barrier of the revoking command `selection` completed, or 0 if it is still open. */
-static uint64_t find_done_revision(const struct selection *selection)
+static uint64_t find_done_revision(const struct exposure_selection *selection)
 {
     const struct barriers *barriers = &selection->store->barriers;
-    const uint32_t track = barrier_at(barriers, barriers_find(barriers, selection->id))->track;
-    return track == 0 ? selection->id : u48_get(track_at(barriers, track)->done_revision);
+    const uint32_t receipt_list = barrier_at(barriers, barriers_find(barriers, selection->id))->receipt_list;
+    return receipt_list == 0 ? selection->id : u48_get(receipt_list_at(barriers, receipt_list)->done_revision);
 }
 
-WRAP(bool, exposure_matches, (const struct selection *selection, const struct exposure *exposure))
+WRAP(bool, exposure_matches, (const struct exposure_selection *selection, const struct exposure *exposure))
 {
-    struct selection changed = *selection;
+    struct exposure_selection changed = *selection;
     if (is_broken(BREAK_BLAME) && scope_overlaps(exposure->scope, selection->scope))
         return true;
     if (is_broken(BREAK_LINKED) && find_done_revision(selection) != 0 && exposure->id > find_done_revision(selection))
@@ -283,7 +283,7 @@ WRAP(bool, exposure_matches, (const struct selection *selection, const struct ex
 }
 
 WRAP(bool, selection_overlaps_window,
-     (const struct selection *selection, struct slice scope, struct exposure_window window))
+     (const struct exposure_selection *selection, struct slice scope, struct exposure_window window))
 {
     const bool is_absent = window.after_ms == 0;
     if (is_absent && is_broken(BREAK_WINDOW))
@@ -291,7 +291,7 @@ WRAP(bool, selection_overlaps_window,
     return (is_absent && is_broken(BREAK_WINDOW_BLAME)) || __real_selection_overlaps_window(selection, scope, window);
 }
 
-WRAP(bool, selection_was_checked, (const struct selection *selection, struct slice scope))
+WRAP(bool, selection_was_checked, (const struct exposure_selection *selection, struct slice scope))
 {
     return !is_broken(BREAK_CHECK_ONLY) && __real_selection_was_checked(selection, scope);
 }

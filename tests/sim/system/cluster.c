@@ -253,7 +253,7 @@ bool cluster_commit(enum core_op op, struct command *command)
     struct local_domain_set domains = {0};
     struct core_call *call = core_call_new(op, op == CORE_WRITE ? ENFORCER : "", CALL_TIMEOUT_MS);
     call->owner = mem_calloc(1, sizeof(struct thread_queue));
-    call->answered = wake_caller;
+    call->on_response = wake_caller;
     call->method = "/simulation";
     core_copy_local_domains(node->core, &domains);
     command->domains_revision = op != CORE_SYSTEM_WRITE ? domains.revision : 0;

@@ -94,9 +94,9 @@ static enum command_type draw_type(struct workload *workload)
     static const struct {
         enum command_type type;
         uint32_t weight;
-    } kinds[] = {{COMMAND_REQUEST, 30},  {COMMAND_APPROVE, 30}, {COMMAND_DENY, 2},    {COMMAND_CANCEL, 3},
-                 {COMMAND_USE, 10},      {COMMAND_COMPLETE, 4}, {COMMAND_REVOKE, 10}, {COMMAND_REVOKE_MATCHING, 2},
-                 {COMMAND_RECORD_USE, 4}};
+    } kinds[] = {{COMMAND_REQUEST, 30}, {COMMAND_APPROVE, 30},    {COMMAND_DENY, 2},
+                 {COMMAND_CANCEL, 3},   {COMMAND_USE, 10},        {COMMAND_COMPLETE, 4},
+                 {COMMAND_REVOKE, 10},  {COMMAND_BULK_REVOKE, 2}, {COMMAND_RECORD_USE, 4}};
     uint64_t roll = sim_below(workload->sim, 95);
     size_t i = 0;
     while (roll >= kinds[i].weight) {
@@ -168,8 +168,8 @@ static void draw_request(struct workload *workload, struct workload_op *op)
 static void bulk_revoke(struct workload *workload, struct workload_op *op)
 {
     struct sim *sim = workload->sim;
-    struct store_filter *filter = &op->command.revoke_matching.filter;
-    op->command.type = COMMAND_REVOKE_MATCHING;
+    struct store_filter *filter = &op->command.bulk_revoke.filter;
+    op->command.type = COMMAND_BULK_REVOKE;
     act_as_operator(op);
     if (sim_chance(sim, 600000)) {
         filter->resource = name_resource(op, (uint32_t)sim_below(sim, RESOURCES), "/*");
@@ -309,7 +309,7 @@ static void draw_next_op(struct workload *workload, struct workload_op *op)
     enum command_type type = workload->n_known == 0 ? COMMAND_REQUEST : draw_type(workload);
     if (type == COMMAND_REQUEST) {
         draw_request(workload, op);
-    } else if (type == COMMAND_REVOKE_MATCHING) {
+    } else if (type == COMMAND_BULK_REVOKE) {
         bulk_revoke(workload, op);
     } else {
         act_on(workload, op, type);

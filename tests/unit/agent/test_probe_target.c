@@ -45,7 +45,7 @@ Test(probe_target, a_repeating_program_is_allowed_on_every_attempt)
     struct visit *visit = attempt_access("echo welcome; exec cat");
     expect_not_null(visit, "%s", answer.message);
     for (int i = 0; i < 3; i++) {
-        probe_driver_exec.ask(visit, &answer);
+        probe_driver_exec.request(visit, &answer);
         expect_eq(answer.outcome, PROBE_ALLOWED, "%s", answer.message);
     }
     probe_driver_exec.leave(visit);
@@ -66,9 +66,9 @@ Test(probe_target, a_program_that_exits_during_a_session_is_not_allowed)
 {
     struct visit *visit = attempt_access("read line; echo $line; read line; exit 77");
     expect_not_null(visit, "%s", answer.message);
-    probe_driver_exec.ask(visit, &answer);
+    probe_driver_exec.request(visit, &answer);
     expect_eq(answer.outcome, PROBE_DENIED, "%s", answer.message);
-    probe_driver_exec.ask(visit, &answer);
+    probe_driver_exec.request(visit, &answer);
     expect(answer.outcome != PROBE_ALLOWED);
     probe_driver_exec.leave(visit);
 }

@@ -179,8 +179,8 @@ static const char *escape_text(const char *raw)
     struct slice rest = slice_str(raw);
     all[0] = '\0';
     while (rest.len > 0) {
-        char one[TEXT_SHOWN_SIZE];
-        (void)text_show(&rest, one);
+        char one[TEXT_ESCAPED_SIZE];
+        (void)text_escape_next(&rest, one);
         strcat(all, one);
     }
     return all;

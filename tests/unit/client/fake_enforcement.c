@@ -180,7 +180,7 @@ static void send_snapshot_locks(struct fake_edge *edge, struct grpc_call *call)
 
 static void send_snapshot(struct fake_edge *edge, struct grpc_call *call)
 {
-    struct position position = {edge->epoch, edge->revision, 1};
+    struct response_position position = {edge->epoch, edge->revision, 1};
     struct buf bytes;
     for (uint32_t i = 0; i < ARRAY_LEN(edge->grants); i++) {
         struct grant grant;
@@ -887,7 +887,7 @@ void fake_edge_progress(struct fake_edge *edge, uint64_t revision)
     pthread_mutex_lock(&edge->lock);
     uint8_t hash[32];
     memset(hash, (int)(revision & 0xff), sizeof hash);
-    struct position position = {edge->epoch, revision, 1, slice_of(hash, sizeof hash)};
+    struct response_position position = {edge->epoch, revision, 1, slice_of(hash, sizeof hash)};
     CHECK(lapse_is_ok(proto_encode_watch_progress(&position, &bytes)));
     edge->telling = revision;
     errand_all(edge, ERRAND_BYTES, LAPSE_OK, buf_slice(&bytes));

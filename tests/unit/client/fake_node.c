@@ -66,9 +66,9 @@ static void grant_of(uint64_t number, struct grant *grant)
     grant->revision = number;
 }
 
-static struct position point_now(struct fake_cluster *cluster)
+static struct response_position point_now(struct fake_cluster *cluster)
 {
-    return (struct position){cluster->epoch, cluster->revision, 1700000000000};
+    return (struct response_position){cluster->epoch, cluster->revision, 1700000000000};
 }
 
 static void send_buf(struct grpc_call *call, struct buf *bytes)
@@ -143,7 +143,7 @@ static void on_revoke(struct grpc_call *call, struct slice message)
     CHECK(lapse_is_ok(proto_decode(lapse_v1_EndRequest_fields, message, &request, NULL)));
     pthread_mutex_lock(&node->cluster->lock);
     bool fresh = write_once(node->cluster, request.request_id);
-    struct position position = point_now(node->cluster);
+    struct response_position position = point_now(node->cluster);
     pthread_mutex_unlock(&node->cluster->lock);
     if (atomic_load(&node->mode) == FAKE_HANGS_UP) {
         hang_up(call);
@@ -168,7 +168,7 @@ static void on_get(struct grpc_call *call, struct slice message)
     if (apply_fault(call))
         return;
     grant_of(7, &grant);
-    struct position position = point_now(node->cluster);
+    struct response_position position = point_now(node->cluster);
     buf_init(&answer, LIMIT_MESSAGE_OUT);
     CHECK(lapse_is_ok(PROTO_ENCODE(&answer, get_response, PROTO_POINT(position), .grant = &grant)));
     grpc_call_reply(call, buf_slice(&answer));
@@ -190,7 +190,7 @@ static void on_request(struct grpc_call *call, struct slice message)
         grpc_call_finish(call, error.code, error.message);
         return;
     }
-    struct position position = point_now(node->cluster);
+    struct response_position position = point_now(node->cluster);
     command.request.terms.state = GRANT_PENDING;
     buf_init(&answer, LIMIT_MESSAGE_OUT);
     CHECK(lapse_is_ok(PROTO_ENCODE(&answer, mutation_response, PROTO_POINT(position), .grant = &command.request.terms,
@@ -257,7 +257,7 @@ static void send_event(struct grpc_call *call, uint64_t epoch, uint64_t revision
 static void send_snapshot(struct grpc_call *call, struct fake_node *node)
 {
     struct fake_cluster *cluster = node->cluster;
-    struct position position = point_now(cluster);
+    struct response_position position = point_now(cluster);
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
     for (uint32_t i = 1; i <= cluster->snapshot_grants; i++) {
@@ -294,7 +294,7 @@ static void begin_watch(struct fake_node *node, struct grpc_call *call, const la
 {
     struct fake_cluster *cluster = node->cluster;
     struct watch *watch = mem_calloc(1, sizeof *watch);
-    struct position position = point_now(cluster);
+    struct response_position position = point_now(cluster);
     bool resume = request->epoch == cluster->epoch && request->revision >= cluster->ring;
     bool resync = request->epoch != 0 && !resume;
     struct buf bytes;

@@ -160,10 +160,9 @@ Test(evidence, does_not_accept_a_node_assertion_instead_of_receipts)
 
 Test(evidence, finds_the_bulk_revocation_that_ended_the_grant)
 {
-    struct command bulk = {.type = COMMAND_REVOKE_MATCHING,
-                           .principal = slice_str("user:ops"),
-                           .revoke_matching.reason = slice_str("left")};
-    bulk.revoke_matching.filter.subject = slice_str("user:dev1");
+    struct command bulk = {
+        .type = COMMAND_BULK_REVOKE, .principal = slice_str("user:ops"), .bulk_revoke.reason = slice_str("left")};
+    bulk.bulk_revoke.filter.subject = slice_str("user:dev1");
     export_fixture_grant(&fixture, 1);
     export_fixture_grant(&fixture, 2);
     export_fixture_do(&fixture, fixture_register("edge-5", 5, "db/*"));

@@ -324,7 +324,7 @@ Test(guard, G5_applies_the_events_within_a_snapshot_to_that_snapshot)
 
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
-    expect(lapse_is_ok(proto_encode_watch_snapshot_end(&(struct position){1, revision, 1}, &bytes)));
+    expect(lapse_is_ok(proto_encode_watch_snapshot_end(&(struct response_position){1, revision, 1}, &bytes)));
     fake_edge_raw(f.edge, bytes.data, bytes.len);
     buf_free(&bytes);
     ready(&f);

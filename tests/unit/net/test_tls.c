@@ -578,7 +578,7 @@ Test(tls, G8_silent_unauthenticated_connections_evict_each_other_and_block_no_cl
     is_burst = false;
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
-    tls_stream_welcome(server.stream);
+    tls_stream_mark_known(server.stream);
     is_burst = true;
     for (int i = 2 * PENDING_MAX; i < 3 * PENDING_MAX; i++)
         silent[i] = come_silently(1);
@@ -658,7 +658,7 @@ Test(tls, in_a_burst_slow_clients_get_more_time_but_cannot_prolong_it)
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
-    tls_stream_welcome(server.stream);
+    tls_stream_mark_known(server.stream);
     expect_eq(listener->pending.burst_until, 0);
     for (int i = 0; i < 1000; i++)
         tls_listener_extend_burst(listener);

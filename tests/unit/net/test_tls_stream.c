@@ -256,7 +256,7 @@ Test(tls_stream, expensive_input_is_read_over_many_iterations_and_other_streams_
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
-    server.busy_ns = LIMIT_TURN_NS;
+    server.busy_ns = LIMIT_ITERATION_NS;
     expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
     RUN_UNTIL(server.received > 0);
     expect(lapse_is_ok(stream_write(server.stream, slice_str("meanwhile"))));
@@ -279,7 +279,7 @@ Test(tls_stream, G8_a_principal_has_its_turn_however_many_connections_another_on
         connect_as("user", NULL, &clients[i]);
         RUN_UNTIL(clients[i].opened && server.opened);
         greedy[i] = server;
-        greedy[i].busy_ns = LIMIT_TURN_NS;
+        greedy[i].busy_ns = LIMIT_ITERATION_NS;
         stream_set_handler(greedy[i].stream, handler, &greedy[i]);
         server = (struct end){0};
     }
@@ -312,7 +312,7 @@ Test(tls_stream, established_streams_precede_a_handshake_burst_which_still_compl
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
-    server.busy_ns = LIMIT_TURN_NS;
+    server.busy_ns = LIMIT_ITERATION_NS;
     expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
     const struct tls_stream *served = (const struct tls_stream *)server.stream;
     struct tls_handshakes *handshakes = &served->loop->handshakes;
@@ -324,12 +324,12 @@ Test(tls_stream, established_streams_precede_a_handshake_burst_which_still_compl
     /* After an expensive step, only CPU time for established streams earns further steps. A stopped thread does not. */
     for (bool is_busy = false; !is_busy && tls_handshakes_are_waiting(handshakes);) {
         const unsigned opened = burst_opened;
-        handshakes->credit_ns = -1000 * (int64_t)LIMIT_TURN_NS;
+        handshakes->credit_ns = -1000 * (int64_t)LIMIT_ITERATION_NS;
         (void)usleep(300 * 1000);
         (void)uv_run(&loop, UV_RUN_ONCE);
-        is_busy = served->loop->read_ns >= LIMIT_TURN_NS;
+        is_busy = served->loop->read_ns >= LIMIT_ITERATION_NS;
         if (is_busy)
-            expect(handshakes->credit_ns < -910 * (int64_t)LIMIT_TURN_NS && burst_opened == opened);
+            expect(handshakes->credit_ns < -910 * (int64_t)LIMIT_ITERATION_NS && burst_opened == opened);
     }
     handshakes->credit_ns = 0;
     RUN_UNTIL(burst_opened == BURST_SIZE);
@@ -349,7 +349,7 @@ Test(tls_stream, an_urgent_stream_bypasses_the_queue)
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
-    server.busy_ns = LIMIT_TURN_NS;
+    server.busy_ns = LIMIT_ITERATION_NS;
     expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
     expect_gt(most_records_in_a_turn(&server, sizeof block), 2);
     close_both(&client);
@@ -362,7 +362,7 @@ Test(tls_stream, a_close_while_its_input_waits_for_a_turn_calls_back_once)
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
-    server.busy_ns = LIMIT_TURN_NS;
+    server.busy_ns = LIMIT_ITERATION_NS;
     expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
     RUN_UNTIL(((struct tls_stream *)server.stream)->queue_entry.is_queued);
     stream_close(server.stream, NULL);

@@ -85,7 +85,7 @@ static void on_burst_open(struct stream *stream, const struct stream_peer *peer)
 {
     (void)peer;
     burst_opened++;
-    tls_stream_welcome(stream);
+    tls_stream_mark_known(stream);
 }
 
 static void on_burst_close(struct stream *stream, const struct lapse_error *why)

@@ -122,7 +122,7 @@ void answer(struct core_call *call, const struct lapse_error *error)
     call->revision = f.quorum_revision != 0 ? f.quorum_revision : newest();
     if (call->op == CORE_GUARD_OPEN)
         tell_history(call);
-    call->answered(call);
+    call->on_response(call);
 }
 
 static void note_command(const struct core_call *call)
@@ -230,14 +230,14 @@ bool audit_submit(struct audit *audit, struct audit_job *job)
     return true;
 }
 
-void answer_check(enum audit_verdict verdict, enum lapse_code code)
+void answer_check(enum audit_head_verdict verdict, enum lapse_code code)
 {
     CHECK(f.n_checks > 0);
     struct audit_job *job = f.checks[0];
     memmove(f.checks, f.checks + 1, --f.n_checks * sizeof(struct audit_job *));
     job->verdict = verdict;
     job->error.code = code;
-    mailbox_answer(job->reply_to, &job->mail);
+    mailbox_post_response(job->reply_to, &job->mail);
     fixture_run();
 }
 
@@ -248,7 +248,7 @@ void audit_abandon(struct audit *audit, struct audit_job *job)
     expect_eq(f.checks[0], job);
     f.n_checks = 0;
     job->error.code = LAPSE_CANCELLED;
-    mailbox_answer(job->reply_to, &job->mail);
+    mailbox_post_response(job->reply_to, &job->mail);
 }
 
 struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, struct random_id instance,
@@ -269,7 +269,7 @@ bool core_point_notify(struct core_point *point, const struct core_point_notice 
     return !f.is_busy;
 }
 
-struct renewal core_point_renew(struct core_point *point)
+struct lease_renewal core_point_renew(struct core_point *point)
 {
     expect_eq((void *)point, (void *)&f);
     return f.renewal;

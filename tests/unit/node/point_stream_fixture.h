@@ -73,7 +73,7 @@ struct fixture {
     struct core_point_notice told[TOLD_MAX];
     uint32_t n_told;
     uint32_t n_woken, n_told_when_woken;
-    struct renewal renewal; /* The result that the stream gets when it tries to renew the point's lease. */
+    struct lease_renewal renewal; /* The result that the stream gets when it tries to renew the point's lease. */
 };
 extern struct fixture f;
 
@@ -109,7 +109,7 @@ uint64_t append(const struct store_event *event); /* Appends the event at the ne
 uint64_t newest(void);
 void answer(struct core_call *call, const struct lapse_error *error);
 /* Responds to the oldest pending check of an audit log head. */
-void answer_check(enum audit_verdict verdict, enum lapse_code code);
+void answer_check(enum audit_head_verdict verdict, enum lapse_code code);
 struct grant_id some_grant(void);
 
 #endif

@@ -81,9 +81,9 @@ const struct store *core_call_store(const struct core_call *call)
     return store;
 }
 
-struct position core_call_position(const struct core_call *call)
+struct response_position core_call_position(const struct core_call *call)
 {
-    return (struct position){call->epoch, call->revision, call->time_ms};
+    return (struct response_position){call->epoch, call->revision, call->time_ms};
 }
 
 void core_call_set_now(struct core_call *call, int64_t time_ms)
@@ -99,21 +99,21 @@ bool core_has_quorum(const struct core *any)
     return true;
 }
 
-void core_call_answer(struct core_call *call)
+void core_call_respond(struct core_call *call)
 {
-    call->answered(call);
+    call->on_response(call);
 }
 
 void core_call_refuse(struct core_call *call, enum lapse_code code, const char *message)
 {
     (void)lapse_fail(&call->error, code, "%s", message);
-    core_call_answer(call);
+    core_call_respond(call);
 }
 
 void core_call_finish(struct core_call *call, lapse_result encoded)
 {
     expect(lapse_is_ok(encoded));
-    call->answered(call);
+    call->on_response(call);
 }
 
 /* --- the store and the calls -------------------------------------------------------------------------------------- */
@@ -225,7 +225,7 @@ static struct core_call *new_call(enum core_op op, uint32_t wait, int64_t wait_m
     *answered = false;
     call->core = &core;
     call->owner = answered;
-    call->answered = on_answered;
+    call->on_response = on_answered;
     call->wait = wait;
     call->wait_until_us = now_us + wait_ms * MS;
     return call;
@@ -501,10 +501,10 @@ Test(core_barrier, a_bulk_revocation_completes_after_its_scan_and_its_points)
     for (int i = 0; i < 3; i++)
         (void)active_grant();
     const struct command command = {
-        .type = COMMAND_REVOKE_MATCHING,
+        .type = COMMAND_BULK_REVOKE,
         .key = fixture_key(99),
         .principal = slice_str("user:ops"),
-        .revoke_matching = {.reason = slice_str("left"), .filter = {.subject = slice_str("user:dev1")}}};
+        .bulk_revoke = {.reason = slice_str("left"), .filter = {.subject = slice_str("user:dev1")}}};
     struct store_outcome outcome = apply_command(&command);
     bool answered;
     struct core_call *call = new_call(CORE_BULK_REVOKE, ENFORCED, 1000, &answered);

@@ -140,7 +140,7 @@ static void on_admitted(void *owner, uint64_t revision, bool again)
     record_received(owner, again ? "again" : "admitted", revision);
 }
 
-static void on_pong(void *owner, uint64_t sequence, struct renewal renewal)
+static void on_pong(void *owner, uint64_t sequence, struct lease_renewal renewal)
 {
     record_received(owner, "pong", sequence);
     record_received(owner, "ttl", renewal.ttl_ms);

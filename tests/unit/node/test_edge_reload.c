@@ -37,7 +37,7 @@ uint64_t uv_hrtime(void)
 /* These functions replace edge_slots.c. */
 void edge_slot_open(struct edge_connection *connection)
 {
-    tls_stream_welcome(grpc_connection_stream(connection->grpc));
+    tls_stream_mark_known(grpc_connection_stream(connection->grpc));
     opened++;
 }
 

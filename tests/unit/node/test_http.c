@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 #include "base/limits.h"
-#include "net/visitors.h"
+#include "net/connection_limiter.h"
 #include "node/http.h"
 #include "node/limits.h"
 #include "node/shared/metrics.h"
@@ -185,7 +185,7 @@ Test(http, malformed_and_huge_headers_are_rejected_and_the_server_continues)
 
 Test(http, G8_silent_connections_block_no_client)
 {
-    int silent[LIMIT_HTTP_CONNECTIONS + 2 * VISITORS_LEAVING], scraper = connect_to_server();
+    int silent[LIMIT_HTTP_CONNECTIONS + 2 * CONNECTION_LIMITER_SLACK], scraper = connect_to_server();
     for (size_t i = 0; i < ARRAY_LEN(silent); i++) {
         silent[i] = connect_to_server();
         if (i % 16 != 0)

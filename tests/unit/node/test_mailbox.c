@@ -20,7 +20,7 @@ static void on_mail(struct mail *mail)
 {
     expect_eq(CONTAINER_OF(mail, struct numbered, mail)->number, run, "in order");
     run++;
-    for (uint64_t until_ns = uv_hrtime() + LIMIT_TURN_NS / 2; uv_hrtime() < until_ns;)
+    for (uint64_t until_ns = uv_hrtime() + LIMIT_ITERATION_NS / 2; uv_hrtime() < until_ns;)
         ;
 }
 

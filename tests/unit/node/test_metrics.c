@@ -55,9 +55,9 @@ Test(metrics, milliseconds_are_exported_as_seconds)
 static void simulate_iteration(struct loop_meter *meter, uint64_t at_s, uint64_t work_us)
 {
     uint64_t end_ns = at_s * SECOND_NS;
-    if (meter->turned_ns == 0)
+    if (meter->iteration_ns == 0)
         loop_meter_record(meter, end_ns - SECOND_NS, 0);
-    uint64_t slept_ns = end_ns - meter->turned_ns - work_us * 1000;
+    uint64_t slept_ns = end_ns - meter->iteration_ns - work_us * 1000;
     loop_meter_record(meter, end_ns, meter->idle_ns + slept_ns);
 }
 

@@ -172,7 +172,7 @@ Test(point_reports, a_pong_reports_the_reconnect_window_of_the_node)
 {
     be_served();
     metric_add(METRIC_POINT_STREAMS, 6699);
-    f.point->on_pong(f.owner, 1, (struct renewal){3000, 1});
+    f.point->on_pong(f.owner, 1, (struct lease_renewal){3000, 1});
     fixture_run();
     metric_add(METRIC_POINT_STREAMS, -6699);
     expect_eq(last_seen(KIND(pong))->reconnect_window_ms, 16750);

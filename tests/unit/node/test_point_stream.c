@@ -548,7 +548,7 @@ Test(point_stream, an_idle_stream_gets_a_mark_every_second_regardless_of_pongs)
     uint64_t revision = append_event(STORE_EVENT_REQUESTED, GRANT_PENDING, "db/prod/a");
     for (int i = 0; i < 4; i++) {
         f.now_ms += 300;
-        f.point->on_pong(f.owner, (uint64_t)i, (struct renewal){3000, 5});
+        f.point->on_pong(f.owner, (uint64_t)i, (struct lease_renewal){3000, 5});
         fixture_tick();
         fixture_run();
     }
@@ -587,7 +587,7 @@ Test(point_stream, P3_a_ping_is_answered_according_to_the_leases)
     expect_eq(f.n_told, 1);
     expect_eq(f.told[0].type, POINT_PING);
     expect_eq(f.told[0].sequence, 41);
-    f.point->on_pong(f.owner, 41, (struct renewal){2900, 123456789});
+    f.point->on_pong(f.owner, 41, (struct lease_renewal){2900, 123456789});
     fixture_run();
     expect_eq(last_seen(KIND(pong))->revision, 41);
     expect_eq(last_seen(KIND(pong))->number, 2900);
@@ -602,7 +602,7 @@ static void ping_confirming(uint64_t sequence, uint64_t confirmed)
 Test(point_stream, an_idle_point_costs_the_core_nothing_and_gets_its_marks_in_pongs)
 {
     be_served();
-    f.renewal = (struct renewal){3000, 5};
+    f.renewal = (struct lease_renewal){3000, 5};
     for (uint64_t i = 1, confirmed = newest(); i <= 5; i++) {
         ping_confirming(i, confirmed);
         expect_eq(last_seen(KIND(pong))->number, 3000);
@@ -626,7 +626,7 @@ Test(point_stream, an_idle_point_costs_the_core_nothing_and_gets_its_marks_in_po
 Test(point_stream, G5_a_ping_confirms_nothing_that_was_not_sent)
 {
     be_served();
-    f.renewal = (struct renewal){3000, 5};
+    f.renewal = (struct lease_renewal){3000, 5};
     ping_confirming(1, newest() + 1);
     assert_ended(LAPSE_INVALID_ARGUMENT, "was not sent");
     expect_eq(count_seen(KIND(pong)), 0);
@@ -693,7 +693,7 @@ Test(point_stream, G8_bounded_pongs_do_not_pile_up_for_a_point_that_does_not_rea
     be_served();
     stop_reading();
     for (uint64_t sequence = 1; sequence <= 1000; sequence++)
-        f.point->on_pong(f.owner, sequence, (struct renewal){3000, 1});
+        f.point->on_pong(f.owner, sequence, (struct lease_renewal){3000, 1});
     grpc_request_pause(f.request, false);
     fixture_run();
     expect_eq(count_seen(KIND(pong)), 1);

@@ -75,8 +75,8 @@ Test(service_revoke, a_bulk_revocation_carries_its_filter)
     strcpy(message.filter.subject, "user:dev1");
     expect_eq(parse_bulk_revoke(call, &message, NULL).code, LAPSE_OK);
     expect(lapse_is_ok(command_decode(buf_slice(&call->command), &command)));
-    expect_eq(command.type, COMMAND_REVOKE_MATCHING);
-    expect(slice_equal(command.revoke_matching.filter.subject, slice_str("user:dev1")));
-    expect(slice_equal(command.revoke_matching.reason, slice_str("left")));
+    expect_eq(command.type, COMMAND_BULK_REVOKE);
+    expect(slice_equal(command.bulk_revoke.filter.subject, slice_str("user:dev1")));
+    expect(slice_equal(command.bulk_revoke.reason, slice_str("left")));
     core_call_free(call);
 }

@@ -98,7 +98,7 @@ bool core_submit(struct core *core, struct core_call *call)
     call->epoch = EPOCH;
     call->revision = newest_revision();
     call->roles = ROLE_OPERATOR;
-    call->answered(call);
+    call->on_response(call);
     return true;
 }
 
@@ -138,7 +138,7 @@ static void on_answer_mail(struct mail *mail)
 static void answer_question(void)
 {
     f.mail.run = on_answer_mail;
-    mailbox_answer(&f.edge.mailbox, &f.mail);
+    mailbox_post_response(&f.edge.mailbox, &f.mail);
 }
 
 /* --- the watchers ------------------------------------------------------------------------------------------------- */

@@ -137,6 +137,6 @@ Test(authzen, a_token_is_its_prefix_and_43_characters)
     expect_arr_eq(hash, before, sizeof hash);
     expect(token_hash(slice_str(TOKEN), hash));
     expect_arr_neq(hash, before, sizeof hash);
-    expect(token_is_meant(slice_str("lps_short")));
-    expect_not(token_is_meant(slice_str("lps")));
+    expect(token_has_prefix(slice_str("lps_short")));
+    expect_not(token_has_prefix(slice_str("lps")));
 }

@@ -60,9 +60,9 @@ Test(convert, events_are_encoded_according_to_the_schema)
 Test(convert, the_other_messages_of_a_watch_are_encoded_according_to_the_schema)
 {
     lapse_v1_WatchResponse *watch = mem_calloc(1, sizeof *watch);
-    const struct position positions[] = {{0}, {7, 300, 1767225600000}};
+    const struct response_position positions[] = {{0}, {7, 300, 1767225600000}};
     for (size_t i = 0; i < ARRAY_LEN(positions); i++) {
-        const struct position *position = &positions[i];
+        const struct response_position *position = &positions[i];
         *watch = (lapse_v1_WatchResponse){.epoch = position->epoch,
                                           .which_kind = lapse_v1_WatchResponse_created_tag,
                                           .kind.created = {position->revision, position->time_ms}};
@@ -93,7 +93,7 @@ Test(convert, the_other_messages_of_a_watch_are_encoded_according_to_the_schema)
 
 Test(convert, responses_are_encoded_according_to_the_schema)
 {
-    const struct position position = {7, 300, 1767225600000};
+    const struct response_position position = {7, 300, 1767225600000};
     struct grant grant = full_grant();
     struct barrier barrier = some_barrier();
     lapse_v1_MutationResponse *mutation = mem_calloc(1, sizeof *mutation);

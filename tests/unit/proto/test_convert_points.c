@@ -44,7 +44,7 @@ static struct receipt some_receipt(lapse_v1_Receipt *message)
 
 Test(convert_points, barriers_are_encoded_according_to_the_schema)
 {
-    const struct position position = {7, 300, 1767225600000};
+    const struct response_position position = {7, 300, 1767225600000};
     lapse_v1_Receipt messages[3];
     struct listed listed = {messages, 3, sizeof messages[0], lapse_v1_Receipt_fields};
     for (int i = 0; i < 100; i++) {
@@ -64,7 +64,7 @@ Test(convert_points, barriers_are_encoded_according_to_the_schema)
 
         expect(lapse_is_ok(PROTO_ENCODE(&by_hand, revoke_progress, PROTO_POINT(position), .barrier = &barrier)));
         for (size_t k = 0; k < 3; k++)
-            expect(lapse_is_ok(PROTO_ENCODE_ITEM(&by_hand, receipt, ANSWER_REVOKE_PROGRESS_RECEIPTS, &receipts[k])));
+            expect(lapse_is_ok(PROTO_ENCODE_ITEM(&by_hand, receipt, API_FIELD_REVOKE_PROGRESS_RECEIPTS, &receipts[k])));
         encode(lapse_v1_RevokeProgress_fields, &progress);
         expect_same_bytes(
             PROTO_ENCODE(&by_hand, revoke_progress, .committed = progress.committed, .last = progress.last));
@@ -72,8 +72,8 @@ Test(convert_points, barriers_are_encoded_according_to_the_schema)
         expect(
             lapse_is_ok(PROTO_ENCODE(&by_hand, get_barrier_response, PROTO_POSITION(position), .barrier = &barrier)));
         for (size_t k = 0; k < 3; k++)
-            expect(
-                lapse_is_ok(PROTO_ENCODE_ITEM(&by_hand, receipt, ANSWER_GET_BARRIER_RESPONSE_RECEIPTS, &receipts[k])));
+            expect(lapse_is_ok(
+                PROTO_ENCODE_ITEM(&by_hand, receipt, API_FIELD_GET_BARRIER_RESPONSE_RECEIPTS, &receipts[k])));
         encode(lapse_v1_GetBarrierResponse_fields, &got);
         expect_same_bytes(PROTO_ENCODE(&by_hand, get_barrier_response, .omitted = got.omitted));
 
@@ -91,7 +91,7 @@ Test(convert_points, barriers_are_encoded_according_to_the_schema)
 
 Test(convert_points, points_are_encoded_according_to_the_schema)
 {
-    const struct position position = {7, 300, 0};
+    const struct response_position position = {7, 300, 0};
     for (int i = 0; i < 100; i++) {
         struct point point = some_point();
         lapse_v1_Point message = lapse_v1_Point_init_zero;
@@ -103,7 +103,7 @@ Test(convert_points, points_are_encoded_according_to_the_schema)
             (void)snprintf(list.next_page_token, sizeof list.next_page_token, "%016" PRIx64 "%s", any(1000),
                            message.id);
         expect(lapse_is_ok(PROTO_ENCODE(&by_hand, list_points_response, PROTO_POSITION(position))));
-        expect(lapse_is_ok(PROTO_ENCODE_ITEM(&by_hand, point, ANSWER_LIST_POINTS_RESPONSE_POINTS, &point)));
+        expect(lapse_is_ok(PROTO_ENCODE_ITEM(&by_hand, point, API_FIELD_LIST_POINTS_RESPONSE_POINTS, &point)));
         encode(lapse_v1_ListPointsResponse_fields, &list);
         expect_same_bytes(
             PROTO_ENCODE(&by_hand, list_points_response, .next_page_token = slice_str(list.next_page_token)));

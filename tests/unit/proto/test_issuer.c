@@ -369,7 +369,7 @@ Test(issuer, a_claim_is_kept_whole_or_not_at_all)
         token, sizeof token,
         "{\"sub\": \"s\", \"k8s\": {\"pod\": \"a-7\"}, \"try\": 2, \"list\": [\"main\"], \"lines\": \"a\\nref=main\", "
         "\"long\": \"%0*d\", \"fits\": \"%0*d\"}",
-        LIMIT_KEPT_CLAIM - 4, 0, LIMIT_KEPT_CLAIM - 5, 0);
+        LIMIT_STORED_CLAIM - 4, 0, LIMIT_STORED_CLAIM - 5, 0);
     expect(lapse_is_ok(identify_token(
                AGENTS("\"keep\": [\"k8s.pod\", \"k8s\", \"list\", \"lines\", \"long\", \"none\", \"try\", \"fits\"]"),
                token, &identity, &error)),
@@ -377,7 +377,7 @@ Test(issuer, a_claim_is_kept_whole_or_not_at_all)
     expect_eq(identity.n_claims, 3);
     expect_str_eq(identity.claims[0], "k8s.pod=a-7");
     expect_str_eq(identity.claims[1], "try=2");
-    expect_eq(strlen(identity.claims[2]), LIMIT_KEPT_CLAIM);
+    expect_eq(strlen(identity.claims[2]), LIMIT_STORED_CLAIM);
     expect_refused(AGENTS("\"keep\": [\"ref=main\"]"), "only the claim's name");
 }
 

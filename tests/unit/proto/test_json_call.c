@@ -52,7 +52,7 @@ Test(json_call, a_method_is_found_by_its_path)
     const struct schema_method *get = find_method("/lapse.v1.Grants/Get"),
                                *watch = find_method("/lapse.v1.Grants/Watch");
     expect_str_eq(get->request, "lapse.v1.GetRequest");
-    expect_str_eq(get->answer, "lapse.v1.GetResponse");
+    expect_str_eq(get->response, "lapse.v1.GetResponse");
     expect(!get->client_streams && !get->server_streams);
     expect(!watch->client_streams && watch->server_streams && watch->reads_only);
     expect(find_method("/lapse.v1.Enforcement/Subscribe")->client_streams);
@@ -131,7 +131,8 @@ static void expect_event(const char *json, const char *wanted)
 {
     struct buf answer;
     buf_init(&answer, LIMIT_MESSAGE_OUT);
-    expect(lapse_is_ok(json_to_message(stream.method->answer, slice_str(json), &answer, &error)), "%s", error.message);
+    expect(lapse_is_ok(json_to_message(stream.method->response, slice_str(json), &answer, &error)), "%s",
+           error.message);
     expect(lapse_is_ok(json_stream_event(&stream, buf_slice(&answer), &out)));
     expect_out(wanted);
     buf_free(&answer);

@@ -38,7 +38,7 @@ static void on_send(void *arg, uint64_t to, struct slice bytes)
     struct message message;
     fixture->frames_sent++;
     CHECK(lapse_is_ok(frame_decode(bytes, &message, NULL)));
-    fixture->turn_frames_sent += message.type == MESSAGE_SNAPSHOT_TURN;
+    fixture->turn_frames_sent += message.type == MESSAGE_SNAPSHOT_STATUS;
     node->acknowledgements += message.type == MESSAGE_APPEND_RESULT;
     node->forwards += message.type == MESSAGE_FORWARD;
     node->entry_bytes += message.type == MESSAGE_APPEND ? message.append.entries.len : 0;
@@ -105,12 +105,12 @@ static bool may_drop(void *arg, uint64_t revision)
     return revision > 0 && !node->hold_log;
 }
 
-static void on_lease(void *arg, uint64_t from, uint64_t life, uint64_t term, struct slice frame)
+static void on_lease(void *arg, uint64_t from, uint64_t incarnation, uint64_t term, struct slice frame)
 {
     struct fixture_node *node = arg;
     node->leases++;
     node->lease_from = from;
-    node->lease_life = life;
+    node->lease_life = incarnation;
     node->lease_term = term;
     (void)slice_to_cstr(frame, node->lease, sizeof node->lease);
 }

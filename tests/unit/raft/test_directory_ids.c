@@ -215,7 +215,7 @@ Test(directory_ids, unstable_birth_times_do_not_mark_a_directory_as_a_copy)
 {
     struct disk *disk = virtual_disk_new();
     struct disk_ops odd = *disk->ops;
-    odd.born = report_new_birth_time;
+    odd.birth_time = report_new_birth_time;
     disk->ops = &odd;
     (void)new_ids(disk);
     expect_not(open_ids(disk).was_copied);

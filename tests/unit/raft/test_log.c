@@ -92,7 +92,7 @@ Test(log, entries_of_every_size_are_read_back_across_segments)
     expect_eq(node.state.n_entries, 61);
     for (uint64_t i = 1; i <= 61; i++)
         expect(has_entries(&node, i, 1, nonces[i]), "entry %llu", (unsigned long long)i);
-    expect_not(node.state.torn_tail_cut);
+    expect_not(node.state.torn_tail_truncated);
     node_free(&node);
 }
 
@@ -530,11 +530,11 @@ Test(log, a_torn_last_write_is_cut_and_reported)
     /* Simulate a torn write of the next entry, whose first sector was lost. */
     expect(virtual_disk_flip(node.disk, name, end + 700, 0xFF));
     expect(lapse_is_ok(node_open(&node)));
-    expect(node.state.torn_tail_cut);
+    expect(node.state.torn_tail_truncated);
     expect_not_null(strstr(node.state.note, name), "%s", node.state.note);
     expect_eq(node.state.n_entries, 11);
     expect(lapse_is_ok(node_append(&node, 12, 1, &nonces[12], 20)));
     reopen_node(&node);
-    expect(node.state.n_entries == 31 && !node.state.torn_tail_cut);
+    expect(node.state.n_entries == 31 && !node.state.torn_tail_truncated);
     node_free(&node);
 }

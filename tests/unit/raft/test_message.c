@@ -14,9 +14,9 @@ static struct message sample_message(enum message_type type)
     return (struct message){.type = type,
                             .envelope = {.term = 7,
                                          .leading = true,
-                                         .life = 0xDEADBEEF00000001,
+                                         .incarnation = 0xDEADBEEF00000001,
                                          .stamp = 123456789,
-                                         .echo_life = 42,
+                                         .echo_incarnation = 42,
                                          .echo_stamp = 99,
                                          .time_us = 1800000000000000,
                                          .time_era = 3,
@@ -110,8 +110,8 @@ static struct message full_message(enum message_type type, struct buf *list)
     case MESSAGE_AUDIT:
         message.audit.data = slice_str("audit frame");
         break;
-    case MESSAGE_SNAPSHOT_TURN:
-        message.snapshot_turn.turn = MESSAGE_TURN_WRITES;
+    case MESSAGE_SNAPSHOT_STATUS:
+        message.snapshot_status.status = SNAPSHOT_STATUS_WRITES;
         break;
     case MESSAGE_SHORTAGE:
         message.shortage = (struct message_shortage){.shortage = 2, .size = 1 << 28};
@@ -132,7 +132,7 @@ Test(message, every_type_survives_a_round_trip)
         struct buf again = encode_message(&read);
         expect_eq(read.type, message.type);
         expect(slice_equal(buf_slice(&frame), buf_slice(&again)), "type %u", type);
-        expect(read.envelope.term == 7 && read.envelope.leading && read.envelope.life == 0xDEADBEEF00000001);
+        expect(read.envelope.term == 7 && read.envelope.leading && read.envelope.incarnation == 0xDEADBEEF00000001);
         expect(read.envelope.echo_stamp == 99 && read.envelope.time_era == 3 && read.envelope.upper_us > 0);
         buf_free(&list);
         buf_free(&frame);
@@ -219,7 +219,7 @@ Test(message, fields_that_are_unknown_out_of_order_or_of_another_type_are_refuse
 Test(message, a_frame_without_run_id_stamp_or_type_is_rejected)
 {
     struct message message = sample_message(MESSAGE_PROBE);
-    message.envelope.life = 0;
+    message.envelope.incarnation = 0;
     struct buf frame = encode_message(&message);
     expect(!is_accepted(buf_slice(&frame)));
     buf_free(&frame);

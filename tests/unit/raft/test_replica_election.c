@@ -132,7 +132,7 @@ static void request_vote(struct fixture_node *voter, uint64_t from, uint64_t ter
 {
     const struct message request = {
         .type = MESSAGE_VOTE_REQUEST,
-        .envelope = {.term = term - pre_vote, .life = from, .stamp = 1},
+        .envelope = {.term = term - pre_vote, .incarnation = from, .stamp = 1},
         .vote_request = {
             .term = term, .index = index, .index_term = term - 1, .pre_vote = pre_vote, .disrupt_leader = !pre_vote}};
     struct buf frame;

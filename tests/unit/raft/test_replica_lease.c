@@ -17,7 +17,7 @@ Test(replica_lease, a_frame_arrives_with_the_run_id_and_term_of_its_sender)
     fixture_run(fixture, 2);
     expect(leader->leases == 1 && leader->lease_from == other->id);
     expect_str_eq(leader->lease, "report");
-    expect_eq(leader->lease_life, replica_life(other->replica));
+    expect_eq(leader->lease_life, replica_incarnation(other->replica));
     expect_eq(leader->lease_term, fixture_status(leader).term);
     fixture_free(fixture);
 }
@@ -31,7 +31,7 @@ Test(replica_lease, a_frame_to_ourselves_comes_back_with_a_later_flush)
     expect_eq(replica_next_due_us(leader->replica), 0);
     fixture_run(fixture, 1);
     expect(leader->leases == 1 && leader->lease_from == leader->id);
-    expect_eq(leader->lease_life, replica_life(leader->replica));
+    expect_eq(leader->lease_life, replica_incarnation(leader->replica));
     fixture_free(fixture);
 }
 

@@ -10,7 +10,7 @@
 
 static uint64_t bytes_in_memory(const struct fixture_node *node)
 {
-    const struct tail *tail = consensus_tail(node->replica->core);
+    const struct consensus_tail *tail = consensus_tail(node->replica->core);
     uint64_t bytes = 0;
     for (uint64_t index = BOOTSTRAP_ENTRIES; index <= tail_last(tail); index++)
         bytes += tail_at(tail, index)->data == NULL ? 0 : tail_at(tail, index)->data->len;
@@ -93,7 +93,7 @@ Test(replica_load, a_leader_that_finds_an_entry_damaged_stops_and_sends_nothing_
     leader->disk->ops->close(leader->disk, file);
     fixture_start(&fixture->nodes[2]);
     fixture_run(fixture, 2000);
-    expect(leader->fatals == 1 && leader->replica->why_stopped.code == LAPSE_DATA_LOSS);
+    expect(leader->fatals == 1 && leader->replica->stop_reason.code == LAPSE_DATA_LOSS);
     fixture_kill(leader);
     assert_equal_stores(fixture);
     fixture_free(fixture);

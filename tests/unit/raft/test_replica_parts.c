@@ -6,7 +6,7 @@
 #include "raft/replica/outbox.h"
 #include "raft/replica/sender.h"
 #include "raft/time/cluster_clock.h"
-#include "raft/time/evidence.h"
+#include "raft/time/quorum_evidence.h"
 #include "tests/unit/unit.h"
 
 #define SECOND INT64_C(1000000)
@@ -405,56 +405,56 @@ Test(cluster_clock, a_slowed_clock_runs_at_half_speed_however_often_it_is_read)
 
 Test(evidence, the_oldest_response_of_a_majority_dates_the_evidence)
 {
-    struct evidence evidence = {0};
+    struct quorum_evidence evidence = {0};
     static const uint64_t five[] = {1, 2, 3, 4, 5};
-    evidence_set_voters(&evidence, five, 5);
-    expect_eq(evidence_since(&evidence, 1), 0);
-    evidence_add(&evidence, 2, 100);
-    expect_eq(evidence_since(&evidence, 1), 0, "two of five");
-    evidence_add(&evidence, 3, 50);
-    expect_eq(evidence_since(&evidence, 1), 50);
-    evidence_add(&evidence, 4, 70);
-    expect_eq(evidence_since(&evidence, 1), 70);
-    evidence_add(&evidence, 4, 10);
-    expect_eq(evidence_since(&evidence, 1), 70, "late frames take nothing back");
-    evidence_add(&evidence, 9, 1000);
-    expect_eq(evidence_since(&evidence, 1), 70, "a non-voter does not count");
+    quorum_evidence_set_voters(&evidence, five, 5);
+    expect_eq(quorum_evidence_since(&evidence, 1), 0);
+    quorum_evidence_add(&evidence, 2, 100);
+    expect_eq(quorum_evidence_since(&evidence, 1), 0, "two of five");
+    quorum_evidence_add(&evidence, 3, 50);
+    expect_eq(quorum_evidence_since(&evidence, 1), 50);
+    quorum_evidence_add(&evidence, 4, 70);
+    expect_eq(quorum_evidence_since(&evidence, 1), 70);
+    quorum_evidence_add(&evidence, 4, 10);
+    expect_eq(quorum_evidence_since(&evidence, 1), 70, "late frames take nothing back");
+    quorum_evidence_add(&evidence, 9, 1000);
+    expect_eq(quorum_evidence_since(&evidence, 1), 70, "a non-voter does not count");
 }
 
 Test(evidence, a_leader_that_does_not_vote_does_not_count_itself)
 {
-    struct evidence evidence = {0};
-    evidence_set_voters(&evidence, trio, 3);
-    evidence_add(&evidence, 1, 10);
-    expect_eq(evidence_since(&evidence, 9), 0);
-    evidence_add(&evidence, 2, 20);
-    expect_eq(evidence_since(&evidence, 9), 10);
+    struct quorum_evidence evidence = {0};
+    quorum_evidence_set_voters(&evidence, trio, 3);
+    quorum_evidence_add(&evidence, 1, 10);
+    expect_eq(quorum_evidence_since(&evidence, 9), 0);
+    quorum_evidence_add(&evidence, 2, 20);
+    expect_eq(quorum_evidence_since(&evidence, 9), 10);
 }
 
 Test(evidence, a_sole_voter_is_a_majority_and_an_empty_set_is_not)
 {
-    struct evidence evidence = {0};
-    expect_eq(evidence_since(&evidence, 1), 0);
-    evidence_set_voters(&evidence, trio, 1);
-    expect_eq(evidence_since(&evidence, 1), UINT64_MAX);
+    struct quorum_evidence evidence = {0};
+    expect_eq(quorum_evidence_since(&evidence, 1), 0);
+    quorum_evidence_set_voters(&evidence, trio, 1);
+    expect_eq(quorum_evidence_since(&evidence, 1), UINT64_MAX);
 }
 
 Test(evidence, remaining_voters_keep_their_responses)
 {
-    struct evidence evidence = {0};
+    struct quorum_evidence evidence = {0};
     static const uint64_t others[] = {2, 3, 4};
-    evidence_set_voters(&evidence, trio, 3);
-    evidence_add(&evidence, 2, 30);
-    evidence_set_voters(&evidence, others, 3);
-    evidence_add(&evidence, 4, 40);
-    expect_eq(evidence_since(&evidence, 9), 30);
-    evidence_reset(&evidence);
-    expect_eq(evidence_since(&evidence, 9), 0);
+    quorum_evidence_set_voters(&evidence, trio, 3);
+    quorum_evidence_add(&evidence, 2, 30);
+    quorum_evidence_set_voters(&evidence, others, 3);
+    quorum_evidence_add(&evidence, 4, 40);
+    expect_eq(quorum_evidence_since(&evidence, 9), 30);
+    quorum_evidence_reset(&evidence);
+    expect_eq(quorum_evidence_since(&evidence, 9), 0);
 }
 
 /* --- The tail --- */
 
-static void append_entry(struct tail *tail, uint64_t term, size_t bytes)
+static void append_entry(struct consensus_tail *tail, uint64_t term, size_t bytes)
 {
     static const uint8_t zeros[1 << 20];
     struct blob *data = bytes == 0 ? NULL : blob_new(slice_of(zeros, bytes));
@@ -463,7 +463,7 @@ static void append_entry(struct tail *tail, uint64_t term, size_t bytes)
 
 Test(tail, it_knows_terms_and_sums_through_appends_truncations_and_snapshots)
 {
-    struct tail tail;
+    struct consensus_tail tail;
     tail_init(&tail, 1);
     for (uint64_t i = 1; i <= 1000; i++)
         append_entry(&tail, i / 100 + 1, 10);
@@ -494,7 +494,7 @@ Test(tail, it_knows_terms_and_sums_through_appends_truncations_and_snapshots)
 
 struct flow {
     struct sender sender;
-    struct tail tail;
+    struct consensus_tail tail;
     uint64_t stamp; /* Timestamp of the latest frame. */
     uint32_t bytes_max;
 };

@@ -177,7 +177,7 @@ static bool may_log_in(const struct fixture_node *leader, const char *id, const 
 Test(replica_space, G8_the_reserve_is_for_ending_access)
 {
     static const enum command_type accepted[] = {
-        COMMAND_REVOKE,         COMMAND_REVOKE_MATCHING, COMMAND_OFFBOARD,
+        COMMAND_REVOKE,         COMMAND_BULK_REVOKE,     COMMAND_OFFBOARD,
         COMMAND_LOCK,           COMMAND_RECORD_RECEIPTS, COMMAND_REPORT_EXPOSURES,
         COMMAND_REGISTER_POINT, COMMAND_ACTIVATE_POINT,  COMMAND_DEREGISTER_POINT};
     static const enum command_type refused[] = {COMMAND_REQUEST,

@@ -38,7 +38,7 @@ static enum lapse_code lead_with(struct fixture_node *node, uint64_t from, uint6
         expect(lapse_is_ok(message_append_add(
             &entries, i < n || data == NULL ? &entry : &(struct log_entry){.term = term, .type = 1, .data = data})));
     struct message message = {.type = MESSAGE_APPEND,
-                              .envelope = {.term = term, .leading = true, .life = from, .stamp = ++stamp},
+                              .envelope = {.term = term, .leading = true, .incarnation = from, .stamp = ++stamp},
                               .append = {.index = index, .index_term = index_term, .entries = buf_slice(&entries)}};
     expect(lapse_is_ok(frame_encode(&message, &frame)));
     lapse_result result = replica_receive(node->replica, from, buf_slice(&frame), &error);
@@ -188,7 +188,7 @@ static void receive_by_hand(struct fixture_node *node, uint64_t from, const stru
     buf_init(&frame, 8192);
     expect(lapse_is_ok(frame_encode(message, &frame)));
     lapse_result result = replica_receive(node->replica, from, buf_slice(&frame), &error);
-    expect_eq(result.code, replica_is_welcome(node->replica, from) ? LAPSE_OK : LAPSE_PERMISSION_DENIED);
+    expect_eq(result.code, replica_accepts_peer(node->replica, from) ? LAPSE_OK : LAPSE_PERMISSION_DENIED);
     replica_flush(node->replica);
     buf_free(&frame);
 }
@@ -227,7 +227,7 @@ Test(replica, a_node_that_is_no_member_can_neither_depose_nor_stop_the_leader)
     uint64_t term = fixture_status(leader).term;
     const struct message request = {
         .type = MESSAGE_VOTE_REQUEST,
-        .envelope = {.term = term, .life = 4, .stamp = 1},
+        .envelope = {.term = term, .incarnation = 4, .stamp = 1},
         .vote_request = {.term = term + 1, .index = 1000, .index_term = term, .disrupt_leader = true}};
     receive_by_hand(leader, 4, &request);
     expect_eq(lead_by_hand(leader, 4, term, 2, 1, 0), LAPSE_PERMISSION_DENIED);
@@ -250,7 +250,7 @@ Test(replica, frames_from_a_non_member_are_ignored)
                         &(struct message){.type = MESSAGE_PROBE,
                                           .envelope = {.term = before.term,
                                                        .leading = true,
-                                                       .life = 4,
+                                                       .incarnation = 4,
                                                        .stamp = stamp,
                                                        .time_us = before.time_ms * 1000 + 864000000000,
                                                        .upper_us = before.time_ms * 1000 + 864000000000,
@@ -271,9 +271,9 @@ Test(replica, a_new_member_is_accepted_when_a_member_names_it)
     fixture_run(fixture, 50);
     expect_gt(replica_configuration(replica, &index).len, 0);
     expect(!replica_record_reported_members(replica, 2, index, &members), "it is as old as ours");
-    expect(!replica_is_welcome(replica, 4));
+    expect(!replica_accepts_peer(replica, 4));
     expect(replica_record_reported_members(replica, 2, index + 1000, &members));
-    expect(replica_is_welcome(replica, 4));
+    expect(replica_accepts_peer(replica, 4));
     fixture_free(fixture);
 }
 
@@ -284,7 +284,7 @@ Test(replica, a_snapshot_that_comes_faster_than_the_disk_writes_does_not_fill_th
     struct fixture_node *follower = fixture_follower(fixture);
     uint64_t liar = fixture_leader(fixture)->id, term = fixture_status(follower).term, waiting = 0;
     struct message message = {.type = MESSAGE_CHUNK,
-                              .envelope = {.term = term, .leading = true, .life = 1, .stamp = 1},
+                              .envelope = {.term = term, .leading = true, .incarnation = 1, .stamp = 1},
                               .chunk = {.term = 1, .index = 1000, .sequence = 7, .size = 1 << 30}};
     fixture_run(fixture, 50);
     message.chunk.configuration = replica_configuration(follower->replica, &message.chunk.configuration_index);
@@ -320,7 +320,7 @@ Test(replica, a_non_member_cannot_declare_itself_a_member)
     expect(!tells_of(replica, 4, 4));
     expect(tells_of(replica, 2, 7));
     expect(!tells_of(replica, 7, 4), "a node that was only named cannot name others");
-    expect(!replica_is_welcome(replica, 4));
+    expect(!replica_accepts_peer(replica, 4));
     fixture_free(fixture);
 }
 
@@ -333,12 +333,12 @@ Test(replica, a_removed_node_and_the_nodes_that_it_named_are_ignored)
     replica_join(leader->replica, &joined);
     expect(tells_of(leader->replica, removed->id, removed->id));
     expect(tells_of(leader->replica, removed->id, 7));
-    expect(replica_is_welcome(leader->replica, 7));
+    expect(replica_accepts_peer(leader->replica, 7));
     fixture_run(fixture, 50);
     expect(lapse_is_ok(replica_remove(leader->replica, removed->id, &error)), "%s", error.message);
     fixture_run(fixture, 50);
-    expect(!replica_is_welcome(leader->replica, removed->id));
-    expect(!replica_is_welcome(leader->replica, 7));
+    expect(!replica_accepts_peer(leader->replica, removed->id));
+    expect(!replica_accepts_peer(leader->replica, 7));
     expect(!tells_of(leader->replica, removed->id, removed->id));
     fixture_free(fixture);
 }
@@ -357,14 +357,14 @@ Test(replica, the_configured_peers_are_dropped_when_one_of_them_reports_the_memb
     expect(lapse_is_ok(replica_remove(leader->replica, removed->id, &error)), "%s", error.message);
     for (uint32_t i = 0; i < 20; i++)
         fixture_fill(leader, 1, i + 1);
-    expect(replica_is_welcome(newcomer, removed->id), "it knows of nothing else");
+    expect(replica_accepts_peer(newcomer, removed->id), "it knows of nothing else");
     expect(lapse_is_ok(replica_add(leader->replica, 4, "n4:1", &error)), "%s", error.message);
     fixture_run(fixture, 50);
     expect(lapse_is_ok(replica_promote(leader->replica, 4, &error)), "%s", error.message);
     fixture_run(fixture, 3000);
     expect_eq(fixture->nodes[3].stores, 1, "a snapshot has no information on former members");
-    expect(replica_is_welcome(newcomer, leader->id));
-    expect(!replica_is_welcome(newcomer, removed->id));
+    expect(replica_accepts_peer(newcomer, leader->id));
+    expect(!replica_accepts_peer(newcomer, removed->id));
     fixture_free(fixture);
 }
 
@@ -376,7 +376,7 @@ static void forward_by_hand(struct fixture_node *leader, uint64_t from, const st
     expect(lapse_is_ok(command_encode(command, &bytes)));
     expect(lapse_is_ok(message_forward_add(&commands, (struct message_command){7, buf_slice(&bytes)})));
     struct message message = {.type = MESSAGE_FORWARD,
-                              .envelope = {.term = fixture_status(leader).term, .life = from, .stamp = 1},
+                              .envelope = {.term = fixture_status(leader).term, .incarnation = from, .stamp = 1},
                               .forward.commands = buf_slice(&commands)};
     receive_by_hand(leader, from, &message);
     buf_free(&bytes);

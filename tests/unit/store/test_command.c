@@ -127,17 +127,17 @@ static struct command full_session(enum command_type type)
 
 static struct command full_bulk_revocation(void)
 {
-    struct command command = {.type = COMMAND_REVOKE_MATCHING, .principal = slice_str("user:ops")};
+    struct command command = {.type = COMMAND_BULK_REVOKE, .principal = slice_str("user:ops")};
     command.key = fixture_key(3);
-    command.revoke_matching.reason = slice_str("they left");
-    command.revoke_matching.filter = (struct store_filter){.subject = slice_str("user:dev1"),
-                                                           .resource = slice_str("db/*"),
-                                                           .requester = slice_str("user:req1"),
-                                                           .approver = slice_str("user:app1"),
-                                                           .ticket = slice_str("OPS-1"),
-                                                           .policy = slice_str("prod"),
-                                                           .parent = fixture_id(4),
-                                                           .states = 1u << GRANT_ACTIVE};
+    command.bulk_revoke.reason = slice_str("they left");
+    command.bulk_revoke.filter = (struct store_filter){.subject = slice_str("user:dev1"),
+                                                       .resource = slice_str("db/*"),
+                                                       .requester = slice_str("user:req1"),
+                                                       .approver = slice_str("user:app1"),
+                                                       .ticket = slice_str("OPS-1"),
+                                                       .policy = slice_str("prod"),
+                                                       .parent = fixture_id(4),
+                                                       .states = 1u << GRANT_ACTIVE};
     return command;
 }
 
@@ -157,10 +157,10 @@ Test(command, decoded_commands_of_enforcement_have_what_was_encoded)
     struct buf bytes = encode_command(&wanted);
     lapse_result result = command_decode(buf_slice(&bytes), &decoded);
     expect(lapse_is_ok(result));
-    expect(slice_equal(decoded.revoke_matching.filter.approver, slice_str("user:app1")));
-    expect(slice_equal(decoded.revoke_matching.filter.policy, slice_str("prod")));
-    expect_eq(grant_id_compare(decoded.revoke_matching.filter.parent, fixture_id(4)), 0);
-    expect_eq(decoded.revoke_matching.filter.states, 1u << GRANT_ACTIVE);
+    expect(slice_equal(decoded.bulk_revoke.filter.approver, slice_str("user:app1")));
+    expect(slice_equal(decoded.bulk_revoke.filter.policy, slice_str("prod")));
+    expect_eq(grant_id_compare(decoded.bulk_revoke.filter.parent, fixture_id(4)), 0);
+    expect_eq(decoded.bulk_revoke.filter.states, 1u << GRANT_ACTIVE);
     buf_free(&bytes);
     wanted = full_receipts();
     bytes = encode_command(&wanted);
@@ -481,22 +481,22 @@ Test(command, every_limit_of_receipts_ends_and_sessions_is_checked)
 
 Test(command, every_member_of_a_filter_is_checked)
 {
-    expect_eq(CHANGED(full_bulk_revocation(),
-                      memset(&command.revoke_matching.filter, 0, sizeof command.revoke_matching.filter)),
+    expect_eq(
+        CHANGED(full_bulk_revocation(), memset(&command.bulk_revoke.filter, 0, sizeof command.bulk_revoke.filter)),
+        LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(full_bulk_revocation(), command.bulk_revoke.filter.states = 1u << GRANT_REVOKED),
               LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_bulk_revocation(), command.revoke_matching.filter.states = 1u << GRANT_REVOKED),
+    expect_eq(CHANGED(full_bulk_revocation(), command.bulk_revoke.filter.subject = slice_str("a b")),
               LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_bulk_revocation(), command.revoke_matching.filter.subject = slice_str("a b")),
+    expect_eq(CHANGED(full_bulk_revocation(), command.bulk_revoke.filter.resource = slice_str("a//b")),
               LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_bulk_revocation(), command.revoke_matching.filter.resource = slice_str("a//b")),
+    expect_eq(CHANGED(full_bulk_revocation(), command.bulk_revoke.filter.requester = slice_str("*")),
               LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_bulk_revocation(), command.revoke_matching.filter.requester = slice_str("*")),
+    expect_eq(CHANGED(full_bulk_revocation(), command.bulk_revoke.filter.approver = slice_str("\"")),
               LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_bulk_revocation(), command.revoke_matching.filter.approver = slice_str("\"")),
+    expect_eq(CHANGED(full_bulk_revocation(), command.bulk_revoke.filter.ticket = slice_str("a\nb")),
               LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_bulk_revocation(), command.revoke_matching.filter.ticket = slice_str("a\nb")),
-              LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(full_bulk_revocation(), command.revoke_matching.filter.policy = slice_str("\x01")),
+    expect_eq(CHANGED(full_bulk_revocation(), command.bulk_revoke.filter.policy = slice_str("\x01")),
               LAPSE_INVALID_ARGUMENT);
 }
 

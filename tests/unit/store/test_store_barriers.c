@@ -393,8 +393,8 @@ Test(store_barriers, a_bulk_revocation_counts_its_points_when_it_has_ended)
     struct store *store = fixture_store(NULL);
     struct barrier barrier;
     points_activate(store, 1);
-    struct command bulk_revocation = {.type = COMMAND_REVOKE_MATCHING, .principal = slice_str("user:ops")};
-    bulk_revocation.revoke_matching.filter.subject = slice_str("user:dev1");
+    struct command bulk_revocation = {.type = COMMAND_BULK_REVOKE, .principal = slice_str("user:ops")};
+    bulk_revocation.bulk_revoke.filter.subject = slice_str("user:dev1");
     fixture_must(store, fixture_register("edge-1", 1, "web"), T0);
     uint64_t id = fixture_must(store, bulk_revocation, T0 + 1).revision;
     for (int i = 0; i < 10; i++)
@@ -407,8 +407,8 @@ Test(store_barriers, a_bulk_revocation_counts_its_points_when_it_has_ended)
     expect(grant_id_is_zero(barrier.grant));
     fixture_must(store, fixture_receipt(id, 1, RECEIPT_ENFORCED, T0 + 1), T0 + 1);
     expect(points_barrier(store, id).done);
-    bulk_revocation.revoke_matching.filter.subject = slice_str("user:nobody");
-    bulk_revocation.revoke_matching.filter.resource = slice_str("db/*");
+    bulk_revocation.bulk_revoke.filter.subject = slice_str("user:nobody");
+    bulk_revocation.bulk_revoke.filter.resource = slice_str("db/*");
     id = fixture_must(store, bulk_revocation, T0 + 1).revision;
     for (int i = 0; i < 10; i++)
         fixture_must(store, fixture_advance(1000), T0 + 1);

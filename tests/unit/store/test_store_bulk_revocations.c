@@ -52,9 +52,9 @@ static struct store_outcome apply_and_record(struct store *store, struct command
 
 static struct command bulk_revocation_of(struct store_filter filter)
 {
-    return (struct command){.type = COMMAND_REVOKE_MATCHING,
+    return (struct command){.type = COMMAND_BULK_REVOKE,
                             .principal = slice_str("user:ops"),
-                            .revoke_matching = {.reason = slice_str("laptop stolen"), .filter = filter}};
+                            .bulk_revoke = {.reason = slice_str("laptop stolen"), .filter = filter}};
 }
 
 static struct command by_subject(const char *subject)
@@ -144,7 +144,7 @@ Test(store_bulk_revocations, requires_an_operator_and_a_nonempty_filter)
     command = bulk_revocation_of((struct store_filter){.states = 1u << GRANT_ACTIVE});
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_INVALID_ARGUMENT);
     command = by_subject("user:dev1");
-    command.revoke_matching.filter.states = 1u << GRANT_EXPIRED;
+    command.bulk_revoke.filter.states = 1u << GRANT_EXPIRED;
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_INVALID_ARGUMENT);
     store_free(store);
 }
@@ -159,7 +159,7 @@ Test(store_bulk_revocations, states_restrict_the_selection)
     later.request.terms.not_before_ms = T0 + 1000;
     fixture_must(store, later, T0);
     approve_grant(store, 3);
-    bulk_revocation.revoke_matching.filter.states = 1u << GRANT_APPROVED;
+    bulk_revocation.bulk_revoke.filter.states = 1u << GRANT_APPROVED;
     fixture_must(store, bulk_revocation, T0);
     expect_eq(fixture_state(store, 1), GRANT_PENDING);
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
@@ -193,7 +193,7 @@ Test(store_bulk_revocations, a_repeated_request_id_has_the_first_outcome)
     expect(second.repeated);
     expect_eq(second.revision, first.revision);
     expect_eq(fixture_state(store, 10), GRANT_ACTIVE);
-    command.revoke_matching.filter.subject = slice_str("user:dev2");
+    command.bulk_revoke.filter.subject = slice_str("user:dev2");
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_ALREADY_EXISTS);
     store_free(store);
 }
@@ -336,7 +336,7 @@ Test(store_bulk_revocations, a_short_bulk_revocation_does_not_wait_for_a_long_on
     (void)apply_and_record(store, by_resource("db/*"), T0, &telling);
     expect_eq(telling.ended, 0);
     struct command bulk_revocation = bulk_revocation_of((struct store_filter){.ticket = slice_str("T-1")});
-    bulk_revocation.revoke_matching.reason = slice_str("ticket closed");
+    bulk_revocation.bulk_revoke.reason = slice_str("ticket closed");
     struct store_outcome outcome = apply_and_record(store, bulk_revocation, T0, &telling);
     expect_eq(telling.ended, outcome.revision + 2,
               "it also revokes the grants that the long one selects, because its barrier must not wait");
@@ -539,7 +539,7 @@ Test(store_bulk_revocations, restored_in_the_middle_of_a_walk_along_an_index)
 Test(store_bulk_revocations, restored_in_the_middle_of_a_walk_that_finds_little)
 {
     struct command bulk_revocation = by_subject("user:dev1");
-    bulk_revocation.revoke_matching.filter.requester = slice_str("user:req2");
+    bulk_revocation.bulk_revoke.filter.requester = slice_str("user:req2");
     restored_goes_on_equally(bulk_revocation, 3 * LIMIT_BULK_REVOCATION_INDEX_SCAN + 100);
 }
 

@@ -209,14 +209,14 @@ static struct store_filter random_filter(struct world *world)
 static void bulk_revocation(struct world *world)
 {
     struct grant grant;
-    struct command command = {.type = COMMAND_REVOKE_MATCHING, .principal = slice_str("user:ops")};
-    command.revoke_matching.reason = slice_str("sweep");
-    command.revoke_matching.filter = random_filter(world);
+    struct command command = {.type = COMMAND_BULK_REVOKE, .principal = slice_str("user:ops")};
+    command.bulk_revoke.reason = slice_str("sweep");
+    command.bulk_revoke.filter = random_filter(world);
     CHECK(world->n_bulk_revocations < BULK_REVOCATIONS);
     struct naive_bulk_revocation *bulk_revocation = &world->bulk_revocations[world->n_bulk_revocations++];
     for (uint32_t i = 1; i <= world->n; i++)
         bulk_revocation->takes[i] = store_get(world->store, fixture_id(i), &grant) && is_live(world, &grant) &&
-                                    store_filter_matches(&command.revoke_matching.filter, &grant);
+                                    store_filter_matches(&command.bulk_revoke.filter, &grant);
     bulk_revocation->id = store_revision(world->store) + 1;
     expect_eq(apply_to_both(world, &command), LAPSE_OK);
     world->n_multiple += bulk_revocation->id != 0;

@@ -91,8 +91,7 @@ static void add_fillers(struct store *store, const char *resource, int64_t durat
 
 static struct command revocation_by(struct store_filter filter)
 {
-    return (struct command){
-        .type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .revoke_matching.filter = filter};
+    return (struct command){.type = COMMAND_BULK_REVOKE, .principal = S("user:ops"), .bulk_revoke.filter = filter};
 }
 
 static struct command offboard_command(const char *person)

@@ -684,8 +684,8 @@ static void run_governance_commands(struct run *run)
 /* These commands end the grown data, so they run last. */
 static void run_final_commands(struct run *run)
 {
-    struct command command = by_operator(COMMAND_REVOKE_MATCHING, NULL);
-    command.revoke_matching.filter.subject = S("user:dev6");
+    struct command command = by_operator(COMMAND_BULK_REVOKE, NULL);
+    command.bulk_revoke.filter.subject = S("user:dev6");
     measure(run, "another user", command);
     measure(run, "",
             (struct command){.type = COMMAND_DEREGISTER_POINT,

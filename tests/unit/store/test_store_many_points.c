@@ -4,7 +4,7 @@
 #include "base/check.h"
 #include "base/wire.h"
 #include "store/limits.h"
-#include "store/memory/order.h"
+#include "store/memory/sorted_list.h"
 #include "store/operations/command_validate.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"
@@ -18,25 +18,25 @@ Test(many_points, an_order_is_a_sorted_array_while_it_grows_and_shrinks)
 {
     static uint64_t plain[3000];
     struct fixture_random random = {1};
-    struct order order = {0};
+    struct sorted_list order = {0};
     for (uint32_t step = 0; step < 6000 || order.n > 0; step++) {
         uint32_t n = order.n;
         if (n == 0 || (n < ARRAY_LEN(plain) && fixture_pick(&random, 10) < (step < 4000 ? 8u : 2u))) {
             uint64_t value = fixture_pick(&random, 5000);
-            uint32_t at = order_lower_bound(&order, is_less, &value);
+            uint32_t at = sorted_list_lower_bound(&order, is_less, &value);
             expect((at == 0 || plain[at - 1] < value) && (at == n || plain[at] >= value));
             memmove(plain + at + 1, plain + at, (n - at) * sizeof plain[0]);
             plain[at] = value;
-            order_insert(&order, at, value);
+            sorted_list_insert(&order, at, value);
         } else {
             uint32_t at = fixture_pick(&random, step % 3 == 0 ? n : (n + 9) / 10);
-            expect_eq(order_at(&order, at), plain[at]);
+            expect_eq(sorted_list_at(&order, at), plain[at]);
             memmove(plain + at, plain + at + 1, (n - at - 1) * sizeof plain[0]);
-            order_remove(&order, at);
+            sorted_list_remove(&order, at);
         }
         expect(order.n_chunks <= order.n / 64 + 1, "memory follows the values");
     }
-    order_free(&order);
+    sorted_list_free(&order);
 }
 
 static void add_point(struct store *store, uint32_t i, const char *scope)

@@ -78,12 +78,12 @@ Test(store_named_barriers, a_bulk_revocation_counts_its_points_at_its_end)
 {
     struct store *store = fixture_store(NULL);
     struct points_log log;
-    struct command command = fixture_about(COMMAND_REVOKE_MATCHING, 1, "user:ops");
+    struct command command = fixture_about(COMMAND_BULK_REVOKE, 1, "user:ops");
     fixture_must(store, fixture_register("edge-1", 1, SCOPE), T0);
     points_activate(store, 1);
     points_activate(store, 2);
 
-    command.revoke_matching.filter.subject = slice_str("user:dev1");
+    command.bulk_revoke.filter.subject = slice_str("user:dev1");
     uint64_t id = points_told(store, command, T0 + 1, &log).revision;
     expect_eq(log.n, 4);
     expect_eq(log.types[1], STORE_EVENT_REVOKED);

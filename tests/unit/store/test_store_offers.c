@@ -55,7 +55,7 @@ static struct store *store_with_proxy(struct policy_rule *rules, uint32_t n, con
 static void add_line(void *arg, const struct offer *offer)
 {
     static const char *const availabilities[] = {"", "refused", "partly", "approval", "at once", "waits", "has"};
-    fprintf(arg, "%.*s %.*s %s%s\n", SHOWN(offer->resource), SHOWN(offer->action),
+    fprintf(arg, "%.*s %.*s %s%s\n", TRUNCATED(offer->resource), TRUNCATED(offer->action),
             availabilities[offer->access_preview.availability], offer->offline ? " away" : "");
 }
 

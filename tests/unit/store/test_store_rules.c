@@ -128,7 +128,7 @@ Test(store_rules, authorization_does_not_depend_on_the_state)
     for (size_t i = 0; (a = transitions_at(i)) != NULL; i++) {
         expect_not_null(a->refusal);
         for (size_t k = i + 1; (b = transitions_at(k)) != NULL; k++) {
-            expect(a->command != b->command || a->who == b->who);
+            expect(a->command != b->command || a->permitted == b->permitted);
             expect(a->command != b->command || a->state != b->state, "one rule a pair");
         }
         expect_not(grant_state_is_ended((enum grant_state)a->state), "nothing leads out of an ended state");

@@ -70,7 +70,7 @@ Test(shares, one_namespace_uses_only_its_own_login_quota)
     put_issuer(store, "corp");
     put_issuer(store, "kubernetes");
     uint32_t n = fill_logins(store, "shop", 0);
-    expect_eq(n, (LIMIT_LOGINS_LIVING + 2) / 3, "%u", n);
+    expect_eq(n, (LIMIT_LOGINS_LIVE + 2) / 3, "%u", n);
     expect_eq(log_in(store, "corp", "user:dev1", 1000000), LAPSE_OK);
     expect_eq(log_in(store, "kubernetes", "spiffe://example.org/k8s/bank/web", 1000001), LAPSE_OK);
 

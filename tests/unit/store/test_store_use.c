@@ -46,7 +46,7 @@ static void on_use(void *arg, const struct store_event *event)
 {
     const struct grant_use *use = event->use;
     expect_eq(event->type, STORE_EVENT_USE_RECORDED);
-    snprintf(arg, 200, "%.*s %.*s %.*s %d", SHOWN(use->point), SHOWN(use->subject), SHOWN(use->resource),
+    snprintf(arg, 200, "%.*s %.*s %.*s %d", TRUNCATED(use->point), TRUNCATED(use->subject), TRUNCATED(use->resource),
              (int)use->count);
 }
 

@@ -79,9 +79,9 @@ static struct command generate_command(struct world *world)
     if (kind < 750)
         return fixture_advance(1 + pick(world, 12));
     if (kind < 755)
-        return sent_by("user:ops", (struct command){
-                                       .type = COMMAND_REVOKE_MATCHING,
-                                       .revoke_matching = {{.resource = slice_str("mcp/a/*")}, slice_str("incident")}});
+        return sent_by("user:ops",
+                       (struct command){.type = COMMAND_BULK_REVOKE,
+                                        .bulk_revoke = {{.resource = slice_str("mcp/a/*")}, slice_str("incident")}});
     struct command command = fixture_about(changes[i].type, 0, changes[i].principal);
     command_set_grant(&command, pick_grant(world));
     return command;

@@ -30,7 +30,7 @@ struct order {
 /* --- Capabilities of the calling thread --------------------------------------------------------------------------- */
 
 /* Drops all capabilities that are not in `kept`. */
-static bool keep_capabilities(uint64_t kept)
+static bool keep_capabilities(uint64_t retained)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3];
@@ -38,7 +38,7 @@ static bool keep_capabilities(uint64_t kept)
     if (syscall(SYS_capget, &header, sets) != 0)
         return false;
     for (uint32_t i = 0; i < _LINUX_CAPABILITY_U32S_3; i++) {
-        uint32_t these = (uint32_t)(kept >> 32 * i);
+        uint32_t these = (uint32_t)(retained >> 32 * i);
         has_others = has_others || ((sets[i].permitted | sets[i].inheritable) & ~these) != 0;
         sets[i].permitted &= these;
         sets[i].effective &= these;
@@ -94,10 +94,10 @@ static bool confine_process(void)
 {
     static const int calls[] = {SCMP_SYS(read), SCMP_SYS(write), SCMP_SYS(exit_group)};
     scmp_filter_ctx filter = seccomp_init(SCMP_ACT_KILL_PROCESS);
-    bool good = filter != NULL && keep_capabilities(1ULL << CAP_NET_ADMIN) && prctl(PR_SET_DUMPABLE, 0) == 0;
-    for (size_t i = 0; i < ARRAY_LEN(calls) && good; i++)
-        good = seccomp_rule_add(filter, SCMP_ACT_ALLOW, calls[i], 0) == 0;
-    return good && allow_crash_report(filter) && seccomp_load(filter) == 0; /* Loading also sets no_new_privs. */
+    bool ok = filter != NULL && keep_capabilities(1ULL << CAP_NET_ADMIN) && prctl(PR_SET_DUMPABLE, 0) == 0;
+    for (size_t i = 0; i < ARRAY_LEN(calls) && ok; i++)
+        ok = seccomp_rule_add(filter, SCMP_ACT_ALLOW, calls[i], 0) == 0;
+    return ok && allow_crash_report(filter) && seccomp_load(filter) == 0; /* Loading also sets no_new_privs. */
 }
 
 bool closer_has_port(const struct closer_ports *ports, uint16_t port)

@@ -56,56 +56,56 @@ void sockets_close(struct sockets *sockets)
 static struct question build_request(struct sockets *sockets, uint16_t type, uint16_t flags,
                                      const struct agent_connection *connection, uint64_t cookie)
 {
-    struct question question = {
+    struct question request = {
         .header = {offsetof(struct question, protocol_header), type, (uint16_t)(NLM_F_REQUEST | flags),
                    ++sockets->asked, 0},
         .about = {.sdiag_family = (uint8_t)connection->family, .sdiag_protocol = IPPROTO_TCP, .idiag_states = ~0u}};
-    struct inet_diag_sockid *id = &question.about.id;
+    struct inet_diag_sockid *id = &request.about.id;
     id->idiag_sport = htons(connection->server_port);
     id->idiag_dport = htons(connection->client_port);
     memcpy(id->idiag_src, connection->server, sizeof id->idiag_src);
     memcpy(id->idiag_dst, connection->client, sizeof id->idiag_dst);
     id->idiag_cookie[0] = (uint32_t)cookie;
     id->idiag_cookie[1] = (uint32_t)(cookie >> 32);
-    return question;
+    return request;
 }
 
 /* Changes a request for TCP sockets into one for Multipath TCP sockets. */
-static void select_multipath(struct question *question)
+static void select_multipath(struct question *request)
 {
-    question->header.nlmsg_len = sizeof *question;
-    question->protocol_header = (struct nlattr){NLA_HDRLEN + sizeof question->protocol, INET_DIAG_REQ_PROTOCOL};
-    question->protocol = IPPROTO_MPTCP;
+    request->header.nlmsg_len = sizeof *request;
+    request->protocol_header = (struct nlattr){NLA_HDRLEN + sizeof request->protocol, INET_DIAG_REQ_PROTOCOL};
+    request->protocol = IPPROTO_MPTCP;
 }
 
 /* Reads the next part of the response to the latest request. Returns 0 or an errno. */
-static int receive_part(struct sockets *sockets, union answer *answer, ssize_t *len)
+static int receive_part(struct sockets *sockets, union answer *response, ssize_t *len)
 {
     do {
-        *len = read(sockets->fd, answer, sizeof *answer);
+        *len = read(sockets->fd, response, sizeof *response);
         if (*len < 0 && errno != EINTR)
             return errno;
-    } while (*len < (ssize_t)sizeof answer->header || answer->header.nlmsg_seq != sockets->asked);
+    } while (*len < (ssize_t)sizeof response->header || response->header.nlmsg_seq != sockets->asked);
     return 0;
 }
 
 /* Sends a request whose single response is ready when write returns. Returns 0 and fills `message`, or returns an
  * errno. */
-static int query_kernel(struct sockets *sockets, const struct question *question, struct inet_diag_msg *message)
+static int query_kernel(struct sockets *sockets, const struct question *request, struct inet_diag_msg *message)
 {
-    union answer answer;
+    union answer response;
     ssize_t len;
     struct nlmsgerr fault;
-    if (write(sockets->fd, question, question->header.nlmsg_len) < 0)
+    if (write(sockets->fd, request, request->header.nlmsg_len) < 0)
         return errno;
-    int failed = receive_part(sockets, &answer, &len);
+    int failed = receive_part(sockets, &response, &len);
     if (failed != 0)
         return failed;
-    if (answer.header.nlmsg_type != NLMSG_ERROR) {
-        memcpy(message, NLMSG_DATA(&answer.header), sizeof *message);
+    if (response.header.nlmsg_type != NLMSG_ERROR) {
+        memcpy(message, NLMSG_DATA(&response.header), sizeof *message);
         return 0;
     }
-    memcpy(&fault, NLMSG_DATA(&answer.header), sizeof fault);
+    memcpy(&fault, NLMSG_DATA(&response.header), sizeof fault);
     return -fault.error;
 }
 
@@ -177,18 +177,18 @@ static bool process_part(struct nlmsghdr *header, uint32_t len, visit_fn *visit,
 static int list_sockets(struct sockets *sockets, int protocol, const struct agent_connection *filter, uint32_t states,
                         visit_fn *visit, void *arg)
 {
-    union answer answer;
+    union answer response;
     ssize_t len = 0;
-    struct question question = build_request(sockets, SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, filter, 0);
-    question.about.idiag_states = states;
+    struct question request = build_request(sockets, SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, filter, 0);
+    request.about.idiag_states = states;
     /* Request the attributes that contain Multipath TCP tokens. */
-    question.about.idiag_ext = 1 << (INET_DIAG_INFO - 1);
+    request.about.idiag_ext = 1 << (INET_DIAG_INFO - 1);
     if (protocol == IPPROTO_MPTCP)
-        select_multipath(&question);
+        select_multipath(&request);
     int failed =
-        write(sockets->fd, &question, question.header.nlmsg_len) < 0 ? errno : receive_part(sockets, &answer, &len);
-    while (failed == 0 && !process_part(&answer.header, (uint32_t)len, visit, arg, &failed))
-        failed = receive_part(sockets, &answer, &len);
+        write(sockets->fd, &request, request.header.nlmsg_len) < 0 ? errno : receive_part(sockets, &response, &len);
+    while (failed == 0 && !process_part(&response.header, (uint32_t)len, visit, arg, &failed))
+        failed = receive_part(sockets, &response, &len);
     return failed;
 }
 
@@ -255,9 +255,9 @@ static enum socket_presence lookup_multipath(struct sockets *sockets, const stru
 {
     struct inet_diag_msg message;
     /* The kernel takes the token in place of a cookie, and ignores the addresses. */
-    struct question question = build_request(sockets, SOCK_DIAG_BY_FAMILY, 0, connection, connection->mptcp_token);
-    select_multipath(&question);
-    int failed = query_kernel(sockets, &question, &message);
+    struct question request = build_request(sockets, SOCK_DIAG_BY_FAMILY, 0, connection, connection->mptcp_token);
+    select_multipath(&request);
+    int failed = query_kernel(sockets, &request, &message);
     if (failed != 0)
         return failed == ENOENT ? SOCKET_GONE : SOCKET_LOOKUP_FAILED;
     const struct agent_connection found = addresses_of(&message);
@@ -288,10 +288,10 @@ int sockets_destroy_subflows(struct sockets *sockets, const struct agent_connect
     int failed = list_all_sockets(sockets, IPPROTO_TCP, OPEN_STATES, collect_subflow, &subflows);
     for (uint32_t i = 0; i < subflows.n && (failed == 0 || failed == ENOENT); i++) {
         const struct agent_connection family = {.family = subflows.found[i].idiag_family};
-        struct question question = build_request(sockets, SOCK_DESTROY, NLM_F_ACK, &family, 0);
+        struct question request = build_request(sockets, SOCK_DESTROY, NLM_F_ACK, &family, 0);
         /* The ID includes the socket's cookie and, for a link-local address, the interface. */
-        question.about.id = subflows.found[i].id;
-        failed = query_kernel(sockets, &question, &unused);
+        request.about.id = subflows.found[i].id;
+        failed = query_kernel(sockets, &request, &unused);
     }
     return failed == ENOENT ? 0 : failed;
 }
@@ -302,8 +302,8 @@ enum socket_presence sockets_lookup(struct sockets *sockets, const struct agent_
                                     struct socket_found *found)
 {
     struct inet_diag_msg message;
-    struct question question = build_request(sockets, SOCK_DIAG_BY_FAMILY, 0, connection, ANY_COOKIE);
-    int failed = query_kernel(sockets, &question, &message);
+    struct question request = build_request(sockets, SOCK_DIAG_BY_FAMILY, 0, connection, ANY_COOKIE);
+    int failed = query_kernel(sockets, &request, &message);
     if (failed != 0)
         return failed == ENOENT ? SOCKET_ELSEWHERE : SOCKET_LOOKUP_FAILED;
     if (!is_open(&message))
@@ -324,8 +324,8 @@ bool sockets_is_gone(struct sockets *sockets, const struct agent_connection *con
 int sockets_destroy(struct sockets *sockets, const struct agent_connection *connection, uint64_t cookie)
 {
     struct inet_diag_msg unused;
-    struct question question = build_request(sockets, SOCK_DESTROY, NLM_F_ACK, connection, cookie);
-    return cookie == ANY_COOKIE ? ENOENT : query_kernel(sockets, &question, &unused);
+    struct question request = build_request(sockets, SOCK_DESTROY, NLM_F_ACK, connection, cookie);
+    return cookie == ANY_COOKIE ? ENOENT : query_kernel(sockets, &request, &unused);
 }
 
 /* --- All connections ---------------------------------------------------------------------------------------------- */

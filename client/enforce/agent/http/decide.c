@@ -85,36 +85,36 @@ static const char *challenge_of(const struct agent_check_request *question, cons
 
 /* Finalizes, counts and logs a response. Every decision passes through this function. */
 static void finalize_response(struct agent_decider *decider, const struct agent_check_request *question,
-                              struct agent_response *answer, bool permit, const char *reason)
+                              struct agent_response *response, bool permit, const char *reason)
 {
     int64_t now_us = clock_boot_us();
-    answer->permit = answer->decision.permit = permit;
-    answer->waits = false;
-    answer->reason = reason;
-    answer->challenge = permit ? NULL : challenge_of(question, reason);
-    answer->status = permit ? 200 : answer->challenge != NULL ? 401 : 403;
+    response->permit = response->decision.permit = permit;
+    response->waits = false;
+    response->reason = reason;
+    response->challenge = permit ? NULL : challenge_of(question, reason);
+    response->status = permit ? 200 : response->challenge != NULL ? 401 : 403;
     if (!question->has_token)
-        memcpy(answer->decision.subject, question->subject, sizeof answer->decision.subject);
+        memcpy(response->decision.subject, question->subject, sizeof response->decision.subject);
     if (!permit) {
-        answer->decision.valid_for_ms = 0;
+        response->decision.valid_for_ms = 0;
         (void)reason_explain(reason,
-                             &(struct reason_case){question->resource, question->action, answer->decision.grant},
-                             answer->message);
+                             &(struct reason_case){question->resource, question->action, response->decision.grant},
+                             response->message);
     }
-    bool logged = counters_count(decider->counters, reason, now_us - answer->began_us, now_us);
+    bool logged = counters_count(decider->counters, reason, now_us - response->began_us, now_us);
     if (permit)
-        log_debug("permitted", LOG_STR("subject", answer->decision.subject), LOG_STR("resource", question->resource),
-                  LOG_STR("action", question->action), LOG_STR("grant", answer->decision.grant));
+        log_debug("permitted", LOG_STR("subject", response->decision.subject), LOG_STR("resource", question->resource),
+                  LOG_STR("action", question->action), LOG_STR("grant", response->decision.grant));
     else if (logged)
-        log_info("denied", LOG_STR("reason", reason), LOG_STR("detail", answer->detail),
-                 LOG_STR("subject", answer->decision.subject), LOG_STR("resource", question->resource),
-                 LOG_STR("action", question->action), LOG_STR("grant", answer->decision.grant));
+        log_info("denied", LOG_STR("reason", reason), LOG_STR("detail", response->detail),
+                 LOG_STR("subject", response->decision.subject), LOG_STR("resource", question->resource),
+                 LOG_STR("action", question->action), LOG_STR("grant", response->decision.grant));
 }
 
-static void init_response(struct agent_response *answer)
+static void init_response(struct agent_response *response)
 {
-    *answer = (struct agent_response){.reason = "OTHER", .status = 403, .began_us = clock_boot_us()};
-    answer->decision.staleness_ms = -1;
+    *response = (struct agent_response){.reason = "OTHER", .status = 403, .began_us = clock_boot_us()};
+    response->decision.staleness_ms = -1;
 }
 
 static const char *refusal_name(enum agent_refusal refusal)
@@ -147,117 +147,118 @@ struct lapse_guard_query agent_query_of(const struct agent_check_request *questi
 
 /* Ties the request's connection to the grant. No permit is sent before this has succeeded. */
 static bool admit_request(struct agent_decider *decider, const struct agent_check_request *question,
-                          const struct lapse_guard_query *query, bool counted, struct agent_response *answer)
+                          const struct lapse_guard_query *query, bool counted, struct agent_response *response)
 {
     if (decider->programs != NULL || question->program[0] != '\0')
-        return programs_admit(decider->programs, question, query, &answer->decision, answer->detail);
+        return programs_admit(decider->programs, question, query, &response->decision, response->detail);
     return decider->connections == NULL || connections_admit(decider->connections, &question->connection, query,
-                                                             counted, &answer->decision, answer->detail);
+                                                             counted, &response->decision, response->detail);
 }
 
 /* Decides a request that has already been validated. */
 static void check_with_guard(struct agent_decider *decider, const struct agent_check_request *question,
-                             struct agent_response *answer)
+                             struct agent_response *response)
 {
     struct lapse_guard_query query = agent_query_of(question);
     /* A request that requires a minimum revision may be decided again after the cache has caught up, so this first
      * check must not count as a use of the grant. */
     query.dry_run = query.dry_run || question->revision > 0;
-    bool permit = lapse_guard_check(decider->guard, &query, &answer->decision);
-    bool behind = answer->decision.revision < question->revision;
+    bool permit = lapse_guard_check(decider->guard, &query, &response->decision);
+    bool behind = response->decision.revision < question->revision;
     if (permit && !behind && query.dry_run && !question->is_repeated) {
         query.dry_run = false;
-        permit = lapse_guard_check(decider->guard, &query, &answer->decision);
+        permit = lapse_guard_check(decider->guard, &query, &response->decision);
     }
-    bool uses = !permit && strcmp(answer->decision.verdict, "USE_REQUIRED") == 0;
-    answer->waits = behind || uses;
-    if (strcmp(answer->decision.verdict, "OUT_OF_SCOPE") == 0)
-        (void)snprintf(answer->detail, sizeof answer->detail,
+    bool uses = !permit && strcmp(response->decision.verdict, "USE_REQUIRED") == 0;
+    response->waits = behind || uses;
+    if (strcmp(response->decision.verdict, "OUT_OF_SCOPE") == 0)
+        (void)snprintf(response->detail, sizeof response->detail,
                        "the resource is outside this agent's scope, so grants for it do not apply; add it to "
                        "point.scope in the agent's configuration");
-    if (answer->waits)
+    if (response->waits)
         return;
-    permit = permit && admit_request(decider, question, &query, false, answer);
-    finalize_response(decider, question, answer, permit, answer->decision.verdict);
+    permit = permit && admit_request(decider, question, &query, false, response);
+    finalize_response(decider, question, response, permit, response->decision.verdict);
 }
 
 void agent_decide(struct agent_decider *decider, const struct agent_request *request,
-                  struct agent_check_request *question, struct agent_response *answer)
+                  struct agent_check_request *question, struct agent_response *response)
 {
-    init_response(answer);
+    init_response(response);
     CHECK(pthread_rwlock_rdlock(&decider->lock) == 0);
-    enum agent_refusal refusal = agent_maps_apply(&decider->maps, request, question, answer->detail);
+    enum agent_refusal refusal = agent_maps_apply(&decider->maps, request, question, response->detail);
     CHECK(pthread_rwlock_unlock(&decider->lock) == 0);
     if (refusal == AGENT_MAPPED)
-        check_with_guard(decider, question, answer);
+        check_with_guard(decider, question, response);
     else
-        finalize_response(decider, question, answer, refusal == AGENT_PUBLIC, refusal_name(refusal));
+        finalize_response(decider, question, response, refusal == AGENT_PUBLIC, refusal_name(refusal));
 }
 
 void agent_decide_check(struct agent_decider *decider, const struct agent_check_request *question,
-                        struct agent_response *answer)
+                        struct agent_response *response)
 {
-    init_response(answer);
-    enum agent_refusal refusal = agent_check_request_validate(question, answer->detail);
+    init_response(response);
+    enum agent_refusal refusal = agent_check_request_validate(question, response->detail);
     if (refusal == AGENT_MAPPED)
-        check_with_guard(decider, question, answer);
+        check_with_guard(decider, question, response);
     else
-        finalize_response(decider, question, answer, false, refusal_name(refusal));
+        finalize_response(decider, question, response, false, refusal_name(refusal));
 }
 
 static void deny_request(struct agent_decider *decider, const struct agent_check_request *question,
-                         struct agent_response *answer, const char *reason, const struct lapse_error *why)
+                         struct agent_response *response, const char *reason, const struct lapse_error *cause)
 {
-    (void)snprintf(answer->detail, sizeof answer->detail, "%.*s", AGENT_DETAIL_SIZE - 1, why->message);
-    finalize_response(decider, question, answer, false, reason);
+    (void)snprintf(response->detail, sizeof response->detail, "%.*s", AGENT_DETAIL_SIZE - 1, cause->message);
+    finalize_response(decider, question, response, false, reason);
 }
 
 /* Spends one use of a grant that counts uses. The connection is linked to the grant first, because a use cannot be
  * refunded if that step fails. */
 static lapse_result spend_use(struct agent_decider *decider, const struct agent_check_request *question,
-                              struct agent_response *answer, struct lapse_error *error)
+                              struct agent_response *response, struct lapse_error *error)
 {
     struct lapse_guard_query query = agent_query_of(question);
-    struct lapse_guard_decision *decision = &answer->decision;
+    struct lapse_guard_decision *decision = &response->decision;
     char tied[sizeof decision->grant] = "";
     struct lapse_guard_query ahead = query;
     ahead.dry_run = true;
     if (decider->connections != NULL && !lapse_guard_check(decider->guard, &ahead, decision) &&
         strcmp(decision->verdict, "USE_REQUIRED") == 0) {
         memcpy(tied, decision->grant, sizeof tied);
-        if (!admit_request(decider, question, &query, true, answer))
+        if (!admit_request(decider, question, &query, true, response))
             return lapse_ok();
     }
     lapse_result result = lapse_guard_use(decider->guard, &query, LIMIT_AGENT_WAIT_MS, decision, error);
     if (lapse_is_ok(result) && decision->permit && strcmp(tied, decision->grant) != 0)
-        decision->permit = admit_request(decider, question, &query, *tied != '\0', answer);
+        decision->permit = admit_request(decider, question, &query, *tied != '\0', response);
     return result;
 }
 
 void agent_decide_waiting(struct agent_decider *decider, const struct agent_check_request *question,
-                          struct agent_response *answer)
+                          struct agent_response *response)
 {
     struct lapse_error error;
     if (question->revision > 0 &&
         !lapse_is_ok(lapse_guard_wait_revision(decider->guard, question->revision, LIMIT_AGENT_WAIT_MS, &error))) {
-        deny_request(decider, question, answer, "BEHIND", &error);
+        deny_request(decider, question, response, "BEHIND", &error);
         return;
     }
-    if (lapse_is_ok(spend_use(decider, question, answer, &error)))
-        finalize_response(decider, question, answer, answer->decision.permit, answer->decision.verdict);
+    if (lapse_is_ok(spend_use(decider, question, response, &error)))
+        finalize_response(decider, question, response, response->decision.permit, response->decision.verdict);
     else
-        deny_request(decider, question, answer, "CLUSTER_TIMEOUT", &error);
+        deny_request(decider, question, response, "CLUSTER_TIMEOUT", &error);
 }
 
 void agent_decide_busy(struct agent_decider *decider, const struct agent_check_request *question,
-                       struct agent_response *answer)
+                       struct agent_response *response)
 {
-    finalize_response(decider, question, answer, false, "BUSY");
+    finalize_response(decider, question, response, false, "BUSY");
 }
 
-void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *why, struct agent_response *answer)
+void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *cause,
+                          struct agent_response *response)
 {
     const struct agent_check_request none = {.revision = 0};
-    init_response(answer);
-    deny_request(decider, &none, answer, "FOREIGN_CALLER", why);
+    init_response(response);
+    deny_request(decider, &none, response, "FOREIGN_CALLER", cause);
 }

@@ -47,19 +47,20 @@ struct lapse_guard *agent_decider_guard(const struct agent_decider *decider);
 
 /* Maps and decides a request without blocking. Fills `question` for agent_decide_waiting. */
 void agent_decide(struct agent_decider *decider, const struct agent_request *request,
-                  struct agent_check_request *question, struct agent_response *answer);
+                  struct agent_check_request *question, struct agent_response *response);
 /* Like agent_decide, for a program that supplies the query directly. */
 void agent_decide_check(struct agent_decider *decider, const struct agent_check_request *question,
-                        struct agent_response *answer);
+                        struct agent_response *response);
 /* Completes a decision that must wait for the cluster. Blocks for at most LIMIT_AGENT_WAIT_MS until the cache has the
  * required revision, and for at most the same time to spend a use of the grant. */
 void agent_decide_waiting(struct agent_decider *decider, const struct agent_check_request *question,
-                          struct agent_response *answer);
+                          struct agent_response *response);
 /* Denies a request because too many checks are already waiting. */
 void agent_decide_busy(struct agent_decider *decider, const struct agent_check_request *question,
-                       struct agent_response *answer);
+                       struct agent_response *response);
 
 /* Denies a request with FOREIGN_CALLER, without examining it. */
-void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *why, struct agent_response *answer);
+void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *cause,
+                          struct agent_response *response);
 
 #endif

@@ -132,7 +132,7 @@ enum MHD_Result denial_page_serve(struct MHD_Connection *connection, const char 
     const char *const headers[][2] = {{"Content-Security-Policy", DENIAL_PAGE_POLICY}};
     char *page = denial_page_render(&denial, console_url);
     enum MHD_Result sent =
-        http1_answer(connection, MHD_HTTP_FORBIDDEN, DENIAL_PAGE_TYPE, headers, ARRAY_LEN(headers), slice_str(page));
+        http1_respond(connection, MHD_HTTP_FORBIDDEN, DENIAL_PAGE_TYPE, headers, ARRAY_LEN(headers), slice_str(page));
     free(page);
     return sent;
 }

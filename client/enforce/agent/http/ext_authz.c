@@ -29,7 +29,7 @@ struct waiting {
     struct ext_authz *owner;
     struct grpc_call *call; /* NULL if the call has been closed. */
     struct agent_check_request question;
-    struct agent_response answer;
+    struct agent_response response;
     struct waiting *next; /* The next entry in the list of completed decisions. */
 };
 
@@ -48,11 +48,11 @@ struct ext_authz {
 
 /* ---- Calls */
 
-static void send_response(struct grpc_call *call, const struct agent_response *answer)
+static void send_response(struct grpc_call *call, const struct agent_response *response)
 {
     struct buf out;
     buf_init(&out, ANSWER_MAX);
-    if (lapse_is_ok(ext_authz_encode(answer, &out)))
+    if (lapse_is_ok(ext_authz_encode(response, &out)))
         grpc_call_reply(call, buf_slice(&out));
     else
         grpc_call_finish(call, LAPSE_INTERNAL, "the response is too long");
@@ -64,7 +64,7 @@ static void run_waiting(struct worker_job *job)
 {
     struct waiting *waiting = CONTAINER_OF(job, struct waiting, job);
     struct ext_authz *owner = waiting->owner;
-    agent_decide_waiting(owner->decider, &waiting->question, &waiting->answer);
+    agent_decide_waiting(owner->decider, &waiting->question, &waiting->response);
     uv_mutex_lock(&owner->lock);
     waiting->next = owner->done_first;
     owner->done_first = waiting;
@@ -83,7 +83,7 @@ static void on_done(uv_async_t *async)
         struct waiting *next = waiting->next;
         if (waiting->call != NULL) {
             grpc_call_set_data(waiting->call, NULL);
-            send_response(waiting->call, &waiting->answer);
+            send_response(waiting->call, &waiting->response);
         }
         free(waiting);
         waiting = next;
@@ -95,26 +95,26 @@ static void on_message(struct grpc_call *call, struct slice message)
     struct ext_authz *owner = grpc_call_method(call)->data;
     struct agent_request request;
     struct agent_check_request question;
-    struct agent_response answer;
+    struct agent_response response;
     if (!ext_authz_decode(message, &request)) {
         grpc_call_finish(call, LAPSE_INVALID_ARGUMENT, "the message is not a valid CheckRequest");
         return;
     }
-    agent_decide(owner->decider, &request, &question, &answer);
-    if (answer.waits) {
+    agent_decide(owner->decider, &request, &question, &response);
+    if (response.waits) {
         struct waiting *waiting = mem_calloc(1, sizeof *waiting);
         *waiting = (struct waiting){
-            .job = {.run = run_waiting}, .owner = owner, .call = call, .question = question, .answer = answer};
+            .job = {.run = run_waiting}, .owner = owner, .call = call, .question = question, .response = response};
         /* The worker accesses neither the call nor its data. */
         grpc_call_set_data(call, waiting);
         if (!worker_pool_submit(owner->pool, &waiting->job)) {
             grpc_call_set_data(call, NULL);
             free(waiting);
-            agent_decide_busy(owner->decider, &question, &answer);
-            send_response(call, &answer);
+            agent_decide_busy(owner->decider, &question, &response);
+            send_response(call, &response);
         }
     } else {
-        send_response(call, &answer);
+        send_response(call, &response);
     }
 }
 
@@ -127,10 +127,10 @@ static void on_call_closed(struct grpc_call *call)
 
 /* ---- Connections */
 
-static void on_connection_closed(struct grpc_connection *grpc, const struct lapse_error *why)
+static void on_connection_closed(struct grpc_connection *grpc, const struct lapse_error *cause)
 {
     struct connection *connection = grpc_connection_owner(grpc);
-    (void)why;
+    (void)cause;
     *connection->link = connection->next;
     if (connection->next != NULL)
         connection->next->link = connection->link;

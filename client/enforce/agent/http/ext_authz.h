@@ -31,6 +31,6 @@ void ext_authz_free(struct ext_authz *ext_authz);
  * malformed. */
 bool ext_authz_decode(struct slice message, struct agent_request *request);
 /* Appends a CheckResponse. */
-lapse_result ext_authz_encode(const struct agent_response *answer, struct buf *out) LAPSE_MUST_USE;
+lapse_result ext_authz_encode(const struct agent_response *response, struct buf *out) LAPSE_MUST_USE;
 
 #endif

@@ -9,16 +9,16 @@
 
 /* Calls `take` for each field that is a message, a string or bytes. */
 static bool each_field(struct slice message,
-                       void (*take)(const struct wire_field *field, struct agent_request *request, bool *good),
+                       void (*take)(const struct wire_field *field, struct agent_request *request, bool *ok),
                        struct agent_request *request)
 {
     struct wire_reader reader = wire_reader(message);
     struct wire_field field;
-    bool good = true;
-    while (good && wire_next(&reader, &field))
+    bool ok = true;
+    while (ok && wire_next(&reader, &field))
         if (field.type == WIRE_BYTES)
-            take(&field, request, &good);
-    return good && !reader.failed;
+            take(&field, request, &ok);
+    return ok && !reader.failed;
 }
 
 /* map<string, string> entry: key = 1, value = 2. HeaderValue: key = 1, value = 2, raw_value = 3. */
@@ -38,19 +38,19 @@ static bool parse_header(struct slice message, struct agent_request *request)
 }
 
 /* HeaderMap: headers = 1. */
-static void on_header_map(const struct wire_field *field, struct agent_request *request, bool *good)
+static void on_header_map(const struct wire_field *field, struct agent_request *request, bool *ok)
 {
     if (field->number == 1)
-        *good = parse_header(field->bytes, request);
+        *ok = parse_header(field->bytes, request);
 }
 
 /* AttributeContext.HttpRequest: method = 2, headers = 3, path = 4, host = 5, protocol = 10, header_map = 13. */
-static void on_http(const struct wire_field *field, struct agent_request *request, bool *good)
+static void on_http(const struct wire_field *field, struct agent_request *request, bool *ok)
 {
     if (field->number == 2)
         request->method = field->bytes;
     else if (field->number == 3)
-        *good = parse_header(field->bytes, request);
+        *ok = parse_header(field->bytes, request);
     else if (field->number == 4)
         request->target = field->bytes;
     else if (field->number == 5)
@@ -58,14 +58,14 @@ static void on_http(const struct wire_field *field, struct agent_request *reques
     else if (field->number == 10)
         request->connection.protocol = field->bytes;
     else if (field->number == 13)
-        *good = each_field(field->bytes, on_header_map, request);
+        *ok = each_field(field->bytes, on_header_map, request);
 }
 
 /* AttributeContext.Request: http = 2. */
-static void on_request(const struct wire_field *field, struct agent_request *request, bool *good)
+static void on_request(const struct wire_field *field, struct agent_request *request, bool *ok)
 {
     if (field->number == 2)
-        *good = each_field(field->bytes, on_http, request);
+        *ok = each_field(field->bytes, on_http, request);
 }
 
 /* SocketAddress: address = 2, port_value = 3. */
@@ -87,46 +87,46 @@ static bool parse_address(struct slice message, struct agent_reported_endpoint *
 {
     struct wire_reader reader = wire_reader(message);
     struct wire_field field;
-    bool good = true;
-    while (good && wire_next(&reader, &field))
+    bool ok = true;
+    while (ok && wire_next(&reader, &field))
         if (field.type == WIRE_BYTES && field.number == 1)
-            good = parse_socket_address(field.bytes, end);
-    return good && !reader.failed;
+            ok = parse_socket_address(field.bytes, end);
+    return ok && !reader.failed;
 }
 
 /* AttributeContext.Peer: address = 1, principal = 4, certificate = 5. */
-static void on_source(const struct wire_field *field, struct agent_request *request, bool *good)
+static void on_source(const struct wire_field *field, struct agent_request *request, bool *ok)
 {
     if (field->number == 1)
-        *good = parse_address(field->bytes, &request->connection.client);
+        *ok = parse_address(field->bytes, &request->connection.client);
     else if (field->number == 4)
         request->principal = field->bytes;
     else if (field->number == 5)
         request->certificate = field->bytes;
 }
 
-static void on_destination(const struct wire_field *field, struct agent_request *request, bool *good)
+static void on_destination(const struct wire_field *field, struct agent_request *request, bool *ok)
 {
     if (field->number == 1)
-        *good = parse_address(field->bytes, &request->connection.server);
+        *ok = parse_address(field->bytes, &request->connection.server);
 }
 
 /* AttributeContext: source = 1, destination = 2, request = 4. */
-static void on_attributes(const struct wire_field *field, struct agent_request *request, bool *good)
+static void on_attributes(const struct wire_field *field, struct agent_request *request, bool *ok)
 {
     if (field->number == 1)
-        *good = each_field(field->bytes, on_source, request);
+        *ok = each_field(field->bytes, on_source, request);
     else if (field->number == 2)
-        *good = each_field(field->bytes, on_destination, request);
+        *ok = each_field(field->bytes, on_destination, request);
     else if (field->number == 4)
-        *good = each_field(field->bytes, on_request, request);
+        *ok = each_field(field->bytes, on_request, request);
 }
 
 /* CheckRequest: attributes = 1. */
-static void on_check(const struct wire_field *field, struct agent_request *request, bool *good)
+static void on_check(const struct wire_field *field, struct agent_request *request, bool *ok)
 {
     if (field->number == 1)
-        *good = each_field(field->bytes, on_attributes, request);
+        *ok = each_field(field->bytes, on_attributes, request);
 }
 
 bool ext_authz_decode(struct slice message, struct agent_request *request)
@@ -137,9 +137,9 @@ bool ext_authz_decode(struct slice message, struct agent_request *request)
     request->method = request->target = request->host = none;
     request->principal = request->certificate = none;
     request->connection = (struct agent_reported_connection){.client.port = 0};
-    bool good = each_field(message, on_check, request);
+    bool ok = each_field(message, on_check, request);
     request->address = request->connection.client.address;
-    return good;
+    return ok;
 }
 
 /* ---- CheckResponse */
@@ -170,36 +170,36 @@ static void put_number(struct wire_writer *writer, uint32_t field, const char *n
     put_header(writer, field, name, text);
 }
 
-static void put_decision(struct wire_writer *writer, uint32_t field, const struct agent_response *answer)
+static void put_decision(struct wire_writer *writer, uint32_t field, const struct agent_response *response)
 {
-    put_header(writer, field, "x-lapse-decision", answer->permit ? "permit" : "deny");
-    put_header(writer, field, "x-lapse-reason", answer->reason);
-    if (answer->decision.grant[0] != '\0')
-        put_header(writer, field, "x-lapse-grant", answer->decision.grant);
-    if (answer->permit) {
-        put_header(writer, field, "x-lapse-subject", answer->decision.subject);
-        put_number(writer, field, "x-lapse-valid-for-ms", answer->decision.valid_for_ms);
+    put_header(writer, field, "x-lapse-decision", response->permit ? "permit" : "deny");
+    put_header(writer, field, "x-lapse-reason", response->reason);
+    if (response->decision.grant[0] != '\0')
+        put_header(writer, field, "x-lapse-grant", response->decision.grant);
+    if (response->permit) {
+        put_header(writer, field, "x-lapse-subject", response->decision.subject);
+        put_number(writer, field, "x-lapse-valid-for-ms", response->decision.valid_for_ms);
     }
-    put_number(writer, field, "x-lapse-revision", (long long)answer->decision.revision);
+    put_number(writer, field, "x-lapse-revision", (long long)response->decision.revision);
 }
 
 /* Some applications serve the path in these headers instead of the path that was checked. */
 static const char *const other_paths[] = {"x-original-url", "x-rewrite-url"};
 
 /* CheckResponse: status = 1 {code = 1, message = 2}, denied_response = 2, ok_response = 3. */
-lapse_result ext_authz_encode(const struct agent_response *answer, struct buf *out)
+lapse_result ext_authz_encode(const struct agent_response *response, struct buf *out)
 {
     struct wire_writer writer = wire_writer(out);
     size_t status = wire_begin(&writer, 1);
-    if (!answer->permit) {
-        wire_put_uint(&writer, 1, answer->status == 401 ? RPC_UNAUTHENTICATED : RPC_PERMISSION_DENIED);
-        wire_put_bytes(&writer, 2, slice_str(answer->reason));
+    if (!response->permit) {
+        wire_put_uint(&writer, 1, response->status == 401 ? RPC_UNAUTHENTICATED : RPC_PERMISSION_DENIED);
+        wire_put_bytes(&writer, 2, slice_str(response->reason));
     }
     wire_end(&writer, status);
-    if (answer->permit) {
+    if (response->permit) {
         /* OkHttpResponse: headers = 2, for the application behind the proxy; headers_to_remove = 5. */
         size_t permitted = wire_begin(&writer, 3);
-        put_decision(&writer, 2, answer);
+        put_decision(&writer, 2, response);
         for (size_t i = 0; i < ARRAY_LEN(other_paths); i++)
             wire_put_bytes(&writer, 5, slice_str(other_paths[i]));
         wire_end(&writer, permitted);
@@ -207,14 +207,14 @@ lapse_result ext_authz_encode(const struct agent_response *answer, struct buf *o
         /* DeniedHttpResponse: status = 1 {code = 1}, headers = 2, body = 3. */
         size_t denied = wire_begin(&writer, 2);
         size_t http_status = wire_begin(&writer, 1);
-        wire_put_uint(&writer, 1, answer->status);
+        wire_put_uint(&writer, 1, response->status);
         wire_end(&writer, http_status);
-        put_decision(&writer, 2, answer);
-        if (answer->challenge != NULL)
-            put_header(&writer, 2, "www-authenticate", answer->challenge);
+        put_decision(&writer, 2, response);
+        if (response->challenge != NULL)
+            put_header(&writer, 2, "www-authenticate", response->challenge);
         put_header(&writer, 2, "content-type", "text/plain; charset=utf-8");
         put_header(&writer, 2, "x-content-type-options", "nosniff");
-        wire_put_bytes(&writer, 3, slice_str(answer->message));
+        wire_put_bytes(&writer, 3, slice_str(response->message));
         wire_end(&writer, denied);
     }
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();

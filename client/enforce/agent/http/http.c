@@ -36,7 +36,7 @@ struct exchange {
     struct agent_http *http;
     struct MHD_Connection *connection;
     struct agent_check_request question;
-    struct agent_response answer;
+    struct agent_response response;
     struct buf body;
     enum http_question { QUESTION_AUTH, QUESTION_CHECK, QUESTION_EVALUATION, QUESTION_ENDED } kind;
     bool oversize;
@@ -66,8 +66,9 @@ static bool is_caller_allowed(struct agent_http *http, struct MHD_Connection *co
     const struct agent_config *config = http->options.config;
     if (http->on_unix ||
         (lapse_is_ok(local_http_check(&caller, config->hosts, &error)) &&
-         lapse_is_ok(agent_callers_check(&config->http_callers,
-                                         visitor_find_user(http1_visitor(connection), &uid) ? &uid : NULL, &error))))
+         lapse_is_ok(agent_callers_check(
+             &config->http_callers,
+             limited_connection_find_user(http1_limited_connection(connection), &uid) ? &uid : NULL, &error))))
         return true;
     agent_decide_foreign(http->options.decider, &error, &refused);
     *sent = http_answer_refused_caller(connection, &refused);
@@ -88,12 +89,12 @@ static enum MHD_Result answer(const struct exchange *exchange)
 {
     switch (exchange->kind) {
     case QUESTION_CHECK:
-        return http_answer_json(exchange->connection, &exchange->answer);
+        return http_answer_json(exchange->connection, &exchange->response);
     case QUESTION_EVALUATION:
-        return evaluation_answer(exchange->connection, &exchange->answer);
+        return evaluation_answer(exchange->connection, &exchange->response);
     default:
         return http_answer_auth(exchange->connection, exchange->http->options.config, &exchange->question,
-                                &exchange->answer);
+                                &exchange->response);
     }
 }
 
@@ -101,20 +102,20 @@ static enum MHD_Result answer(const struct exchange *exchange)
 static void run_waiting(struct worker_job *job)
 {
     struct exchange *exchange = CONTAINER_OF(job, struct exchange, job);
-    agent_decide_waiting(exchange->http->options.decider, &exchange->question, &exchange->answer);
+    agent_decide_waiting(exchange->http->options.decider, &exchange->question, &exchange->response);
     exchange->waited = true;
     MHD_resume_connection(exchange->connection);
 }
 
 static enum MHD_Result wait_or_respond(struct exchange *exchange)
 {
-    if (!exchange->answer.waits)
+    if (!exchange->response.waits)
         return answer(exchange);
     /* Suspend first, because the worker may finish before the submission returns. */
     MHD_suspend_connection(exchange->connection);
     if (worker_pool_submit(exchange->http->options.pool, &exchange->job))
         return MHD_YES;
-    agent_decide_busy(exchange->http->options.decider, &exchange->question, &exchange->answer);
+    agent_decide_busy(exchange->http->options.decider, &exchange->question, &exchange->response);
     exchange->waited = true;
     MHD_resume_connection(exchange->connection);
     return MHD_YES;
@@ -147,7 +148,7 @@ static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection
         return http_answer_auth(connection, http->options.config, &question, &decided);
     struct exchange *exchange = exchange_new(http, connection);
     exchange->question = question;
-    exchange->answer = decided;
+    exchange->response = decided;
     *state = exchange;
     return wait_or_respond(exchange);
 }
@@ -172,7 +173,7 @@ static enum MHD_Result serve_body(struct exchange *exchange)
     if (!lapse_is_ok(evaluates ? evaluation_parse(body, &exchange->question, &error)
                                : http_check_parse(body, &exchange->question, &error)))
         return http_answer_text(exchange->connection, MHD_HTTP_BAD_REQUEST, error.message);
-    agent_decide_check(exchange->http->options.decider, &exchange->question, &exchange->answer);
+    agent_decide_check(exchange->http->options.decider, &exchange->question, &exchange->response);
     return wait_or_respond(exchange);
 }
 
@@ -198,8 +199,8 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
         enum MHD_Result refused = MHD_NO;
         if (!is_caller_allowed(http, connection, false, &refused))
             return refused;
-        return program_events_serve(connection, agent_decider_programs(http->options.decider), &http->http.visitors,
-                                    http1_visitor(connection));
+        return program_events_serve(connection, agent_decider_programs(http->options.decider), &http->http.limiter,
+                                    http1_limited_connection(connection));
     }
     if (strcmp(path, DENIAL_PAGE_PATH) == 0) {
         enum MHD_Result refused = MHD_NO;
@@ -244,7 +245,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct agent_http *http = arg;
     (void)version;
     if (*state == NULL)
-        visitors_record_activity(&http->http.visitors, http1_visitor(connection));
+        connection_limiter_record_activity(&http->http.limiter, http1_limited_connection(connection));
     enum http_question kind = body_question(url, method);
     if (*state == NULL && kind != QUESTION_AUTH) {
         struct exchange *exchange = exchange_new(http, connection);

@@ -23,7 +23,7 @@ enum MHD_Result http_answer_text(struct MHD_Connection *connection, unsigned sta
 {
     char line[LAPSE_ERROR_MESSAGE_SIZE + 2];
     int len = snprintf(line, sizeof line, "%.*s\n", LAPSE_ERROR_MESSAGE_SIZE, text);
-    return http1_answer(connection, status, HTTP1_TEXT, NULL, 0, slice_of(line, (size_t)len));
+    return http1_respond(connection, status, HTTP1_TEXT, NULL, 0, slice_of(line, (size_t)len));
 }
 
 enum MHD_Result http_answer_wrong_method(struct MHD_Connection *connection, const char *allowed)
@@ -31,7 +31,7 @@ enum MHD_Result http_answer_wrong_method(struct MHD_Connection *connection, cons
     const char *const headers[][2] = {{MHD_HTTP_HEADER_ALLOW, allowed}};
     char line[64];
     (void)snprintf(line, sizeof line, "this method is not allowed; use %s\n", allowed);
-    return http1_answer(connection, MHD_HTTP_METHOD_NOT_ALLOWED, HTTP1_TEXT, headers, 1, slice_str(line));
+    return http1_respond(connection, MHD_HTTP_METHOD_NOT_ALLOWED, HTTP1_TEXT, headers, 1, slice_str(line));
 }
 
 enum MHD_Result http_answer_events(struct MHD_Connection *connection, MHD_ContentReaderCallback reader, void *arg,
@@ -54,47 +54,47 @@ enum MHD_Result http_answer_readiness(struct MHD_Connection *connection, struct 
 /* ---- Decisions */
 
 /* Sends a decision with the X-Lapse- headers. The body is a line of text if `page` is NULL. */
-static enum MHD_Result send_decision(struct MHD_Connection *connection, const struct agent_response *answer,
+static enum MHD_Result send_decision(struct MHD_Connection *connection, const struct agent_response *response,
                                      const char *page, const char *page_url)
 {
-    const struct lapse_guard_decision *decision = &answer->decision;
-    const bool has_subject = answer->permit && decision->subject[0] != '\0';
+    const struct lapse_guard_decision *decision = &response->decision;
+    const bool has_subject = response->permit && decision->subject[0] != '\0';
     char line[REASON_MESSAGE_SIZE + AGENT_DETAIL_SIZE + 2], valid_for_ms[24], revision[24];
-    int len = snprintf(line, sizeof line, "%s%s%s\n", answer->permit ? answer->reason : answer->message,
-                       answer->detail[0] == '\0' ? "" : "\n", answer->detail);
+    int len = snprintf(line, sizeof line, "%s%s%s\n", response->permit ? response->reason : response->message,
+                       response->detail[0] == '\0' ? "" : "\n", response->detail);
     (void)snprintf(valid_for_ms, sizeof valid_for_ms, "%lld", (long long)decision->valid_for_ms);
     (void)snprintf(revision, sizeof revision, "%lld", (long long)decision->revision);
     const char *const headers[][2] = {
-        {"X-Lapse-Decision", answer->permit ? "permit" : "deny"},
-        {"X-Lapse-Reason", answer->reason},
-        {answer->message[0] != '\0' ? "X-Lapse-Message" : NULL, answer->message},
+        {"X-Lapse-Decision", response->permit ? "permit" : "deny"},
+        {"X-Lapse-Reason", response->reason},
+        {response->message[0] != '\0' ? "X-Lapse-Message" : NULL, response->message},
         {decision->grant[0] != '\0' ? "X-Lapse-Grant" : NULL, decision->grant},
         {has_subject ? "X-Lapse-Subject" : NULL, decision->subject},
         {has_subject ? "X-Lapse-Valid-For-Ms" : NULL, valid_for_ms},
         {"X-Lapse-Revision", revision},
-        {answer->challenge != NULL ? MHD_HTTP_HEADER_WWW_AUTHENTICATE : NULL, answer->challenge},
+        {response->challenge != NULL ? MHD_HTTP_HEADER_WWW_AUTHENTICATE : NULL, response->challenge},
         {page != NULL ? "Content-Security-Policy" : NULL, DENIAL_PAGE_POLICY},
         {page_url != NULL ? "X-Lapse-Page" : NULL, page_url},
     };
-    return http1_answer(connection, answer->status, page != NULL ? DENIAL_PAGE_TYPE : HTTP1_TEXT, headers,
-                        ARRAY_LEN(headers), page != NULL ? slice_str(page) : slice_of(line, (size_t)len));
+    return http1_respond(connection, response->status, page != NULL ? DENIAL_PAGE_TYPE : HTTP1_TEXT, headers,
+                         ARRAY_LEN(headers), page != NULL ? slice_str(page) : slice_of(line, (size_t)len));
 }
 
-enum MHD_Result http_answer_refused_caller(struct MHD_Connection *connection, const struct agent_response *answer)
+enum MHD_Result http_answer_refused_caller(struct MHD_Connection *connection, const struct agent_response *response)
 {
-    return send_decision(connection, answer, NULL, NULL);
+    return send_decision(connection, response, NULL, NULL);
 }
 
 enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct agent_config *config,
-                                 const struct agent_check_request *question, const struct agent_response *answer)
+                                 const struct agent_check_request *question, const struct agent_response *response)
 {
-    if (answer->permit || !denial_page_is_accepted(connection))
-        return send_decision(connection, answer, NULL, NULL);
-    const struct denial denial = {answer->reason, question->subject, question->resource, question->action,
-                                  answer->decision.grant};
+    if (response->permit || !denial_page_is_accepted(connection))
+        return send_decision(connection, response, NULL, NULL);
+    const struct denial denial = {response->reason, question->subject, question->resource, question->action,
+                                  response->decision.grant};
     char url[DENIAL_PAGE_URL_SIZE], *page = denial_page_render(&denial, config->console_url);
     const bool has_url = config->proxy.kind == AGENT_PROXY_NGINX && denial_page_url(&denial, url);
-    enum MHD_Result sent = send_decision(connection, answer, page, has_url ? url : NULL);
+    enum MHD_Result sent = send_decision(connection, response, page, has_url ? url : NULL);
     free(page);
     return sent;
 }
@@ -103,25 +103,25 @@ enum MHD_Result http_answer_evaluated(struct MHD_Connection *connection, const c
 {
     const char *id = http1_header(connection, "X-Request-ID");
     const char *const headers[][2] = {{id != NULL && authzen_may_echo(id) ? "X-Request-ID" : NULL, id}};
-    return http1_answer(connection, MHD_HTTP_OK, HTTP1_JSON, headers, ARRAY_LEN(headers), slice_str(body));
+    return http1_respond(connection, MHD_HTTP_OK, HTTP1_JSON, headers, ARRAY_LEN(headers), slice_str(body));
 }
 
-json_t *http_answer_members(const struct agent_response *answer)
+json_t *http_answer_members(const struct agent_response *response)
 {
-    const struct lapse_guard_decision *decision = &answer->decision;
-    return json_pack("{s:b,s:s,s:s,s:s,s:s,s:I,s:I,s:I,s:I}", "permit", answer->permit, "reason", answer->reason,
-                     "detail", answer->detail, "subject", decision->subject, "grant", decision->grant, "epoch",
+    const struct lapse_guard_decision *decision = &response->decision;
+    return json_pack("{s:b,s:s,s:s,s:s,s:s,s:I,s:I,s:I,s:I}", "permit", response->permit, "reason", response->reason,
+                     "detail", response->detail, "subject", decision->subject, "grant", decision->grant, "epoch",
                      (json_int_t)decision->epoch, "revision", (json_int_t)decision->revision, "staleness_ms",
                      (json_int_t)decision->staleness_ms, "valid_for_ms", (json_int_t)decision->valid_for_ms);
 }
 
-enum MHD_Result http_answer_json(struct MHD_Connection *connection, const struct agent_response *answer)
+enum MHD_Result http_answer_json(struct MHD_Connection *connection, const struct agent_response *response)
 {
-    json_t *json = http_answer_members(answer);
+    json_t *json = http_answer_members(response);
     char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
     /* MHD_NO closes the connection, which no proxy treats as a permit. */
     enum MHD_Result sent =
-        text == NULL ? MHD_NO : http1_answer(connection, MHD_HTTP_OK, HTTP1_JSON, NULL, 0, slice_str(text));
+        text == NULL ? MHD_NO : http1_respond(connection, MHD_HTTP_OK, HTTP1_JSON, NULL, 0, slice_str(text));
     free(text);
     json_decref(json);
     return sent;
@@ -151,13 +151,13 @@ static lapse_result parse_thumbprint(const json_t *value, struct agent_check_req
 static lapse_result parse_certificate(const json_t *value, struct agent_check_request *question,
                                       struct lapse_error *error)
 {
-    struct request_attributes shown = {.spiffe_id = ""};
-    if (!json_is_string(value) || !agent_certificate_read(slice_str(json_string_value(value)), &shown))
+    struct request_attributes presented = {.spiffe_id = ""};
+    if (!json_is_string(value) || !agent_certificate_read(slice_str(json_string_value(value)), &presented))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate must be a PEM-encoded certificate");
-    memcpy(question->spiffe_id, shown.spiffe_id, sizeof question->spiffe_id);
-    memcpy(question->certificate_sha256, shown.certificate_hash, sizeof question->certificate_sha256);
-    memcpy(question->key_sha256, shown.key_hash, sizeof question->key_sha256);
-    question->login_signer = shown.login_signer;
+    memcpy(question->spiffe_id, presented.spiffe_id, sizeof question->spiffe_id);
+    memcpy(question->certificate_sha256, presented.certificate_hash, sizeof question->certificate_sha256);
+    memcpy(question->key_sha256, presented.key_hash, sizeof question->key_sha256);
+    question->login_signer = presented.login_signer;
     question->has_certificate = question->has_key = true;
     return lapse_ok();
 }
@@ -312,15 +312,15 @@ lapse_result evaluation_parse(struct slice json, struct agent_check_request *que
     return result;
 }
 
-enum MHD_Result evaluation_answer(struct MHD_Connection *connection, const struct agent_response *answer)
+enum MHD_Result evaluation_answer(struct MHD_Connection *connection, const struct agent_response *response)
 {
-    const struct authzen_response reported = {.decision = answer->permit,
-                                              .reason = answer->reason,
-                                              .detail = answer->detail,
-                                              .grant = answer->decision.grant,
-                                              .subject = answer->permit ? answer->decision.subject : NULL,
-                                              .revision = answer->decision.revision,
-                                              .valid_for_ms = answer->decision.valid_for_ms};
+    const struct authzen_response reported = {.decision = response->permit,
+                                              .reason = response->reason,
+                                              .detail = response->detail,
+                                              .grant = response->decision.grant,
+                                              .subject = response->permit ? response->decision.subject : NULL,
+                                              .revision = response->decision.revision,
+                                              .valid_for_ms = response->decision.valid_for_ms};
     char *body = authzen_render(&reported);
     enum MHD_Result sent = http_answer_evaluated(connection, body);
     free(body);

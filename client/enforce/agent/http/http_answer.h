@@ -18,15 +18,15 @@ enum MHD_Result http_answer_events(struct MHD_Connection *connection, MHD_Conten
 /* Sends status 200, 401 or 403 with the X-Lapse- headers. The body of a denial is an HTML page if the client is a
  * browser (denial_page.h), and otherwise plain text. */
 enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct agent_config *config,
-                                 const struct agent_check_request *question, const struct agent_response *answer);
+                                 const struct agent_check_request *question, const struct agent_response *response);
 /* Sends the result of agent_decide_foreign like http_answer_auth, but always as plain text. */
-enum MHD_Result http_answer_refused_caller(struct MHD_Connection *connection, const struct agent_response *answer);
+enum MHD_Result http_answer_refused_caller(struct MHD_Connection *connection, const struct agent_response *response);
 /* Sends status 200 for both permits and denials: {"permit": true, "reason": "ALLOWS", "grant": ...}. */
-enum MHD_Result http_answer_json(struct MHD_Connection *connection, const struct agent_response *answer);
+enum MHD_Result http_answer_json(struct MHD_Connection *connection, const struct agent_response *response);
 /* Sends status 200 with a JSON body, and echoes the request's X-Request-ID. */
 enum MHD_Result http_answer_evaluated(struct MHD_Connection *connection, const char *body);
 /* Returns the object that http_answer_json sends, or NULL if it cannot be created. The caller releases it. */
-json_t *http_answer_members(const struct agent_response *answer);
+json_t *http_answer_members(const struct agent_response *response);
 enum MHD_Result http_answer_readiness(struct MHD_Connection *connection, struct lapse_guard *guard);
 
 /* Parses a check request. It has "subject", "resource" and "action", and optionally:
@@ -49,6 +49,6 @@ lapse_result http_check_from_json(json_t *object, struct agent_check_request *qu
 lapse_result evaluation_parse(struct slice json, struct agent_check_request *question,
                               struct lapse_error *error) LAPSE_MUST_USE;
 /* Sends an AuthZEN response, with status 200 for both permits and denials. */
-enum MHD_Result evaluation_answer(struct MHD_Connection *connection, const struct agent_response *answer);
+enum MHD_Result evaluation_answer(struct MHD_Connection *connection, const struct agent_response *response);
 
 #endif

@@ -12,8 +12,8 @@ struct events {
     struct program_stream stream;
     struct programs *programs;
     struct MHD_Connection *connection;
-    struct visitors *visitors;
-    struct visitor *visitor;
+    struct connection_limiter *limiter;
+    struct limited_connection *visitor;
     char *event; /* The event being sent, or NULL. */
     size_t sent;
 };
@@ -38,7 +38,7 @@ static ssize_t read_events(void *arg, uint64_t at, char *out, size_t size)
 {
     struct events *events = arg;
     (void)at;
-    visitors_record_activity(events->visitors, events->visitor);
+    connection_limiter_record_activity(events->limiter, events->visitor);
     if (events->event == NULL && !programs_next(events->programs, &events->stream, &events->event))
         return MHD_CONTENT_READER_END_OF_STREAM;
     if (events->event == NULL)
@@ -77,7 +77,7 @@ static unsigned status_of(lapse_result result)
 }
 
 enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct programs *programs,
-                                     struct visitors *visitors, struct visitor *visitor)
+                                     struct connection_limiter *limiter, struct limited_connection *visitor)
 {
     struct lapse_error error;
     /* This parameter replaces "program", so that an agent of release 0.5.0 rejects it instead of ignoring it. */
@@ -99,7 +99,7 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
                                          .is_draining = draining != NULL},
                               .programs = programs,
                               .connection = connection,
-                              .visitors = visitors,
+                              .limiter = limiter,
                               .visitor = visitor};
     lapse_result result = programs_attach(programs, name, id, &events->stream, &error);
     if (lapse_is_ok(result))

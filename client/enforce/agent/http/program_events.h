@@ -21,14 +21,14 @@
 #include <microhttpd.h>
 
 #include "client/enforce/agent/programs/programs.h"
-#include "net/visitors.h"
+#include "net/connection_limiter.h"
 
 #define PROGRAM_EVENTS_PATH "/v1/connections"
 
 /* Serves the event stream. If `programs` is NULL, responds that this agent does not track programs' connections. Each
  * write to the stream counts as activity of the client `visitor`. */
 enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct programs *programs,
-                                     struct visitors *visitors, struct visitor *visitor);
+                                     struct connection_limiter *limiter, struct limited_connection *visitor);
 /* Serves a POST request, whose JSON is in `body`. */
 enum MHD_Result program_events_update(struct MHD_Connection *connection, struct programs *programs, struct slice body);
 

@@ -59,10 +59,10 @@ static bool parse_certificate(struct slice escaped, struct parsed_certificate *p
 {
     unsigned len = 0;
     X509 *certificate = read_pem(escaped);
-    bool good = certificate != NULL && X509_get0_pubkey(certificate) != NULL &&
-                X509_digest(certificate, EVP_sha256(), parsed->certificate_hash, &len) == 1 &&
-                len == sizeof parsed->certificate_hash;
-    if (good) {
+    bool ok = certificate != NULL && X509_get0_pubkey(certificate) != NULL &&
+              X509_digest(certificate, EVP_sha256(), parsed->certificate_hash, &len) == 1 &&
+              len == sizeof parsed->certificate_hash;
+    if (ok) {
         /* SPIFFE requires exactly one URI SAN. With a second one, the identity would be ambiguous. */
         const ASN1_STRING *uri = NULL;
         int n = 0;
@@ -80,7 +80,7 @@ static bool parse_certificate(struct slice escaped, struct parsed_certificate *p
         parsed->login_signer = certificate_signer_node(X509_get_issuer_name(certificate));
     }
     X509_free(certificate);
-    return good;
+    return ok;
 }
 
 static struct cache_set *find_set(const struct parsed_certificate *parsed)

@@ -102,10 +102,10 @@ static const struct agent_map *find_dependent_map(const struct agent_maps *maps,
 /* --- Expanding templates ------------------------------------------------------------------------------------------ */
 
 static enum agent_refusal refuse_value(enum agent_refusal refusal, char *detail, const char *part, struct slice what,
-                                       const char *why)
+                                       const char *reason)
 {
     size_t len = what.len > 80 ? 80 : what.len;
-    (void)snprintf(detail, AGENT_DETAIL_SIZE, "%s: %.*s %s", part, (int)len, (const char *)what.data, why);
+    (void)snprintf(detail, AGENT_DETAIL_SIZE, "%s: %.*s %s", part, (int)len, (const char *)what.data, reason);
     return refusal;
 }
 
@@ -155,7 +155,7 @@ static enum agent_refusal parse_token(const struct agent_map *map, const char *t
     size_t len = sizeof bearer - 1;
     struct slice token = slice_str(strncasecmp(text, bearer, len) == 0 ? text + len : text);
     question->has_token = token_hash(token, question->token_sha256);
-    if (question->has_token || (!token_is_meant(token) && map->subject.n_pieces > 0))
+    if (question->has_token || (!token_has_prefix(token) && map->subject.n_pieces > 0))
         return AGENT_MAPPED;
     return refuse_value(AGENT_BAD_TOKEN, detail, "token", slice_str("the presented value"), "is not a bearer token");
 }

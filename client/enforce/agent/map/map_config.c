@@ -40,8 +40,8 @@ static lapse_result set_path(const struct setting *setting, const char *value, v
 static lapse_result set_host(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
     const char *name = strncmp(value, "*.", 2) == 0 ? value + 2 : value;
-    bool good = *name != '\0' && strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789.-:") == strlen(name);
-    return good ? setting_text(setting, value, config, error) : setting_refuse(setting, value, error);
+    bool ok = *name != '\0' && strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789.-:") == strlen(name);
+    return ok ? setting_text(setting, value, config, error) : setting_refuse(setting, value, error);
 }
 
 static lapse_result set_methods(const struct setting *setting, const char *value, void *config,

@@ -409,29 +409,29 @@ void programs_detach(struct programs *programs, struct program_stream *stream)
 
 /* --- Admission ---------------------------------------------------------------------------------------------------- */
 
-static bool deny_request(struct lapse_guard_decision *decision, const char *verdict, const char *why,
+static bool deny_request(struct lapse_guard_decision *decision, const char *verdict, const char *reason,
                          char detail[AGENT_DETAIL_SIZE])
 {
     decision->permit = false;
     decision->verdict = verdict;
-    (void)snprintf(detail, AGENT_DETAIL_SIZE, "%.*s", AGENT_DETAIL_SIZE - 1, why);
+    (void)snprintf(detail, AGENT_DETAIL_SIZE, "%.*s", AGENT_DETAIL_SIZE - 1, reason);
     return false;
 }
 
 /* Registers a connection before its session begins. Returns NULL and sets `*why` on failure. */
 static struct connection *reserve_connection(struct programs *programs, const struct agent_check_request *question,
-                                             const char **why)
+                                             const char **reason)
 {
     struct program *program = find_id(programs, question->program);
     if (programs->denies_connections) {
-        *why = "the agent is stopping";
+        *reason = "the agent is stopping";
     } else if (question->program[0] == '\0') {
-        *why = "this agent requires \"program\" and \"connection\" in each check; get a program ID from GET "
-               "/v1/connections";
+        *reason = "this agent requires \"program\" and \"connection\" in each check; get a program ID from GET "
+                  "/v1/connections";
     } else if (program == NULL || program->stream == NULL) {
-        *why = "no program with an open event stream has this ID";
+        *reason = "no program with an open event stream has this ID";
     } else if (find_connection(programs, program, question->program_connection) != NULL) {
-        *why = "the program already has a connection with this name; use a new name for each check";
+        *reason = "the program already has a connection with this name; use a new name for each check";
     } else {
         struct connection *connection = mem_calloc(1, sizeof *connection);
         connection->owner = programs;
@@ -465,15 +465,15 @@ bool programs_admit(struct programs *programs, const struct agent_check_request 
                     const struct lapse_guard_query *query, struct lapse_guard_decision *decision,
                     char detail[AGENT_DETAIL_SIZE])
 {
-    const char *why = "this agent does not track programs; set point.termination = sessions in its configuration";
+    const char *reason = "this agent does not track programs; set point.termination = sessions in its configuration";
     struct connection *connection = NULL;
     if (programs != NULL) {
         pthread_mutex_lock(&programs->lock);
-        connection = reserve_connection(programs, question, &why);
+        connection = reserve_connection(programs, question, &reason);
         pthread_mutex_unlock(&programs->lock);
     }
     if (connection == NULL)
-        return deny_request(decision, "NO_CONNECTION", why, detail);
+        return deny_request(decision, "NO_CONNECTION", reason, detail);
     /* If `session` stays NULL, `decision` has the reason for the denial. */
     char grant[sizeof decision->grant];
     struct lapse_guard_session *session = NULL;

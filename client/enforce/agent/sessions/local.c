@@ -39,7 +39,7 @@ struct local_wait {
     struct agent_local *local;
     struct local_client *client; /* NULL if the client is closed. Only the local thread uses this. */
     struct local_request request;
-    struct agent_response answer;
+    struct agent_response response;
     struct local_wait *next;
 };
 
@@ -109,50 +109,51 @@ static void send_error(struct local_client *client, const struct lapse_error *er
 
 /* Turns a permit into a denial, because the agent could not terminate the session later. */
 static void refuse_session(struct local_client *client, const struct local_request *request,
-                           struct agent_response *answer, const struct lapse_error *error)
+                           struct agent_response *response, const struct lapse_error *error)
 {
     log_warn("session refused", LOG_STR("error", error->message), LOG_I64("pid", client->peer.pid),
              LOG_STR("subject", request->question.subject), LOG_STR("resource", request->question.resource));
-    answer->permit = answer->decision.permit = false;
-    answer->decision.valid_for_ms = 0;
-    answer->reason = "SESSION_REFUSED";
-    (void)slice_to_cstr(slice_of(error->message, strnlen(error->message, sizeof answer->detail - 1)), answer->detail,
-                        sizeof answer->detail);
-    send_response(client, local_answer_decision(answer));
+    response->permit = response->decision.permit = false;
+    response->decision.valid_for_ms = 0;
+    response->reason = "SESSION_REFUSED";
+    (void)slice_to_cstr(slice_of(error->message, strnlen(error->message, sizeof response->detail - 1)),
+                        response->detail, sizeof response->detail);
+    send_response(client, local_answer_decision(response));
 }
 
 static void begin_session(struct local_client *client, const struct local_request *request,
-                          struct agent_response *answer)
+                          struct agent_response *response)
 {
     struct local_begun begun;
     struct lapse_error error;
     lapse_result result =
-        local_session_begin(&client->local->sessions, request, &answer->decision, client->peer.pid, &begun, &error);
+        local_session_begin(&client->local->sessions, request, &response->decision, client->peer.pid, &begun, &error);
     if (!lapse_is_ok(result)) {
-        refuse_session(client, request, answer, &error);
+        refuse_session(client, request, response, &error);
         return;
     }
     /* The check in PAM's account phase counted a use of the grant that it found. If the session runs under another
      * grant, record a use of that grant too. */
-    if (request->question.is_repeated && strcmp(answer->decision.grant, request->grant) != 0)
-        lapse_guard_record_use(client->local->sessions.guard, answer->decision.grant);
-    answer->permit = answer->decision.permit = true;
-    answer->reason = "ALLOWS";
-    send_response(client, local_answer_begun(answer, begun.id, begun.has_cgroup));
+    if (request->question.is_repeated && strcmp(response->decision.grant, request->grant) != 0)
+        lapse_guard_record_use(client->local->sessions.guard, response->decision.grant);
+    response->permit = response->decision.permit = true;
+    response->reason = "ALLOWS";
+    send_response(client, local_answer_begun(response, begun.id, begun.has_cgroup));
 }
 
 static void finish_request(struct local_client *client, const struct local_request *request,
-                           struct agent_response *answer)
+                           struct agent_response *response)
 {
     struct agent_local *local = client->local;
     struct lapse_error error;
-    if (answer->permit && request->op == LOCAL_SESSION_BEGIN)
-        begin_session(client, request, answer);
-    else if (answer->permit && local->options.config->ends == LAPSE_TERMINATION_WHILE_RUNNING &&
-             !lapse_is_ok(local_session_expect(&local->sessions, request, &answer->decision, client->peer.pid, &error)))
-        refuse_session(client, request, answer, &error);
+    if (response->permit && request->op == LOCAL_SESSION_BEGIN)
+        begin_session(client, request, response);
+    else if (response->permit && local->options.config->ends == LAPSE_TERMINATION_WHILE_RUNNING &&
+             !lapse_is_ok(
+                 local_session_expect(&local->sessions, request, &response->decision, client->peer.pid, &error)))
+        refuse_session(client, request, response, &error);
     else
-        send_response(client, local_answer_decision(answer));
+        send_response(client, local_answer_decision(response));
 }
 
 /* Runs on a worker. */
@@ -161,7 +162,7 @@ static void run_waiting(struct worker_job *job)
     const uint64_t one = 1;
     struct local_wait *wait = CONTAINER_OF(job, struct local_wait, job);
     struct agent_local *local = wait->local;
-    agent_decide_waiting(local->options.decider, &wait->request.question, &wait->answer);
+    agent_decide_waiting(local->options.decider, &wait->request.question, &wait->response);
     CHECK(pthread_mutex_lock(&local->lock) == 0);
     wait->next = local->done;
     local->done = wait;
@@ -171,11 +172,11 @@ static void run_waiting(struct worker_job *job)
 }
 
 static void wait_for_cluster(struct local_client *client, const struct local_request *request,
-                             struct agent_response *answer)
+                             struct agent_response *response)
 {
     struct agent_local *local = client->local;
     struct local_wait *wait = mem_calloc(1, sizeof *wait);
-    *wait = (struct local_wait){.job.run = run_waiting, .local = local, .request = *request, .answer = *answer};
+    *wait = (struct local_wait){.job.run = run_waiting, .local = local, .request = *request, .response = *response};
     if (worker_pool_submit(local->options.pool, &wait->job)) {
         wait->client = client; /* The worker does not access this member. */
         client->wait = wait;
@@ -183,8 +184,8 @@ static void wait_for_cluster(struct local_client *client, const struct local_req
         return;
     }
     free(wait);
-    agent_decide_busy(local->options.decider, &request->question, answer);
-    finish_request(client, request, answer);
+    agent_decide_busy(local->options.decider, &request->question, response);
+    finish_request(client, request, response);
 }
 
 static void finish_waiting_requests(struct agent_local *local)
@@ -199,7 +200,7 @@ static void finish_waiting_requests(struct agent_local *local)
         if (wait->client != NULL) {
             wait->client->wait = NULL;
             client_listen(wait->client, true);
-            finish_request(wait->client, &wait->request, &wait->answer);
+            finish_request(wait->client, &wait->request, &wait->response);
         }
         free(wait);
     }
@@ -220,19 +221,19 @@ static void serve_request(struct local_client *client, struct slice datagram)
     } else if (request.op == LOCAL_SESSION_END) {
         send_response(client, local_answer_ended());
     } else {
-        struct agent_response answer;
+        struct agent_response response;
         request.question.is_repeated = request.op == LOCAL_SESSION_BEGIN && request.grant[0] != '\0';
-        agent_decide_check(client->local->options.decider, &request.question, &answer);
+        agent_decide_check(client->local->options.decider, &request.question, &response);
         /* The check in PAM's account phase has already counted a use of this grant. Beginning the session verifies that
          * the grant is still valid. */
-        if (answer.waits && request.op == LOCAL_SESSION_BEGIN && request.question.revision == 0 &&
-            request.grant[0] != '\0' && strcmp(answer.decision.verdict, "USE_REQUIRED") == 0 &&
-            strcmp(answer.decision.grant, request.grant) == 0)
-            begin_session(client, &request, &answer);
-        else if (answer.waits)
-            wait_for_cluster(client, &request, &answer);
+        if (response.waits && request.op == LOCAL_SESSION_BEGIN && request.question.revision == 0 &&
+            request.grant[0] != '\0' && strcmp(response.decision.verdict, "USE_REQUIRED") == 0 &&
+            strcmp(response.decision.grant, request.grant) == 0)
+            begin_session(client, &request, &response);
+        else if (response.waits)
+            wait_for_cluster(client, &request, &response);
         else
-            finish_request(client, &request, &answer);
+            finish_request(client, &request, &response);
     }
 }
 

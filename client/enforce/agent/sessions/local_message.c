@@ -106,23 +106,23 @@ static char *serialize_object(json_t *object)
     return text;
 }
 
-static json_t *pack_decision(const struct agent_response *answer)
+static json_t *pack_decision(const struct agent_response *response)
 {
-    json_t *object = http_answer_members(answer);
+    json_t *object = http_answer_members(response);
     if (object != NULL)
         return object;
     /* The object could not be built, because the detail was truncated inside a UTF-8 character. Omit the detail. */
-    return json_pack("{s:b,s:s}", "permit", 0, "reason", answer->reason);
+    return json_pack("{s:b,s:s}", "permit", 0, "reason", response->reason);
 }
 
-char *local_answer_decision(const struct agent_response *answer)
+char *local_answer_decision(const struct agent_response *response)
 {
-    return serialize_object(pack_decision(answer));
+    return serialize_object(pack_decision(response));
 }
 
-char *local_answer_begun(const struct agent_response *answer, const char *session, bool has_cgroup)
+char *local_answer_begun(const struct agent_response *response, const char *session, bool has_cgroup)
 {
-    json_t *object = pack_decision(answer);
+    json_t *object = pack_decision(response);
     CHECK(json_object_set_new(object, "session", json_string(session)) == 0);
     CHECK(json_object_set_new(object, "cgroup", json_boolean(has_cgroup)) == 0);
     return serialize_object(object);

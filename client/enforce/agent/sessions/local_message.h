@@ -35,8 +35,8 @@ lapse_result local_request_parse(struct slice json, struct local_request *reques
                                  struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Each of these returns a serialized response, which the caller frees. */
-char *local_answer_decision(const struct agent_response *answer);
-char *local_answer_begun(const struct agent_response *answer, const char *session, bool has_cgroup);
+char *local_answer_decision(const struct agent_response *response);
+char *local_answer_begun(const struct agent_response *response, const char *session, bool has_cgroup);
 char *local_answer_ended(void);
 char *local_answer_error(const struct lapse_error *error);
 

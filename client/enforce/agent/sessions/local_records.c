@@ -116,9 +116,9 @@ static bool read_record(const char *directory, const char *name, struct local_re
     }
     json_t *object = json_loadf(file, JSON_REJECT_DUPLICATES, NULL);
     (void)fclose(file);
-    bool good = object != NULL && unpack_record(object, record);
+    bool ok = object != NULL && unpack_record(object, record);
     json_decref(object);
-    return good;
+    return ok;
 }
 
 /* Requires a private directory, because a user who can write to it can choose which processes are killed. */

@@ -21,12 +21,12 @@
 
 static lapse_result add_shown(struct buf *out, const char *text)
 {
-    char shown[TEXT_SHOWN_SIZE];
+    char escaped[TEXT_ESCAPED_SIZE];
     lapse_result result = lapse_ok();
     struct slice rest = slice_str(text);
     while (rest.len > 0 && lapse_is_ok(result)) {
-        (void)text_show(&rest, shown);
-        result = buf_append(out, shown, strlen(shown));
+        (void)text_escape_next(&rest, escaped);
+        result = buf_append(out, escaped, strlen(escaped));
     }
     return result;
 }

@@ -15,7 +15,7 @@
 struct text {
     uint32_t refs;
     uint32_t len; /* Length before truncation. */
-    uint32_t kept;
+    uint32_t stored;
     bool told;
     char bytes[];
 };
@@ -67,7 +67,7 @@ struct pg_trace {
     struct names statements, portals;
     struct step *steps; /* The pending steps, oldest first, starting at index `first`. */
     uint32_t first, n, capacity;
-    size_t kept;     /* Total bytes of all stored strings. */
+    size_t stored;   /* Total bytes of all stored strings. */
     bool skips;      /* After an error, the server skips all messages up to the next Sync. */
     bool broken;     /* The client has sent a message that cannot be traced. */
     bool copies;     /* COPY ... FROM STDIN is in progress, during which the server ignores Sync. */
@@ -92,7 +92,7 @@ static void report_statement(struct pg_trace *trace, struct text *text, const st
 {
     int64_t began_us = sent_us > trace->last_ended_us ? sent_us : trace->last_ended_us;
     const struct pg_statement statement = {
-        .text = slice_of(text == NULL ? "" : text->bytes, text == NULL ? 0 : text->kept),
+        .text = slice_of(text == NULL ? "" : text->bytes, text == NULL ? 0 : text->stored),
         .len = text == NULL ? 0 : text->len,
         .began_us = began_us,
         .took_us = trace->now_us - began_us,
@@ -100,7 +100,7 @@ static void report_statement(struct pg_trace *trace, struct text *text, const st
         .result = result,
         .n_values = values == NULL ? 0 : values->n,
         .values = values == NULL || values->text == NULL ? slice_of(NULL, 0)
-                                                         : slice_of(values->text->bytes, values->text->kept),
+                                                         : slice_of(values->text->bytes, values->text->stored),
         .copied = trace->copied,
         .data = buf_slice(&trace->copy)};
     trace->each(trace->arg, &statement);
@@ -113,24 +113,24 @@ static void report_statement(struct pg_trace *trace, struct text *text, const st
 
 static struct text *text_copy(struct slice front, uint32_t len)
 {
-    size_t kept = front.len < PG_TRACE_TEXT_MAX ? front.len : PG_TRACE_TEXT_MAX;
-    struct text *text = mem_alloc(sizeof *text + kept);
-    *text = (struct text){.refs = 1, .len = len, .kept = (uint32_t)kept};
-    if (kept > 0)
-        memcpy(text->bytes, front.data, kept);
+    size_t stored = front.len < PG_TRACE_TEXT_MAX ? front.len : PG_TRACE_TEXT_MAX;
+    struct text *text = mem_alloc(sizeof *text + stored);
+    *text = (struct text){.refs = 1, .len = len, .stored = (uint32_t)stored};
+    if (stored > 0)
+        memcpy(text->bytes, front.data, stored);
     return text;
 }
 
 static struct text *text_new(struct pg_trace *trace, struct slice front, uint32_t len)
 {
     struct text *text = text_copy(front, len);
-    uint32_t kept = text->kept;
-    if (trace->kept + kept > PG_TRACE_KEPT_MAX) {
+    uint32_t stored = text->stored;
+    if (trace->stored + stored > PG_TRACE_KEPT_MAX) {
         report_statement(trace, text, NULL, trace->now_us, slice_str("(sent)"), false);
-        text->kept = kept < TEXT_STUB_BYTES ? kept : TEXT_STUB_BYTES;
-        text = mem_realloc(text, sizeof *text + text->kept);
+        text->stored = stored < TEXT_STUB_BYTES ? stored : TEXT_STUB_BYTES;
+        text = mem_realloc(text, sizeof *text + text->stored);
     }
-    trace->kept += text->kept;
+    trace->stored += text->stored;
     return text;
 }
 
@@ -145,7 +145,7 @@ static void text_unref(struct pg_trace *trace, struct text *text)
 {
     if (text == NULL || --text->refs > 0)
         return;
-    trace->kept -= text->kept;
+    trace->stored -= text->stored;
     free(text);
 }
 
@@ -158,9 +158,9 @@ static struct values read_values(struct pg_trace *trace, struct slice list, uint
     size_t at = list.len < 2 ? list.len : 2 + 2 * ((size_t)list.data[0] << 8 | list.data[1]);
     if (at + 2 <= list.len)
         values.n = (uint32_t)list.data[at] << 8 | list.data[at + 1];
-    if (values.n > 0 && trace->keeps_values && trace->kept + PG_TRACE_TEXT_MAX <= PG_TRACE_KEPT_MAX) {
+    if (values.n > 0 && trace->keeps_values && trace->stored + PG_TRACE_TEXT_MAX <= PG_TRACE_KEPT_MAX) {
         values.text = text_copy(list, len);
-        trace->kept += values.text->kept;
+        trace->stored += values.text->stored;
     }
     return values;
 }
@@ -614,7 +614,7 @@ void pg_trace_free(struct pg_trace *trace, int64_t now_us)
     }
     free_names(trace, &trace->statements);
     free_names(trace, &trace->portals);
-    CHECK(trace->kept == 0);
+    CHECK(trace->stored == 0);
     buf_free(&trace->copy);
     free(trace->steps);
     free(trace);

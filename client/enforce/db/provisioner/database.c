@@ -153,18 +153,18 @@ void log_access(enum log_level level, const char *message, const struct access *
 
 /* Records that the server cannot give the role. It is retried at the next reconciliation, or when a newer grant
  * appears. */
-static void refuse_access(struct access *access, const char *why)
+static void refuse_access(struct access *access, const char *reason)
 {
     char record[LIMIT_SESSION_RECORD];
     const struct lapse_guard_session_result end = {.record = record};
     const struct database *database = access->database;
-    (void)snprintf(record, sizeof record, "the role was not granted: %s", why);
+    (void)snprintf(record, sizeof record, "the role was not granted: %s", reason);
     access_release(access, &end);
     access->phase = REFUSED;
     for (size_t i = 0; i < database->n_grants; i++)
         if (strcmp(database->grants[i].id, access->newest) > 0)
             memcpy(access->newest, database->grants[i].id, sizeof access->newest);
-    log_access(LOG_WARN, "cannot apply a grant to this database", access, why);
+    log_access(LOG_WARN, "cannot apply a grant to this database", access, reason);
 }
 
 /* Records whether the server is reachable, and logs only changes. A server that was unreachable may have restarted and

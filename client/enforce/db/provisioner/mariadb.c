@@ -657,8 +657,8 @@ static lapse_result find_prepared(struct server *server, server_fault_cb each, v
 
 /* The provisioner's account in SQL syntax: 'lapse-provisioner'@'localhost'. */
 #define SELF "QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)), '@', QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', -1))"
-#define MISSING_PRIVILEGE(privilege, why)                                                                              \
-    "SELECT CONCAT('the provisioner " why ": GRANT " privilege " ON *.* TO ', " SELF                                   \
+#define MISSING_PRIVILEGE(privilege, reason)                                                                           \
+    "SELECT CONCAT('the provisioner " reason ": GRANT " privilege " ON *.* TO ', " SELF                                \
     ") FROM DUAL WHERE NOT EXISTS (SELECT * FROM " OWN_PRIVILEGES " AND PRIVILEGE_TYPE = '" privilege "')"
 
 /* Reports objects that keep running with a role's privileges. A user can leave them wherever their own account may
@@ -696,14 +696,14 @@ static lapse_result find_remnants(struct server *server, const struct server_acc
     bool has_it = false;
     char hosts[HOSTS_SIZE];
     struct quoted q;
-    struct lapse_error why;
+    struct lapse_error cause;
     lapse_result result = find_prepared(server, each, arg, error);
     if (lapse_is_ok(result))
         result = quote_names(server, access, &q, error);
     if (lapse_is_ok(result))
         result = find_other_way(server, &q, &has_it, error);
-    if (has_it && !lapse_is_ok(server_refuse_role(access, &why)))
-        each(arg, why.message);
+    if (has_it && !lapse_is_ok(server_refuse_role(access, &cause)))
+        each(arg, cause.message);
     if (lapse_is_ok(result))
         result = find_hosts(server, &q, false, hosts, error);
     return lapse_is_ok(result) && *hosts == '\0' ? lapse_fail(error, LAPSE_NOT_FOUND, "the account no longer exists")
@@ -895,7 +895,7 @@ static lapse_result check_leftovers(struct server *server, const char *role, ser
 
 /* The tables that the provisioner reads, and why. */
 static const struct {
-    const char *table, *columns, *why;
+    const char *table, *columns, *reason;
 } readable_tables[] = {
     {"mysql.user", " (User, Host, is_role, Select_priv, Insert_priv, Process_priv)", "which accounts exist"},
     {"mysql.roles_mapping", "", "which accounts have a role"},
@@ -921,7 +921,7 @@ static lapse_result check_read_access(struct server *server, server_fault_cb eac
             result =
                 execute_format(server, &rows, error,
                                "SELECT CONCAT(\"the provisioner cannot see %s: GRANT SELECT%s ON %s TO \", " SELF ")",
-                               readable_tables[i].why, readable_tables[i].columns, readable_tables[i].table);
+                               readable_tables[i].reason, readable_tables[i].columns, readable_tables[i].table);
             result = report_rows(rows, result, each, arg);
             lacks_required = lacks_required || i < REQUIRED_TABLES;
         }

@@ -803,7 +803,7 @@ static lapse_result find_remnants(struct server *server, const struct server_acc
                                   struct faults *faults, struct lapse_error *error)
 {
     bool has_it = false;
-    struct lapse_error why;
+    struct lapse_error cause;
     struct buf array;
     buf_init(&array, STATEMENTS_MAX);
     const char *pairs = write_pairs(&array, accesses, n);
@@ -817,8 +817,8 @@ static lapse_result find_remnants(struct server *server, const struct server_acc
         result = report_each(server, orphaned_sessions, NULL, "", "", faults, error);
     if (lapse_is_ok(result))
         result = find_other_way(server, accesses, n, &has_it, error);
-    if (has_it && !lapse_is_ok(server_refuse_role(accesses[0], &why)))
-        faults->each(faults->arg, why.message);
+    if (has_it && !lapse_is_ok(server_refuse_role(accesses[0], &cause)))
+        faults->each(faults->arg, cause.message);
     buf_free(&array);
     return result;
 }

@@ -46,12 +46,12 @@ lapse_result server_refuse_role(const struct server_access *access, struct lapse
 
 void server_report_fault(server_fault_cb each, void *arg, const char *sentence)
 {
-    char readable[LAPSE_ERROR_MESSAGE_SIZE + TEXT_SHOWN_SIZE], shown[TEXT_SHOWN_SIZE];
+    char readable[LAPSE_ERROR_MESSAGE_SIZE + TEXT_ESCAPED_SIZE], escaped[TEXT_ESCAPED_SIZE];
     struct slice rest = slice_str(sentence);
     size_t len = 0;
     while (rest.len > 0 && len < LAPSE_ERROR_MESSAGE_SIZE) {
-        (void)text_show(&rest, shown);
-        len += (size_t)snprintf(readable + len, sizeof readable - len, "%s", shown);
+        (void)text_escape_next(&rest, escaped);
+        len += (size_t)snprintf(readable + len, sizeof readable - len, "%s", escaped);
     }
     readable[len] = '\0';
     each(arg, readable);

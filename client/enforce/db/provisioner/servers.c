@@ -162,14 +162,14 @@ void servers_note(struct servers *servers, uint32_t i, lapse_result result, cons
 {
     bool was_unreachable = servers->all[i].again_us != 0, is_unreachable = result.code == LAPSE_UNAVAILABLE;
     const char *name = servers->all[i].name;
-    struct lapse_error *why = &servers->all[i].last_error;
+    struct lapse_error *cause = &servers->all[i].last_error;
     if (i == servers->primary)
         return;
     if (is_unreachable)
-        (void)lapse_fail(why, LAPSE_UNAVAILABLE, "the server %s is unreachable: %s", name, error->message);
+        (void)lapse_fail(cause, LAPSE_UNAVAILABLE, "the server %s is unreachable: %s", name, error->message);
     if (is_unreachable && !was_unreachable)
         log_error("the database server is unavailable; retrying", LOG_STR("database", servers->config->name),
-                  LOG_STR("error", why->message));
+                  LOG_STR("error", cause->message));
     else if (!is_unreachable && was_unreachable)
         log_info("the database server is available again", LOG_STR("database", servers->config->name),
                  LOG_STR("server", name));
@@ -183,13 +183,13 @@ void servers_append(void *text, const char *where)
     (void)snprintf(all + len, REMAINING_ACCESS_SIZE - len, "%s%s", len > 0 ? "; " : "", where);
 }
 
-static void update_finding(const struct servers *servers, char kept[REMAINING_ACCESS_SIZE],
+static void update_finding(const struct servers *servers, char stored[REMAINING_ACCESS_SIZE],
                            const char found[REMAINING_ACCESS_SIZE])
 {
-    if (found[0] != '\0' && strcmp(found, kept) != 0)
+    if (found[0] != '\0' && strcmp(found, stored) != 0)
         log_warn("access can continue where the provisioner cannot terminate it",
                  LOG_STR("database", servers->config->name), LOG_STR("detail", found));
-    memcpy(kept, found, REMAINING_ACCESS_SIZE);
+    memcpy(stored, found, REMAINING_ACCESS_SIZE);
 }
 
 static void note_unmanaged(struct servers *servers, const char found[REMAINING_ACCESS_SIZE])
@@ -338,10 +338,10 @@ lapse_result servers_find_remaining_access(struct servers *servers, struct lapse
     bool is_first_reachable = true;
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < servers->n; i++) {
-        struct lapse_error why;
-        const lapse_result searched = search_server(servers, i, remaining, unmanaged, &why);
+        struct lapse_error cause;
+        const lapse_result searched = search_server(servers, i, remaining, unmanaged, &cause);
         if (!lapse_is_ok(searched)) {
-            *error = why;
+            *error = cause;
             result = searched;
             is_first_reachable = is_first_reachable && i != 0;
         }

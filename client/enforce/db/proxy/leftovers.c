@@ -34,13 +34,13 @@ bool leftovers_roll_back_role(const struct proxy_database *database, const struc
 /* Adds the names of the remaining transactions to `error`, which holds the reason why they remain. */
 static void name_transactions(struct pg_server *pg_server, const char *role, struct lapse_error *error)
 {
-    char roles[SERVER_NAMES_SIZE(1)] = "", what[200] = "", why[80];
+    char roles[SERVER_NAMES_SIZE(1)] = "", what[200] = "", reason[80];
     const char *const parameters[] = {roles};
     struct lapse_error ignored;
-    (void)snprintf(why, sizeof why, "%.79s", error->message);
+    (void)snprintf(reason, sizeof reason, "%.79s", error->message);
     (void)server_add_name(roles, sizeof roles, slice_str(role));
     (void)pg_server_query(pg_server, pg_prepared_transactions, parameters, 1, what, sizeof what, &ignored);
-    (void)lapse_fail(error, LAPSE_UNAVAILABLE, "a prepared transaction may still be open: %s (%s)", what, why);
+    (void)lapse_fail(error, LAPSE_UNAVAILABLE, "a prepared transaction may still be open: %s (%s)", what, reason);
 }
 
 /* A session that can switch to another role may have prepared transactions as that role, and these cannot be attributed

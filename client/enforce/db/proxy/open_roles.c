@@ -18,7 +18,7 @@ struct open_role {
     struct lapse_guard_session *session;
     char grant[GRANT_ID_TEXT_SIZE];
     char role[LIMIT_DATABASE_NAME + 1];
-    char why[LIMIT_SESSION_DESCRIPTION + 1];
+    char reason[LIMIT_SESSION_DESCRIPTION + 1];
     int64_t failed_us; /* The time at which the session lost access, or 0. */
 };
 
@@ -65,13 +65,13 @@ lapse_result open_roles_add(struct open_roles *roles, struct lapse_guard *guard,
         role = mem_calloc(1, sizeof *role);
         (void)snprintf(role->grant, sizeof role->grant, "%s", grant);
         (void)snprintf(role->role, sizeof role->role, "%s", name);
-        (void)snprintf(role->why, sizeof role->why,
+        (void)snprintf(role->reason, sizeof role->reason,
                        "a user connected as %s may have set a password for it to bypass the proxy: ALTER ROLE %s VALID "
                        "UNTIL '1970-01-01'",
                        role->role, role->role);
         TAILQ_INSERT_TAIL(&roles->all, role, entry);
         const struct lapse_guard_session_options options = {
-            .query = *query, .grant = role->grant, .description = role->why, .unrecorded = true};
+            .query = *query, .grant = role->grant, .description = role->reason, .unrecorded = true};
         result = lapse_guard_session_begin(guard, &options, &decision, &role->session, error);
         if (lapse_is_ok(result) && role->session == NULL)
             result =
@@ -100,7 +100,7 @@ void open_roles_on_end(struct open_roles *roles, const struct lapse_guard_sessio
     TAILQ_FOREACH (role, &roles->all, entry)
         if (role->session == session) {
             role->failed_us = clock_boot_us();
-            lapse_guard_session_failed(role->session, role->why);
+            lapse_guard_session_failed(role->session, role->reason);
         }
     CHECK(pthread_mutex_unlock(&roles->lock) == 0);
 }

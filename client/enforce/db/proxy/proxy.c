@@ -172,10 +172,10 @@ static bool is_load_balancer(void *proxy, const char *host)
     return network_list_contains(&config_of(proxy)->load_balancers, host);
 }
 
-static void log_proxy_protocol_violation(void *proxy, const char *host, const char *why)
+static void log_proxy_protocol_violation(void *proxy, const char *host, const char *reason)
 {
     (void)proxy;
-    log_warn("rejected a connection that violates the PROXY protocol", LOG_STR("peer", host), LOG_STR("error", why));
+    log_warn("rejected a connection that violates the PROXY protocol", LOG_STR("peer", host), LOG_STR("error", reason));
 }
 
 static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *error)

@@ -217,14 +217,14 @@ lapse_result server_query_value(PGconn *connection, const char *sql, const char 
 {
     PGresult *answer = PQexecParams(connection, sql, n, NULL, parameters, NULL, NULL, 0);
     ExecStatusType status = PQresultStatus(answer);
-    bool good = status == PGRES_TUPLES_OK || status == PGRES_COMMAND_OK;
+    bool ok = status == PGRES_TUPLES_OK || status == PGRES_COMMAND_OK;
     const char *sqlstate = PQresultErrorField(answer, PG_DIAG_SQLSTATE);
     bool has_run_out = sqlstate != NULL && strncmp(sqlstate, "53", 2) == 0;
-    lapse_result result = good ? lapse_ok() : convert_error(PQerrorMessage(connection), error);
-    if (!good && has_run_out)
+    lapse_result result = ok ? lapse_ok() : convert_error(PQerrorMessage(connection), error);
+    if (!ok && has_run_out)
         result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the database server has insufficient resources: %s",
                             PQresultErrorField(answer, PG_DIAG_MESSAGE_PRIMARY));
-    if (good && size > 0)
+    if (ok && size > 0)
         (void)snprintf(value, size, "%s", PQntuples(answer) > 0 ? PQgetvalue(answer, 0, 0) : "");
     PQclear(answer);
     return result;

@@ -107,11 +107,11 @@ static void on_client_data(struct stream *client, struct slice bytes)
 /* An idle backend exits when it receives Terminate, and the watchdog terminates a busy backend. Terminate is not sent
  * after a partial message, because the server would read it as the rest of that message and execute something that the
  * client never completed. */
-static void on_client_closed(struct stream *client, const struct lapse_error *why)
+static void on_client_closed(struct stream *client, const struct lapse_error *cause)
 {
     struct session *session = client->owner;
     struct buf terminate;
-    (void)why;
+    (void)cause;
     session->client = NULL;
     if (session->state == SESSION_OPEN) {
         buf_init(&terminate, 16);
@@ -166,7 +166,7 @@ void session_on_end(struct lapse_guard_session *access, const struct lapse_guard
 {
     struct session *session = lapse_guard_session_data(access);
     CHECK(pthread_mutex_lock(&session->host->lock) == 0);
-    (void)snprintf(session->notifications.why, sizeof session->notifications.why, "%s%s%s", ending->reason,
+    (void)snprintf(session->notifications.reason, sizeof session->notifications.reason, "%s%s%s", ending->reason,
                    *ending->detail == '\0' ? "" : ": ", ending->detail);
     session->notifications.revision = ending->revision;
     session->notifications.must_end = true;
@@ -227,7 +227,7 @@ static void on_notified(struct async_notify *notify)
         if (notifications.must_end) {
             session->revision = notifications.revision;
             session->report_lost_ms = clock_boot_ms() + LOST_GRACE_MS;
-            session_end_for(session, notifications.why);
+            session_end_for(session, notifications.reason);
         }
         if (notifications.logged_in)
             session_on_logged_in(session); /* This may free the session. */
@@ -314,13 +314,13 @@ void session_host_tick(struct session_host *host)
     }
 }
 
-void session_end_all(struct session_host *host, const char *why)
+void session_end_all(struct session_host *host, const char *reason)
 {
     struct session *session, *next;
     for (session = TAILQ_FIRST(&host->sessions); session != NULL; session = next) {
         next = TAILQ_NEXT(session, entry);
-        session_end_for(session, why);
+        session_end_for(session, reason);
         if (session->state < SESSION_LOGIN)
-            session_refuse(session, "57P01", why, NULL);
+            session_refuse(session, "57P01", reason, NULL);
     }
 }

@@ -73,7 +73,7 @@ void session_host_free(struct session_host *host);
 
 /* The tls_accept_cb and tls_opening_cb of the proxy's listener. `arg` is the host. */
 bool session_accept(void *arg, struct stream *client, const char *address);
-enum tls_opening session_open_in_clear(struct stream *client, struct slice *bytes, struct buf *answer);
+enum tls_opening session_open_in_clear(struct stream *client, struct slice *bytes, struct buf *response);
 
 /* The guard's callbacks. Guard sessions without data belong to open_roles.h and have no connection to terminate. */
 void session_on_end(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
@@ -81,7 +81,7 @@ void session_on_move(struct lapse_guard_session *session, const char *grant);
 void session_on_warn(void *point, struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
 
 /* A watchdog_report_cb that handles a watchdog's report about a session. */
-void session_on_watchdog_report(void *session, enum watchdog_report_kind report, const char *why);
+void session_on_watchdog_report(void *session, enum watchdog_report_kind report, const char *reason);
 
 /* Retries pending terminations. Call it periodically. */
 void session_host_tick(struct session_host *host);
@@ -91,7 +91,7 @@ void session_host_renew_watchdog(const struct session_host *host, struct watchdo
  * Call it periodically. */
 void session_host_confirm(const struct session_host *host, const struct upstream *upstream);
 /* Terminates all sessions, and sends `why` to their clients. */
-void session_end_all(struct session_host *host, const char *why);
+void session_end_all(struct session_host *host, const char *reason);
 
 void proxy_settings_unref(struct proxy_settings *settings);
 

@@ -47,10 +47,10 @@ void session_end_backend(struct session *session)
     session->end_at_ms = clock_boot_ms() + 1000;
 }
 
-void session_end_for(struct session *session, const char *why)
+void session_end_for(struct session *session, const char *reason)
 {
     if (session->why[0] == '\0')
-        (void)snprintf(session->why, sizeof session->why, "%s", why);
+        (void)snprintf(session->why, sizeof session->why, "%s", reason);
     if (session->state != SESSION_OPEN)
         return; /* A login in progress checks `why` when it completes. */
     session_finish(session);
@@ -102,10 +102,10 @@ static void send_termination_error(struct session *session)
 }
 
 /* Notifies the client immediately. The guard is notified after the watchdog has checked the server for remnants. */
-void session_on_server_closed(struct stream *server, const struct lapse_error *why)
+void session_on_server_closed(struct stream *server, const struct lapse_error *cause)
 {
     struct session *session = server->owner;
-    (void)why;
+    (void)cause;
     session->server = NULL;
     /* The watchdog may have terminated the session before the guard's notification arrived. */
     if (session->why[0] == '\0' && session->state == SESSION_OPEN && !lapse_guard_session_is_valid(session->access)) {
@@ -113,7 +113,7 @@ void session_on_server_closed(struct stream *server, const struct lapse_error *w
         lapse_guard_session_get_status(session->access, &status);
         CHECK(pthread_mutex_lock(&session->host->lock) == 0);
         (void)snprintf(session->why, sizeof session->why, "%s",
-                       session->notifications.must_end ? session->notifications.why : status.end_reason);
+                       session->notifications.must_end ? session->notifications.reason : status.end_reason);
         session->revision = session->notifications.revision;
         CHECK(pthread_mutex_unlock(&session->host->lock) == 0);
     }
@@ -149,24 +149,24 @@ static void drop_connection(struct session *session)
     session->connection = NULL;
 }
 
-static void on_unseen(struct session *session, const char *why)
+static void on_unseen(struct session *session, const char *reason)
 {
     session->watched = false;
     drop_connection(session);
     log_warn("rejecting a session, because the proxy would be unable to terminate it on the database server",
-             LOG_STR("database", session->database->name), LOG_STR("error", why));
+             LOG_STR("database", session->database->name), LOG_STR("error", reason));
     session_release_access(session, "not started", NULL);
     if (session->state == SESSION_LOGIN)
-        session_refuse(session, "08001", why, "The proxy's operator can diagnose this with: lapse proxy --check");
+        session_refuse(session, "08001", reason, "The proxy's operator can diagnose this with: lapse proxy --check");
 }
 
 /* Disconnects the client. The session counts as open until the watchdog verifies that it is gone. */
-static void on_lost(struct session *session, const char *why)
+static void on_lost(struct session *session, const char *reason)
 {
     log_error("a session may still be open on the database server", LOG_STR("grant", session->grant),
               LOG_STR("subject", session->subject), LOG_STR("session", session->id),
-              LOG_U64("backend", session->backend), LOG_STR("error", why));
-    (void)snprintf(session->lost, sizeof session->lost, "%s", why);
+              LOG_U64("backend", session->backend), LOG_STR("error", reason));
+    (void)snprintf(session->lost, sizeof session->lost, "%s", reason);
     if (session->server == NULL)
         return;
     session_end_for(session, "the proxy can no longer control this session on the database server");
@@ -179,11 +179,11 @@ static void describe_failure(const struct session *session, char failure[FAILURE
                    session->lost);
 }
 
-void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, const char *why)
+void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, const char *reason)
 {
     struct session *session = arg;
     if (report == WATCHDOG_SEEN) {
-        scan_note_server(session->upstream->scan, session->upstream->logins, why);
+        scan_note_server(session->upstream->scan, session->upstream->logins, reason);
         update_deadline(session);
         if (session->state == SESSION_LOGIN)
             session_serve(session);
@@ -193,14 +193,14 @@ void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, con
         if (session->server == NULL)
             watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_LEFT, .session = session});
     } else if (report == WATCHDOG_UNSEEN) {
-        on_unseen(session, why);
+        on_unseen(session, reason);
     } else if (report == WATCHDOG_CANCELLED) {
         session_on_cancelled(session);
     } else if (report == WATCHDOG_LOST) {
-        on_lost(session, why);
+        on_lost(session, reason);
     } else if (report == WATCHDOG_ABANDONED) {
         char failure[FAILURE_SIZE];
-        on_lost(session, why);
+        on_lost(session, reason);
         describe_failure(session, failure);
         session->watched = false;
         session_end_access(session, failure);

@@ -27,7 +27,7 @@
 struct session_notifications {
     bool logged_in, must_end, warned;
     char grant[GRANT_ID_TEXT_SIZE]; /* The grant under which the session now continues, or "" if unchanged. */
-    char why[128], warning[200];
+    char reason[128], warning[200];
     uint64_t revision; /* The revision at which the session's grant reached a final state. */
 };
 
@@ -143,7 +143,7 @@ void session_on_cancelled(struct session *session);
 
 /* session_end.c */
 /* Terminates the session for the reason `why`. It may be called in any state. */
-void session_end_for(struct session *session, const char *why);
+void session_end_for(struct session *session, const char *reason);
 /* session_finish stops relaying, and does nothing unless the session is OPEN. The backend must then exit by itself, or
  * be terminated by session_end_backend. */
 void session_finish(struct session *session);
@@ -151,7 +151,7 @@ void session_end_backend(struct session *session);
 /* Closes the statement log and releases the guard session. `failure` is NULL if the termination is verified, and
  * otherwise the reason for abandoning the session. */
 void session_end_access(struct session *session, const char *failure);
-void session_on_server_closed(struct stream *server, const struct lapse_error *why);
+void session_on_server_closed(struct stream *server, const struct lapse_error *cause);
 /* Reports an unverified termination to the guard, updates the watchdog's deadline, and refuses a login whose watchdog
  * is stuck. Call it periodically. */
 void session_check_watched(struct session *session);

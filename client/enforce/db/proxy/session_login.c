@@ -234,7 +234,7 @@ static void start_login(struct session *session)
         return;
     random_bytes(id, sizeof id);
     slice_to_hex(slice_of(id, sizeof id), session->id);
-    tls_stream_welcome(session->client);
+    tls_stream_mark_known(session->client);
     stream_pause_reading(session->client, true);
     session->state = SESSION_LOGIN;
     session->job.run = run_login;

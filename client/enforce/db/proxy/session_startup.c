@@ -248,29 +248,29 @@ void session_receive_startup(struct session *session, struct slice bytes)
     }
 }
 
-static enum tls_opening on_first_packet(struct session *session, const struct pg_opening *opening, struct buf *answer)
+static enum tls_opening on_first_packet(struct session *session, const struct pg_opening *opening, struct buf *response)
 {
     switch (opening->kind) {
     case PG_REQUEST_GSS:
-        CHECK(lapse_is_ok(buf_append(answer, "N", 1)));
+        CHECK(lapse_is_ok(buf_append(response, "N", 1)));
         return TLS_OPENING_CONTINUES;
     case PG_REQUEST_CANCEL:
         on_cancel(session->host, opening);
         return TLS_OPENING_REFUSED;
     case PG_STARTUP: {
         lapse_result written =
-            pg_write_error_report(answer, &(struct pg_error_report){"FATAL", "28000", "the proxy requires TLS",
-                                                                    "Connect with sslmode=verify-ca."});
+            pg_write_error_report(response, &(struct pg_error_report){"FATAL", "28000", "the proxy requires TLS",
+                                                                      "Connect with sslmode=verify-ca."});
         (void)written; /* The connection is closed even if the error does not fit. */
         return TLS_OPENING_REFUSED;
     }
     default:
-        CHECK(lapse_is_ok(buf_append(answer, "S", 1)));
+        CHECK(lapse_is_ok(buf_append(response, "S", 1)));
         return TLS_OPENING_IS_OVER;
     }
 }
 
-enum tls_opening session_open_in_clear(struct stream *client, struct slice *bytes, struct buf *answer)
+enum tls_opening session_open_in_clear(struct stream *client, struct slice *bytes, struct buf *response)
 {
     struct session *session = client->owner;
     struct pg_opening opening;
@@ -288,7 +288,7 @@ enum tls_opening session_open_in_clear(struct stream *client, struct slice *byte
         if (!lapse_is_ok(result))
             return TLS_OPENING_REFUSED;
         if (used > 0) {
-            outcome = on_first_packet(session, &opening, answer);
+            outcome = on_first_packet(session, &opening, response);
             buf_clear(&session->input);
         }
     }

@@ -64,7 +64,7 @@ static lapse_result run_statements(PGconn *connection, const char *sql, char nam
     char said[LAPSE_ERROR_MESSAGE_SIZE];
     PGresult *answer = PQexec(connection, sql);
     bool has_rows = PQresultStatus(answer) == PGRES_TUPLES_OK,
-         good = has_rows || PQresultStatus(answer) == PGRES_COMMAND_OK;
+         ok = has_rows || PQresultStatus(answer) == PGRES_COMMAND_OK;
     if (has_rows && session != NULL) {
         (void)snprintf(names, NAMES_SIZE, "%s", PQgetvalue(answer, 0, 0));
         session->accepts_passwords = *PQgetvalue(answer, 0, 2) != 't';
@@ -72,7 +72,7 @@ static lapse_result run_statements(PGconn *connection, const char *sql, char nam
                        (unsigned)PQbackendPID(connection));
     }
     PQclear(answer);
-    if (good)
+    if (ok)
         return lapse_ok();
     pg_one_line(PQerrorMessage(connection), said, sizeof said);
     return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", said);

@@ -105,13 +105,13 @@ static bool write_line(struct statement_log *log, const char *line, size_t len)
     ssize_t n = write(log->fd, line, len);
     if (n > 0 && n < (ssize_t)len && write(log->fd, "\n", 1) == 1 && n == (ssize_t)len - 1)
         n++;
-    bool good = n == (ssize_t)len;
-    int failed = good ? 0 : n < 0 ? errno : ENOSPC;
+    bool ok = n == (ssize_t)len;
+    int failed = ok ? 0 : n < 0 ? errno : ENOSPC;
     if (failed != 0 && log->failed == 0)
         log_error("cannot write the statement log; rejecting new connections", LOG_STR("file", log->path),
                   LOG_STR("error", strerror(failed)));
     log->failed = failed;
-    return good;
+    return ok;
 }
 
 bool statement_log_works(struct statement_log *log, const char **trouble)
@@ -161,13 +161,13 @@ static json_t *text_of(struct slice text)
     json_t *made = json_stringn(text.len == 0 ? "" : (const char *)text.data, text.len);
     if (made != NULL)
         return made;
-    struct buf shown;
-    buf_init(&shown, 4 * text.len + 1);
+    struct buf escaped;
+    buf_init(&escaped, 4 * text.len + 1);
     for (size_t i = 0; i < text.len; i++)
-        CHECK(lapse_is_ok(text.data[i] >= 0x20 && text.data[i] < 0x7f ? buf_append(&shown, &text.data[i], 1)
-                                                                      : buf_printf(&shown, "\\x%02x", text.data[i])));
-    made = json_stringn((const char *)shown.data, shown.len);
-    buf_free(&shown);
+        CHECK(lapse_is_ok(text.data[i] >= 0x20 && text.data[i] < 0x7f ? buf_append(&escaped, &text.data[i], 1)
+                                                                      : buf_printf(&escaped, "\\x%02x", text.data[i])));
+    made = json_stringn((const char *)escaped.data, escaped.len);
+    buf_free(&escaped);
     return made;
 }
 
@@ -265,11 +265,11 @@ static void note_missing(json_t *line, bool is_missing, const char *what, uint64
 
 static json_t *pack_statement(struct statement_lines *lines, const char *grant, const struct pg_statement *statement)
 {
-    struct buf shown;
-    buf_init(&shown, 4 * statement->text.len + 16);
-    bool shows_all = pg_hide_passwords(statement->text, &shown); /* True if only passwords were redacted. */
+    struct buf escaped;
+    buf_init(&escaped, 4 * statement->text.len + 16);
+    bool shows_all = pg_hide_passwords(statement->text, &escaped); /* True if only passwords were redacted. */
     json_t *line =
-        json_pack("{s:s,s:o,s:I,s:o}", "grant", grant, "statement", text_of(buf_slice(&shown)), "us",
+        json_pack("{s:s,s:o,s:I,s:o}", "grant", grant, "statement", text_of(buf_slice(&escaped)), "us",
                   (json_int_t)statement->took_us, statement->failed ? "error" : "result", text_of(statement->result));
     json_t *values = statement->values.len > 0 ? values_of(statement->values) : NULL;
     bool is_cut = statement->len > statement->text.len;
@@ -282,7 +282,7 @@ static json_t *pack_statement(struct statement_lines *lines, const char *grant, 
     note_missing(line, is_cut || !shows_all, "text", &lines->gaps.truncated);
     note_missing(line, json_array_size(values) < statement->n_values, "values", &lines->gaps.values);
     note_missing(line, statement->copied > statement->data.len, "data", &lines->gaps.data);
-    buf_free(&shown);
+    buf_free(&escaped);
     return line;
 }
 

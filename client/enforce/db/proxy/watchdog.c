@@ -75,26 +75,26 @@ int watchdog_fd(const struct watchdog *watchdog)
 /* Processes all complete reports, and returns the number of bytes consumed. */
 static size_t process_reports(struct watchdog *watchdog, struct slice bytes, watchdog_report_cb each, bool *changed)
 {
-    char why[LAPSE_ERROR_MESSAGE_SIZE];
+    char reason[LAPSE_ERROR_MESSAGE_SIZE];
     struct watchdog_report report;
     size_t at = 0;
     while (bytes.len - at >= sizeof report) {
         memcpy(&report, bytes.data + at, sizeof report);
-        CHECK(report.len < sizeof why);
+        CHECK(report.len < sizeof reason);
         if (bytes.len - at < sizeof report + report.len)
             break;
-        memcpy(why, bytes.data + at + sizeof report, report.len);
-        why[report.len] = '\0';
+        memcpy(reason, bytes.data + at + sizeof report, report.len);
+        reason[report.len] = '\0';
         at += sizeof report + report.len;
         watchdog->last_report_ms = clock_boot_ms();
         if (report.kind != WATCHDOG_READY && report.kind != WATCHDOG_NOT_READY) {
-            each(report.session, report.kind, why);
+            each(report.session, report.kind, reason);
             continue;
         }
         bool ready = report.kind == WATCHDOG_READY;
-        *changed = *changed || watchdog->ready != ready || strcmp(watchdog->trouble, why) != 0;
+        *changed = *changed || watchdog->ready != ready || strcmp(watchdog->trouble, reason) != 0;
         watchdog->ready = ready;
-        memcpy(watchdog->trouble, why, report.len + 1);
+        memcpy(watchdog->trouble, reason, report.len + 1);
     }
     return at;
 }

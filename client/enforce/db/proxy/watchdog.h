@@ -45,7 +45,7 @@ enum watchdog_report_kind {
     WATCHDOG_CANCELLED, /* The backend has been signalled, or the server is unreachable. */
     WATCHDOG_GONE       /* Nothing of the session remains on the server. The watchdog no longer tracks it. */
 };
-typedef void (*watchdog_report_cb)(void *session, enum watchdog_report_kind report, const char *why);
+typedef void (*watchdog_report_cb)(void *session, enum watchdog_report_kind report, const char *reason);
 
 /* Returns the descriptor to poll. Call watchdog_read_reports when it is readable. */
 int watchdog_fd(const struct watchdog *watchdog);

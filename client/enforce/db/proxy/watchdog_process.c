@@ -85,11 +85,11 @@ static void flush_reports(struct state *state)
     }
 }
 
-static void queue_report(struct state *state, enum watchdog_report_kind kind, void *session, const char *why)
+static void queue_report(struct state *state, enum watchdog_report_kind kind, void *session, const char *reason)
 {
-    const struct watchdog_report report = {.kind = kind, .len = (uint32_t)strlen(why), .session = session};
+    const struct watchdog_report report = {.kind = kind, .len = (uint32_t)strlen(reason), .session = session};
     CHECK(lapse_is_ok(buf_append(&state->unsent_reports, &report, sizeof report)));
-    CHECK(lapse_is_ok(buf_append(&state->unsent_reports, why, report.len)));
+    CHECK(lapse_is_ok(buf_append(&state->unsent_reports, reason, report.len)));
 }
 
 /* ---- Backends */
@@ -120,16 +120,17 @@ static void remove_dropped(struct state *state)
     }
 }
 
-static void drop_backend(struct state *state, struct backend *backend, enum watchdog_report_kind last, const char *why)
+static void drop_backend(struct state *state, struct backend *backend, enum watchdog_report_kind last,
+                         const char *reason)
 {
     backend->startup_settings = INTENT_DROP;
-    queue_report(state, last, backend->session, why);
+    queue_report(state, last, backend->session, reason);
 }
 
-static void report_lost(struct state *state, struct backend *backend, const char *why)
+static void report_lost(struct state *state, struct backend *backend, const char *reason)
 {
     if (!backend->is_lost_reported)
-        queue_report(state, WATCHDOG_LOST, backend->session, why);
+        queue_report(state, WATCHDOG_LOST, backend->session, reason);
     backend->is_lost_reported = true;
 }
 
@@ -187,11 +188,11 @@ static void report_seen(struct state *state, const struct backend *backend)
 {
     const struct pg_server *pg_server = server_of(state, backend);
     struct server_fingerprint fingerprint = pg_server->fingerprint;
-    char text[SERVER_FINGERPRINT_SIZE], why[LAPSE_ERROR_MESSAGE_SIZE];
+    char text[SERVER_FINGERPRINT_SIZE], reason[LAPSE_ERROR_MESSAGE_SIZE];
     fingerprint.seen_us = (int64_t)(strtod(backend->since, NULL) * 1e6);
     server_fingerprint_format(&fingerprint, text);
-    (void)snprintf(why, sizeof why, "%.200s@%s", text, pg_server->at);
-    queue_report(state, WATCHDOG_SEEN, backend->session, why);
+    (void)snprintf(reason, sizeof reason, "%.200s@%s", text, pg_server->at);
+    queue_report(state, WATCHDOG_SEEN, backend->session, reason);
 }
 
 /* Searches one server for new sessions, by the backend's PID and the ID that the proxy chose for the session. */
@@ -240,7 +241,7 @@ static bool has_pending(const struct state *state, unsigned startup_settings)
  * to a different server after a failover, and may do so behind a load balancer. */
 static void find_new_backends(struct state *state)
 {
-    static const char why[] =
+    static const char reason[] =
         "this session was not found on the server where the proxy terminates sessions, so there is a connection pooler "
         "or load balancer in between. Set `server` to the database server itself";
     for (int i = 0; i < PG_SERVERS_MAX && has_pending(state, INTENT_FIND); i++)
@@ -255,7 +256,7 @@ static void find_new_backends(struct state *state)
     }
     for (uint32_t i = 0; i < state->n; i++)
         if ((state->backends[i].startup_settings & INTENT_FIND) != 0)
-            drop_backend(state, &state->backends[i], WATCHDOG_UNSEEN, why);
+            drop_backend(state, &state->backends[i], WATCHDOG_UNSEEN, reason);
     remove_dropped(state);
 }
 

@@ -16,18 +16,18 @@ char *findings_show(const char *text, size_t max)
 {
     static const char dots[] = "... ";
     const struct slice whole = slice_str(text);
-    char *out = mem_alloc(max + 1), shown[TEXT_SHOWN_SIZE];
-    size_t len = 0, cut = 0;
+    char *out = mem_alloc(max + 1), escaped[TEXT_ESCAPED_SIZE];
+    size_t len = 0, truncated = 0;
     for (struct slice rest = whole; rest.len > 0;) {
-        (void)text_show(&rest, shown);
-        if (len + strlen(shown) > max) {
+        (void)text_escape_next(&rest, escaped);
+        if (len + strlen(escaped) > max) {
             uint8_t hash[SHA256_BYTES];
             sha256_of(&whole, 1, hash);
-            slice_to_hex(slice_of(hash, HASH_DIGITS / 2), stpcpy(out + cut, dots));
+            slice_to_hex(slice_of(hash, HASH_DIGITS / 2), stpcpy(out + truncated, dots));
             return out;
         }
-        len = (size_t)(stpcpy(out + len, shown) - out);
-        cut = len + strlen(dots) + HASH_DIGITS <= max ? len : cut;
+        len = (size_t)(stpcpy(out + len, escaped) - out);
+        truncated = len + strlen(dots) + HASH_DIGITS <= max ? len : truncated;
     }
     out[len] = '\0';
     return mem_realloc(out, len + 1);

@@ -17,10 +17,10 @@
 #define CHANGES_BYTES (LIMIT_STANDING_REPORT_BYTES - 2048)
 #define CHANGE_OVERHEAD 32
 
-static void set_problem(struct scan *scan, const char *what, const char *why)
+static void set_problem(struct scan *scan, const char *what, const char *reason)
 {
     char text[LAPSE_ERROR_MESSAGE_SIZE + 128];
-    (void)snprintf(text, sizeof text, "%s: %s", what, why);
+    (void)snprintf(text, sizeof text, "%s: %s", what, reason);
     free(scan->problem);
     scan->problem = findings_show(text, LIMIT_REASON);
 }
@@ -72,12 +72,12 @@ static lapse_result add_leavers(struct scan *scan, struct lapse_error *error)
 lapse_result scan_begin(struct scan *scan, const struct standing_target *target, struct lapse_error *error)
 {
     const struct lapse_client_options options = point_client_options(target->point);
-    struct lapse_error why;
+    struct lapse_error cause;
     *scan = (struct scan){.target = target, .kept = json_object()};
-    scan->has_scanned = lapse_is_ok(target->program->look(target->database, target->point, &scan->findings, &why));
+    scan->has_scanned = lapse_is_ok(target->program->look(target->database, target->point, &scan->findings, &cause));
     if (!scan->has_scanned) {
         findings_free(&scan->findings);
-        set_problem(scan, "the scan failed", why.message);
+        set_problem(scan, "the scan failed", cause.message);
     }
     lapse_result result = lapse_client_new(&options, &scan->client, error);
     if (lapse_is_ok(result))

@@ -643,7 +643,7 @@ void tls_watch_stop(struct tls_watch *watch)
 }
 
 /* The limit on unauthenticated connections belongs to the TLS listener, which is not simulated. */
-void tls_stream_welcome(struct stream *stream)
+void tls_stream_mark_known(struct stream *stream)
 {
 }
 void tls_listener_extend_burst(struct tls_listener *listener)

@@ -193,7 +193,7 @@ WRAP(void, resolver_prefetch, (const char *host, enum resolver_use use))
 WRAP(void, thread_set_name, (const char *name))
 {
 }
-WRAP(void, thread_take_short_turns, (void))
+WRAP(void, thread_set_short_time_slice, (void))
 {
 }
 WRAP(void, thread_give_way, (void))

@@ -21,7 +21,7 @@ static struct audit_claim claim_of(struct audit_node *node)
     return claim;
 }
 
-static enum audit_verdict check_head(struct audit_node *node, const struct audit_claim *claim, uint64_t up_to)
+static enum audit_head_verdict check_head(struct audit_node *node, const struct audit_claim *claim, uint64_t up_to)
 {
     struct audit_job job;
     audit_job_init(&job, AUDIT_CHECK);

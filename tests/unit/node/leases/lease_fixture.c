@@ -14,7 +14,7 @@
 struct world_frame {
     struct world_frame *next;
     int64_t due_us;
-    uint64_t from, to, term, life;
+    uint64_t from, to, term, incarnation;
     struct buf bytes;
 };
 
@@ -33,7 +33,7 @@ struct world_node *world_leader(struct world *world)
 static void post_frame(struct world *world, const struct world_node *from, uint64_t to, struct slice bytes)
 {
     struct world_frame *frame = mem_calloc(1, sizeof *frame);
-    *frame = (struct world_frame){.from = from->id, .to = to, .term = from->term, .life = from->life};
+    *frame = (struct world_frame){.from = from->id, .to = to, .term = from->term, .incarnation = from->incarnation};
     int64_t delay_us = world->delay_us_max > 0 && to != from->id
                            ? (int64_t)prng_below(&world->prng, (uint64_t)world->delay_us_max)
                            : 0;
@@ -82,7 +82,7 @@ static void deliver_frame(struct world *world, struct world_frame *frame)
     if (!lease_frame_for_leader(bytes))
         lease_node_receive(to->node, frame->from, frame->term, bytes, world_clock(to));
     else if (to->leads)
-        lease_leader_receive(to->leader, frame->from, frame->life, frame->term, bytes, world_clock(to));
+        lease_leader_receive(to->leader, frame->from, frame->incarnation, frame->term, bytes, world_clock(to));
 }
 
 static bool deliver_due(struct world *world)
@@ -312,7 +312,7 @@ static void on_ended(void *arg, void *owner, enum lease_end why)
     struct world_node *node = arg;
     struct world_point *point = owner;
     node->ended++;
-    node->why = why;
+    node->reason = why;
     if (why != LEASE_END_REPLACED) {
         point->stream = NULL;
         point->node = NOWHERE;
@@ -346,8 +346,8 @@ static const struct lease_leader_io leader_io = {
 static void start_node(struct world *world, struct world_node *node)
 {
     static const uint64_t ids[] = {1, 2, 3};
-    node->life = prng_next(&world->prng) | 1;
-    node->node = lease_node_new(node->id, node->life, node->store, world_clock(node), &node_io, node);
+    node->incarnation = prng_next(&world->prng) | 1;
+    node->node = lease_node_new(node->id, node->incarnation, node->store, world_clock(node), &node_io, node);
     node->leader = lease_leader_new(node->store, world_clock(node), world->broken, &leader_io, node);
     lease_leader_set_members(node->leader, ids, WORLD_NODES, world_clock(node));
     lease_node_set_term(node->node, node->term, world->leader + 1, world_clock(node));

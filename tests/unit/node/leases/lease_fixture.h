@@ -21,7 +21,7 @@ struct world;
 
 struct world_node {
     struct world *world;
-    uint64_t id, life, term;
+    uint64_t id, incarnation, term;
     int64_t offset_us;
     int drift; /* Drift of the node's clock, in parts per thousand. */
     struct store *store;
@@ -35,7 +35,7 @@ struct world_node {
     bool paused;         /* Simulates SIGSTOP: frames sent to the node are queued. */
     struct buf gone;     /* The node's latest report to the leader whose first item is a closed stream. */
     uint32_t admitted, ended, progress;
-    enum lease_end why;
+    enum lease_end reason;
     /* The latest progress frame that the node received, without its list of points. */
     struct lease_progress last_progress;
     uint8_t first_level;

@@ -93,7 +93,7 @@ static void a_deaf_point(enum lease_broken broken)
     if (broken == LEASE_BROKEN_NOTHING) {
         expect(waited >= LEASE_MS - 510 && waited <= LEASE_MS_MAX, "%lld", (long long)waited);
         world_run(world, 200);
-        expect(deaf->over && world->nodes[1].why == LEASE_END_EXPIRED);
+        expect(deaf->over && world->nodes[1].reason == LEASE_END_EXPIRED);
     }
     finish_scenario(world);
 }
@@ -319,7 +319,7 @@ Test(lease, a_barrier_waits_for_leases_from_an_earlier_run_of_a_node)
 
 Test(lease, the_oracle_detects_a_skipped_wait_for_earlier_runs)
 {
-    a_restarted_node(LEASE_BROKEN_LIFE);
+    a_restarted_node(LEASE_BROKEN_INCARNATION);
 }
 
 static void a_removed_node(enum lease_broken broken, bool then_a_new_leader)
@@ -452,7 +452,7 @@ Test(lease, a_duplicate_report_counts_once)
     expect_gt(point->renewed_until_us, world->now_us);
     /* Replay the node's earlier report that the point's stream is closed, which is no longer true. */
     expect_gt(from->gone.len, 0);
-    lease_leader_receive(to->leader, from->id, from->life, from->term, buf_slice(&from->gone), world_clock(to));
+    lease_leader_receive(to->leader, from->id, from->incarnation, from->term, buf_slice(&from->gone), world_clock(to));
     point->silent = true;
     from->paused = true;
     expect_geq(world_wait(world, world_revoke(world), 10000), 0);
@@ -714,7 +714,7 @@ Test(lease, a_fenced_instance_ends_when_its_lease_has_expired)
     struct point registered;
     world_commit(world, &command);
     world_run(world, 300);
-    expect(old->over && world->nodes[1].why == LEASE_END_FENCED);
+    expect(old->over && world->nodes[1].reason == LEASE_END_FENCED);
     expect(store_point_get(world->nodes[0].store, fixture_random_id(old->number), &registered));
     world_run(world, 5000);
     expect(!store_point_get(world->nodes[0].store, fixture_random_id(old->number), &registered));
@@ -788,7 +788,7 @@ Test(lease, a_newer_stream_of_an_instance_replaces_the_older_one)
     point->stream = lease_node_open(node->node, fixture_random_id(point->number), point, world_clock(node));
     expect_eq(node->ended, 0, "not on the caller's stack");
     world_run(world, 1000);
-    expect(node->ended == 1 && node->why == LEASE_END_REPLACED);
+    expect(node->ended == 1 && node->reason == LEASE_END_REPLACED);
     expect_gt(point->renewed_until_us, world->now_us);
     finish_scenario(world);
 }
@@ -800,7 +800,7 @@ Test(lease, a_stream_of_an_unregistered_instance_is_ended)
     world->points[0] = (struct world_point){.number = 4711, .node = UINT32_MAX};
     world_connect(world, &world->points[0], 1);
     world_run(world, 300);
-    expect(world->points[0].over && world->nodes[1].why == LEASE_END_UNKNOWN);
+    expect(world->points[0].over && world->nodes[1].reason == LEASE_END_UNKNOWN);
     finish_scenario(world);
 }
 

@@ -26,7 +26,7 @@ static struct buf full_report(void)
                               .left_us = 12,
                               .received = 14,
                               .enforced = 13,
-                              .goodbye = true,
+                              .is_leaving = true,
                               .not_ended = true};
     lease_frame_put_item(&out, &item);
     lease_frame_put_item(&out, &(struct lease_item){.instance = instance, .state = LEASE_GONE});
@@ -50,7 +50,7 @@ Test(lease_frame, a_report_survives_a_round_trip)
     struct slice items = frame.report.items, follows = frame.report.follow, unfollows = frame.report.unfollow;
     expect(lease_item_next(&items, &item));
     expect(item.state == LEASE_REQUESTED && item.request == 11 && item.left_us == 12 && item.received == 14);
-    expect(item.enforced == 13 && item.goodbye && item.not_ended);
+    expect(item.enforced == 13 && item.is_leaving && item.not_ended);
     expect(lease_item_next(&items, &item) && item.state == LEASE_GONE && !lease_item_next(&items, &item));
     expect(lease_barrier_next(&follows, &barrier) && barrier == 21 && !lease_barrier_next(&follows, &barrier));
     expect(lease_barrier_next(&unfollows, &barrier) && barrier == 22);
@@ -59,8 +59,8 @@ Test(lease_frame, a_report_survives_a_round_trip)
 
 Test(lease_frame, a_response_and_progress_survive_a_round_trip)
 {
-    struct lease_frame head = {.kind = LEASE_ANSWER,
-                               .answer = {.sent_us = 1, .applied = 2, .session = 3, .life = 4, .lease = true}};
+    struct lease_frame head = {.kind = LEASE_RESPONSE,
+                               .response = {.sent_us = 1, .applied = 2, .session = 3, .incarnation = 4, .lease = true}};
     struct buf out = frame_of(&head);
     struct lease_frame frame;
     struct lease_admission admission;
@@ -69,11 +69,11 @@ Test(lease_frame, a_response_and_progress_survive_a_round_trip)
     lease_frame_put_admission(&out, &(struct lease_admission){instance, 5});
     lease_frame_put_end(&out, &(struct lease_ending){instance, LEASE_END_FENCED});
     expect(lease_frame_decode(buf_slice(&out), &frame) && !lease_frame_for_leader(buf_slice(&out)));
-    expect(frame.answer.life == 4 && frame.answer.lease && frame.answer.session == 3 && frame.answer.applied == 2 &&
-           frame.answer.sent_us == 1);
-    struct slice admissions = frame.answer.admissions, ends = frame.answer.ends;
+    expect(frame.response.incarnation == 4 && frame.response.lease && frame.response.session == 3 &&
+           frame.response.applied == 2 && frame.response.sent_us == 1);
+    struct slice admissions = frame.response.admissions, ends = frame.response.ends;
     expect(lease_admission_next(&admissions, &admission) && admission.request == 5);
-    expect(lease_ending_next(&ends, &end) && end.why == LEASE_END_FENCED);
+    expect(lease_ending_next(&ends, &end) && end.reason == LEASE_END_FENCED);
     buf_free(&out);
     head = (struct lease_frame){.kind = LEASE_PROGRESS, .progress = {.barrier = 6, .omitted = 7}};
     out = frame_of(&head);
@@ -110,7 +110,7 @@ static bool is_accepted(const struct lease_frame *head, const struct lease_item 
 
 Test(lease_frame, contradictions_are_refused)
 {
-    const struct lease_item good = {.instance = instance, .state = LEASE_CUT, .left_us = 1};
+    const struct lease_item good = {.instance = instance, .state = LEASE_SUSPENDED, .left_us = 1};
     struct lease_item item = good;
     expect(is_accepted(&report_head, &good));
     item.request = 1;
@@ -128,7 +128,7 @@ Test(lease_frame, contradictions_are_refused)
     expect(!is_accepted(&head, NULL), "a session without a sequence");
     head.report.session = 0;
     expect(is_accepted(&head, NULL) && !is_accepted(&head, &good), "a report without a session");
-    head = (struct lease_frame){.kind = LEASE_ANSWER, .answer = {.sent_us = 1, .life = 1}};
+    head = (struct lease_frame){.kind = LEASE_RESPONSE, .response = {.sent_us = 1, .incarnation = 1}};
     expect(!is_accepted(&head, NULL), "an answer without a session");
     head = (struct lease_frame){.kind = LEASE_PROGRESS, .progress.barrier = 1};
     expect(is_accepted(&head, NULL) && !is_accepted(&head, &good), "a report's item in progress");
@@ -138,7 +138,7 @@ Test(lease_frame, the_largest_items_fill_a_frame_to_its_limit_and_not_beyond)
 {
     struct lease_frame frame;
     struct buf out = frame_of(&report_head);
-    struct lease_item item = {.instance = instance, .received = UINT64_MAX, .enforced = UINT64_MAX, .goodbye = true};
+    struct lease_item item = {.instance = instance, .received = UINT64_MAX, .enforced = UINT64_MAX, .is_leaving = true};
     for (uint32_t n = 0; !lease_frame_is_full(&out); n++)
         lease_frame_put_item(&out, &item);
     lease_frame_put_complete(&out);

@@ -92,7 +92,7 @@ static void desk_free(struct desk *desk)
 }
 
 struct answer {
-    uint64_t life, term, session, request, revision;
+    uint64_t incarnation, term, session, request, revision;
     bool lease;
     int64_t sent_us;
 };
@@ -104,12 +104,12 @@ static struct answer valid_response(const struct desk *desk)
 
 static void deliver_response(struct desk *desk, struct answer answer, int64_t now_us)
 {
-    struct lease_frame head = {.kind = LEASE_ANSWER,
-                               .answer = {.sent_us = (uint64_t)answer.sent_us,
-                                          .applied = answer.revision,
-                                          .session = answer.session,
-                                          .life = answer.life,
-                                          .lease = answer.lease}};
+    struct lease_frame head = {.kind = LEASE_RESPONSE,
+                               .response = {.sent_us = (uint64_t)answer.sent_us,
+                                            .applied = answer.revision,
+                                            .session = answer.session,
+                                            .incarnation = answer.incarnation,
+                                            .lease = answer.lease}};
     struct buf out;
     buf_init(&out, LEASE_FRAME_MAX);
     lease_frame_begin(&out, &head);
@@ -207,7 +207,7 @@ Test(lease_node, responses_for_other_runs_sessions_and_terms_are_ignored)
 {
     struct desk *desk = in_session();
     struct answer other = valid_response(desk);
-    other.life = LIFE + 1;
+    other.incarnation = LIFE + 1;
     deliver_response(desk, other, START_US);
     other = valid_response(desk);
     other.term = 2;
@@ -274,7 +274,7 @@ Test(lease_node, a_stream_may_close_before_its_callback_comes)
 
 /* --- Lease renewals on the network thread ------------------------------------------------------------------------- */
 
-static struct renewal on_edge(struct desk *desk, int64_t now_us)
+static struct lease_renewal on_edge(struct desk *desk, int64_t now_us)
 {
     desk->edge_us = now_us;
     return renewal_gate_issue(&desk->gate);
@@ -312,7 +312,7 @@ static void revoke_a_grant(struct desk *desk, int64_t now_us)
 Test(lease_node, G6_the_edge_renews_no_longer_than_the_node_lease_and_reports_a_later_time)
 {
     struct desk *desk = with_open_gate();
-    struct renewal last = on_edge(desk, START_US + LEASE_NODE_US - 1);
+    struct lease_renewal last = on_edge(desk, START_US + LEASE_NODE_US - 1);
     expect_eq(last.ttl_ms, 3000);
     expect_eq(last.time_us, TIME_US + drift_most_us(LEASE_NODE_US - 1));
     expect_eq(on_edge(desk, START_US + LEASE_NODE_US).ttl_ms, 0);
@@ -326,7 +326,7 @@ Test(lease_node, G5_a_cut_closes_the_gate_and_its_report_has_the_last_renewal_of
     revoke_a_grant(desk, START_US + 200000);
     expect_eq(on_edge(desk, START_US + 200000).ttl_ms, 0);
     renew_node_lease(desk, START_US + 1200000);
-    expect_eq(desk->item.state, LEASE_CUT);
+    expect_eq(desk->item.state, LEASE_SUSPENDED);
     expect_eq((int64_t)desk->item.left_us, drift_most_us(3000000) - 1100000);
     lease_node_ack(desk->node, desk->stream, store_revision(desk->store), 0);
     expect_eq(on_edge(desk, START_US + 1200000).ttl_ms, 0, "no renewal before the point is admitted again");
@@ -372,7 +372,7 @@ Test(lease_node, a_silent_point_is_reported_before_its_lease_expires)
     renew_node_lease(desk, START_US + 2900000);
     revoke_a_grant(desk, START_US + 2900000);
     renew_node_lease(desk, START_US + drift_most_us(3000000));
-    expect_eq(desk->item.state, LEASE_CUT);
+    expect_eq(desk->item.state, LEASE_SUSPENDED);
     desk_free(desk);
 }
 

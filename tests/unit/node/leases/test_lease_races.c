@@ -43,9 +43,9 @@ static void on_send(void *arg, uint64_t to, struct slice bytes)
         return;
     }
     desk->answers++;
-    desk->session = frame.answer.session;
-    desk->leased = frame.answer.lease;
-    while (lease_admission_next(&frame.answer.admissions, &admission))
+    desk->session = frame.response.session;
+    desk->leased = frame.response.lease;
+    while (lease_admission_next(&frame.response.admissions, &admission))
         desk->admitted = admission.request;
 }
 
@@ -216,7 +216,7 @@ Test(lease_races, the_end_of_an_instance_carries_the_revision_that_it_has_confir
     run_leader(desk, 1);
     struct lease_item item = item_of(1, LEASE_ADMITTED, 0, second);
     item.enforced = first;
-    item.goodbye = item.not_ended = true;
+    item.is_leaving = item.not_ended = true;
     report_one(desk, item);
     run_leader(desk, 50);
     expect_eq(store_points(desk->store), 0);
@@ -262,7 +262,7 @@ Test(lease_races, a_barrier_that_was_received_is_not_forgotten_when_a_newer_one_
     uint64_t first = revoke_grant(desk, 1), second = revoke_grant(desk, 2);
     for (uint32_t i = 0; i < 10; i++)
         run_leader(desk, 30);
-    struct lease_item item = item_of(1, LEASE_CUT, 0, first);
+    struct lease_item item = item_of(1, LEASE_SUSPENDED, 0, first);
     item.enforced = first - 1;
     report_one(desk, item);
     /* Another leader's receipt entered the log first. */
@@ -357,9 +357,9 @@ Test(lease_races, a_restarted_node_gets_its_points_admitted_immediately)
 static void begin_bulk_revocation(struct world *world)
 {
     struct command bulk_revocation = {
-        .type = COMMAND_REVOKE_MATCHING,
+        .type = COMMAND_BULK_REVOKE,
         .principal = slice_str("user:ops"),
-        .revoke_matching = {.reason = slice_str("laptop stolen"), .filter = {.subject = slice_str("user:dev1")}}};
+        .bulk_revoke = {.reason = slice_str("laptop stolen"), .filter = {.subject = slice_str("user:dev1")}}};
     for (uint32_t i = 0; i < 2 * LIMIT_BULK_REVOCATION_AT_ONCE + 1; i++) {
         struct command request = fixture_request(++world->n_grants);
         world_commit(world, &request);

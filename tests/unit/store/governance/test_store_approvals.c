@@ -411,9 +411,9 @@ Test(store_approvals, every_approver_can_list_the_grants_that_they_approved)
     expect_eq(listed_for(store, "user:b1"), 10);
     expect_eq(listed_for(store, "user:b2"), 0);
     struct command bulk_revocation = {
-        .type = COMMAND_REVOKE_MATCHING,
+        .type = COMMAND_BULK_REVOKE,
         .principal = slice_str("user:ops"),
-        .revoke_matching = {.reason = slice_str("a2 was never asked"), .filter = {.approver = slice_str("user:a2")}}};
+        .bulk_revoke = {.reason = slice_str("a2 was never asked"), .filter = {.approver = slice_str("user:a2")}}};
     fixture_must(store, bulk_revocation, store_time_ms(store));
     for (uint64_t i = 1; i <= 40; i++)
         expect_eq(fixture_state(store, i), i % 2 != 0 ? GRANT_PENDING : i % 4 == 0 ? GRANT_REVOKED : GRANT_CANCELLED);
@@ -434,9 +434,9 @@ Test(store_approvals, a_bulk_revocation_filters_by_the_time_of_the_matching_appr
         expect_accepted(approve_grant(store, i, "user:a1"));
     expect_accepted(approve_grant(store, many + 1, "user:a2"));
     struct command bulk_revocation = {
-        .type = COMMAND_REVOKE_MATCHING,
+        .type = COMMAND_BULK_REVOKE,
         .principal = slice_str("user:ops"),
-        .revoke_matching = {.reason = slice_str("a1 has left"), .filter = {.approver = slice_str("user:a1")}}};
+        .bulk_revoke = {.reason = slice_str("a1 has left"), .filter = {.approver = slice_str("user:a1")}}};
     fixture_must(store, bulk_revocation, store_time_ms(store));
     /* a2 approved before the bulk revocation began, a1 afterwards. */
     expect_accepted(approve_grant(store, many + 1, "user:a1"));

@@ -279,7 +279,7 @@ static struct store *store_with_revoked_middle(void)
         approve_grant(store, numbers[i], T0);
     }
     const struct command revocation = {
-        .type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .revoke_matching.filter.ticket = S("INC-2")};
+        .type = COMMAND_BULK_REVOKE, .principal = S("user:ops"), .bulk_revoke.filter.ticket = S("INC-2")};
     fixture_must(store, revocation, T0);
     fixture_must(store, fixture_advance(100), T0);
     expect(fixture_state(store, 2) == GRANT_REVOKED && fixture_state(store, 3) == GRANT_ACTIVE);
@@ -361,8 +361,8 @@ Test(store_extensions, without_its_extension_a_grant_lasts_until_its_deadline)
 Test(store_extensions, a_bulk_revoked_grant_cannot_be_extended)
 {
     struct store *store = fixture_store(NULL);
-    struct command many = {.type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops")};
-    many.revoke_matching.filter.approver = S("user:app1");
+    struct command many = {.type = COMMAND_BULK_REVOKE, .principal = S("user:ops")};
+    many.bulk_revoke.filter.approver = S("user:app1");
     give_first(store);
     fixture_must(store, extension_request(1, 2), T0);
     fixture_must(store, many, T0);

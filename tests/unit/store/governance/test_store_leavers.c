@@ -531,9 +531,9 @@ Test(store_leavers, a_revocation_waits_for_capacity)
     activate_grant(store, 1, DEV1, "user:dev2");
     for (uint64_t i = 0; i < LIMIT_BULK_REVOCATION_AT_ONCE + 2; i++)
         activate_grant(store, 10 + i, "user:req1", "user:dev2");
-    struct command bulk = by_operator(COMMAND_REVOKE_MATCHING, NULL);
-    bulk.revoke_matching.filter.requester = slice_str("user:req1");
-    bulk.revoke_matching.reason = slice_str("many");
+    struct command bulk = by_operator(COMMAND_BULK_REVOKE, NULL);
+    bulk.bulk_revoke.filter.requester = slice_str("user:req1");
+    bulk.bulk_revoke.reason = slice_str("many");
     while (fixture_apply(store, bulk, T0).error.code == LAPSE_OK)
         ;
     put_scim_user(store, 1, DEV1, false);

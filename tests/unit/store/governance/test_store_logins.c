@@ -370,10 +370,9 @@ Test(logins, commands_that_require_a_user_reject_a_group)
 {
     struct store *store = store_with_issuer();
     struct command request = fixture_request(1);
-    struct command matching = {
-        .type = COMMAND_REVOKE_MATCHING,
-        .principal = slice_str("user:ops"),
-        .revoke_matching = {.reason = slice_str("left"), .filter.subject = slice_str("group:dba")}};
+    struct command matching = {.type = COMMAND_BULK_REVOKE,
+                               .principal = slice_str("user:ops"),
+                               .bulk_revoke = {.reason = slice_str("left"), .filter.subject = slice_str("group:dba")}};
     const struct command offboard = {.type = COMMAND_OFFBOARD,
                                      .principal = slice_str("user:ops"),
                                      .offboard = {.subject = slice_str("group:dba"), .reason = slice_str("left")}};

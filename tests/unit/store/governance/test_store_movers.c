@@ -514,9 +514,9 @@ Test(movers, a_hold_ends_when_its_grants_are_ended_in_another_way)
     apply_and_settle(give_roles("user:p*", 0));
     apply_and_settle(fixture_about(COMMAND_COMPLETE, 1, "user:p0"));
     expect_eq(count_held("roles"), 3);
-    apply_and_settle((struct command){.type = COMMAND_REVOKE_MATCHING,
+    apply_and_settle((struct command){.type = COMMAND_BULK_REVOKE,
                                       .principal = S("user:ops"),
-                                      .revoke_matching = {.reason = S("by hand"), .filter = {.resource = S("db/*")}}});
+                                      .bulk_revoke = {.reason = S("by hand"), .filter = {.resource = S("db/*")}}});
     expect(count_active() == 0 && count_held("roles") == 0);
 }
 
@@ -570,7 +570,7 @@ Test(movers, many_eligibilities_make_a_slice_smaller)
     expect_eq(count_active(), 0);
 }
 
-/* One batch checks LIMIT_BULK_REVOCATION_JUDGED grants, and a restored store resumes between two batches. */
+/* One batch checks LIMIT_BULK_REVOCATION_EVALUATED grants, and a restored store resumes between two batches. */
 Test(movers, one_mover_with_many_grants_is_not_held_and_they_end_in_slices)
 {
     enum { GRANTS = 2500 };

@@ -42,8 +42,7 @@ static struct command offboard_command(const char *name)
 
 static struct command bulk_revoke(struct store_filter filter)
 {
-    return (struct command){
-        .type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .revoke_matching.filter = filter};
+    return (struct command){.type = COMMAND_BULK_REVOKE, .principal = S("user:ops"), .bulk_revoke.filter = filter};
 }
 
 /* Returns a store in which FIRST has an account at the issuer and the alias SECOND. */

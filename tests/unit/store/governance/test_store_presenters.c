@@ -269,9 +269,9 @@ static struct command in_task(uint64_t task, struct command command)
 
 static struct command revoke_resource(const char *resource)
 {
-    return (struct command){.type = COMMAND_REVOKE_MATCHING,
+    return (struct command){.type = COMMAND_BULK_REVOKE,
                             .principal = S("user:ops"),
-                            .revoke_matching = {.filter.resource = S(resource), .reason = S("incident")}};
+                            .bulk_revoke = {.filter.resource = S(resource), .reason = S("incident")}};
 }
 
 Test(presenters, a_direct_request_undoes_a_revocation_only_at_feature_level_1)

@@ -8,9 +8,9 @@
 
 static struct command revoke_by(struct store_filter filter)
 {
-    return (struct command){.type = COMMAND_REVOKE_MATCHING,
+    return (struct command){.type = COMMAND_BULK_REVOKE,
                             .principal = slice_str("user:ops"),
-                            .revoke_matching = {.reason = slice_str("key leaked"), .filter = filter}};
+                            .bulk_revoke = {.reason = slice_str("key leaked"), .filter = filter}};
 }
 
 static bool is_allowed(const struct store *store, const char *spiffe_id)

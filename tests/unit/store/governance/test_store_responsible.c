@@ -86,7 +86,7 @@ static void expect_responsible(struct store *store, struct command request, cons
     struct grant grant;
     fixture_must(store, request, T0);
     expect(store_get(store, request.request.grant, &grant));
-    expect(slice_equal(grant.responsible, S(person)), "%.*s, not %s", SHOWN(grant.responsible), person);
+    expect(slice_equal(grant.responsible, S(person)), "%.*s, not %s", TRUNCATED(grant.responsible), person);
     expect_eq(grant.responsible_by, by);
 }
 

@@ -176,14 +176,14 @@ Test(role_expiries, operators_who_expire_together_are_all_kept_until_one_is_cert
     must_apply(give_roles("group:ops", ROLE_OPERATOR));
     catch_up_to(store, now_ms);
     catch_up_to(store, now_ms += DAY_MS);
-    expect_eq(counts_at(now_ms).kept, 2);
+    expect_eq(counts_at(now_ms).retained, 2);
     expect_eq(term_for(store, "group:ops").member.len, 0);
     expect_eq(admin_roles_at(store, "user:ops", now_ms) & admin_roles_at(store, "user:second", now_ms), ROLE_OPERATOR);
     must_at(give_term("user:second", 0, -90 * DAY_MS), now_ms);
     expect_eq(admin_roles_at(store, "user:ops", now_ms + DAY_MS - 1), ROLE_OPERATOR, "time to be certified in turn");
     catch_up_to(store, now_ms += DAY_MS);
     expect_eq(admin_roles_at(store, "user:ops", now_ms), 0);
-    expect_eq(counts_at(now_ms).kept, 0);
+    expect_eq(counts_at(now_ms).retained, 0);
 }
 
 Test(role_expiries, the_last_operator_with_an_offline_certificate_is_kept_in_addition_to_login_users)
@@ -204,7 +204,7 @@ Test(role_expiries, an_unanswered_campaign_keeps_the_last_operator)
     catch_up_to(store, T0 + DAY_MS);
     expect_null(store_object_at(store, OBJECT_CAMPAIGN, 0));
     expect_eq(admin_roles_at(store, "user:ops", T0 + DAY_MS), ROLE_OPERATOR);
-    expect_eq(counts_at(T0 + DAY_MS).kept, 1);
+    expect_eq(counts_at(T0 + DAY_MS).retained, 1);
 }
 
 Test(role_expiries, temporary_group_prefix_and_soon_expiring_operators_do_not_count_as_the_last_one)
@@ -261,7 +261,7 @@ Test(role_expiries, an_outage_past_their_expiry_keeps_all_named_operators)
     must_apply(give_term("user:late", ROLE_OPERATOR, -90 * DAY_MS));
     expect_eq(admin_roles_at(store, "user:early", T0 + 2 * YEAR_MS), ROLE_OPERATOR, "before any ADVANCE");
     catch_up_to(store, T0 + 2 * YEAR_MS);
-    expect_eq(counts_at(T0 + 2 * YEAR_MS).kept, 3);
+    expect_eq(counts_at(T0 + 2 * YEAR_MS).retained, 3);
 }
 
 Test(role_expiries, a_campaign_counts_a_binding_that_enters_its_scope_later)

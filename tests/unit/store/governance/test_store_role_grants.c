@@ -113,9 +113,9 @@ Test(role_grants, a_revocation_a_lock_and_a_bulk_revocation_end_it_immediately)
     for (uint64_t i = 0; i < 3 * LIMIT_ADVANCE_BATCH; i++)
         must_apply(sent_by("user:dev1", fixture_request(100 + i)));
     obtain_role(ask_for_role(2, TEMP, ROLE_OPERATOR));
-    must_apply(sent_by("user:ops", (struct command){.type = COMMAND_REVOKE_MATCHING,
-                                                    .revoke_matching = {.filter.resource = slice_str("*"),
-                                                                        .reason = slice_str("incident")}}));
+    must_apply(sent_by("user:ops", (struct command){.type = COMMAND_BULK_REVOKE,
+                                                    .bulk_revoke = {.filter.resource = slice_str("*"),
+                                                                    .reason = slice_str("incident")}}));
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE, "its own event is still to come");
     expect_eq(admin_roles_at(store, TEMP, T0), 0);
 }

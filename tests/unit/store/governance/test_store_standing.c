@@ -149,7 +149,7 @@ Test(store_standing, a_full_list_accepts_no_more_and_is_pruned_in_steps)
 {
     struct store *store = store_with_points();
     const struct command advance = {.type = COMMAND_ADVANCE, .advance.max_timers = 1000};
-    int64_t now_ms = T0 + LIMIT_STANDING_KEPT_MS;
+    int64_t now_ms = T0 + LIMIT_STANDING_RETENTION_MS;
     for (uint32_t i = 0; i < LIMIT_STANDING_FINDINGS_PER_SCAN; i += LIMIT_STANDING_BATCH)
         fixture_must(store, REPORT(.first = i, .n = LIMIT_STANDING_BATCH), T0);
     expect_refusal(store, REPORT(.first = LIMIT_STANDING_FINDINGS_PER_SCAN, .n = 1), T0, LAPSE_RESOURCE_EXHAUSTED,

@@ -313,8 +313,8 @@ Test(store_tasks, it_ends_when_something_else_revokes_its_root)
 {
     struct store *store = store_with_task((struct task_budget){.time_ms = MINUTE_MS, .uses = 5, .helpers = 1});
     struct command matching = {
-        .type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .revoke_matching.reason = S("incident")};
-    matching.revoke_matching.filter.resource = S("mcp/work/*");
+        .type = COMMAND_BULK_REVOKE, .principal = S("user:ops"), .bulk_revoke.reason = S("incident")};
+    matching.bulk_revoke.filter.resource = S("mcp/work/*");
     fixture_must(store, task_ask(2, AGENT, HELPER, "db/a"), T0);
     fixture_must(store, matching, T0 + 1);
     store = tasks_restored(store);

@@ -182,19 +182,19 @@ static void set_roles(struct random_commands *world, struct command *command)
 static void bulk_revoke(struct random_commands *world, struct command *command)
 {
     command->principal = slice_str("user:ops");
-    command->revoke_matching.reason = slice_str("sweep");
+    command->bulk_revoke.reason = slice_str("sweep");
     switch (random_pick(world, 4)) {
     case 0:
-        command->revoke_matching.filter.person = random_person(world);
+        command->bulk_revoke.filter.person = random_person(world);
         break;
     case 1:
-        command->revoke_matching.filter.approver = random_person(world);
+        command->bulk_revoke.filter.approver = random_person(world);
         break;
     case 2:
-        command->revoke_matching.filter.policy = PICK(world, names);
+        command->bulk_revoke.filter.policy = PICK(world, names);
         break;
     default:
-        command->revoke_matching.filter.subject = random_person(world);
+        command->bulk_revoke.filter.subject = random_person(world);
     }
 }
 
@@ -640,7 +640,7 @@ static void fill_command(struct random_commands *world, struct command *command)
     case COMMAND_SET_ROLES:
         set_roles(world, command);
         break;
-    case COMMAND_REVOKE_MATCHING:
+    case COMMAND_BULK_REVOKE:
         bulk_revoke(world, command);
         break;
     case COMMAND_REGISTER_POINT:
@@ -730,7 +730,7 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_REPORT_SESSION_START, 30},
         {COMMAND_REPORT_SESSION_END, 40},
         {COMMAND_TERMINATE_SESSION, 10},
-        {COMMAND_REVOKE_MATCHING, 8},
+        {COMMAND_BULK_REVOKE, 8},
         {COMMAND_APPLY_POLICY, 12},
         {COMMAND_REMOVE_POLICY, 2},
         {COMMAND_LOCK, 8},

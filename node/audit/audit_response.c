@@ -80,15 +80,15 @@ static void encode_piece(const struct piece *piece, const struct audit_frame_ran
 {
     static const struct chain_head none;
     struct slice hash = slice_of(found ? piece->head.hash : none.hash, sizeof none.hash);
-    struct audit_frame answer = {.kind = AUDIT_RECORDS,
-                                 .records = {.sequence = requested_range->sequence, .hash = hash}};
+    struct audit_frame response = {.kind = AUDIT_RECORDS,
+                                   .records = {.sequence = requested_range->sequence, .hash = hash}};
     if (found) {
-        answer.records.first = piece->first;
-        answer.records.last = requested_range->last;
+        response.records.first = piece->first;
+        response.records.last = requested_range->last;
     } else if (oldest > 1) {
-        answer.records.oldest = oldest;
+        response.records.oldest = oldest;
     }
-    CHECK(lapse_is_ok(audit_frame_encode(&answer, out)));
+    CHECK(lapse_is_ok(audit_frame_encode(&response, out)));
     for (uint32_t i = piece->n; found && i > 0; i--)
         CHECK(lapse_is_ok(audit_frame_add(piece->records[i - 1].epoch, blob_slice(piece->records[i - 1].event), out)));
 }

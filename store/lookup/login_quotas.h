@@ -5,27 +5,27 @@
  *   spiffe://example.org/k8s/shop/web    issuer kubernetes, group spiffe://example.org/k8s/shop
  *   user:dev1                            issuer corp; each person has a separate limit
  */
-#ifndef LAPSE_STORE_LOOKUP_LOGIN_SHARES_H
-#define LAPSE_STORE_LOOKUP_LOGIN_SHARES_H
+#ifndef LAPSE_STORE_LOOKUP_LOGIN_QUOTAS_H
+#define LAPSE_STORE_LOOKUP_LOGIN_QUOTAS_H
 
 #include "store/state/internal.h"
 
 /* Counts a login that was put into the object table. */
-void login_shares_add(struct store *store, const struct object *object);
+void login_quotas_add(struct store *store, const struct object *object);
 /* Stops counting a login before it is removed from the object table. */
-void login_shares_remove(struct store *store, const struct object *object);
+void login_quotas_remove(struct store *store, const struct object *object);
 /* Updates the counts when a lock on a login's key is added or removed. A locked login counts as stored, but not as
  * live. */
-void login_shares_lock(struct store *store, const struct lock *lock, bool locked);
+void login_quotas_lock(struct store *store, const struct lock *lock, bool locked);
 /* Returns RESOURCE_EXHAUSTED, with the name of the exhausted quota, if there is no capacity for this login. */
-lapse_result login_shares_check(const struct store *store, const struct login *login,
+lapse_result login_quotas_check(const struct store *store, const struct login *login,
                                 struct lapse_error *error) LAPSE_MUST_USE;
-/* Returns true if the counts prove that the subject has fewer than `live_max` live logins and fewer than `kept_max`
- * stored logins. `kept_max` must not be less than `live_max`. Otherwise the caller must examine the logins. */
-bool login_shares_is_below(const struct store *store, struct slice subject, uint32_t live_max, uint32_t kept_max);
+/* Returns true if the counts prove that the subject has fewer than `live_max` live logins and fewer than `stored_max`
+ * stored logins. `stored_max` must not be less than `live_max`. Otherwise the caller must examine the logins. */
+bool login_quotas_is_below(const struct store *store, struct slice subject, uint32_t live_max, uint32_t stored_max);
 /* Frees the counts. */
-void login_shares_free(struct store *store);
+void login_quotas_free(struct store *store);
 /* Returns the memory usage of the counts in bytes. */
-size_t login_shares_bytes(const struct store *store);
+size_t login_quotas_bytes(const struct store *store);
 
 #endif

@@ -1,11 +1,11 @@
 /* Handles the leader's frames on a node. The frames may be delayed, duplicated and reordered. Therefore a node lease
- * counts from the ping that it answers, an admission applies only to the request that it names, and answers that belong
- * to an older report session (lease_report.c) are ignored. */
+ * counts from the ping that it responds to, an admission applies only to the request that it names, and responses that
+ * belong to an older report session (lease_report.c) are ignored. */
 #include "node/leases/lease_node_internal.h"
 
 #include <stdlib.h>
 
-static void handle_admissions(struct lease_node *node, const struct lease_frame_answer *frame, int64_t now_us)
+static void handle_admissions(struct lease_node *node, const struct lease_frame_response *frame, int64_t now_us)
 {
     struct slice list = frame->admissions;
     struct lease_admission admission;
@@ -16,21 +16,21 @@ static void handle_admissions(struct lease_node *node, const struct lease_frame_
         lease_entry_set(node, entry, LEASE_ADMITTED);
         entry->revision = frame->applied;
         lease_note_admitted(node, entry->stream, entry->served);
-        lease_cut_admitted(node, entry, now_us);
+        lease_suspend_restart_delay(node, entry, now_us);
         entry->served = true;
     }
 }
 
-static void handle_answer(struct lease_node *node, const struct lease_frame_answer *frame, int64_t now_us)
+static void handle_response(struct lease_node *node, const struct lease_frame_response *frame, int64_t now_us)
 {
-    if (frame->life != node->life || frame->session < node->session)
+    if (frame->incarnation != node->incarnation || frame->session < node->session)
         return;
     if (frame->session > node->session) {
         lease_report_restart(node, frame->session);
         return;
     }
     int64_t sent_us = (int64_t)frame->sent_us;
-    node->answered_us = now_us;
+    node->response_us = now_us;
     node->lack = frame->lease ? LEASE_LOSS_DISTANCE : (enum lease_loss)frame->lack;
     /* The echoed ping time may be slightly in the future, because the leader encodes a longer node lease as a lease for
      * a later ping (lease_leader.c). */
@@ -46,7 +46,7 @@ static void handle_answer(struct lease_node *node, const struct lease_frame_answ
     while (lease_ending_next(&list, &end)) {
         struct lease_entry *entry = lease_index_find(&node->entries, &end.instance);
         if (entry != NULL && entry->stream != NULL)
-            lease_entry_end(node, entry, end.why);
+            lease_entry_end(node, entry, end.reason);
     }
 }
 
@@ -70,7 +70,7 @@ static void handle_progress(struct lease_node *node, const struct lease_frame_pr
 
 static bool is_followed(const struct lease_node *node, uint64_t barrier)
 {
-    const struct follow *follow;
+    const struct lease_follow *follow;
     TAILQ_FOREACH (follow, &node->follows, all) {
         if (follow->barrier == barrier)
             return !follow->is_reported;
@@ -83,8 +83,8 @@ void lease_node_receive(struct lease_node *node, uint64_t from, uint64_t term, s
     struct lease_frame frame;
     if (term != node->term || from != node->leader || !lease_frame_decode(bytes, &frame))
         return;
-    if (frame.kind == LEASE_ANSWER)
-        handle_answer(node, &frame.answer, now_us);
+    if (frame.kind == LEASE_RESPONSE)
+        handle_response(node, &frame.response, now_us);
     else if (frame.kind == LEASE_PROGRESS && is_followed(node, frame.progress.barrier))
         handle_progress(node, &frame.progress);
     lease_node_applied(node, now_us);

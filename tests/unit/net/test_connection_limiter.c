@@ -5,16 +5,16 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "net/visitors.h"
+#include "net/connection_limiter.h"
 #include "tests/unit/unit.h"
 
 #define MAX 8
 
-static struct visitors visitors;
+static struct connection_limiter limiter;
 
 struct client {
     int near, far;
-    struct visitor *visitor;
+    struct limited_connection *connection;
 };
 
 /* Connects from 127.0.0.`last`. */
@@ -34,7 +34,7 @@ static struct client connect_from(uint8_t last)
     expect(bind(client.far, (struct sockaddr *)&from, sizeof from) == 0 &&
            connect(client.far, (struct sockaddr *)&here, sizeof here) == 0);
     client.near = accept(listener, NULL, NULL);
-    client.visitor = visitors_enter(&visitors, client.near, (struct sockaddr *)&from);
+    client.connection = connection_limiter_add(&limiter, client.near, (struct sockaddr *)&from);
     return client;
 }
 
@@ -44,29 +44,29 @@ static bool is_out(const struct client *client)
     return recv(client->far, &byte, 1, MSG_DONTWAIT) == 0;
 }
 
-Test(visitors, silent_connections_of_one_network_evict_each_other)
+Test(limiter, silent_connections_of_one_network_evict_each_other)
 {
-    visitors_init(&visitors, MAX, MAX);
+    connection_limiter_init(&limiter, MAX, MAX);
     struct client honest = connect_from(1), waits = connect_from(1), silent[2 * MAX];
-    expect(visitors_work(&visitors, waits.visitor));
+    expect(connection_limiter_protect(&limiter, waits.connection));
     for (int i = 0; i < 2 * MAX; i++)
         silent[i] = connect_from(2);
     expect(!is_out(&honest) && !is_out(&waits));
     expect(is_out(&silent[0]) && is_out(&silent[MAX]) && !is_out(&silent[MAX + 1]));
     (void)close(waits.far);
-    expect(visitor_is_there(honest.visitor) && !visitor_is_there(waits.visitor));
+    expect(limited_connection_is_open(honest.connection) && !limited_connection_is_open(waits.connection));
     for (int i = 0; i < 2 * MAX; i++)
-        visitors_leave(&visitors, silent[i].visitor);
+        connection_limiter_remove(&limiter, silent[i].connection);
 }
 
-Test(visitors, one_network_leaves_active_slots_to_others)
+Test(limiter, one_network_leaves_active_slots_to_others)
 {
     int n = 0;
-    visitors_init(&visitors, MAX, MAX);
-    while (visitors_work(&visitors, connect_from(2).visitor))
+    connection_limiter_init(&limiter, MAX, MAX);
+    while (connection_limiter_protect(&limiter, connect_from(2).connection))
         n++;
     expect_eq(n, MAX / 2);
-    expect(visitors_work(&visitors, connect_from(1).visitor));
+    expect(connection_limiter_protect(&limiter, connect_from(1).connection));
 }
 
 static uint32_t network_of(const char *address)
@@ -76,7 +76,7 @@ static uint32_t network_of(const char *address)
     return peer_network((const struct sockaddr *)&in6);
 }
 
-Test(visitors, an_ipv6_site_is_one_client)
+Test(limiter, an_ipv6_site_is_one_client)
 {
     expect_eq(network_of("2001:db8:1:1::1"), network_of("2001:db8:1:ffff::2"));
     expect_neq(network_of("2001:db8:1::1"), network_of("2001:db8:2::1"));

@@ -4,15 +4,15 @@
  *   put --> renewals: round-robin by principal --\
  *       \-> all others: round-robin by network ---+-- take --> in progress -- done --> answered
  *
- * Renewals have priority, because a user who is logged in has more to lose. Every fourth turn goes to the other
- * requests. A principal or a network gets another of the provider's threads only while it uses fewer threads than are
+ * Renewals have priority, because a user who is logged in has more to lose. Every fourth request is taken from the
+ * others. A principal or a network gets another of the provider's threads only while it uses fewer threads than are
  * idle. A client that presents forged codes, which take the provider as long as real ones, therefore delays only
  * itself.
  *
  * Many providers accept a refresh token only once, so a login has only one renewal in progress at a time. The token
  * that the provider returns is kept for a while, for a client that never received it and presents the old one again. */
-#ifndef LAPSE_NODE_IDENTITY_LOGIN_OIDC_LINE_H
-#define LAPSE_NODE_IDENTITY_LOGIN_OIDC_LINE_H
+#ifndef LAPSE_NODE_IDENTITY_LOGIN_OIDC_QUEUE_H
+#define LAPSE_NODE_IDENTITY_LOGIN_OIDC_QUEUE_H
 
 #include "base/fair_queue.h"
 #include "node/identity/login/oidc.h"
@@ -26,33 +26,33 @@ struct oidc_waiting {
 
 struct oidc_exchanged {
     uint8_t key[SHA256_BYTES]; /* The login's key. */
-    /* Hashes of the refresh token that the client presented (`shown`), and of the one sent to the provider (`spent`).
-     * They are often equal. */
-    uint8_t shown[SHA256_BYTES], spent[SHA256_BYTES];
+    /* Hashes of the refresh token that the client presented (`presented`), and of the one sent to the provider
+     * (`spent`). They are often equal. */
+    uint8_t presented[SHA256_BYTES], spent[SHA256_BYTES];
     struct slice token; /* The new refresh token that the provider returned. */
     int64_t at_ms;      /* Boot time. */
 };
 
-struct oidc_line {
+struct oidc_queue {
     struct oidc_waiting renewals, others;
-    uint32_t turns;
+    uint32_t n_taken;
     TAILQ_HEAD(, oidc_request) in_progress;
     struct oidc_exchanged *exchanged; /* LIMIT_OIDC_EXCHANGED elements. NULL until the first is stored. */
 };
 
-void oidc_line_init(struct oidc_line *line);
-void oidc_line_free(struct oidc_line *line);
-/* Queues a request. Returns false if the queue, or the share of `ask->owner`, is full. */
-bool oidc_line_put(struct oidc_line *line, struct oidc_request *ask) LAPSE_MUST_USE;
+void oidc_queue_init(struct oidc_queue *queue);
+void oidc_queue_free(struct oidc_queue *queue);
+/* Queues a request. Returns false if the queue, or the share of `request->owner`, is full. */
+bool oidc_queue_put(struct oidc_queue *queue, struct oidc_request *request) LAPSE_MUST_USE;
 /* Returns the next request, or NULL if none can start. Call it again when a request has completed. `now_ms` is boot
  * time. */
-struct oidc_request *oidc_line_take(struct oidc_line *line, int64_t now_ms);
+struct oidc_request *oidc_queue_take(struct oidc_queue *queue, int64_t now_ms);
 /* Marks a request as completed. */
-void oidc_line_done(struct oidc_line *line, struct oidc_request *ask, int64_t now_ms);
+void oidc_queue_done(struct oidc_queue *queue, struct oidc_request *request, int64_t now_ms);
 /* Returns the number of unanswered requests, including those in progress. */
-static inline uint32_t oidc_line_length(const struct oidc_line *line)
+static inline uint32_t oidc_queue_length(const struct oidc_queue *queue)
 {
-    return line->renewals.n + line->others.n;
+    return queue->renewals.n + queue->others.n;
 }
 
 #endif

@@ -8,7 +8,7 @@
  *   the bounds below. Silences after which this node wrongly abandoned the leader count too, so that the mistake is not
  *   repeated. A node that has just started following has no history and uses the election timeout.
  * - An election needs a majority that has lost contact. A node that receives a vote request abandons the leader after
- *   half of its own silence timeout, and refuses the vote until then (consensus_early.c). */
+ *   half of its own silence timeout, and refuses the vote until then (consensus_early_election.c). */
 #include "raft/consensus/consensus_internal.h"
 
 /* Lengths of the windows in which the leader's longest silence is measured: the first window, which begins with the
@@ -44,7 +44,7 @@ static void update_silence(struct consensus *core, int64_t now_ms)
 
 static void record_silence(struct consensus *core, int64_t now_ms)
 {
-    struct silence *silence = &core->silence;
+    struct failure_detector *silence = &core->silence;
     if (silence->until_ms == 0) {
         silence->until_ms = now_ms + FIRST_WINDOW_MS;
     } else if (now_ms >= silence->until_ms) {
@@ -70,7 +70,7 @@ void consensus_record_contact(struct consensus *core, int64_t now_ms, uint64_t f
 
 uint64_t consensus_silent_leader(struct consensus *core, int64_t now_ms, bool vote_requested)
 {
-    struct silence *silence = &core->silence;
+    struct failure_detector *silence = &core->silence;
     update_silence(core, now_ms);
     if (!is_following(core))
         return 0;
@@ -83,7 +83,7 @@ uint64_t consensus_silent_leader(struct consensus *core, int64_t now_ms, bool vo
 
 int64_t consensus_silence_due_ms(const struct consensus *core)
 {
-    const struct silence *silence = &core->silence;
+    const struct failure_detector *silence = &core->silence;
     uint32_t timeout_ms = silence_timeout_ms(core), next = core->options.heartbeat_ms * 3 / 2;
     if (!is_following(core))
         return INT64_MAX;

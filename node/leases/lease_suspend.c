@@ -1,12 +1,12 @@
 /* Limits the lease renewals of a point that has not received a barrier that this node has applied (rule P5 in
- * docs/design/leases.md). Such a point is "cut". Its lag is the age of the oldest barrier that it has not received.
- * Instances that the store has removed or fenced get no renewals (P1).
+ * docs/design/leases.md). The point's lag is the age of the oldest barrier that it has not received. Instances that the
+ * store has removed or fenced get no renewals (P1).
  *
  *   barrier applied --> renewals are shortened by the lag --received in time--> the leader is not notified
- *                        '--lag too long, or the lease is expiring--> CUT: no renewals, and needs a new admission
+ *                        '--lag too long, or the lease is expiring--> SUSPENDED: no renewals, and needs a new admission
  *
- * Reporting the point as CUT allows the leader to wait for the point's lease to expire. The node's report stays valid
- * whatever happens next, even if the point later receives this barrier. */
+ * Reporting the point as SUSPENDED allows the leader to wait for the point's lease to expire. The node's report stays
+ * valid whatever happens next, even if the point later receives this barrier. */
 #include "node/leases/lease_node_internal.h"
 
 #include "base/minmax.h"
@@ -14,15 +14,15 @@
 /* Maximum number of points whose suspended renewals one call reconsiders. The next call handles the rest. */
 #define LIFTS_AT_ONCE 2048
 
-static bool is_cut(const struct lease_entry *entry)
+static bool is_lagging(const struct lease_entry *entry)
 {
-    return entry->received < entry->cut;
+    return entry->received < entry->awaited;
 }
 
 static void schedule_report(struct lease_node *node, int64_t due_us)
 {
-    if (due_us < node->cut_due_us)
-        node->cut_due_us = due_us;
+    if (due_us < node->suspend_due_us)
+        node->suspend_due_us = due_us;
 }
 
 /* Returns the longest lag at which the point gets a renewal. Points may ping only three times per lease, and the
@@ -32,13 +32,14 @@ static int64_t lag_us_max(const struct lease_entry *entry)
     return entry->lease_ms * 1000ll / 3;
 }
 
-/* Returns the time at which this node withdraws the admission of a point that is cut. */
+/* Returns the time at which this node withdraws the admission of a lagging point. */
 static int64_t report_us(const struct lease_node *node, const struct lease_entry *entry)
 {
-    const int64_t delay_us =
-        min_i64(CUT_REPORT_US + (int64_t)node->n_streams * CUT_REPORT_US_A_STREAM, entry->lease_ms * 1000ll / 4);
+    const int64_t delay_us = min_i64(SUSPEND_DELAY_US + (int64_t)node->n_streams * SUSPEND_DELAY_US_PER_STREAM,
+                                     entry->lease_ms * 1000ll / 4);
     /* A silent point is reported before its lease expires, so that the barrier waits only for that lease. */
-    const int64_t silent_us = max_i64(entry->renewed_until_us, entry->contact_us + lag_us_max(entry)) - CUT_REPORT_US;
+    const int64_t silent_us =
+        max_i64(entry->renewed_until_us, entry->contact_us + lag_us_max(entry)) - SUSPEND_DELAY_US;
     return max_i64(max_i64(entry->oldest.applied_us, entry->admitted_us) + delay_us,
                    min_i64(entry->oldest.applied_us + lag_us_max(entry), silent_us));
 }
@@ -50,11 +51,11 @@ static bool waits_for(const struct lease_node *node, const struct applied_barrie
 }
 
 /* Advances `entry->oldest` past the barriers that the point has received here or has confirmed at another node. Returns
- * whether the point is still cut. */
+ * whether the point still lags. */
 static bool update_oldest(struct lease_node *node, struct lease_entry *entry)
 {
-    if (!is_cut(entry) || waits_for(node, &entry->oldest, entry))
-        return is_cut(entry);
+    if (!is_lagging(entry) || waits_for(node, &entry->oldest, entry))
+        return is_lagging(entry);
     size_t low = 0;
     for (size_t high = node->n_barriers; low < high;) {
         const size_t middle = low + (high - low) / 2;
@@ -69,25 +70,25 @@ static bool update_oldest(struct lease_node *node, struct lease_entry *entry)
             return true;
         }
     }
-    lease_entry_cut(node, entry, entry->received, 0);
+    lease_entry_set_revisions(node, entry, entry->received, 0);
     return false;
 }
 
-uint32_t lease_cut_renewal_ms(struct lease_node *node, struct lease_entry *entry, int64_t now_us)
+uint32_t lease_suspend_renewal_ms(struct lease_node *node, struct lease_entry *entry, int64_t now_us)
 {
     const int64_t lag_us = update_oldest(node, entry) ? max_i64(now_us - entry->oldest.applied_us, 0) : 0;
     return lag_us < lag_us_max(entry) ? entry->lease_ms - (uint32_t)((lag_us + 999) / 1000) : 0;
 }
 
-static void cut_entry(struct lease_node *node, struct lease_entry *entry, const struct applied_barrier *barrier)
+static void await_barrier(struct lease_node *node, struct lease_entry *entry, const struct applied_barrier *barrier)
 {
-    if (!is_cut(entry) || barrier->revision < entry->oldest.revision)
+    if (!is_lagging(entry) || barrier->revision < entry->oldest.revision)
         entry->oldest = *barrier;
-    if (barrier->revision > entry->cut)
-        lease_entry_cut(node, entry, entry->received, barrier->revision);
+    if (barrier->revision > entry->awaited)
+        lease_entry_set_revisions(node, entry, entry->received, barrier->revision);
 }
 
-static void cut_waiting_points(struct lease_node *node, const struct barrier *barrier, int64_t now_us)
+static void mark_awaited_points(struct lease_node *node, const struct barrier *barrier, int64_t now_us)
 {
     /* A node without a node lease may apply the barrier arbitrarily late, which must not extend any point's lease. */
     const struct applied_barrier applied = {barrier->id, barrier->revision, min_i64(now_us, node->last_lease_until_us)};
@@ -103,26 +104,26 @@ static void cut_waiting_points(struct lease_node *node, const struct barrier *ba
         struct lease_entry *entry = lease_index_find(&node->entries, &instance);
         if (entry == NULL || entry->stream == NULL || barrier->revision <= entry->received)
             continue;
-        cut_entry(node, entry, &applied);
+        await_barrier(node, entry, &applied);
         if (entry->oldest.id == barrier->id)
             schedule_report(node, report_us(node, entry));
     }
 }
 
 /* Limits the renewals of the points in the scope of the bulk revocations that have completed since the last call. */
-static void cut_for_bulk_revocations(struct lease_node *node, int64_t now_us)
+static void mark_points_of_bulk_revocations(struct lease_node *node, int64_t now_us)
 {
     struct barrier barrier;
-    uint32_t kept = 0;
+    uint32_t n_retained = 0;
     for (uint32_t i = 0; i < node->n_bulk_revocations; i++) {
         if (!store_barrier_get(node->store, node->bulk_revocations[i], &barrier) || barrier.done)
             continue;
         if (barrier.revision == 0)
-            node->bulk_revocations[kept++] = node->bulk_revocations[i];
+            node->bulk_revocations[n_retained++] = node->bulk_revocations[i];
         else
-            cut_waiting_points(node, &barrier, now_us);
+            mark_awaited_points(node, &barrier, now_us);
     }
-    node->n_bulk_revocations = kept;
+    node->n_bulk_revocations = n_retained;
 }
 
 /* Handles the instances that the store has activated, fenced or deregistered since the last call. */
@@ -135,58 +136,58 @@ static void check_registrations(struct lease_node *node, int64_t now_us)
     for (; number < end && store_point_change(node->store, number, &instance); number++)
         if ((entry = lease_index_find(&node->entries, &instance)) != NULL) {
             entry->contact_us = now_us; /* The core receives no pings until the point's activation. */
-            lease_cut_registration(node, entry);
+            lease_suspend_check_registration(node, entry);
         }
     if (number == end)
         return;
     TAILQ_FOREACH (entry, &node->all, all)
-        lease_cut_registration(node, entry);
+        lease_suspend_check_registration(node, entry);
 }
 
-void lease_cut_scan(struct lease_node *node, int64_t now_us)
+void lease_suspend_scan(struct lease_node *node, int64_t now_us)
 {
     struct barrier barrier;
     if (store_revision(node->store) == node->seen_revision)
         return;
     node->seen_revision = store_revision(node->store);
     check_registrations(node, now_us);
-    cut_for_bulk_revocations(node, now_us);
+    mark_points_of_bulk_revocations(node, now_us);
     while (store_barrier_next_open(node->store, node->seen_barrier, &barrier)) {
         node->seen_barrier = barrier.id;
         if (barrier.revision > 0)
-            cut_waiting_points(node, &barrier, now_us);
+            mark_awaited_points(node, &barrier, now_us);
         else if (node->n_bulk_revocations < LIMIT_BULK_REVOCATIONS)
             node->bulk_revocations[node->n_bulk_revocations++] = barrier.id;
     }
 }
 
-void lease_cut_entry(struct lease_node *node, struct lease_entry *entry)
+void lease_suspend_find_barriers(struct lease_node *node, struct lease_entry *entry)
 {
     for (size_t i = 0; i < node->n_barriers; i++)
         if (waits_for(node, &node->barriers[i], entry))
-            cut_entry(node, entry, &node->barriers[i]);
+            await_barrier(node, entry, &node->barriers[i]);
 }
 
-void lease_cut_admitted(struct lease_node *node, struct lease_entry *entry, int64_t now_us)
+void lease_suspend_restart_delay(struct lease_node *node, struct lease_entry *entry, int64_t now_us)
 {
     entry->admitted_us = now_us;
     if (!entry->served) /* A point sends nothing until its first admission. */
         entry->contact_us = now_us;
-    if (is_cut(entry))
+    if (is_lagging(entry))
         schedule_report(node, report_us(node, entry));
 }
 
-void lease_cut_lift(struct lease_node *node, int64_t now_us)
+void lease_suspend_lift(struct lease_node *node, int64_t now_us)
 {
     struct barrier barrier;
-    size_t kept = 0;
+    size_t n_retained = 0;
     for (size_t i = 0; i < node->n_barriers; i++)
         if (store_barrier_get(node->store, node->barriers[i].id, &barrier) && !barrier.done)
-            node->barriers[kept++] = node->barriers[i];
-    node->n_barriers = kept;
+            node->barriers[n_retained++] = node->barriers[i];
+    node->n_barriers = n_retained;
 
-    struct entry_list *list = &node->in_state[LEASE_CUT];
-    for (int64_t left = min_i64(node->n_in[LEASE_CUT], LIFTS_AT_ONCE); left > 0; left--) {
+    struct entry_list *list = &node->in_state[LEASE_SUSPENDED];
+    for (int64_t left = min_i64(node->n_in[LEASE_SUSPENDED], LIFTS_AT_ONCE); left > 0; left--) {
         struct lease_entry *entry = TAILQ_FIRST(list);
         TAILQ_REMOVE(list, entry, in_state);
         TAILQ_INSERT_TAIL(list, entry, in_state);
@@ -195,24 +196,24 @@ void lease_cut_lift(struct lease_node *node, int64_t now_us)
     }
 }
 
-void lease_cut_report(struct lease_node *node, int64_t now_us)
+void lease_suspend_report(struct lease_node *node, int64_t now_us)
 {
     struct lease_entry *entry;
-    if (now_us < node->cut_due_us)
+    if (now_us < node->suspend_due_us)
         return;
-    node->cut_due_us = INT64_MAX;
-    if (node->n_cut == 0)
+    node->suspend_due_us = INT64_MAX;
+    if (node->n_lagging == 0)
         return;
     TAILQ_FOREACH (entry, &node->all, all) {
         if (entry->state != LEASE_ADMITTED || !update_oldest(node, entry))
             continue;
         if (now_us < report_us(node, entry)) {
             /* Limit the frequency of this loop, because each point may have its own deadline. */
-            schedule_report(node, max_i64(report_us(node, entry), now_us + CUT_REPORT_US));
+            schedule_report(node, max_i64(report_us(node, entry), now_us + SUSPEND_DELAY_US));
             continue;
         }
-        lease_entry_set(node, entry, LEASE_CUT);
-        lease_entry_news(node, entry, true);
+        lease_entry_set(node, entry, LEASE_SUSPENDED);
+        lease_entry_mark_dirty(node, entry, true);
     }
 }
 
@@ -248,21 +249,21 @@ bool lease_has_successor(const struct store *store, struct slice id, uint64_t re
     return false;
 }
 
-static enum lease_end why_unregistered(const struct lease_node *node, const struct lease_entry *entry)
+static enum lease_end find_end_reason(const struct lease_node *node, const struct lease_entry *entry)
 {
-    if (entry->registered == 0 || entry->goodbye)
+    if (entry->registered == 0 || entry->is_leaving)
         return LEASE_END_UNKNOWN;
     return lease_has_successor(node->store, slice_str(entry->point), entry->registered) ? LEASE_END_FENCED
                                                                                         : LEASE_END_EXPIRED;
 }
 
-void lease_cut_registration(struct lease_node *node, struct lease_entry *entry)
+void lease_suspend_check_registration(struct lease_node *node, struct lease_entry *entry)
 {
     struct point point;
     if (entry->stream == NULL)
         return;
     if (!store_point_get(node->store, entry->link.id, &point))
-        lease_entry_end(node, entry, why_unregistered(node, entry));
+        lease_entry_end(node, entry, find_end_reason(node, entry));
     else if (point.fenced)
         lease_entry_end(node, entry, LEASE_END_FENCED);
 }

@@ -1,5 +1,5 @@
 /* Decides which nodes' frames are accepted. A certificate proves that a peer is node 7, but not that node 7 belongs to
- * this cluster. The following nodes are accepted ("welcome"):
+ * this cluster. The following nodes are accepted:
  * - Members of the current or the last committed configuration.
  * - Nodes that the operator lists. A joining node has no configuration yet, and after a long absence all members that a
  *   node knew may be gone.
@@ -12,7 +12,7 @@
 
 #include "base/check.h"
 
-static bool contains_node(const struct naming *naming, uint64_t id)
+static bool contains_node(const struct replica_node_list *naming, uint64_t id)
 {
     for (uint32_t i = 0; i < naming->n; i++)
         if (naming->ids[i] == id)
@@ -27,12 +27,12 @@ static bool is_known(const struct replica *replica, uint64_t id)
     return consensus_is_member(replica->core, id) || contains_node(&replica->joined, id);
 }
 
-static bool is_valid_report(const struct replica *replica, const struct naming *naming)
+static bool is_valid_report(const struct replica *replica, const struct replica_node_list *naming)
 {
     return naming->index > replica->configuration_index && is_known(replica, naming->by);
 }
 
-bool replica_is_welcome(const struct replica *replica, uint64_t id)
+bool replica_accepts_peer(const struct replica *replica, uint64_t id)
 {
     if (is_known(replica, id))
         return true;
@@ -43,11 +43,11 @@ bool replica_is_welcome(const struct replica *replica, uint64_t id)
 }
 
 /* Returns the slot for the report of node `by`, a free slot, or NULL if all slots hold valid reports. */
-static struct naming *naming_of(struct replica *replica, uint64_t by)
+static struct replica_node_list *naming_of(struct replica *replica, uint64_t by)
 {
-    struct naming *free = NULL;
+    struct replica_node_list *free = NULL;
     for (uint32_t i = 0; i < ARRAY_LEN(replica->namings); i++) {
-        struct naming *naming = &replica->namings[i];
+        struct replica_node_list *naming = &replica->namings[i];
         if (naming->by == by)
             return naming;
         if (!is_valid_report(replica, naming))
@@ -56,9 +56,9 @@ static struct naming *naming_of(struct replica *replica, uint64_t by)
     return free;
 }
 
-static void set_naming(struct naming *naming, uint64_t by, uint64_t index, const struct members *members)
+static void set_naming(struct replica_node_list *naming, uint64_t by, uint64_t index, const struct members *members)
 {
-    *naming = (struct naming){.by = by, .index = index, .n = members->n};
+    *naming = (struct replica_node_list){.by = by, .index = index, .n = members->n};
     for (uint32_t i = 0; i < members->n; i++)
         naming->ids[i] = members->list[i].id;
 }
@@ -67,7 +67,7 @@ bool replica_record_reported_members(struct replica *replica, uint64_t by, uint6
                                      const struct members *members)
 {
     bool is_newer = index > replica->configuration_index && is_known(replica, by);
-    struct naming *naming = is_newer ? naming_of(replica, by) : NULL;
+    struct replica_node_list *naming = is_newer ? naming_of(replica, by) : NULL;
     if (naming != NULL)
         set_naming(naming, by, index, members);
     return naming != NULL;
@@ -77,7 +77,7 @@ bool replica_record_reported_members(struct replica *replica, uint64_t by, uint6
  * after their removal. */
 void replica_join(struct replica *replica, const struct members *members)
 {
-    struct naming *joined = &replica->joined;
+    struct replica_node_list *joined = &replica->joined;
     set_naming(joined, replica->options.node_id, 0, members);
     for (uint32_t i = 0; i < joined->n;)
         if (consensus_is_member(replica->core, joined->ids[i]))

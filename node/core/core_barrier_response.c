@@ -95,7 +95,7 @@ static void name_check_only(void *arg, const struct receipt *receipt, struct sli
         name_point(arg, point, slice_str("the point only checks access and cannot terminate sessions"));
 }
 
-void answer_exposed(struct core_call *call, const struct barrier *barrier)
+void barrier_respond_exposed(struct core_call *call, const struct barrier *barrier)
 {
     const struct store *store = core_call_store(call);
     struct exposed_points points = {.outcome = barrier->outcome};
@@ -116,9 +116,9 @@ void answer_exposed(struct core_call *call, const struct barrier *barrier)
 
 /* Returns the time until the point's lease expires: the value that the leader reported, minus the time since that
  * report. */
-static uint32_t left_ms(const struct tracked *tracked, const struct lease_progress_point *point, int64_t now_us)
+static uint32_t left_ms(const struct barrier_waiters *waiters, const struct lease_progress_point *point, int64_t now_us)
 {
-    int64_t left = point->left_ms - (now_us - tracked->reported_us) / 1000;
+    int64_t left = point->left_ms - (now_us - waiters->reported_us) / 1000;
     return left < 0 ? 0 : (uint32_t)left;
 }
 
@@ -139,14 +139,14 @@ static bool name_pending_point(struct names *names, const struct lease_progress_
 }
 
 /* Names the points that have not confirmed yet, and returns how many were named. */
-static uint32_t name_open(struct names *names, const struct tracked *tracked, int64_t now_us)
+static uint32_t name_open(struct names *names, const struct barrier_waiters *waiters, int64_t now_us)
 {
     uint32_t named = 0;
-    for (uint32_t i = 0; tracked != NULL && i < tracked->n_points; i++) {
-        const struct lease_progress_point *point = &tracked->points[i];
+    for (uint32_t i = 0; waiters != NULL && i < waiters->n_points; i++) {
+        const struct lease_progress_point *point = &waiters->points[i];
         named += (point->level == lapse_v1_ReceiptLevel_RECEIPT_WAITING ||
                   point->level == lapse_v1_ReceiptLevel_RECEIPT_RECEIVED) &&
-                 name_pending_point(names, point, left_ms(tracked, point, now_us));
+                 name_pending_point(names, point, left_ms(waiters, point, now_us));
     }
     return named;
 }
@@ -157,8 +157,8 @@ static const char *past_tense_verb(const struct core_call *call)
     return call->op == CORE_CHANGE ? "committed" : "revoked";
 }
 
-void answer_pending(struct core_call *call, const struct barrier *barrier, const struct tracked *tracked,
-                    int64_t now_us)
+void barrier_respond_pending(struct core_call *call, const struct barrier *barrier,
+                             const struct barrier_waiters *waiters, int64_t now_us)
 {
     struct names names;
     char rest[32], name[GRANT_ID_TEXT_SIZE];
@@ -175,7 +175,7 @@ void answer_pending(struct core_call *call, const struct barrier *barrier, const
         return;
     }
     begin_names(&names, PENDING_REST_BYTES);
-    uint32_t named = name_open(&names, tracked, now_us), open = barrier->points - barrier_receipts(barrier);
+    uint32_t named = name_open(&names, waiters, now_us), open = barrier->points - barrier_receipts(barrier);
     const char *text = end_names(&names, open > named ? open - named : 0, rest);
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                      "PENDING: %s at revision %" PRIu64 "; not confirmed by %s%s: see `lapse barrier %s`",
@@ -183,7 +183,7 @@ void answer_pending(struct core_call *call, const struct barrier *barrier, const
     buf_free(&names.text);
 }
 
-void answer_untracked(struct core_call *call)
+void barrier_respond_untracked(struct core_call *call)
 {
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                      "PENDING: %s at revision %" PRIu64
@@ -192,7 +192,7 @@ void answer_untracked(struct core_call *call)
                      past_tense_verb(call), call->barrier);
 }
 
-void answer_forgotten(struct core_call *call)
+void barrier_respond_forgotten(struct core_call *call)
 {
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                      "PENDING: %s at revision %" PRIu64
@@ -200,7 +200,7 @@ void answer_forgotten(struct core_call *call)
                      past_tense_verb(call), call->barrier);
 }
 
-void answer_too_many(struct core_call *call)
+void barrier_respond_too_many(struct core_call *call)
 {
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                      "PENDING: %s at revision %" PRIu64
@@ -227,37 +227,38 @@ static void list_receipt(void *arg, const struct receipt *receipt, struct slice 
                                     .time_ms = receipt->time_ms,
                                     .reason = receipt->reason,
                                     .not_ended = receipt->not_ended};
-    listing->result = PROTO_ENCODE_ITEM(&listing->call->response, receipt, ANSWER_REVOKE_PROGRESS_RECEIPTS, &message);
+    listing->result =
+        PROTO_ENCODE_ITEM(&listing->call->response, receipt, API_FIELD_REVOKE_PROGRESS_RECEIPTS, &message);
     listing->n++;
 }
 
-static lapse_result list_reported(struct core_call *call, const struct tracked *tracked, int64_t now_us)
+static lapse_result list_reported(struct core_call *call, const struct barrier_waiters *waiters, int64_t now_us)
 {
     lapse_result result = lapse_ok();
-    for (uint32_t i = 0; tracked != NULL && lapse_is_ok(result) && i < tracked->n_points; i++) {
-        const struct lease_progress_point *point = &tracked->points[i];
+    for (uint32_t i = 0; waiters != NULL && lapse_is_ok(result) && i < waiters->n_points; i++) {
+        const struct lease_progress_point *point = &waiters->points[i];
         const struct receipt message = {.point = slice_str(point->point),
                                         .instance = point->instance,
                                         .level = point->level,
                                         .reason = slice_str(point->reason),
-                                        .left_ms = left_ms(tracked, point, now_us)};
-        result = PROTO_ENCODE_ITEM(&call->response, receipt, ANSWER_REVOKE_PROGRESS_RECEIPTS, &message);
+                                        .left_ms = left_ms(waiters, point, now_us)};
+        result = PROTO_ENCODE_ITEM(&call->response, receipt, API_FIELD_REVOKE_PROGRESS_RECEIPTS, &message);
     }
     return result;
 }
 
 /* Committed receipts take precedence over the leader's progress reports. The two never contradict each other. */
-lapse_result answer_progress(struct core_call *call, const struct barrier *barrier, const struct tracked *tracked,
-                             int64_t now_us)
+lapse_result barrier_respond_progress(struct core_call *call, const struct barrier *barrier,
+                                      const struct barrier_waiters *waiters, int64_t now_us)
 {
-    struct position position = core_call_position(call);
+    struct response_position position = core_call_position(call);
     struct listing listing = {.call = call, .result = lapse_ok()};
     lapse_result result = PROTO_ENCODE(&call->response, revoke_progress, PROTO_POINT(position), .barrier = barrier);
     if (lapse_is_ok(result) && barrier != NULL && barrier->done) {
         (void)store_barrier_receipts(core_call_store(call), barrier->id, list_receipt, &listing);
         result = listing.result;
     } else if (lapse_is_ok(result)) {
-        result = list_reported(call, tracked, now_us);
+        result = list_reported(call, waiters, now_us);
     }
     if (lapse_is_ok(result))
         result = PROTO_ENCODE(&call->response, revoke_progress, .committed = call->op == CORE_REVOKE_FOLLOW,

@@ -1,4 +1,4 @@
-#include "node/config/side_values.h"
+#include "node/config/auxiliary_config.h"
 
 #include <fcntl.h>
 #include <inttypes.h>
@@ -71,11 +71,11 @@ lapse_result setting_ca_file(const struct setting *setting, const char *value, v
 {
     FILE *stream = fopen(value, "re");
     X509 *first = stream == NULL ? NULL : PEM_read_X509(stream, NULL, no_passphrase, NULL);
-    bool good = first != NULL;
+    bool ok = first != NULL;
     X509_free(first);
     if (stream != NULL)
         (void)fclose(stream);
-    return good ? setting_text(setting, value, config, error)
-                : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                             "%s cannot be read or contains no certificate in PEM format", value);
+    return ok ? setting_text(setting, value, config, error)
+              : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s cannot be read or contains no certificate in PEM format",
+                           value);
 }

@@ -1,6 +1,6 @@
 /* Parsers for the values in the auxiliary configuration files for webhooks and issuers. */
-#ifndef LAPSE_NODE_CONFIG_SIDE_VALUES_H
-#define LAPSE_NODE_CONFIG_SIDE_VALUES_H
+#ifndef LAPSE_NODE_CONFIG_AUXILIARY_CONFIG_H
+#define LAPSE_NODE_CONFIG_AUXILIARY_CONFIG_H
 
 #include <stdio.h>
 

@@ -33,7 +33,7 @@
 #define BACKOFF_MS_MAX 60000u
 
 /* Returns a number from `low` to `high`, using splitmix64, which is sufficient for jitter. */
-static uint32_t random_between(struct early *early, uint32_t low, uint32_t high)
+static uint32_t random_between(struct early_election *early, uint32_t low, uint32_t high)
 {
     uint64_t z = early->random += 0x9E3779B97F4A7C15u;
     z = (z ^ (z >> 30)) * 0xBF58476D1CE4E5B9u;
@@ -44,7 +44,7 @@ static uint32_t random_between(struct early *early, uint32_t low, uint32_t high)
 void consensus_early_init(struct consensus *core)
 {
     core->early =
-        (struct early){.spread_ms = SPREAD_MS_MIN, .backoff_ms = BACKOFF_MS_MIN, .random = core->options.seed};
+        (struct early_election){.spread_ms = SPREAD_MS_MIN, .backoff_ms = BACKOFF_MS_MIN, .random = core->options.seed};
 }
 
 struct consensus_hints consensus_hints(const struct consensus *core)
@@ -87,7 +87,7 @@ void consensus_set_election_length(struct consensus *core, uint32_t length_ms)
 
 bool consensus_leader_gone(struct consensus *core, int64_t now_ms, uint64_t id)
 {
-    struct early *early = &core->early;
+    struct early_election *early = &core->early;
     uint32_t election_ms = core->options.election_timeout_ms;
     if (core->raft.state != RAFT_FOLLOWER || core->raft.snapshot.installing || id == 0 ||
         consensus_leader(core) != id ||
@@ -104,27 +104,27 @@ bool consensus_leader_gone(struct consensus *core, int64_t now_ms, uint64_t id)
     core->raft.follower_state.current_leader.address = NULL;
     core->raft.follower_state.current_leader.id = 0;
     core->raft.election_timer_start = (raft_time)now_ms;
-    early->turn_ms = FIRST_DELAY_MS + count_lower_voters(core, id) * early->spread_ms;
-    set_timeout(core, early->turn_ms);
+    early->delay_ms = FIRST_DELAY_MS + count_lower_voters(core, id) * early->spread_ms;
+    set_timeout(core, early->delay_ms);
     return true;
 }
 
-void consensus_early_skip_turn(struct consensus *core, uint64_t candidate)
+void consensus_early_skip_delay(struct consensus *core, uint64_t candidate)
 {
-    struct early *early = &core->early;
+    struct early_election *early = &core->early;
     if (early->until_ms == 0 || core->raft.state != RAFT_FOLLOWER || consensus_leader(core) != 0 ||
         candidate > core->options.node_id)
         return;
-    early->turn_ms =
-        early->turn_ms > FIRST_DELAY_MS + early->spread_ms ? early->turn_ms - early->spread_ms : FIRST_DELAY_MS;
-    set_timeout(core, early->turn_ms);
+    early->delay_ms =
+        early->delay_ms > FIRST_DELAY_MS + early->spread_ms ? early->delay_ms - early->spread_ms : FIRST_DELAY_MS;
+    set_timeout(core, early->delay_ms);
 }
 
 /* --- Evaluating a hint -------------------------------------------------------------------------------------------- */
 
 static void evaluate_hint(struct consensus *core, int64_t now_ms)
 {
-    struct early *early = &core->early;
+    struct early_election *early = &core->early;
     bool wrong = consensus_leader(core) == early->leader && consensus_term(core) == early->term;
     early->leader = 0;
     if (!wrong) {
@@ -140,7 +140,7 @@ static unsigned next_timeout(struct consensus *core)
 {
     /* libraft: a follower does not start an election while entries are being persisted. */
     if (core->raft.state == RAFT_FOLLOWER && core->raft.last_stored < tail_last(&core->tail))
-        return core->early.turn_ms;
+        return core->early.delay_ms;
     uint32_t spread_ms = core->early.spread_ms, most_ms = core->raft.election_timeout;
     /* Terms without a winner suggest that elections take longer than estimated. */
     for (uint64_t term = core->early.term + 1; term < consensus_term(core) && spread_ms < most_ms; term++)
@@ -150,7 +150,7 @@ static unsigned next_timeout(struct consensus *core)
 
 void consensus_early_watch(struct consensus *core, int64_t now_ms)
 {
-    struct early *early = &core->early;
+    struct early_election *early = &core->early;
     bool has_leader = consensus_leader(core) != 0;
     if (early->leader != 0 && has_leader)
         evaluate_hint(core, now_ms);
