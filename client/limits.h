@@ -13,7 +13,7 @@
 #define LIMIT_AUDIT_LINE (1024u * 1024)
 /* Number of recent record hashes (40 bytes each) that the verifier of an audit export remembers, to check a signed head
  * that appears after its record. */
-#define LIMIT_AUDIT_HASHES_KEPT 4096u
+#define LIMIT_AUDIT_HASHES_RETAINED 4096u
 /* Maximum number of signed heads, such as those passed with --head, that the verifier of an audit export keeps until it
  * has read their records. */
 #define LIMIT_AUDIT_HEADS 4096u

@@ -40,7 +40,7 @@ import('pkgconfig').generate(
     'header_flags': '-I${srcdir}/client/lib/include -iquote${srcdir} -iquote${prefix}/client'})
 
 # The PAM module is built without sanitizers, because the programs that load it lack their runtime. Unit tests check its parts with sanitizers.
-pam_sources = files('enforce/pam/arguments.c', 'enforce/pam/ask.c', 'enforce/pam/orphans.c')
+pam_sources = files('enforce/pam/arguments.c', 'enforce/pam/agent_client.c', 'enforce/pam/orphans.c')
 pam_deps = [pam_dep, jansson_dep]
 if features['pam']
   pam_lapse = shared_module('pam_lapse', pam_sources, grant_attributes, 'enforce/pam/pam_lapse.c',

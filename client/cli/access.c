@@ -89,7 +89,7 @@ static bool shared_grant_leave(const char *grant_id, int *lock)
 
 /* --- The caller's identity ---------------------------------------------------------------------------------------- */
 
-static lapse_result find_identity(struct access *access, struct lapse_error *error)
+static lapse_result find_identity(struct cli_access *access, struct lapse_error *error)
 {
     struct tls_identity *identity;
     const struct cli *cli = access->cli;
@@ -111,7 +111,7 @@ void access_interrupt(void)
         fputc('\n', stderr);
 }
 
-static lapse_result check_access(struct access *access, uint32_t timeout_ms, struct lapse_decision *decision,
+static lapse_result check_access(struct cli_access *access, uint32_t timeout_ms, struct lapse_decision *decision,
                                  struct lapse_error *error)
 {
     const struct lapse_check_args args = {.subject = access->subject,
@@ -125,7 +125,7 @@ static lapse_result check_access(struct access *access, uint32_t timeout_ms, str
     return result;
 }
 
-static void print_access_ended(const struct access *access, const char *verdict, const struct lapse_grant *grant)
+static void print_access_ended(const struct cli_access *access, const char *verdict, const struct lapse_grant *grant)
 {
     bool ended = lapse_grant_state_is_terminal(grant->state);
     access_interrupt();
@@ -141,7 +141,7 @@ static void print_access_ended(const struct access *access, const char *verdict,
         output_advice(stderr, verdict, &(struct reason_case){access->resource, access->actions[0], grant->id});
 }
 
-bool access_holds(struct access *access)
+bool access_holds(struct cli_access *access)
 {
     struct lapse_decision decision;
     struct lapse_error error;
@@ -192,7 +192,7 @@ static void print_approvers(const struct lapse_grant *grant)
     fputs("an approver", stderr);
 }
 
-static void print_waiting(const struct access *access, const struct lapse_grant *grant, int64_t since_us)
+static void print_waiting(const struct cli_access *access, const struct lapse_grant *grant, int64_t since_us)
 {
     char time[DURATION_TEXT_SIZE];
     duration_format((clock_boot_us() - since_us) / 1000, time, sizeof time);
@@ -210,11 +210,11 @@ static void print_waiting(const struct access *access, const struct lapse_grant 
 struct waiting {
     int64_t since_us, reported_us;
     size_t approvals;
-    bool cut_off;
+    bool is_disconnected;
 };
 
 /* Reports each approval, and once a minute that the request is still pending. */
-static int report_progress(struct access *access, const struct lapse_grant *grant, struct waiting *waiting)
+static int report_progress(struct cli_access *access, const struct lapse_grant *grant, struct waiting *waiting)
 {
     bool due = waiting->reported_us == 0 || clock_boot_us() - waiting->reported_us >= REMIND_US ||
                grant->n_approvals != waiting->approvals;
@@ -236,7 +236,7 @@ static int report_progress(struct access *access, const struct lapse_grant *gran
 }
 
 /* Polls the grant. A decision may take hours, so the wait continues while the cluster is unavailable. */
-static int poll_grant(struct access *access, struct waiting *waiting)
+static int poll_grant(struct cli_access *access, struct waiting *waiting)
 {
     const struct lapse_get_args args = {access->grant_id};
     struct lapse_grant_view view;
@@ -244,10 +244,10 @@ static int poll_grant(struct access *access, struct waiting *waiting)
     lapse_result result = lapse_get(access->cli->client, &args, CHECK_TIMEOUT_MS, &view, &error);
     if (!lapse_is_ok(result) && cli_exit_code(result.code) != CLI_UNAVAILABLE)
         return cli_fail(&error);
-    if (!lapse_is_ok(result) && !waiting->cut_off)
+    if (!lapse_is_ok(result) && !waiting->is_disconnected)
         fputs("lapse: the cluster is not responding; retrying\n", stderr);
-    waiting->cut_off = !lapse_is_ok(result);
-    if (waiting->cut_off)
+    waiting->is_disconnected = !lapse_is_ok(result);
+    if (waiting->is_disconnected)
         return CLI_OK;
     access->until_us = clock_boot_us() + (view.grant.deadline_ms - view.time_ms) * 1000;
     int code = report_progress(access, &view.grant, waiting);
@@ -255,18 +255,18 @@ static int poll_grant(struct access *access, struct waiting *waiting)
     return code;
 }
 
-static int wait_for_decision(struct access *access)
+static int wait_for_decision(struct cli_access *access)
 {
     struct waiting waiting = {.since_us = clock_boot_us()};
     int code = poll_grant(access, &waiting);
     while (code == CLI_OK && !access->active) {
-        struct supervisor_event news = supervisor_wait(POLL_INTERVAL_MS);
-        code = news.signal != 0 ? 128 + news.signal : poll_grant(access, &waiting);
+        struct supervisor_event event = supervisor_wait(POLL_INTERVAL_MS);
+        code = event.signal != 0 ? 128 + event.signal : poll_grant(access, &waiting);
     }
     return code;
 }
 
-static lapse_result request_grant(struct access *access, struct lapse_error *error)
+static lapse_result request_grant(struct cli_access *access, struct lapse_error *error)
 {
     const struct cli *cli = access->cli;
     if (!cli_given(cli, "duration") || !cli_given(cli, "reason"))
@@ -307,7 +307,7 @@ static void on_resync(void *arg, const char *reason)
     supervisor_wake();
 }
 
-static lapse_result start_watch(struct access *access, struct lapse_error *error)
+static lapse_result start_watch(struct cli_access *access, struct lapse_error *error)
 {
     static const struct lapse_watch_callbacks callbacks = {.on_event = on_event, .on_resync = on_resync};
     const struct lapse_watch_options options = {.scope = {.resource = access->resource}};
@@ -317,7 +317,7 @@ static lapse_result start_watch(struct access *access, struct lapse_error *error
 /* --- Acquiring and releasing access ------------------------------------------------------------------------------- */
 
 /* Uses an active grant that already allows the access. */
-static lapse_result reuse_grant(struct access *access, struct lapse_error *error)
+static lapse_result reuse_grant(struct cli_access *access, struct lapse_error *error)
 {
     struct lapse_decision decision;
     lapse_result result = check_access(access, access->cli->timeout_ms, &decision, error);
@@ -335,7 +335,7 @@ static lapse_result reuse_grant(struct access *access, struct lapse_error *error
     return result;
 }
 
-static void print_access(const struct access *access)
+static void print_access(const struct cli_access *access)
 {
     char time[DURATION_TEXT_SIZE], end[DURATION_END_SIZE];
     int64_t left_ms = (access->until_us - clock_boot_us() + 500000) / 1000000 * 1000;
@@ -348,7 +348,7 @@ static void print_access(const struct access *access)
 
 /* Parses --action and checks it against the access that enforcement points offer, so that approvers get no request for
  * access that does not exist. */
-static int parse_actions(struct access *access, bool connects)
+static int parse_actions(struct cli_access *access, bool connects)
 {
     access->n_actions = cli_list(access->cli, "action", &access->actions);
     if (access->n_actions > 0 || !connects)
@@ -360,10 +360,10 @@ static int parse_actions(struct access *access, bool connects)
     return offers_find_action(access->cli, access->resource, access->actions[0]);
 }
 
-int access_begin(struct cli *cli, const char *resource, bool connects, struct access *access)
+int access_begin(struct cli *cli, const char *resource, bool connects, struct cli_access *access)
 {
     struct lapse_error error;
-    *access = (struct access){.cli = cli, .resource = resource};
+    *access = (struct cli_access){.cli = cli, .resource = resource};
     int code = parse_actions(access, connects);
     if (code != CLI_OK)
         return code;
@@ -396,7 +396,7 @@ int access_begin(struct cli *cli, const char *resource, bool connects, struct ac
 
 /* Completes or cancels the grant. Its state may change concurrently, so try both calls, and then the first again.
  * Returns false if the grant may still be live. */
-static bool release_grant(const struct access *access)
+static bool release_grant(const struct cli_access *access)
 {
     const struct lapse_end_args args = {.grant_id = access->grant_id, .reason = "the command has exited"};
     struct lapse_mutation done;
@@ -417,7 +417,7 @@ static bool release_grant(const struct access *access)
 /* Releases the grant unless another command uses it. If there is no lock file, the command that requested the grant
  * releases it.
  * Returns false if the release failed. */
-static bool leave_grant(struct access *access)
+static bool leave_grant(struct cli_access *access)
 {
     bool was_alone = access->lock == 0, is_ok = true;
     if (was_alone ? access->is_own : shared_grant_leave(access->grant_id, &access->lock))
@@ -431,7 +431,7 @@ static bool leave_grant(struct access *access)
 }
 
 /* The kernel released the lock of the killed supervisor, so the lock is acquired again. */
-void access_end_for_supervisor(struct access *access)
+void access_end_for_supervisor(struct cli_access *access)
 {
     fputs("lapse: the process that monitors the grant was killed\n", stderr);
     bool had_lock = access->lock != 0;
@@ -443,7 +443,7 @@ void access_end_for_supervisor(struct access *access)
     cli_disconnect(access->cli);
 }
 
-int access_end(struct access *access, int code)
+int access_end(struct cli_access *access, int code)
 {
     const bool has_left = leave_grant(access);
     lapse_watch_stop(access->watch);

@@ -8,7 +8,7 @@
 #include "base/limits.h"
 #include "client/cli/cli.h"
 
-struct access {
+struct cli_access {
     struct cli *cli;
     const char *resource;
     char **actions;
@@ -34,20 +34,20 @@ struct access {
  * - An active grant of the caller that allows the access is reused, and stays active.
  *
  * Returns CLI_OK once access has started. Call access_end after any result. */
-int access_begin(struct cli *cli, const char *resource, bool connects, struct access *access);
+int access_begin(struct cli *cli, const char *resource, bool connects, struct cli_access *access);
 
 /* Checks with the cluster whether access is still valid. Each event about the resource calls supervisor_wake. Returns
  * false, and prints the reason, if access has ended. If the cluster does not respond, access is valid until its
  * deadline. */
-bool access_holds(struct access *access);
+bool access_holds(struct cli_access *access);
 
 /* Prints a newline after the prompt of the program that has the terminal. Call it before printing a message. */
 void access_interrupt(void);
 
 /* Releases the grant that this command requested or inherited from an earlier command, unless another command still
  * uses it. Returns the command's exit code: `code`, or CLI_INCOMPLETE if `code` is CLI_OK and the release failed. */
-int access_end(struct access *access, int code);
+int access_end(struct cli_access *access, int code);
 /* Like access_end, but runs in the foreground process, with its own client, after the supervisor was killed. */
-void access_end_for_supervisor(struct access *access);
+void access_end_for_supervisor(struct cli_access *access);
 
 #endif

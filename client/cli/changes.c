@@ -20,7 +20,7 @@
 /* --- Reading the cluster ------------------------------------------------------------------------------------------ */
 
 struct reading {
-    struct changes *changes;
+    struct cli_changes *changes;
     enum item_kind kind;
     const struct codec_message *schema;
 };
@@ -91,7 +91,7 @@ static lapse_result add_role_expiry(void *arg, const void *object, int64_t now_m
 }
 
 /* The lists may be from different revisions, so each item records the state that it replaces. */
-lapse_result changes_read_cluster(struct cli *cli, struct changes *changes, struct lapse_error *error)
+lapse_result changes_read_cluster(struct cli *cli, struct cli_changes *changes, struct lapse_error *error)
 {
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
     const struct cli_list *lists[] = {
@@ -142,8 +142,8 @@ static bool item_differs(const struct change_item *item, const struct change_ite
     return !same;
 }
 
-static void compare_entry(struct changes *changes, const struct folder_entry *was, const struct folder_entry *wanted,
-                          const char *left_out)
+static void compare_entry(struct cli_changes *changes, const struct folder_entry *was,
+                          const struct folder_entry *wanted, const char *left_out)
 {
     struct change_item item =
         wanted != NULL ? wanted->item : (struct change_item){was->item.kind, was->item.name, true};
@@ -159,18 +159,18 @@ static void compare_entry(struct changes *changes, const struct folder_entry *wa
     if (was != NULL && wanted != NULL && !item_differs(&item, &was->item))
         return;
     ARRAY_GROW(changes->all, changes->n, changes->capacity);
-    changes->all[changes->n++] = (struct change){was, wanted, item, left_out};
+    changes->all[changes->n++] = (struct cli_change){was, wanted, item, left_out};
 }
 
 /* --- Entries that a folder must not restore ----------------------------------------------------------------------- */
 
-static bool is_expired(const struct changes *changes, const struct folder_entry *entry)
+static bool is_expired(const struct cli_changes *changes, const struct folder_entry *entry)
 {
     return entry->until_ms != 0 && entry->until_ms <= changes->now_ms;
 }
 
 /* Returns whether the change gives a member a new eligibility, or one of `roles` that the member lacks. */
-static bool adds_access(const struct change *change, uint32_t roles)
+static bool adds_access(const struct cli_change *change, uint32_t roles)
 {
     if (change->left_out != NULL || change->wanted == NULL)
         return false;
@@ -178,11 +178,11 @@ static bool adds_access(const struct change *change, uint32_t roles)
                                                  : (roles_of(change->wanted) & ~roles_of(change->was) & roles) != 0;
 }
 
-static lapse_result leave_out_leavers(struct cli *cli, struct changes *changes, struct lapse_error *error)
+static lapse_result leave_out_leavers(struct cli *cli, struct cli_changes *changes, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < changes->n && lapse_is_ok(result);) {
-        struct change *queried[LEAVER_BATCH_SIZE];
+        struct cli_change *queried[LEAVER_BATCH_SIZE];
         char buffers[LEAVER_BATCH_SIZE][LIMIT_PRINCIPAL + 1];
         const char *names[LEAVER_BATCH_SIZE];
         struct lapse_find_leavers_args args = {names, 0};
@@ -211,7 +211,7 @@ static const char not_certified[] =
 /* Processes one audit record. The latest record about a role expiry or the end of an eligibility takes precedence. */
 static void note_end(void *arg, const struct lapse_audit_record *record)
 {
-    struct changes *changes = arg;
+    struct cli_changes *changes = arg;
     struct lapse_event event;
     struct lapse_error error;
     if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, &error)))
@@ -221,7 +221,7 @@ static void note_end(void *arg, const struct lapse_audit_record *record)
     const char *ended = of_roles ? event.role_expiry.ended : event.eligibility.ended;
     const int64_t was_ms = of_roles ? event.role_expiry.expires_ms : event.eligibility.expires_ms;
     const bool by_itself = strcmp(ended, "NOT_CERTIFIED") == 0 || strcmp(ended, "EXPIRED") == 0;
-    for (struct change *change = changes->all; change < ARRAY_END(changes->all, changes->n); change++)
+    for (struct cli_change *change = changes->all; change < ARRAY_END(changes->all, changes->n); change++)
         if (change->item.kind == (of_roles ? ITEM_ROLES : ITEM_ELIGIBILITY) && slice_equal(change->item.name, name) &&
             (change->left_out == not_certified || adds_access(change, ADMIN_ROLE_MASK)))
             change->left_out = by_itself && change->wanted->until_ms <= was_ms ? not_certified : NULL;
@@ -230,7 +230,7 @@ static void note_end(void *arg, const struct lapse_audit_record *record)
 
 /* Skips file entries that have expired or were not recertified. Otherwise the next `lapse apply` would restore the
  * access that a campaign has removed. Only the audit log records which entries have ended. */
-static lapse_result leave_out_uncertified(struct cli *cli, struct changes *changes, struct lapse_error *error)
+static lapse_result leave_out_uncertified(struct cli *cli, struct cli_changes *changes, struct lapse_error *error)
 {
     static const enum lapse_event_type types[] = {LAPSE_EVENT_ROLES_CHANGED, LAPSE_EVENT_ELIGIBILITY_ENDED};
     static const struct lapse_audit_callbacks callbacks = {note_end, NULL};
@@ -252,7 +252,8 @@ static lapse_result leave_out_uncertified(struct cli *cli, struct changes *chang
 
 /* Applies the removals of a skipped entry, because only its additions are skipped. If its `until` has passed,
  * everything that can expire is removed. The skipped change stays in the diff to show the reason. */
-static void keep_removals(struct changes *changes, const struct folder_entry *was, const struct folder_entry *wanted)
+static void keep_removals(struct cli_changes *changes, const struct folder_entry *was,
+                          const struct folder_entry *wanted)
 {
     const bool ends = is_expired(changes, wanted) && !is_expired(changes, was);
     const uint32_t stay = roles_of(was) & roles_of(wanted) & ~(ends ? ADMIN_ROLE_MASK : 0u);
@@ -272,7 +273,7 @@ static void keep_removals(struct changes *changes, const struct folder_entry *wa
 
 /* Returns the sort rank of a change. Additions precede removals, so that a new operator is added before the last
  * operator is removed. Domains come first, because names depend on them. */
-static int rank_change(const struct change *change)
+static int rank_change(const struct cli_change *change)
 {
     const int kind = (int)change->item.kind;
     if (change->left_out != NULL)
@@ -284,14 +285,14 @@ static int rank_change(const struct change *change)
 
 static int compare_changes(const void *a, const void *b)
 {
-    const struct change *left = a, *right = b;
+    const struct cli_change *left = a, *right = b;
     if (rank_change(left) != rank_change(right))
         return rank_change(left) - rank_change(right);
     return left->item.kind != right->item.kind ? (int)left->item.kind - (int)right->item.kind
                                                : slice_compare(left->item.name, right->item.name);
 }
 
-static void put_in_order(struct changes *changes)
+static void put_in_order(struct cli_changes *changes)
 {
     uint8_t hash[SHA256_BYTES];
     struct buf items;
@@ -306,7 +307,7 @@ static void put_in_order(struct changes *changes)
     buf_free(&items);
 }
 
-lapse_result changes_find(struct cli *cli, bool prune, struct changes *changes, struct lapse_error *error)
+lapse_result changes_find(struct cli *cli, bool prune, struct cli_changes *changes, struct lapse_error *error)
 {
     struct folder *folder = &changes->folder, *cluster = &changes->cluster;
     lapse_result result = lapse_ok();
@@ -344,7 +345,7 @@ lapse_result changes_find(struct cli *cli, bool prune, struct changes *changes, 
     return result;
 }
 
-uint32_t changes_count_withheld(const struct changes *changes)
+uint32_t changes_count_withheld(const struct cli_changes *changes)
 {
     uint32_t n = 0;
     for (uint32_t i = changes->n_sent; i < changes->n; i++)
@@ -354,7 +355,7 @@ uint32_t changes_count_withheld(const struct changes *changes)
 
 /* ---- Sending */
 
-uint32_t changes_fit(const struct changes *changes, uint32_t from)
+uint32_t changes_fit(const struct cli_changes *changes, uint32_t from)
 {
     struct buf items;
     size_t rest = SET_REST_BYTES;
@@ -372,8 +373,8 @@ uint32_t changes_fit(const struct changes *changes, uint32_t from)
     return n;
 }
 
-lapse_result changes_send(struct cli *cli, const struct change *first, uint32_t n, struct lapse_apply_changes_args args,
-                          uint64_t *revision, struct lapse_error *error)
+lapse_result changes_send(struct cli *cli, const struct cli_change *first, uint32_t n,
+                          struct lapse_apply_changes_args args, uint64_t *revision, struct lapse_error *error)
 {
     struct lapse_change_set decoded;
     struct lapse_change done;
@@ -402,7 +403,7 @@ lapse_result changes_send(struct cli *cli, const struct change *first, uint32_t 
     return result;
 }
 
-void changes_free(struct changes *changes)
+void changes_free(struct cli_changes *changes)
 {
     folder_free(&changes->folder);
     folder_free(&changes->cluster);

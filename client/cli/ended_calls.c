@@ -27,7 +27,7 @@ struct lapse_get_barrier_args cli_barrier_named(const char *text)
     return (struct lapse_get_barrier_args){.grant_id = text};
 }
 
-struct untold {
+struct unreported_calls {
     const struct lapse_barrier_view *view;
     size_t n;
     int64_t now_ms;
@@ -36,11 +36,11 @@ struct untold {
 static lapse_result count_unreported(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
     const struct lapse_session *session = item;
-    struct untold *untold = arg;
+    struct unreported_calls *unreported = arg;
     (void)error;
-    untold->now_ms = now_ms;
-    for (size_t i = 0; i < untold->view->n_receipts; i++)
-        untold->n += strcmp(untold->view->receipts[i].point, session->point) == 0;
+    unreported->now_ms = now_ms;
+    for (size_t i = 0; i < unreported->view->n_receipts; i++)
+        unreported->n += strcmp(unreported->view->receipts[i].point, session->point) == 0;
     return lapse_ok();
 }
 
@@ -53,11 +53,11 @@ static lapse_result wait_for_reports(struct cli *cli, const struct lapse_barrier
     const struct lapse_list_sessions_args args = {
         .filter = {.states = revoked, .n_states = 1}, .page_size = LIMIT_PAGE, .page_token = cli->page_token};
     for (;; (void)usleep(POLL_INTERVAL_US)) {
-        struct untold untold = {.view = view};
-        lapse_result result = cli_list_each(cli, &cli_sessions, &args, count_unreported, &untold, error);
-        *open = untold.n;
-        if (!lapse_is_ok(result) || untold.n == 0 ||
-            untold.now_ms > max_i64(view->barrier.done_ms, view->barrier.time_ms) + REPORT_DELAY_MS)
+        struct unreported_calls unreported = {.view = view};
+        lapse_result result = cli_list_each(cli, &cli_sessions, &args, count_unreported, &unreported, error);
+        *open = unreported.n;
+        if (!lapse_is_ok(result) || unreported.n == 0 ||
+            unreported.now_ms > max_i64(view->barrier.done_ms, view->barrier.time_ms) + REPORT_DELAY_MS)
             return result;
     }
 }

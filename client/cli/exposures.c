@@ -8,22 +8,22 @@
 #include "client/lib/text/value.h"
 
 /* Maximum number of subjects that a row names. */
-#define SUBJECTS_SHOWN 3
+#define SUBJECTS_DISPLAYED 3
 
 static void add_subjects(struct output_table *table, const struct lapse_exposure *exposure)
 {
-    const char *subjects[SUBJECTS_SHOWN + 1];
+    const char *subjects[SUBJECTS_DISPLAYED + 1];
     size_t n = 0;
     if (*exposure->session.subject != '\0') {
         output_table_strings(table, exposure->session.subject, NULL);
         return;
     }
-    for (size_t i = 0; i < exposure->n_grants && n <= SUBJECTS_SHOWN; i++) {
+    for (size_t i = 0; i < exposure->n_grants && n <= SUBJECTS_DISPLAYED; i++) {
         size_t known = 0;
         while (known < n && strcmp(subjects[known], exposure->grants[i].subject) != 0)
             known++;
         if (known == n) {
-            subjects[n] = n < SUBJECTS_SHOWN ? exposure->grants[i].subject : "...";
+            subjects[n] = n < SUBJECTS_DISPLAYED ? exposure->grants[i].subject : "...";
             n++;
         }
     }

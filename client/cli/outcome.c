@@ -84,7 +84,7 @@ static bool have_points_restarted(struct cli *cli, const struct lapse_barrier_vi
 }
 
 /* Replaces `view` with the current state of the barrier `id`. Leaves it unchanged on failure. */
-static lapse_result refresh_view(const struct outcome *outcome, uint64_t id, struct lapse_barrier_view *view,
+static lapse_result refresh_view(const struct cli_outcome *outcome, uint64_t id, struct lapse_barrier_view *view,
                                  struct lapse_error *error)
 {
     const struct cli *cli = outcome->cli;
@@ -107,7 +107,7 @@ static lapse_result refresh_view(const struct outcome *outcome, uint64_t id, str
 
 /* Polls while `is_worth_waiting` holds. A failed query does not end the wait, and cannot turn the outcome into
  * success. */
-static void poll_until(struct outcome *outcome, int64_t deadline_ms,
+static void poll_until(struct cli_outcome *outcome, int64_t deadline_ms,
                        bool (*is_worth_waiting)(const struct lapse_barrier_view *view))
 {
     struct lapse_error error;
@@ -118,24 +118,24 @@ static void poll_until(struct outcome *outcome, int64_t deadline_ms,
     }
 }
 
-static void await_resolution(struct outcome *outcome)
+static void await_resolution(struct cli_outcome *outcome)
 {
     poll_until(outcome, outcome->deadline_ms, outcome->waits ? may_be_resolved : is_pending);
     if (!outcome->waits && have_points_restarted(outcome->cli, &outcome->view))
         poll_until(outcome, min_i64(outcome->deadline_ms, clock_boot_ms() + RESTART_SCAN_MS), has_only_absent_points);
 }
 
-static struct outcome new_outcome(struct cli *cli)
+static struct cli_outcome new_outcome(struct cli *cli)
 {
-    return (struct outcome){.cli = cli,
-                            .deadline_ms = clock_boot_ms() + cli->timeout_ms,
-                            .is_required = true,
-                            .waits = cli_given(cli, "wait")};
+    return (struct cli_outcome){.cli = cli,
+                                .deadline_ms = clock_boot_ms() + cli->timeout_ms,
+                                .is_required = true,
+                                .waits = cli_given(cli, "wait")};
 }
 
 void outcome_poll(struct cli *cli, struct lapse_barrier_view *view)
 {
-    struct outcome outcome = new_outcome(cli);
+    struct cli_outcome outcome = new_outcome(cli);
     outcome.grant_id = cli->operands[0];
     outcome.view = *view;
     await_resolution(&outcome);
@@ -206,7 +206,7 @@ void outcome_print_exposures(struct cli *cli, const struct lapse_barrier_view *v
 
 /* --- Commands --- */
 
-int outcome_begin(struct outcome *outcome, struct cli *cli, const char **request_id)
+int outcome_begin(struct cli_outcome *outcome, struct cli *cli, const char **request_id)
 {
     *outcome = new_outcome(cli);
     outcome->is_required = cli_wait(cli) == LAPSE_WAIT_ENFORCED;
@@ -223,13 +223,13 @@ int outcome_begin(struct outcome *outcome, struct cli *cli, const char **request
 
 /* Restores the request ID of the command's main call for the output and the error, because later calls have replaced
  * it. */
-static void restore_last_call(const struct outcome *outcome)
+static void restore_last_call(const struct cli_outcome *outcome)
 {
     cli_note_call(outcome->cli,
                   &(struct lapse_call_info){.request_id = outcome->request_id, .code = outcome->failure.code});
 }
 
-bool outcome_retries(struct outcome *outcome, lapse_result result, struct lapse_error *error, enum lapse_wait *wait)
+bool outcome_retries(struct cli_outcome *outcome, lapse_result result, struct lapse_error *error, enum lapse_wait *wait)
 {
     if (outcome->failure.code != LAPSE_OK && !lapse_is_ok(result)) {
         *error = outcome->failure;
@@ -242,7 +242,7 @@ bool outcome_retries(struct outcome *outcome, lapse_result result, struct lapse_
     return true;
 }
 
-void outcome_await(struct outcome *outcome, struct lapse_barrier *barrier)
+void outcome_await(struct cli_outcome *outcome, struct lapse_barrier *barrier)
 {
     struct lapse_error error;
     if (!outcome->is_required || barrier->id == 0 ||
@@ -257,14 +257,14 @@ void outcome_await(struct outcome *outcome, struct lapse_barrier *barrier)
     restore_last_call(outcome);
 }
 
-bool outcome_is_check_only(const struct outcome *outcome)
+bool outcome_is_check_only(const struct cli_outcome *outcome)
 {
     const struct lapse_barrier *barrier = &outcome->view.barrier;
     /* An enforcement point that terminates sessions has the receipt RECEIVED only if it also has an exposure. */
     return barrier->points > 0 && barrier->received == barrier->points && barrier->exposures == 0;
 }
 
-void outcome_print_json(struct outcome *outcome, const struct codec_message *message, const void *response,
+void outcome_print_json(struct cli_outcome *outcome, const struct codec_message *message, const void *response,
                         const struct lapse_barrier *barrier)
 {
     json_t *json = output_response_json(message, response, outcome->request_id);
@@ -273,7 +273,7 @@ void outcome_print_json(struct outcome *outcome, const struct codec_message *mes
     output_json_line(outcome->cli->out, json);
 }
 
-static void print_remaining(const struct outcome *outcome, const struct lapse_barrier *barrier)
+static void print_remaining(const struct cli_outcome *outcome, const struct lapse_barrier *barrier)
 {
     struct cli *cli = outcome->cli;
     if (!outcome->lists_remaining || barrier->id == 0 || cli_output(cli) == CLI_JSON)
@@ -284,7 +284,7 @@ static void print_remaining(const struct outcome *outcome, const struct lapse_ba
     json_decref(remaining);
 }
 
-int outcome_finish(struct outcome *outcome, const struct lapse_barrier *barrier)
+int outcome_finish(struct cli_outcome *outcome, const struct lapse_barrier *barrier)
 {
     const bool has_no_outcome = barrier->id == 0 && outcome->failure.code == LAPSE_OK;
     const int code = !outcome->is_required || has_no_outcome ? CLI_OK : outcome_exit_code(barrier, CLI_UNAVAILABLE);
@@ -317,7 +317,7 @@ int outcome_fail(struct cli *cli, enum lapse_outcome outcome, const char *detail
     return cli_fail_outcome(&error, outcome);
 }
 
-int outcome_report_change(struct outcome *outcome, const char *name, const char *what, struct lapse_change *done)
+int outcome_report_change(struct cli_outcome *outcome, const char *name, const char *what, struct lapse_change *done)
 {
     outcome_await(outcome, &done->barrier);
     struct lapse_barrier barrier = done->barrier;
@@ -334,7 +334,7 @@ int outcome_report_change(struct outcome *outcome, const char *name, const char 
 
 int outcome_of_barrier(struct cli *cli, uint64_t id)
 {
-    struct outcome outcome = new_outcome(cli);
+    struct cli_outcome outcome = new_outcome(cli);
     struct lapse_error error;
     if (!lapse_is_ok(refresh_view(&outcome, id, &outcome.view, &error))) {
         fprintf(stderr, "lapse: the change is committed, but the outcome of revocation %" PRIu64 " is unknown\n", id);

@@ -11,7 +11,7 @@
 #include "client/cli/cli.h"
 #include "client/rpc.h"
 
-struct outcome {
+struct cli_outcome {
     struct cli *cli;
     const char *grant_id; /* Identifies the barrier for a caller who may not query it by ID; may be NULL. */
     char request_id[LIMIT_REQUEST_ID + 1];
@@ -27,24 +27,25 @@ struct outcome {
 
 /* Initializes `outcome` for a command with UNTIL_FLAG. Sets `*request_id` if it is NULL. Prints any usage error and
  * returns an exit code. */
-int outcome_begin(struct outcome *outcome, struct cli *cli, const char **request_id);
+int outcome_begin(struct cli_outcome *outcome, struct cli *cli, const char **request_id);
 /* Returns true if the call must be sent again; it has changed `*wait`. If the retry failed, it restores the first
  * error. */
-bool outcome_retries(struct outcome *outcome, lapse_result result, struct lapse_error *error, enum lapse_wait *wait);
+bool outcome_retries(struct cli_outcome *outcome, lapse_result result, struct lapse_error *error,
+                     enum lapse_wait *wait);
 /* Waits for exposures to be resolved, with --wait or if a restarted point is about to resolve them. Updates
  * `barrier`. */
-void outcome_await(struct outcome *outcome, struct lapse_barrier *barrier);
+void outcome_await(struct cli_outcome *outcome, struct lapse_barrier *barrier);
 /* Returns whether all points of the awaited barrier are check-only. Such points have no sessions or tool calls to
  * report. */
-bool outcome_is_check_only(const struct outcome *outcome);
+bool outcome_is_check_only(const struct cli_outcome *outcome);
 /* Prints the command's response as JSON. With `lists_remaining`, the object also has the member "remaining". */
-void outcome_print_json(struct outcome *outcome, const struct codec_message *message, const void *response,
+void outcome_print_json(struct cli_outcome *outcome, const struct codec_message *message, const void *response,
                         const struct lapse_barrier *barrier);
 /* Prints the exposures and the error of a failed command, or the attestations on which its success depends. Releases
  * `outcome`, and returns the exit code. */
-int outcome_finish(struct outcome *outcome, const struct lapse_barrier *barrier);
+int outcome_finish(struct cli_outcome *outcome, const struct lapse_barrier *barrier);
 /* Runs outcome_await, output_change and outcome_finish. Releases `done`. */
-int outcome_report_change(struct outcome *outcome, const char *name, const char *what, struct lapse_change *done);
+int outcome_report_change(struct cli_outcome *outcome, const char *name, const char *what, struct lapse_change *done);
 
 /* Waits for the barrier `id` of a call that could not wait for it, and prints it. Returns the exit code. */
 int outcome_of_barrier(struct cli *cli, uint64_t id);

@@ -242,12 +242,12 @@ static lapse_result unknown_command(int argc, char *const *argv, struct lapse_er
 /* Returns true for `lapse` alone, for `lapse --help`, and for help on a group, such as `lapse cluster --help`. */
 static bool is_overview_request(const struct cli *cli, int argc, char *const *argv)
 {
-    bool asks = argc == 1, is_group = cli->n_operands == 0;
+    bool wants_help = argc == 1, is_group = cli->n_operands == 0;
     for (int i = 1; i < argc; i++)
-        asks = asks || is_help(argv[i]);
+        wants_help = wants_help || is_help(argv[i]);
     for (const struct cli_command *const *each = cli_commands; *each != NULL; each++)
         is_group = is_group || cli_name_begins((*each)->name, cli->operands, cli->n_operands);
-    return asks && is_group;
+    return wants_help && is_group;
 }
 
 lapse_result cli_parse(struct cli *cli, int argc, char *const *argv, struct lapse_error *error)

@@ -13,7 +13,7 @@
 #include "client/cli/policy/policy_test.h"
 #include "proto/policy/hold_name.h"
 
-#define LOSSES_SHOWN 50u
+#define LOSSES_DISPLAYED 50u
 #define POLL_INTERVAL_MS 50
 /* How long to wait for the cluster to revoke the grants that depend on a group, or to pause that revocation for an
  * operator's confirmation. This command cannot evaluate such grants itself. */
@@ -80,9 +80,9 @@ lapse_result policy_change_find_losses(struct cli *cli, const struct policy_chan
     if (lapse_is_ok(result))
         result = finish_set(&after, error);
     if (lapse_is_ok(result))
-        *losses = policy_losses_find(before, after, LOSSES_SHOWN + 1);
-    if (lapse_is_ok(result) && json_array_size(*losses) > LOSSES_SHOWN)
-        json_array_set_new(*losses, LOSSES_SHOWN, json_string("and more"));
+        *losses = policy_losses_find(before, after, LOSSES_DISPLAYED + 1);
+    if (lapse_is_ok(result) && json_array_size(*losses) > LOSSES_DISPLAYED)
+        json_array_set_new(*losses, LOSSES_DISPLAYED, json_string("and more"));
     free(after.policies);
     free(before.policies);
     while (applied.n > 0)

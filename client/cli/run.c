@@ -14,7 +14,7 @@
 #define GRACE_MS 10000
 
 struct run {
-    struct access *access;
+    struct cli_access *access;
     pid_t program;
     bool warned;
     int64_t kill_us; /* Time at which the program is killed; 0 if it has not been sent SIGTERM. */
@@ -50,7 +50,7 @@ static int64_t pause_ms(const struct run *run)
     return due_us <= now_us ? 1 : (due_us - now_us) / 1000 + 1;
 }
 
-static struct run run_of(struct access *access)
+static struct run run_of(struct cli_access *access)
 {
     /* Do not warn if less than a minute was requested. */
     return (struct run){.access = access, .warned = access->until_us - clock_boot_us() <= WARN_US};
@@ -69,14 +69,14 @@ static void terminate_program(struct run *run)
 
 /* Forwards a signal, unless the terminal has already sent it to the program. SIGTERM and SIGHUP terminate the program
  * with a grace period. */
-static void forward_signal(struct run *run, const struct supervisor_event *news)
+static void forward_signal(struct run *run, const struct supervisor_event *event)
 {
-    if (news->signal == SIGCHLD || news->by_key)
+    if (event->signal == SIGCHLD || event->by_key)
         return;
-    if (news->signal == SIGTERM || news->signal == SIGHUP)
+    if (event->signal == SIGTERM || event->signal == SIGHUP)
         terminate_program(run);
     else
-        (void)kill(run->program, news->signal);
+        (void)kill(run->program, event->signal);
 }
 
 /* Terminates the program if access has ended. Returns false when its grace period has expired. */
@@ -94,16 +94,16 @@ static int wait_for_program(struct run *run)
     int exit_code = 128 + SIGKILL;
     bool has_time = true;
     while (has_time && !program_has_exited(run->program, &exit_code)) {
-        struct supervisor_event news = supervisor_wait(pause_ms(run));
-        if (news.signal != 0)
-            forward_signal(run, &news);
-        if (news.signal != SIGCHLD)
+        struct supervisor_event event = supervisor_wait(pause_ms(run));
+        if (event.signal != 0)
+            forward_signal(run, &event);
+        if (event.signal != SIGCHLD)
             has_time = supervise_program(run);
     }
     return exit_code;
 }
 
-int run_program(struct access *access, char *const *argv)
+int run_program(struct cli_access *access, char *const *argv)
 {
     char grant[sizeof access->grant_id + 16];
     struct run run = run_of(access);
@@ -125,12 +125,12 @@ int run_program(struct access *access, char *const *argv)
 
 /* --- Waiting without a program ------------------------------------------------------------------------------------ */
 
-int run_nothing(struct access *access)
+int run_nothing(struct cli_access *access)
 {
     struct run run = run_of(access);
     for (;;) {
-        struct supervisor_event news = supervisor_wait(pause_ms(&run));
-        if (news.signal != 0 && news.signal != SIGCHLD)
+        struct supervisor_event event = supervisor_wait(pause_ms(&run));
+        if (event.signal != 0 && event.signal != SIGCHLD)
             return CLI_OK;
         if (!monitor_access(&run))
             return CLI_CONFLICT;

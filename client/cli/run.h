@@ -7,9 +7,9 @@
 
 /* Runs a program with LAPSE_GRANT in its environment, and terminates it when access ends. Returns its exit code after
  * all its processes have exited, or CLI_NOT_ENDED if a process of another user is still running. */
-int run_program(struct access *access, char *const *argv);
+int run_program(struct cli_access *access, char *const *argv);
 
 /* Waits for a signal (CLI_OK) or for the end of access (CLI_CONFLICT). */
-int run_nothing(struct access *access);
+int run_nothing(struct cli_access *access);
 
 #endif

@@ -125,7 +125,7 @@ static lapse_result check_round(struct round *round, uint64_t commit_index, cons
                       last->id, last->log_index, round->index);
 }
 
-lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *obstacle, struct lapse_error *error)
+lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *last_failure, struct lapse_error *error)
 {
     const int64_t until_ms = clock_boot_ms() + cli->timeout_ms;
     const int64_t earliest_ms = clock_boot_ms() + (wanted > 1 ? DETECTION_MS : 0);
@@ -138,9 +138,9 @@ lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *ob
         const lapse_result result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, error);
         if (!lapse_is_ok(result))
             return result;
-        *obstacle = (struct lapse_error){0};
-        const bool is_met = lapse_is_ok(list_voters(cli, &status, wanted, &voters, obstacle)) &&
-                            lapse_is_ok(check_round(&round, status.commit_index, &voters, obstacle));
+        *last_failure = (struct lapse_error){0};
+        const bool is_met = lapse_is_ok(list_voters(cli, &status, wanted, &voters, last_failure)) &&
+                            lapse_is_ok(check_round(&round, status.commit_index, &voters, last_failure));
         lapse_cluster_status_free(&status);
         if (is_met ? is_conclusive : clock_boot_ms() >= until_ms)
             return result;

@@ -10,9 +10,9 @@
 #include "client/cli/cli.h"
 
 /* Waits until exactly `wanted` voters are connected and have caught up, for at most --timeout, or 1.5 s if that is
- * longer. Returns an error only if the status cannot be read. Otherwise `obstacle` has the code LAPSE_OK, or
+ * longer. Returns an error only if the status cannot be read. Otherwise `last_failure` has the code LAPSE_OK, or
  * LAPSE_UNAVAILABLE and the reason why the timeout has expired. */
-lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *obstacle,
+lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *last_failure,
                          struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

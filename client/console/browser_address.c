@@ -42,7 +42,7 @@ static bool is_listed(const char *proxies, const char *peer)
     return false;
 }
 
-static void format_peer(const struct exchange *exchange, char *peer, socklen_t size)
+static void format_peer(const struct console_exchange *exchange, char *peer, socklen_t size)
 {
     const struct sockaddr *address =
         MHD_get_connection_info(exchange->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
@@ -64,14 +64,14 @@ static enum MHD_Result keep_last_entry(void *arg, enum MHD_ValueKind kind, const
     return MHD_YES;
 }
 
-lapse_result browser_address_read(const struct exchange *exchange, struct browser_address *address,
+lapse_result browser_address_read(const struct console_exchange *exchange, struct browser_address *address,
                                   struct lapse_error *error)
 {
     char peer[INET6_ADDRSTRLEN], text[INET6_ADDRSTRLEN];
     const char *forwarded = "";
     struct network network;
     format_peer(exchange, peer, sizeof peer);
-    if (!is_listed(exchange->console->options->company.proxies, peer))
+    if (!is_listed(exchange->console->options->sso.proxies, peer))
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
             "the console cannot determine your IP address, because the request came from %s, which is not "
@@ -88,7 +88,7 @@ lapse_result browser_address_read(const struct exchange *exchange, struct browse
     return lapse_ok();
 }
 
-lapse_result browser_address_check_request(const struct exchange *exchange, const json_t *request,
+lapse_result browser_address_check_request(const struct console_exchange *exchange, const json_t *request,
                                            struct lapse_error *error)
 {
     const json_t *networks = json_object_get(json_object_get(request, "binding"), "networks");

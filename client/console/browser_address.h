@@ -22,12 +22,12 @@ lapse_result browser_address_validate_proxies(const char *proxies, struct lapse_
 
 /* Determines the address of the request's browser. Returns FAILED_PRECONDITION if the request did not come from a
  * listed proxy, or if the proxy sent no valid address. `error` may be NULL. */
-lapse_result browser_address_read(const struct exchange *exchange, struct browser_address *address,
+lapse_result browser_address_read(const struct console_exchange *exchange, struct browser_address *address,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Checks that a RequestRequest in JSON is bound either to no network or to the browser's address alone. Returns
  * PERMISSION_DENIED, or the error of browser_address_read. */
-lapse_result browser_address_check_request(const struct exchange *exchange, const json_t *request,
+lapse_result browser_address_check_request(const struct console_exchange *exchange, const json_t *request,
                                            struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -27,9 +27,9 @@ struct calls {
 /* One API call. Either an HTTP request (exchange) waits for its response, or an event stream (feed) receives its
  * messages. */
 struct call {
-    struct person *person; /* The user who makes the call. A streaming call holds a reference. */
-    const struct method *method;
-    struct exchange *exchange;
+    struct user_client *user; /* The user who makes the call. A streaming call holds a reference. */
+    const struct console_method *method;
+    struct console_exchange *exchange;
     struct feed *feed;
     struct json_stream stream;
     struct lapse_call *handle;
@@ -44,7 +44,7 @@ void calls_on_end(void *arg, const struct lapse_call_info *end)
     (void)snprintf(ending_id, sizeof ending_id, "%s", end->request_id);
 }
 
-static uint32_t read_timeout(const struct exchange *exchange, uint32_t otherwise_ms)
+static uint32_t read_timeout(const struct console_exchange *exchange, uint32_t otherwise_ms)
 {
     int64_t ms;
     if (!json_call_timeout(slice_str(exchange_header(exchange, "Connect-Timeout-Ms")), &ms))
@@ -60,7 +60,7 @@ static void on_response(void (*callback)(void), void *arg, const void *result, c
     const struct call_message *message = result;
     struct lapse_error error = *failed;
     (void)callback;
-    person_explain_error(call->person, &error);
+    user_client_explain_error(call->user, &error);
     if (error.code == LAPSE_OK) {
         struct buf text;
         buf_init(&text, LIMIT_JSON_OUT);
@@ -92,44 +92,45 @@ static void on_stream_end(void (*callback)(void), void *arg, const void *result,
     struct call *call = arg;
     struct lapse_error error = *failed;
     (void)callback, (void)result;
-    person_explain_error(call->person, &error);
+    user_client_explain_error(call->user, &error);
     feed_end(call->feed, &error);
 }
 
 static void stop_stream(void *arg)
 {
     const struct call *call = arg;
-    person_stop_call(call->person, call->handle);
+    user_client_stop_call(call->user, call->handle);
 }
 
 static void free_stream(void *arg)
 {
     struct call *call = arg;
-    person_unref(call->person);
+    user_client_unref(call->user);
     free(call);
 }
 
 /* --- Starting a call ---------------------------------------------------------------------------------------------- */
 
-static struct call *call_new(struct exchange *exchange, const struct method *method)
+static struct call *call_new(struct console_exchange *exchange, const struct console_method *method)
 {
     struct call *call = mem_calloc(1, sizeof *call);
-    *call = (struct call){.person = exchange->person, .method = method, .exchange = exchange};
+    *call = (struct call){.user = exchange->user, .method = method, .exchange = exchange};
     return call;
 }
 
 /* Selects the user's normal client, unless a header requests the local state of a node. */
-static lapse_result pick_client(const struct exchange *exchange, struct lapse_client **client,
+static lapse_result pick_client(const struct console_exchange *exchange, struct lapse_client **client,
                                 struct lapse_error *error)
 {
     const char *node = exchange_header(exchange, "Lapse-Node");
     if (node != NULL || exchange_header(exchange, METADATA_STALE) != NULL)
-        return nodes_client(exchange->person->nodes, node, client, error);
-    *client = exchange->person->client;
+        return nodes_client(exchange->user->nodes, node, client, error);
+    *client = exchange->user->client;
     return lapse_ok();
 }
 
-static void begin_call(struct exchange *exchange, const struct method *method, const struct call_message *message)
+static void begin_call(struct console_exchange *exchange, const struct console_method *method,
+                       const struct call_message *message)
 {
     const struct call_callback callback = {.deliver = on_response, .arg = exchange->work = call_new(exchange, method)};
     uint32_t timeout_ms = read_timeout(exchange, exchange->console->options->timeout_ms);
@@ -144,25 +145,25 @@ static void begin_call(struct exchange *exchange, const struct method *method, c
     exchange_resume(exchange);
 }
 
-static void begin_stream(struct exchange *exchange, const struct method *method, const struct json_stream *stream,
-                         const struct call_message *message)
+static void begin_stream(struct console_exchange *exchange, const struct console_method *method,
+                         const struct json_stream *stream, const struct call_message *message)
 {
     static const struct feed_source source = {stop_stream, free_stream};
     struct call *call = call_new(exchange, method);
     const struct call_callback callback = {.deliver = on_stream_end, .arg = call, .deliver_message = on_message};
     struct lapse_error error;
     uint32_t timeout_ms = read_timeout(exchange, LIMIT_CALL_MS); /* A stream has the maximum timeout by default. */
-    (void)person_ref(call->person);
+    (void)user_client_ref(call->user);
     call->stream = *stream;
     call->feed = feed_new(&exchange->console->feeds, &source, call, exchange);
     if (!lapse_is_ok(
-            call_start(exchange->person->client, &method->call, message, timeout_ms, callback, &call->handle, &error)))
+            call_start(exchange->user->client, &method->call, message, timeout_ms, callback, &call->handle, &error)))
         feed_end(call->feed, &error);
 }
 
 /* Starts a watch, a stream or a unary call. `bytes` is the encoded request. */
-static void dispatch_call(struct exchange *exchange, const struct method *method, const char *request_id,
-                          struct buf *bytes)
+static void dispatch_call(struct console_exchange *exchange, const struct console_method *method,
+                          const char *request_id, struct buf *bytes)
 {
     const char *last = exchange_header(exchange, "Last-Event-ID");
     struct json_stream stream;
@@ -174,7 +175,7 @@ static void dispatch_call(struct exchange *exchange, const struct method *method
     }
     const struct call_message message = {{bytes->data, bytes->len}, request_id};
     if (strcmp(method->call.path, WATCH) == 0)
-        watches_respond(exchange->person->watches, &stream, buf_slice(bytes), exchange);
+        watches_respond(exchange->user->watches, &stream, buf_slice(bytes), exchange);
     else if (streams)
         begin_stream(exchange, method, &stream, &message);
     else
@@ -182,10 +183,10 @@ static void dispatch_call(struct exchange *exchange, const struct method *method
 }
 
 /* Rejects the calls with which a browser could bypass the checks of a shared console (connect.h). */
-static lapse_result check_shared_call(const struct exchange *exchange, const struct method *method, const json_t *json,
-                                      struct lapse_error *error)
+static lapse_result check_shared_call(const struct console_exchange *exchange, const struct console_method *method,
+                                      const json_t *json, struct lapse_error *error)
 {
-    if (exchange->console->company == NULL)
+    if (exchange->console->sso == NULL)
         return lapse_ok();
     if (strcmp(method->call.path, SET_TOKEN) == 0)
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
@@ -194,7 +195,7 @@ static lapse_result check_shared_call(const struct exchange *exchange, const str
 }
 
 /* Parses the request from the body of a POST or the URL of a GET, and starts the call. */
-static void serve_method(struct exchange *exchange, const struct method *method)
+static void serve_method(struct console_exchange *exchange, const struct console_method *method)
 {
     struct slice text =
         exchange->is_posted ? buf_slice(&exchange->body) : slice_str(exchange_argument(exchange, "message"));
@@ -212,9 +213,9 @@ static void serve_method(struct exchange *exchange, const struct method *method)
     json_decref(json);
 }
 
-void calls_serve(struct exchange *exchange)
+void calls_serve(struct console_exchange *exchange)
 {
-    const struct method *method = methods_find(&exchange->console->calls->methods, exchange->path);
+    const struct console_method *method = methods_find(&exchange->console->calls->methods, exchange->path);
     if (method == NULL)
         exchange_refuse(exchange, MHD_HTTP_NOT_FOUND, LAPSE_UNIMPLEMENTED, "there is no such method");
     else if (method->schema->client_streams)

@@ -9,11 +9,11 @@
 struct calls;
 
 struct calls *calls_new(void);
-/* Frees `calls`, after person_end has run for every user. Accepts NULL. */
+/* Frees `calls`, after user_client_end has run for every user. Accepts NULL. */
 void calls_free(struct calls *calls);
 /* The callback for lapse_client_set_call_observer. Set it on every client that makes calls. */
 void calls_on_end(void *arg, const struct lapse_call_info *end);
 /* Serves a complete request of an authenticated user. */
-void calls_serve(struct exchange *exchange);
+void calls_serve(struct console_exchange *exchange);
 
 #endif

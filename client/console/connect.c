@@ -18,7 +18,7 @@
 #define REQUEST_AGAIN "request access again from this machine, and select \"Bind to my IP address\""
 
 struct connect {
-    struct exchange *exchange;
+    struct console_exchange *exchange;
     uint32_t timeout_ms;
     char user[LIMIT_PRINCIPAL + 1]; /* The logged-in user. */
     struct browser_address address;
@@ -43,7 +43,7 @@ static void connect_free(void *work)
 
 static void send_error(struct connect *connect, struct lapse_error error)
 {
-    person_explain_error(connect->exchange->person, &error);
+    user_client_explain_error(connect->exchange->user, &error);
     exchange_fail(connect->exchange, error.code, error.message);
     exchange_resume(connect->exchange);
 }
@@ -78,7 +78,7 @@ static lapse_result set_token(struct connect *connect, struct lapse_error *error
     lapse_token_generate(connect->token);
     CHECK(lapse_is_ok(lapse_token_hash(connect->token, sha256, NULL)));
     const struct lapse_set_token_args args = {.grant_id = connect->grant_id, .token_sha256 = {sha256, sizeof sha256}};
-    return lapse_set_token_async(connect->exchange->person->client, &args, connect->timeout_ms, on_token_set, connect,
+    return lapse_set_token_async(connect->exchange->user->client, &args, connect->timeout_ms, on_token_set, connect,
                                  NULL, error);
 }
 
@@ -106,7 +106,7 @@ static lapse_result build_response(struct connect *connect, const struct lapse_p
                           "no database proxy with a valid address serves %s; check the name, or ask an operator to set "
                           "`address` in the proxy's configuration",
                           connect->database);
-    lapse_result result = pem_file_read(connect->exchange->person->credentials.ca_file, false, &pem, error);
+    lapse_result result = pem_file_read(connect->exchange->user->credentials.ca_file, false, &pem, error);
     if (lapse_is_ok(result) && json_object_set_new(connect->response, "ca_certificate", select_server_cas(&pem)) != 0)
         result = lapse_fail(error, LAPSE_INTERNAL, "the cluster has no CA certificate for servers; inform an operator");
     buf_free(&pem);
@@ -191,7 +191,7 @@ static void on_grant(void *arg, const struct lapse_grant_view *view, const struc
     const struct lapse_find_points_args args = {.grant_id = connect->grant_id, .resource = connect->database};
     if (error.code != LAPSE_OK || !lapse_is_ok(check_grant(connect, &view->grant, &error)) ||
         !lapse_is_ok(select_target(connect, &view->grant, &error)) ||
-        !lapse_is_ok(lapse_find_points_async(connect->exchange->person->client, &args, connect->timeout_ms,
+        !lapse_is_ok(lapse_find_points_async(connect->exchange->user->client, &args, connect->timeout_ms,
                                              on_points_found, connect, NULL, &error)))
         send_error(connect, error);
 }
@@ -211,11 +211,11 @@ static lapse_result parse_request(struct connect *connect, struct lapse_error *e
     return lapse_ok();
 }
 
-void connect_serve(struct exchange *exchange)
+void connect_serve(struct console_exchange *exchange)
 {
     const struct console *console = exchange->console;
     struct lapse_error error;
-    if (console->company == NULL) {
+    if (console->sso == NULL) {
         exchange_fail(exchange, LAPSE_UNIMPLEMENTED, "only a shared console creates passwords; use `lapse connect`");
         return;
     }
@@ -223,15 +223,15 @@ void connect_serve(struct exchange *exchange)
     exchange->free_work = connect_free;
     connect->exchange = exchange;
     connect->timeout_ms = console->options->timeout_ms;
-    (void)snprintf(connect->user, sizeof connect->user, "%s", company_subject(console->company, exchange));
+    (void)snprintf(connect->user, sizeof connect->user, "%s", sso_subject(console->sso, exchange));
     if (!lapse_is_ok(browser_address_read(exchange, &connect->address, &error)))
         connect->address_error = error;
     exchange_wait(exchange);
     const lapse_result parsed = parse_request(connect, &error);
     if (lapse_is_ok(parsed) && connect->wants_password)
-        company_record_password_request(console->company, exchange);
+        sso_record_password_request(console->sso, exchange);
     if (!lapse_is_ok(parsed) ||
-        !lapse_is_ok(lapse_get_async(exchange->person->client, &(struct lapse_get_args){.grant_id = connect->grant_id},
+        !lapse_is_ok(lapse_get_async(exchange->user->client, &(struct lapse_get_args){.grant_id = connect->grant_id},
                                      connect->timeout_ms, on_grant, connect, NULL, &error)))
         send_error(connect, error);
 }

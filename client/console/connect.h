@@ -12,6 +12,6 @@
 #include "client/console/exchange.h"
 
 /* Serves the request of a logged-in user. Call it on the HTTP server's thread with the console's mutex `gate` held. */
-void connect_serve(struct exchange *exchange);
+void connect_serve(struct console_exchange *exchange);
 
 #endif

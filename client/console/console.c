@@ -42,8 +42,8 @@ static void on_keep_alive(uv_timer_t *timer)
 static void on_logins(uv_timer_t *timer)
 {
     struct main_loop *main_loop = timer->data;
-    if (main_loop->console->company != NULL)
-        company_maintain(main_loop->console->company);
+    if (main_loop->console->sso != NULL)
+        sso_maintain(main_loop->console->sso);
 }
 
 /* Runs when the certificate was renewed or belongs to a new login, possibly of another user. */
@@ -51,7 +51,7 @@ static bool on_new_files(void *arg, bool again)
 {
     const struct main_loop *main_loop = arg;
     (void)again;
-    person_renew(main_loop->console->person);
+    user_client_renew(main_loop->console->user);
     return true;
 }
 
@@ -146,7 +146,7 @@ static bool join_other(const struct console_options *options)
 {
     char path[ENTRY_PATH_SIZE], title[TITLE_SIZE];
     (void)entry_path(options->directory, port_of(options->address), path);
-    if (options->company.url != NULL || !entry_is_alive(path, format_title(options, title)))
+    if (options->sso.url != NULL || !entry_is_alive(path, format_title(options, title)))
         return false;
     fprintf(stderr, "The console is already running at http://%s. To log in, open this file:\n\n    %s\n\n",
             options->address, path);
@@ -166,7 +166,7 @@ static lapse_result start_local_console(struct console *console, struct lapse_er
     if (!lapse_is_ok(result))
         return result;
     entry_link(console->entry, console->link);
-    return person_new(&options->credentials, &console->feeds, &console->person, error);
+    return user_client_new(&options->credentials, &console->feeds, &console->user, error);
 }
 
 /* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
@@ -174,11 +174,11 @@ static lapse_result start_local_console(struct console *console, struct lapse_er
 static lapse_result start_console(struct console *console, int fd, struct lapse_error *error)
 {
     const struct console_options *options = console->options;
-    const char *address = options->address, *url = options->company.url;
+    const char *address = options->address, *url = options->sso.url;
     lapse_result result = lapse_ok();
     if (url != NULL) {
         (void)snprintf(console->host, sizeof console->host, "%s", strstr(url, "://") + 3);
-        console->company = company_new(console);
+        console->sso = sso_new(console);
     } else {
         (void)snprintf(console->host, sizeof console->host, "%.*s:%u", (int)(strrchr(address, ':') - address), address,
                        (unsigned)listen_port(fd));
@@ -195,7 +195,7 @@ static lapse_result start_console(struct console *console, int fd, struct lapse_
 
 static void serve_console(struct console *console, struct main_loop *main_loop)
 {
-    if (console->company == NULL) {
+    if (console->sso == NULL) {
         /* Print the link too, because a browser may be missing or may not be allowed to read the file. */
         char path[ENTRY_PATH_SIZE];
         (void)entry_path(console->options->directory, port_of(console->host), path);
@@ -206,7 +206,7 @@ static void serve_console(struct console *console, struct main_loop *main_loop)
             console->host, console->link, path);
         open_browser(console->options, path);
     } else
-        log_info("the console is ready", LOG_STR("url", console->options->company.url),
+        log_info("the console is ready", LOG_STR("url", console->options->sso.url),
                  LOG_STR("address", console->options->address));
     notify_ready();
     (void)uv_run(&main_loop->loop, UV_RUN_DEFAULT);
@@ -219,10 +219,10 @@ static void stop_console(struct console *console)
     console->closed = true;
     CHECK(pthread_mutex_unlock(&console->gate) == 0);
     documents_free(console->documents);
-    company_free(console->company);
-    person_end(console->person);
+    sso_free(console->sso);
+    user_client_end(console->user);
     console_http_stop(console->http);
-    person_unref(console->person);
+    user_client_unref(console->user);
     calls_free(console->calls);
     feeds_destroy(&console->feeds);
     entry_close(console->entry);

@@ -2,14 +2,14 @@
  *
  *   browser --HTTP/1.1, loopback--> http.h --> routes.h --+-- pages.h        static pages
  *                                                         +-- entry.h        local console: login codes and token
- *                                                         +-- company.h      shared console: logins and cookies
+ *                                                         +-- sso_login.h      shared console: logins and cookies
  *                                                         +-- connect.h      shared console: database passwords
  *                                                         +-- info.h         the current user and cluster
  *                                                         +-- documents.h    evidence and reports
  *                                                         '-- calls.h, watches.h --liblapse--> any node
  *
  * The console has no privileges of its own, because the cluster authorizes each call with the user's credentials
- * (person.h). One thread serves HTTP, liblapse delivers responses on its own threads, and the thread that calls
+ * (user_client.h). One thread serves HTTP, liblapse delivers responses on its own threads, and the thread that calls
  * console_run renews logins. */
 #ifndef LAPSE_CLIENT_CONSOLE_CONSOLE_H
 #define LAPSE_CLIENT_CONSOLE_CONSOLE_H
@@ -30,12 +30,13 @@ struct console_credentials {
     enum console_kind kind;
     /* If true, the client connects only to the configured endpoints, as in lapse_client_options. */
     bool fixed_endpoints;
-    /* The file that stores the cluster's membership, as in lapse_client_options. Only person_new reads this member. */
+    /* The file that stores the cluster's membership, as in lapse_client_options. Only user_client_new reads this
+     * member. */
     const char *membership_file;
 };
 
 /* The settings of a shared console, which runs behind an HTTPS proxy and has a login for each user. */
-struct console_company {
+struct console_sso_config {
     const char *url;     /* The public URL, such as "https://console.example.org"; NULL for a local console. */
     const char *login;   /* The address of the cluster's login port. */
     const char *ca_file; /* CA certificates for the login port; NULL for those of the system. */
@@ -48,7 +49,7 @@ struct console_company {
 struct console_options {
     const char *address; /* The listening address, for example "127.0.0.1:7405". Port 0 selects any free port. */
     struct console_credentials credentials; /* The user's credentials, for a local console. */
-    struct console_company company;
+    struct console_sso_config sso;
     const json_t *applications; /* The result of applications_load. */
     uint32_t timeout_ms;        /* The default timeout of calls. */
     const char *directory;      /* A directory for files that only this user may read. */

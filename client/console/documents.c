@@ -31,7 +31,7 @@ struct document {
     struct worker_job job;
     TAILQ_ENTRY(document) entry;
     struct documents *documents;
-    struct exchange *exchange;
+    struct console_exchange *exchange;
     const char *arguments[ARGUMENTS_MAX];
     size_t n_arguments;
     const char *type;
@@ -117,7 +117,7 @@ static void unmap_file(struct slice bytes)
 static void generate_document(struct worker_job *job)
 {
     struct document *document = CONTAINER_OF(job, struct document, job);
-    struct exchange *exchange = document->exchange;
+    struct console_exchange *exchange = document->exchange;
     int exit_code = start_process(document) ? wait_for(document) : -1;
     struct slice out = map_file(document->out), err = map_file(document->err);
     if (out.len > 0 && exit_code >= 0)
@@ -130,7 +130,7 @@ static void generate_document(struct worker_job *job)
         if (json_unpack(reported, "{s:i, s:s}", "code", &code, "message", &message) == 0)
             (void)lapse_fail(&error, (enum lapse_code)code, "%s", message);
         json_decref(reported);
-        person_explain_error(exchange->person, &error);
+        user_client_explain_error(exchange->user, &error);
         exchange_fail(exchange, error.code, error.message);
     }
     unmap_file(out);
@@ -164,7 +164,7 @@ static void add_flag(struct document *document, const char *flag, const char *na
     add_argument(document, value);
 }
 
-static struct document *document_new(struct exchange *exchange, const char *command, const char *subcommand)
+static struct document *document_new(struct console_exchange *exchange, const char *command, const char *subcommand)
 {
     struct document *document = mem_calloc(1, sizeof *document);
     const char *format = exchange_argument(exchange, "format");
@@ -179,10 +179,10 @@ static struct document *document_new(struct exchange *exchange, const char *comm
     exchange->free_work = document_free;
     add_argument(document, "lapse");
     /* Pass all four connection flags, so that no profile or environment variable takes effect. */
-    const char *const flags[][2] = {{"--endpoints", exchange->person->credentials.endpoints},
-                                    {"--cert", exchange->person->credentials.certificate},
-                                    {"--key", exchange->person->credentials.key},
-                                    {"--ca", exchange->person->credentials.ca_file}};
+    const char *const flags[][2] = {{"--endpoints", exchange->user->credentials.endpoints},
+                                    {"--cert", exchange->user->credentials.certificate},
+                                    {"--key", exchange->user->credentials.key},
+                                    {"--ca", exchange->user->credentials.ca_file}};
     for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
         add_argument(document, flags[i][0]);
         add_argument(document, flags[i][1]);
@@ -197,7 +197,7 @@ static struct document *document_new(struct exchange *exchange, const char *comm
 
 static void submit_document(struct document *document)
 {
-    struct exchange *exchange = document->exchange;
+    struct console_exchange *exchange = document->exchange;
     exchange_wait(exchange);
     if (worker_pool_submit(document->documents->pool, &document->job))
         return;
@@ -205,7 +205,7 @@ static void submit_document(struct document *document)
     exchange_resume(exchange);
 }
 
-void documents_serve_evidence(struct exchange *exchange)
+void documents_serve_evidence(struct console_exchange *exchange)
 {
     struct document *document = document_new(exchange, "evidence", NULL);
     if (exchange_argument(exchange, "all-sessions") != NULL)
@@ -215,7 +215,7 @@ void documents_serve_evidence(struct exchange *exchange)
     submit_document(document);
 }
 
-void documents_serve_report(struct exchange *exchange)
+void documents_serve_report(struct console_exchange *exchange)
 {
     struct document *document = document_new(exchange, "report", NULL);
     add_flag(document, "--from", "from");
@@ -223,7 +223,7 @@ void documents_serve_report(struct exchange *exchange)
     submit_document(document);
 }
 
-void documents_serve_campaign(struct exchange *exchange)
+void documents_serve_campaign(struct console_exchange *exchange)
 {
     struct document *document = document_new(exchange, "campaign", "show");
     add_argument(document, "--");
@@ -231,7 +231,7 @@ void documents_serve_campaign(struct exchange *exchange)
     submit_document(document);
 }
 
-void documents_serve_who(struct exchange *exchange)
+void documents_serve_who(struct console_exchange *exchange)
 {
     const char *resource = exchange_argument(exchange, "resource");
     if (resource == NULL) {

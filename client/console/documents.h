@@ -18,9 +18,9 @@ struct documents *documents_new(const char *lapse_path);
 /* Terminates the running processes and waits for them. Their requests fail. Accepts NULL. */
 void documents_free(struct documents *documents);
 
-void documents_serve_evidence(struct exchange *exchange);
-void documents_serve_report(struct exchange *exchange);
-void documents_serve_campaign(struct exchange *exchange);
-void documents_serve_who(struct exchange *exchange);
+void documents_serve_evidence(struct console_exchange *exchange);
+void documents_serve_report(struct console_exchange *exchange);
+void documents_serve_campaign(struct console_exchange *exchange);
+void documents_serve_who(struct console_exchange *exchange);
 
 #endif

@@ -35,7 +35,7 @@ def main(target, sources):
     with open(target, "w") as file:
         file.write('#include "client/console/pages.h"\n\n')
         file.writelines(arrays)
-        file.write("\nconst struct page console_pages[] = {\n")
+        file.write("\nconst struct console_page console_pages[] = {\n")
         file.writelines(rows)
         file.write("    {NULL, NULL, NULL, NULL, 0}};\n")
 

@@ -4,40 +4,40 @@
 #include "base/limits.h"
 #include "proto/api/json_call.h"
 
-const char *exchange_header(const struct exchange *exchange, const char *name)
+const char *exchange_header(const struct console_exchange *exchange, const char *name)
 {
     return MHD_lookup_connection_value(exchange->connection, MHD_HEADER_KIND, name);
 }
 
-const char *exchange_argument(const struct exchange *exchange, const char *name)
+const char *exchange_argument(const struct console_exchange *exchange, const char *name)
 {
     return MHD_lookup_connection_value(exchange->connection, MHD_GET_ARGUMENT_KIND, name);
 }
 
-void exchange_wait(struct exchange *exchange)
+void exchange_wait(struct console_exchange *exchange)
 {
     exchange->waits = true;
     MHD_suspend_connection(exchange->connection);
 }
 
-void exchange_resume(struct exchange *exchange)
+void exchange_resume(struct console_exchange *exchange)
 {
     MHD_resume_connection(exchange->connection);
 }
 
-void exchange_respond_with(struct exchange *exchange, unsigned status, struct MHD_Response *response)
+void exchange_respond_with(struct console_exchange *exchange, unsigned status, struct MHD_Response *response)
 {
     CHECK(exchange->response == NULL && response != NULL);
     exchange->status = status;
     exchange->response = response;
 }
 
-void exchange_add_header(struct exchange *exchange, const char *name, const char *value)
+void exchange_add_header(struct console_exchange *exchange, const char *name, const char *value)
 {
     (void)MHD_add_response_header(exchange->response, name, value);
 }
 
-void exchange_respond(struct exchange *exchange, unsigned status, const char *type, struct slice body)
+void exchange_respond(struct console_exchange *exchange, unsigned status, const char *type, struct slice body)
 {
     /* libmicrohttpd copies the body, although its parameter is not const. */
     exchange_respond_with(
@@ -47,7 +47,7 @@ void exchange_respond(struct exchange *exchange, unsigned status, const char *ty
     exchange_add_header(exchange, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
 }
 
-void exchange_refuse(struct exchange *exchange, unsigned status, enum lapse_code code, const char *message)
+void exchange_refuse(struct console_exchange *exchange, unsigned status, enum lapse_code code, const char *message)
 {
     struct buf text;
     buf_init(&text, LIMIT_JSON_OUT);
@@ -56,7 +56,7 @@ void exchange_refuse(struct exchange *exchange, unsigned status, enum lapse_code
     buf_free(&text);
 }
 
-void exchange_fail(struct exchange *exchange, enum lapse_code code, const char *message)
+void exchange_fail(struct console_exchange *exchange, enum lapse_code code, const char *message)
 {
     exchange_refuse(exchange, json_call_http_status(code), code, message);
 }

@@ -15,11 +15,11 @@
 #define EXCHANGE_HTML "text/html; charset=utf-8"
 
 struct console;
-struct person;
+struct user_client;
 
-struct exchange {
+struct console_exchange {
     struct console *console;
-    struct person *person; /* The authenticated user, with a reference; NULL if there is none. */
+    struct user_client *user; /* The authenticated user, with a reference; NULL if there is none. */
     struct MHD_Connection *connection;
     const char *path;
     bool is_posted;
@@ -36,25 +36,25 @@ struct exchange {
 };
 
 /* These return a request header or a URL parameter, or NULL if it is missing. */
-const char *exchange_header(const struct exchange *exchange, const char *name);
-const char *exchange_argument(const struct exchange *exchange, const char *name);
+const char *exchange_header(const struct console_exchange *exchange, const char *name);
+const char *exchange_argument(const struct console_exchange *exchange, const char *name);
 
 /* Suspends the exchange. Call it before passing the exchange to another thread. */
-void exchange_wait(struct exchange *exchange);
+void exchange_wait(struct console_exchange *exchange);
 /* Resumes the exchange once its response is set. Any thread may call it, and must not use the exchange afterwards. */
-void exchange_resume(struct exchange *exchange);
+void exchange_resume(struct console_exchange *exchange);
 
 /* --- Responses: set exactly one, from any thread ------------------------------------------------------------------ */
 
 /* Responds with a copy of `body`. `type` is EXCHANGE_JSON or EXCHANGE_HTML. */
-void exchange_respond(struct exchange *exchange, unsigned status, const char *type, struct slice body);
+void exchange_respond(struct console_exchange *exchange, unsigned status, const char *type, struct slice body);
 /* Responds with an error in the API's format, and the matching HTTP status (proto/api/json_call.h). */
-void exchange_fail(struct exchange *exchange, enum lapse_code code, const char *message);
+void exchange_fail(struct console_exchange *exchange, enum lapse_code code, const char *message);
 /* Like exchange_fail, with an explicit HTTP status. */
-void exchange_refuse(struct exchange *exchange, unsigned status, enum lapse_code code, const char *message);
+void exchange_refuse(struct console_exchange *exchange, unsigned status, enum lapse_code code, const char *message);
 /* Responds with a stream or a page, and takes ownership of `response`. */
-void exchange_respond_with(struct exchange *exchange, unsigned status, struct MHD_Response *response);
+void exchange_respond_with(struct console_exchange *exchange, unsigned status, struct MHD_Response *response);
 /* Adds a header to the response. It is omitted if the value is invalid in a header. */
-void exchange_add_header(struct exchange *exchange, const char *name, const char *value);
+void exchange_add_header(struct console_exchange *exchange, const char *name, const char *value);
 
 #endif

@@ -22,9 +22,9 @@ struct reader {
     TAILQ_ENTRY(reader) entry;
     struct feed *feed;
     struct MHD_Connection *connection;
-    struct blob *greeting; /* The data that this reader receives before any event; NULL once it has been sent. */
+    struct blob *preamble; /* The data that this reader receives before any event; NULL once it has been sent. */
     uint64_t next;         /* Number of the next event to send. */
-    size_t offset;         /* Byte offset in the next event, or in the greeting. */
+    size_t offset;         /* Byte offset in the next event, or in the preamble. */
     struct feed_position seen;
     bool waits; /* The connection is suspended. */
 };
@@ -37,7 +37,7 @@ struct feed {
 
     pthread_mutex_t lock; /* Protects the remaining members. */
     /* The HTTP request that created the feed, while it waits for the first event; NULL afterwards. */
-    struct exchange *first_exchange;
+    struct console_exchange *first_exchange;
     TAILQ_HEAD(, reader) readers;
     /* Number of readers. It includes the request that created the feed, while that request waits or receives an
      * error. */
@@ -83,7 +83,8 @@ void feeds_keep_alive(struct feeds *feeds)
     CHECK(pthread_mutex_unlock(&feeds->lock) == 0);
 }
 
-struct feed *feed_new(struct feeds *feeds, const struct feed_source *source, void *arg, struct exchange *exchange)
+struct feed *feed_new(struct feeds *feeds, const struct feed_source *source, void *arg,
+                      struct console_exchange *exchange)
 {
     struct feed *feed = mem_calloc(1, sizeof *feed);
     feed->feeds = feeds;
@@ -138,11 +139,11 @@ static uint64_t slowest_position(const struct feed *feed)
 /* Enforces the size limit. It drops events down to half the limit, so that the remaining ones are rarely moved. */
 static void drop_old(struct feed *feed)
 {
-    if (feed->bytes <= LIMIT_CONSOLE_KEPT_BYTES)
+    if (feed->bytes <= LIMIT_CONSOLE_RETAINED_BYTES)
         return;
     uint64_t end = feed->bytes > LIMIT_CONSOLE_UNREAD_BYTES ? UINT64_MAX : slowest_position(feed);
     size_t drop = 0;
-    for (; drop < feed->n && feed->first + drop < end && feed->bytes > LIMIT_CONSOLE_KEPT_BYTES / 2; drop++) {
+    for (; drop < feed->n && feed->first + drop < end && feed->bytes > LIMIT_CONSOLE_RETAINED_BYTES / 2; drop++) {
         struct event *event = &feed->events[drop];
         if (event->position.epoch == feed->from.epoch && event->position.revision > feed->from.revision)
             feed->from.revision = event->position.revision;
@@ -186,8 +187,8 @@ bool feed_reaches(struct feed *feed, struct feed_position position)
 static const struct blob *text_of(const struct reader *reader)
 {
     const struct feed *feed = reader->feed;
-    if (reader->greeting != NULL)
-        return reader->greeting;
+    if (reader->preamble != NULL)
+        return reader->preamble;
     return reader->next < feed->first + feed->n ? feed->events[reader->next - feed->first].text : NULL;
 }
 
@@ -199,7 +200,7 @@ static size_t copy_pending(struct reader *reader, char *out, size_t max)
     size_t taken = 0;
     while (taken < max && (text = text_of(reader)) != NULL) {
         struct feed_position position =
-            reader->greeting != NULL ? nowhere : feed->events[reader->next - feed->first].position;
+            reader->preamble != NULL ? nowhere : feed->events[reader->next - feed->first].position;
         /* Skip the events that the reader's tab had already received before it joined this feed. */
         bool seen =
             position.epoch != 0 && position.epoch == reader->seen.epoch && position.revision <= reader->seen.revision;
@@ -210,9 +211,9 @@ static size_t copy_pending(struct reader *reader, char *out, size_t max)
         reader->offset += fits;
         if (fits == left) {
             reader->offset = 0;
-            reader->next += reader->greeting == NULL;
-            blob_unref(reader->greeting);
-            reader->greeting = NULL;
+            reader->next += reader->preamble == NULL;
+            blob_unref(reader->preamble);
+            reader->preamble = NULL;
         }
     }
     return taken;
@@ -263,13 +264,13 @@ static void on_response_freed(void *arg)
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
     TAILQ_REMOVE(&feed->readers, reader, entry);
     CHECK(pthread_mutex_unlock(&feed->lock) == 0);
-    blob_unref(reader->greeting);
+    blob_unref(reader->preamble);
     free(reader);
     drop_reader(feed);
 }
 
 /* Adds a reader, and responds with its event stream. Call it with the feed's lock held. */
-static void attach_reader(struct feed *feed, const struct reader *reader, struct exchange *exchange)
+static void attach_reader(struct feed *feed, const struct reader *reader, struct console_exchange *exchange)
 {
     struct reader *added = mem_alloc(sizeof *added);
     *added = *reader;
@@ -283,10 +284,11 @@ static void attach_reader(struct feed *feed, const struct reader *reader, struct
     exchange_add_header(exchange, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
 }
 
-void feed_respond(struct feed *feed, struct feed_position position, struct slice greeting, struct exchange *exchange)
+void feed_respond(struct feed *feed, struct feed_position position, struct slice preamble,
+                  struct console_exchange *exchange)
 {
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
-    const struct reader reader = {.greeting = greeting.len == 0 ? NULL : blob_new(greeting),
+    const struct reader reader = {.preamble = preamble.len == 0 ? NULL : blob_new(preamble),
                                   .next = feed->from_number > feed->first ? feed->from_number : feed->first,
                                   .seen = position};
     feed->n_readers++;
@@ -305,9 +307,9 @@ struct feed_position feed_newest(struct feed *feed)
 /* --- Adding events ------------------------------------------------------------------------------------------------ */
 
 /* Removes and returns the exchange that waits for the first event. Call it with the feed's lock held. */
-static struct exchange *take_first(struct feed *feed)
+static struct console_exchange *take_first(struct feed *feed)
 {
-    struct exchange *first = feed->first_exchange;
+    struct console_exchange *first = feed->first_exchange;
     feed->first_exchange = NULL;
     return first;
 }
@@ -315,7 +317,7 @@ static struct exchange *take_first(struct feed *feed)
 void feed_add(struct feed *feed, struct slice text, struct feed_position position)
 {
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
-    struct exchange *first = take_first(feed);
+    struct console_exchange *first = take_first(feed);
     ARRAY_GROW(feed->events, feed->n, feed->capacity);
     feed->events[feed->n++] = (struct event){blob_new(text), position};
     feed->bytes += text.len;
@@ -361,7 +363,7 @@ void feed_end(struct feed *feed, const struct lapse_error *cause)
     buf_init(&last, LIMIT_JSON_OUT);
     CHECK(lapse_is_ok(json_stream_end(cause->code, cause->code == LAPSE_OK ? "" : cause->message, &last)));
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
-    struct exchange *refused = cause->code == LAPSE_OK ? NULL : take_first(feed);
+    struct console_exchange *refused = cause->code == LAPSE_OK ? NULL : take_first(feed);
     CHECK(pthread_mutex_unlock(&feed->lock) == 0);
     feed_add(feed, buf_slice(&last), nowhere);
     buf_free(&last);

@@ -46,7 +46,8 @@ void feeds_keep_alive(struct feeds *feeds);
 
 /* Creates a feed (an event stream that browser tabs share) for a new source. `exchange` is its first reader and
  * receives all events. The response starts with the first event, or is the source's error. */
-struct feed *feed_new(struct feeds *feeds, const struct feed_source *source, void *arg, struct exchange *exchange);
+struct feed *feed_new(struct feeds *feeds, const struct feed_source *source, void *arg,
+                      struct console_exchange *exchange);
 /* Declares that all events after `position` will be added from now on. */
 void feed_begin(struct feed *feed, struct feed_position position);
 /* Declares a gap in the events, which lasts until feed_begin. */
@@ -64,7 +65,7 @@ bool feed_add_message(struct feed *feed, struct json_stream *stream, struct slic
  *   data: {"connected": false, "message": "..."}
  */
 void feed_add_status(struct feed *feed, bool connected, const char *message);
-/* Finishes the feed. It is the source's last call, even if the source failed to start. `why->code` is LAPSE_OK if the
+/* Finishes the feed. It is the source's last call, even if the source failed to start. `cause->code` is LAPSE_OK if the
  * stream is complete. */
 void feed_end(struct feed *feed, const struct lapse_error *cause);
 
@@ -73,7 +74,8 @@ void feed_end(struct feed *feed, const struct lapse_error *cause);
 bool feed_reaches(struct feed *feed, struct feed_position position);
 /* Returns the latest position that was added. */
 struct feed_position feed_newest(struct feed *feed);
-/* Adds a reader, which receives `greeting` and then the events after `position`. */
-void feed_respond(struct feed *feed, struct feed_position position, struct slice greeting, struct exchange *exchange);
+/* Adds a reader, which receives `preamble` and then the events after `position`. */
+void feed_respond(struct feed *feed, struct feed_position position, struct slice preamble,
+                  struct console_exchange *exchange);
 
 #endif

@@ -40,14 +40,14 @@ static void create_policy(char policy[POLICY_SIZE])
                    base64);
 }
 
-static enum MHD_Result queue_response(const struct console_http *http, struct exchange *exchange)
+static enum MHD_Result queue_response(const struct console_http *http, struct console_exchange *exchange)
 {
     exchange_add_header(exchange, "Content-Security-Policy", http->policy);
     exchange_add_header(exchange, "X-Content-Type-Options", "nosniff");
     exchange_add_header(exchange, "Referrer-Policy", "no-referrer");
     exchange_add_header(exchange, "Cross-Origin-Opener-Policy", "same-origin");
     exchange_add_header(exchange, "Cross-Origin-Resource-Policy", "same-origin");
-    if (exchange->status == MHD_HTTP_UNAUTHORIZED && http->console->company != NULL)
+    if (exchange->status == MHD_HTTP_UNAUTHORIZED && http->console->sso != NULL)
         exchange_add_header(exchange, MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Login");
     enum MHD_Result queued = MHD_queue_response(exchange->connection, exchange->status, exchange->response);
     MHD_destroy_response(exchange->response);
@@ -61,7 +61,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
                                   const char *version, const char *upload, size_t *upload_size, void **state)
 {
     struct console_http *http = arg;
-    struct exchange *exchange = *state;
+    struct console_exchange *exchange = *state;
     (void)version;
     if (exchange == NULL) {
         connection_limiter_record_activity(&http->server.limiter, http1_limited_connection(connection));
@@ -94,7 +94,7 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
                          enum MHD_RequestTerminationCode code)
 {
     struct console_http *http = arg;
-    struct exchange *exchange = *state;
+    struct console_exchange *exchange = *state;
     (void)code;
     connection_limiter_record_activity(&http->server.limiter, http1_limited_connection(connection));
     if (exchange == NULL)
@@ -103,7 +103,7 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
         MHD_destroy_response(exchange->response);
     if (exchange->free_work != NULL)
         exchange->free_work(exchange->work);
-    person_unref(exchange->person);
+    user_client_unref(exchange->user);
     buf_wipe(&exchange->body); /* Erase the request body, because it may contain a login code or a token. */
     free(exchange);
 }

@@ -8,15 +8,15 @@
 #include "base/limits.h"
 #include "client/console/browser_address.h"
 #include "client/console/internal.h"
-#include "client/console/person.h"
+#include "client/console/user_client.h"
 #include "proto/api/json_call.h"
 
 /* Timeout of each call, so that a page does not wait long for an unavailable cluster. */
 #define TIMEOUT_MS 3000
 
 struct info {
-    struct exchange *exchange;
-    const struct person *person;
+    struct console_exchange *exchange;
+    const struct user_client *user;
     json_t *json;
 };
 
@@ -43,7 +43,7 @@ static void set_problem(struct info *info, struct lapse_error error)
 {
     struct buf text;
     buf_init(&text, LIMIT_JSON_OUT);
-    person_explain_error(info->person, &error);
+    user_client_explain_error(info->user, &error);
     CHECK(lapse_is_ok(json_call_status(error.code, error.message, &text)));
     set_member(info, "problem", json_loadb((const char *)text.data, text.len, 0, NULL));
     buf_free(&text);
@@ -51,7 +51,7 @@ static void set_problem(struct info *info, struct lapse_error error)
 
 static void send_info(struct info *info, const struct lapse_error *error)
 {
-    struct exchange *exchange = info->exchange;
+    struct console_exchange *exchange = info->exchange;
     if (error->code != LAPSE_OK)
         set_problem(info, *error);
     char *text = json_dumps(info->json, JSON_COMPACT);
@@ -84,7 +84,7 @@ static void on_found(void *arg, const struct lapse_found *me, const struct lapse
         set_text(info, "name", me->name);
         set_member(info, "roles", roles);
         if (lapse_is_ok(
-                lapse_cluster_status_async(info->person->client, NULL, TIMEOUT_MS, on_status, info, NULL, &error)))
+                lapse_cluster_status_async(info->user->client, NULL, TIMEOUT_MS, on_status, info, NULL, &error)))
             return;
     }
     send_info(info, &error);
@@ -92,12 +92,12 @@ static void on_found(void *arg, const struct lapse_found *me, const struct lapse
 
 /* --- Local data --------------------------------------------------------------------------------------------------- */
 
-void info_serve(struct exchange *exchange)
+void info_serve(struct console_exchange *exchange)
 {
-    const struct console_credentials *credentials = &exchange->person->credentials;
+    const struct console_credentials *credentials = &exchange->user->credentials;
     struct lapse_error error;
     struct info *info = mem_calloc(1, sizeof *info);
-    *info = (struct info){exchange, exchange->person, json_object()};
+    *info = (struct info){exchange, exchange->user, json_object()};
     exchange->work = info;
     exchange->free_work = info_free;
     set_text(info, "version", lapse_version());
@@ -112,12 +112,12 @@ void info_serve(struct exchange *exchange)
     else
         set_member(info, "network", json_null());
     int64_t login_ends_s;
-    struct validity validity = person_validity(info->person, &login_ends_s);
+    struct validity validity = user_client_validity(info->user, &login_ends_s);
     if (validity.until_s != 0)
         set_member(info, "certificate_expires_ms", json_integer(validity.until_s * 1000));
     if (login_ends_s != 0)
         set_member(info, "login_ends_ms", json_integer(login_ends_s * 1000));
     exchange_wait(exchange);
-    if (!lapse_is_ok(lapse_find_async(info->person->client, NULL, TIMEOUT_MS, on_found, info, NULL, &error)))
+    if (!lapse_is_ok(lapse_find_async(info->user->client, NULL, TIMEOUT_MS, on_found, info, NULL, &error)))
         send_info(info, &error);
 }

@@ -5,6 +5,6 @@
 #include "client/console/exchange.h"
 
 /* Serves the request. If the cluster does not respond, the result has only local data and the member "problem". */
-void info_serve(struct exchange *exchange);
+void info_serve(struct console_exchange *exchange);
 
 #endif

@@ -3,11 +3,11 @@
 #define LAPSE_CLIENT_CONSOLE_INTERNAL_H
 
 #include "client/console/calls.h"
-#include "client/console/company.h"
+#include "client/console/sso_login.h"
 #include "client/console/documents.h"
 #include "client/console/entry.h"
 #include "client/console/http.h"
-#include "client/console/person.h"
+#include "client/console/user_client.h"
 
 #define CONSOLE_HOST_SIZE 256
 
@@ -22,9 +22,9 @@ struct console {
     /* The next members are for a local console. */
     struct entry *entry;
     char link[ENTRY_LINK_SIZE]; /* The first login link. */
-    struct person *person;
+    struct user_client *user;
     /* The logins of a shared console; otherwise NULL. */
-    struct company *company;
+    struct sso *sso;
 
     pthread_mutex_t gate; /* Held while a request is routed, and while sessions change. */
     bool closed;          /* New requests are rejected. */

@@ -20,7 +20,7 @@
 #define LIMIT_CONSOLE_UNREAD_BYTES (64u * 1024 * 1024)
 /* Maximum size of the recent events that the console keeps for browser tabs that connect later: several minutes of
  * events in a busy cluster. */
-#define LIMIT_CONSOLE_KEPT_BYTES (1024u * 1024)
+#define LIMIT_CONSOLE_RETAINED_BYTES (1024u * 1024)
 /* Maximum number of web applications that the console lists. */
 #define LIMIT_CONSOLE_APPLICATIONS 256u
 

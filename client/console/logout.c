@@ -18,8 +18,9 @@
 #define RETRY_MS 5000
 
 struct logout {
-    struct session *session; /* Valid until the callback returns, because person_end waits for callbacks. */
-    struct exchange *exchange;
+    /* Valid until the callback returns, because user_client_end waits for callbacks. */
+    struct console_session *session;
+    struct console_exchange *exchange;
     bool is_retry;
 };
 
@@ -68,17 +69,17 @@ static void on_logged_out(void *arg, const struct lapse_change *done, const stru
 
 static lapse_result send_logout(struct logout *logout, struct lapse_error *error)
 {
-    const struct session *session = logout->session;
+    const struct console_session *session = logout->session;
     char name[LOGIN_NAME_SIZE + 1] = ""; /* login_name writes no NUL. */
     uint8_t key[LOGIN_KEY_BYTES];
-    if (!person_key_sha256(session->person, key))
+    if (!user_client_key_sha256(session->user, key))
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read the login's certificate");
     (void)login_name(slice_str(session->subject), slice_of(key, sizeof key), name);
     const struct lapse_log_out_args args = {.login = name, .reason = "console logout", .wait = LAPSE_WAIT_ENFORCED};
-    return lapse_log_out_async(session->person->client, &args, TIMEOUT_MS, on_logged_out, logout, NULL, error);
+    return lapse_log_out_async(session->user->client, &args, TIMEOUT_MS, on_logged_out, logout, NULL, error);
 }
 
-void logout_start(struct session *session, struct exchange *exchange)
+void logout_start(struct console_session *session, struct console_exchange *exchange)
 {
     struct lapse_error error;
     struct logout *logout = mem_calloc(1, sizeof *logout);
@@ -91,7 +92,7 @@ void logout_start(struct session *session, struct exchange *exchange)
         on_logged_out(logout, NULL, &error);
 }
 
-bool logout_is_due(const struct session *session)
+bool logout_is_due(const struct console_session *session)
 {
     return atomic_load(&session->logout) == LOGOUT_DUE && clock_boot_ms() - session->logout_ms >= RETRY_MS;
 }

@@ -13,12 +13,12 @@
 
 enum logout_state { LOGOUT_NONE, LOGOUT_RUNNING, LOGOUT_DUE, LOGOUT_DONE };
 
-struct session;
+struct console_session;
 
 /* Starts an attempt. `exchange` (may be NULL) is suspended until the attempt has finished. Its response is {} if the
  * termination of all sessions is confirmed, and otherwise has the member "warning". Call it with `gate` held. */
-void logout_start(struct session *session, struct exchange *exchange);
+void logout_start(struct console_session *session, struct console_exchange *exchange);
 /* Returns whether an attempt has failed and should be retried now. Call it with `gate` held. */
-bool logout_is_due(const struct session *session);
+bool logout_is_due(const struct console_session *session);
 
 #endif

@@ -24,12 +24,12 @@ static lapse_result find_directory(char directory[PROFILE_PATH_SIZE], struct lap
     return result;
 }
 
-static lapse_result check_company(const struct console_options *options, struct lapse_error *error)
+static lapse_result check_sso_config(const struct console_options *options, struct lapse_error *error)
 {
     static const char scheme[] = "https://";
-    const char *url = options->company.url, *host = url == NULL ? "" : url + strlen(scheme);
-    if (url == NULL && (options->company.login != NULL || options->company.ca_file != NULL ||
-                        options->company.issuer != NULL || options->company.proxies != NULL))
+    const char *url = options->sso.url, *host = url == NULL ? "" : url + strlen(scheme);
+    if (url == NULL && (options->sso.login != NULL || options->sso.ca_file != NULL || options->sso.issuer != NULL ||
+                        options->sso.proxies != NULL))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "--login, --trust, --issuer and --proxies require --public URL");
     if (url == NULL)
@@ -39,10 +39,10 @@ static lapse_result check_company(const struct console_options *options, struct 
                           "invalid --public URL %.100s: expected the HTTPS address that browsers use, without a path, "
                           "such as https://console.example.org",
                           url);
-    if (options->company.login == NULL)
+    if (options->sso.login == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "--public needs --login ADDRESS, the address of the cluster's login port");
-    return browser_address_validate_proxies(options->company.proxies, error);
+    return browser_address_validate_proxies(options->sso.proxies, error);
 }
 
 static int cmd_console(struct cli *cli)
@@ -65,17 +65,17 @@ static int cmd_console(struct cli *cli)
                         .membership_file =
                             cli_given(cli, "endpoints") && cli_given(cli, "ca") ? cli_membership_file(cli) : NULL,
                         .kind = (cli->logged_in ? CONSOLE_LOGIN : CONSOLE_CERTIFICATE)},
-        .company = {.url = cli_text(cli, "public"),
-                    .login = cli_text(cli, "login"),
-                    .ca_file = cli_text(cli, "trust"),
-                    .issuer = cli_text(cli, "issuer"),
-                    .proxies = proxies != NULL && strcmp(proxies, "none") == 0 ? NULL : proxies},
+        .sso = {.url = cli_text(cli, "public"),
+                .login = cli_text(cli, "login"),
+                .ca_file = cli_text(cli, "trust"),
+                .issuer = cli_text(cli, "issuer"),
+                .proxies = proxies != NULL && strcmp(proxies, "none") == 0 ? NULL : proxies},
         .applications = applications,
         .timeout_ms = (uint32_t)cli_number(cli, "timeout"),
         .directory = directory,
         .lapse_path = lapse_path,
         .no_browser = cli_given(cli, "no-browser")};
-    lapse_result result = check_company(&options, &error);
+    lapse_result result = check_sso_config(&options, &error);
     if (lapse_is_ok(result))
         result = find_directory(directory, &error);
     if (lapse_is_ok(result))

@@ -13,9 +13,9 @@ static const struct schema_field *request_id_of(const struct schema_message *mes
     return NULL;
 }
 
-const struct method *methods_find(struct methods *methods, const char *path)
+const struct console_method *methods_find(struct methods *methods, const char *path)
 {
-    struct method *method;
+    struct console_method *method;
     STAILQ_FOREACH (method, methods, entry)
         if (strcmp(method->call.path, path) == 0)
             return method;
@@ -44,7 +44,7 @@ const struct method *methods_find(struct methods *methods, const char *path)
 
 void methods_free(struct methods *methods)
 {
-    struct method *method;
+    struct console_method *method;
     while ((method = STAILQ_FIRST(methods)) != NULL) {
         STAILQ_REMOVE_HEAD(methods, entry);
         free(method);
@@ -90,7 +90,7 @@ static const char *ensure_request_id(const struct schema_message *message, json_
     return json_string_value(json_object_get(holder, "request_id"));
 }
 
-lapse_result method_read(const struct method *method, struct slice text, struct buf *message, json_t **json,
+lapse_result method_read(const struct console_method *method, struct slice text, struct buf *message, json_t **json,
                          const char **request_id, struct lapse_error *error)
 {
     json_error_t cause;

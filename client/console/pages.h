@@ -4,13 +4,13 @@
 
 #include <stddef.h>
 
-struct page {
+struct console_page {
     const char *path; /* The URL path, for example "/app.js". NULL terminates the table. */
     const char *type, *etag;
     const unsigned char *bytes;
     size_t len;
 };
 
-extern const struct page console_pages[];
+extern const struct console_page console_pages[];
 
 #endif

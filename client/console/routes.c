@@ -14,7 +14,7 @@
 
 /* --- Pages -------------------------------------------------------------------------------------------------------- */
 
-static void serve_page(struct exchange *exchange, const struct page *page)
+static void serve_page(struct console_exchange *exchange, const struct console_page *page)
 {
     const char *known = exchange_header(exchange, MHD_HTTP_HEADER_IF_NONE_MATCH);
     bool same = known != NULL && strstr(known, page->etag) != NULL;
@@ -26,9 +26,9 @@ static void serve_page(struct exchange *exchange, const struct page *page)
     exchange_add_header(exchange, MHD_HTTP_HEADER_CACHE_CONTROL, "no-cache");
 }
 
-static const struct page *find_page(const char *path)
+static const struct console_page *find_page(const char *path)
 {
-    for (const struct page *page = console_pages; page->path != NULL; page++)
+    for (const struct console_page *page = console_pages; page->path != NULL; page++)
         if (strcmp(page->path, path) == 0)
             return page;
     return NULL;
@@ -40,7 +40,7 @@ static const struct page *find_page(const char *path)
 static bool is_own_host(const struct console *console, const char *host)
 {
     const struct local_http_caller caller = {.host = host};
-    if (host == NULL || console->company != NULL)
+    if (host == NULL || console->sso != NULL)
         return host != NULL && strcasecmp(host, console->host) == 0;
     return lapse_is_ok(local_http_check(&caller, "", NULL));
 }
@@ -49,14 +49,14 @@ static bool is_own_host(const struct console *console, const char *host)
  * user. */
 static bool is_own_page(const struct console *console, const char *origin, const char *host)
 {
-    const char *scheme = console->company != NULL ? "https://" : "http://";
+    const char *scheme = console->sso != NULL ? "https://" : "http://";
     size_t len = strlen(scheme);
     return origin == NULL || (strncmp(origin, scheme, len) == 0 && strcasecmp(origin + len, host) == 0);
 }
 
 /* Returns PERMISSION_DENIED if the request has another host name, or comes from another site and is not for a static
  * page. */
-static lapse_result check_page(const struct exchange *exchange, bool for_page, struct lapse_error *error)
+static lapse_result check_page(const struct console_exchange *exchange, bool for_page, struct lapse_error *error)
 {
     const struct console *console = exchange->console;
     const char *host = exchange_header(exchange, MHD_HTTP_HEADER_HOST);
@@ -76,7 +76,7 @@ static lapse_result check_page(const struct exchange *exchange, bool for_page, s
 }
 
 /* Accepts "Lapse-Token: TOKEN" and "Authorization: Bearer TOKEN". */
-static bool has_token(const struct exchange *exchange)
+static bool has_token(const struct console_exchange *exchange)
 {
     static const char scheme[] = "Bearer ";
     const size_t len = sizeof scheme - 1;
@@ -87,26 +87,26 @@ static bool has_token(const struct exchange *exchange)
     return entry_has_token(exchange->console->entry, token);
 }
 
-static struct person *find_person(const struct exchange *exchange)
+static struct user_client *find_user(const struct console_exchange *exchange)
 {
     const struct console *console = exchange->console;
-    if (console->company != NULL)
-        return company_find(console->company, exchange);
-    return has_token(exchange) ? console->person : NULL;
+    if (console->sso != NULL)
+        return sso_find(console->sso, exchange);
+    return has_token(exchange) ? console->user : NULL;
 }
 
 /* --- Login and logout --------------------------------------------------------------------------------------------- */
 
-static void serve_login(struct exchange *exchange)
+static void serve_login(struct console_exchange *exchange)
 {
-    if (exchange->console->company != NULL)
-        company_serve_login(exchange->console->company, exchange);
+    if (exchange->console->sso != NULL)
+        sso_serve_login(exchange->console->sso, exchange);
     else
         exchange_fail(exchange, LAPSE_UNIMPLEMENTED,
                       "run `lapse console`: it opens the browser with a link that logs you in");
 }
 
-static void serve_code(struct exchange *exchange, const char *code)
+static void serve_code(struct console_exchange *exchange, const char *code)
 {
     char text[ENTRY_SECRET_SIZE + 16];
     struct lapse_error error;
@@ -119,21 +119,21 @@ static void serve_code(struct exchange *exchange, const char *code)
     exchange_respond(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
 }
 
-static void serve_session(struct exchange *exchange)
+static void serve_session(struct console_exchange *exchange)
 {
     json_t *body = json_loadb((const char *)exchange->body.data, exchange->body.len, 0, NULL);
-    if (exchange->console->company != NULL)
-        company_serve_session(exchange->console->company, exchange, json_string_value(json_object_get(body, "code")),
-                              json_string_value(json_object_get(body, "state")));
+    if (exchange->console->sso != NULL)
+        sso_serve_session(exchange->console->sso, exchange, json_string_value(json_object_get(body, "code")),
+                          json_string_value(json_object_get(body, "state")));
     else
         serve_code(exchange, json_string_value(json_object_get(body, "login")));
     json_decref(body);
 }
 
-static void serve_logout(struct exchange *exchange)
+static void serve_logout(struct console_exchange *exchange)
 {
-    if (exchange->console->company != NULL)
-        company_serve_logout(exchange->console->company, exchange);
+    if (exchange->console->sso != NULL)
+        sso_serve_logout(exchange->console->sso, exchange);
     else
         exchange_fail(exchange, LAPSE_UNIMPLEMENTED,
                       "this console has no logout; stop `lapse console`, or run `lapse logout`");
@@ -144,7 +144,7 @@ static void serve_logout(struct exchange *exchange)
 static const struct route {
     const char *method; /* NULL matches any method. */
     const char *path;   /* The URL path, which is matched as a prefix if it ends with a slash or a dot. */
-    void (*serve)(struct exchange *exchange);
+    void (*serve)(struct console_exchange *exchange);
     bool is_open; /* The route requires no login. */
 } routes[] = {
     {MHD_HTTP_METHOD_POST, "/console/login", serve_login, true},
@@ -170,18 +170,18 @@ static const struct route *find_route(const char *path)
     return NULL;
 }
 
-static void serve_route(struct exchange *exchange, const struct route *route, const char *method)
+static void serve_route(struct console_exchange *exchange, const struct route *route, const char *method)
 {
-    struct person *person = route->is_open ? NULL : find_person(exchange);
-    exchange->person = person == NULL ? NULL : person_ref(person);
-    if (person == NULL && !route->is_open) {
-        bool company = exchange->console->company != NULL;
+    struct user_client *user = route->is_open ? NULL : find_user(exchange);
+    exchange->user = user == NULL ? NULL : user_client_ref(user);
+    if (user == NULL && !route->is_open) {
+        bool sso = exchange->console->sso != NULL;
         exchange_fail(
             exchange, LAPSE_UNAUTHENTICATED,
-            company ? "log in first"
-                    : "the Lapse-Token header is missing or belongs to an earlier console; run `lapse console` again");
-        if (company)
-            company_set_initial_cookie(exchange);
+            sso ? "log in first"
+                : "the Lapse-Token header is missing or belongs to an earlier console; run `lapse console` again");
+        if (sso)
+            sso_set_initial_cookie(exchange);
         else
             exchange_add_header(exchange, MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Bearer");
     } else if (route->method != NULL && strcmp(method, route->method) != 0)
@@ -198,9 +198,9 @@ static void serve_route(struct exchange *exchange, const struct route *route, co
         route->serve(exchange);
 }
 
-static void route_request(struct exchange *exchange, const char *method)
+static void route_request(struct console_exchange *exchange, const char *method)
 {
-    const struct page *page = find_page(exchange->path);
+    const struct console_page *page = find_page(exchange->path);
     const struct route *route = find_route(exchange->path);
     bool reads = strcmp(method, MHD_HTTP_METHOD_GET) == 0 || strcmp(method, MHD_HTTP_METHOD_HEAD) == 0;
     struct lapse_error error;
@@ -214,7 +214,7 @@ static void route_request(struct exchange *exchange, const char *method)
         exchange_fail(exchange, LAPSE_NOT_FOUND, "page not found; the console starts at /");
 }
 
-void routes_serve(struct exchange *exchange, const char *method)
+void routes_serve(struct console_exchange *exchange, const char *method)
 {
     struct console *console = exchange->console;
     CHECK(pthread_mutex_lock(&console->gate) == 0);

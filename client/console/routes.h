@@ -11,6 +11,6 @@
 #include "client/console/exchange.h"
 
 /* Serves a complete request. */
-void routes_serve(struct exchange *exchange, const char *method);
+void routes_serve(struct console_exchange *exchange, const char *method);
 
 #endif

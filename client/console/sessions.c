@@ -23,12 +23,12 @@
  * tabs succeed. */
 #define REPLACED_S 60
 
-void sessions_lock(struct sessions *sessions)
+void sessions_lock(struct console_sessions *sessions)
 {
     CHECK(pthread_mutex_lock(sessions->gate) == 0);
 }
 
-void sessions_unlock(struct sessions *sessions)
+void sessions_unlock(struct console_sessions *sessions)
 {
     CHECK(pthread_mutex_unlock(sessions->gate) == 0);
 }
@@ -64,9 +64,9 @@ static void remove_sessions(const char *path)
 /* --- One session -------------------------------------------------------------------------------------------------- */
 
 /* The directory's name must not reveal the cookie. */
-struct session *session_new(struct sessions *sessions, const char *id)
+struct console_session *session_new(struct console_sessions *sessions, const char *id)
 {
-    struct session *session = mem_calloc(1, sizeof *session);
+    struct console_session *session = mem_calloc(1, sizeof *session);
     char name[ENTRY_SECRET_SIZE];
     entry_generate_secret(name);
     (void)snprintf(session->id, sizeof session->id, "%s", id);
@@ -79,14 +79,14 @@ struct session *session_new(struct sessions *sessions, const char *id)
 }
 
 /* Cancels the user's calls, and removes the session's files. Call it without holding `gate`. */
-static void session_free(struct session *session)
+static void session_free(struct console_session *session)
 {
-    struct sessions *sessions = session->sessions;
-    person_end(session->person); /* This also cancels a running attempt to log out. */
+    struct console_sessions *sessions = session->sessions;
+    user_client_end(session->user); /* This also cancels a running attempt to log out. */
     if (atomic_load(&session->logout) == LOGOUT_DUE)
         log_warn("a logout is no longer retried: the database passwords of the login may be valid until it expires",
                  LOG_STR("subject", session->subject));
-    person_unref(session->person);
+    user_client_unref(session->user);
     login_close(session->attempt);
     remove_files(session->directory);
     OPENSSL_cleanse(session, sizeof *session);
@@ -94,7 +94,7 @@ static void session_free(struct session *session)
     atomic_fetch_sub(&sessions->n, 1);
 }
 
-const char *session_cookie(const struct exchange *exchange)
+const char *session_cookie(const struct console_exchange *exchange)
 {
     const char *id = MHD_lookup_connection_value(exchange->connection, MHD_COOKIE_KIND, SESSION_COOKIE);
     bool is_well_formed =
@@ -102,26 +102,27 @@ const char *session_cookie(const struct exchange *exchange)
     return is_well_formed ? id : NULL;
 }
 
-bool session_has_id(const struct session *session, const char *id)
+bool session_has_id(const struct console_session *session, const char *id)
 {
     return !session->over && CRYPTO_memcmp(session->id, id, ENTRY_SECRET_SIZE - 1) == 0;
 }
 
-struct session *session_find(struct sessions *sessions, const struct exchange *exchange)
+struct console_session *session_find(struct console_sessions *sessions, const struct console_exchange *exchange)
 {
     const char *id = session_cookie(exchange);
-    struct session *session;
+    struct console_session *session;
     if (id != NULL)
         TAILQ_FOREACH (session, &sessions->all, entry)
-            if (session->person != NULL && session_has_id(session, id))
+            if (session->user != NULL && session_has_id(session, id))
                 return session;
     return NULL;
 }
 
-struct session *session_find_attempt(struct sessions *sessions, const struct exchange *exchange, const char *state)
+struct console_session *session_find_attempt(struct console_sessions *sessions, const struct console_exchange *exchange,
+                                             const char *state)
 {
     const char *id = session_cookie(exchange);
-    struct session *session;
+    struct console_session *session;
     if (id != NULL)
         TAILQ_FOREACH (session, &sessions->all, entry)
             if (session->attempt != NULL && !session->busy && session_has_id(session, id) &&
@@ -132,7 +133,7 @@ struct session *session_find_attempt(struct sessions *sessions, const struct exc
 
 /* Replaces the browser's earlier session. It is terminated immediately if it belongs to another user. A login that may
  * have a password is terminated at the cluster, because the browser can no longer log out of it. */
-static void replace_session(struct session *before, const struct session *now)
+static void replace_session(struct console_session *before, const struct console_session *now)
 {
     entry_generate_secret(before->id);
     if (before->may_have_password)
@@ -143,17 +144,17 @@ static void replace_session(struct session *before, const struct session *now)
         session_retire(before);
 }
 
-void session_complete_login(struct session *session)
+void session_complete_login(struct console_session *session)
 {
     char id[ENTRY_SECRET_SIZE], fresh[ENTRY_SECRET_SIZE];
-    struct session *other, *next;
+    struct console_session *other, *next;
     memcpy(id, session->id, sizeof id);
     entry_generate_secret(fresh);
     for (other = TAILQ_FIRST(&session->sessions->all); other != NULL; other = next) {
         next = TAILQ_NEXT(other, entry);
         if (!session_has_id(other, id))
             continue;
-        if (other != session && other->person != NULL)
+        if (other != session && other->user != NULL)
             replace_session(other, session);
         else
             memcpy(other->id, fresh, sizeof fresh);
@@ -162,10 +163,10 @@ void session_complete_login(struct session *session)
 }
 
 /* The certificate is renewed after half of its validity, as in `lapse` (client/cli/login/login.h). */
-void session_read_times(struct session *session)
+void session_read_times(struct console_session *session)
 {
     int64_t login_ends_s;
-    struct validity validity = person_validity(session->person, &login_ends_s);
+    struct validity validity = user_client_validity(session->user, &login_ends_s);
     if (login_ends_s == 0)
         return;
     session->ends_s = login_ends_s;
@@ -180,8 +181,8 @@ void session_task_free(struct session_task *task)
     free(task);
 }
 
-bool session_submit(struct session *session, void (*run)(struct worker_job *job), struct exchange *exchange,
-                    const char *code)
+bool session_submit(struct console_session *session, void (*run)(struct worker_job *job),
+                    struct console_exchange *exchange, const char *code)
 {
     struct session_task *task = mem_calloc(1, sizeof *task);
     *task = (struct session_task){{.run = run}, session, exchange, code == NULL ? NULL : mem_strdup(code)};
@@ -204,15 +205,15 @@ static void run_end(struct worker_job *job)
     session_task_free(task);
 }
 
-static bool is_in_use(const struct session *session)
+static bool is_in_use(const struct console_session *session)
 {
     return session->busy || atomic_load(&session->logout) == LOGOUT_RUNNING;
 }
 
 /* If the workers' queue is full, the session stays in the table, and sessions_maintain retries. */
-void session_retire(struct session *session)
+void session_retire(struct console_session *session)
 {
-    struct sessions *sessions = session->sessions;
+    struct console_sessions *sessions = session->sessions;
     session->over = true;
     if (is_in_use(session))
         return;
@@ -226,14 +227,14 @@ void session_retire(struct session *session)
 static void run_renew(struct worker_job *job)
 {
     struct session_task *task = CONTAINER_OF(job, struct session_task, job);
-    struct session *session = task->session;
-    struct sessions *sessions = session->sessions;
-    lapse_result kept = login_keep(session->directory, NULL);
+    struct console_session *session = task->session;
+    struct console_sessions *sessions = session->sessions;
+    lapse_result saved = login_keep(session->directory, NULL);
     sessions_lock(sessions);
     session->busy = false;
     session->attempted_s = clock_wall_ms() / 1000;
     session_read_times(session);
-    if (kept.code == LAPSE_UNAUTHENTICATED || session->over)
+    if (saved.code == LAPSE_UNAUTHENTICATED || session->over)
         session_retire(session);
     else if (session->renew_s <=
              clock_wall_ms() / 1000) /* The renewal failed, for example because the issuer does not respond. */
@@ -242,25 +243,25 @@ static void run_renew(struct worker_job *job)
     session_task_free(task);
 }
 
-static bool is_expired(const struct session *session)
+static bool is_expired(const struct console_session *session)
 {
     int64_t idle_ms = clock_boot_ms() - session->used_ms;
-    if (session->person == NULL)
+    if (session->user == NULL)
         return idle_ms > OPENED_MS;
     int64_t ends_s = session->replaced_s == 0 ? session->ends_s : session->replaced_s + REPLACED_S;
     return idle_ms > IDLE_TIMEOUT_MS || ends_s <= clock_wall_ms() / 1000;
 }
 
-static bool is_renewal_due(const struct session *session)
+static bool is_renewal_due(const struct console_session *session)
 {
     const int64_t now_s = clock_wall_ms() / 1000;
     return session->renew_s <= now_s ||
            (session->attempted_s + RENEW_RETRY_S <= now_s && login_is_signer_removed(session->directory));
 }
 
-void sessions_maintain(struct sessions *sessions)
+void sessions_maintain(struct console_sessions *sessions)
 {
-    struct session *session, *next;
+    struct console_session *session, *next;
     sessions_lock(sessions);
     for (session = TAILQ_FIRST(&sessions->all); session != NULL; session = next) {
         next = TAILQ_NEXT(session, entry);
@@ -268,7 +269,7 @@ void sessions_maintain(struct sessions *sessions)
             continue;
         } else if (session->over || is_expired(session) || atomic_load(&session->logout) == LOGOUT_DONE) {
             session_retire(session);
-        } else if (session->person != NULL && session->replaced_s == 0 && is_renewal_due(session)) {
+        } else if (session->user != NULL && session->replaced_s == 0 && is_renewal_due(session)) {
             session->busy = true;
             session->busy = session_submit(session, run_renew, NULL, NULL);
         } else if (logout_is_due(session)) {
@@ -280,7 +281,7 @@ void sessions_maintain(struct sessions *sessions)
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
-void sessions_init(struct sessions *sessions, const char *directory, pthread_mutex_t *gate)
+void sessions_init(struct console_sessions *sessions, const char *directory, pthread_mutex_t *gate)
 {
     TAILQ_INIT(&sessions->all);
     sessions->gate = gate;
@@ -290,9 +291,9 @@ void sessions_init(struct sessions *sessions, const char *directory, pthread_mut
     sessions->pool = worker_pool_new(WORKERS, LIMIT_AGENT_WAITING);
 }
 
-void sessions_destroy(struct sessions *sessions)
+void sessions_destroy(struct console_sessions *sessions)
 {
-    struct session *session;
+    struct console_session *session;
     worker_pool_end(sessions->pool);
     worker_pool_free(sessions->pool);
     while ((session = TAILQ_FIRST(&sessions->all)) != NULL) {

@@ -10,7 +10,7 @@
 
 #include "base/check.h"
 #include "base/limits.h"
-#include "client/console/person.h"
+#include "client/console/user_client.h"
 #include "client/lib/api.h"
 
 struct watch {
@@ -27,7 +27,7 @@ struct watch {
 };
 
 struct watches {
-    struct person *person;
+    struct user_client *user;
     struct feeds *feeds;
     TAILQ_HEAD(, watch) all; /* All watches of this user. Only the HTTP server's thread uses the list. */
 };
@@ -133,28 +133,28 @@ static void watch_stop(void *arg)
 {
     struct watch *watch = arg;
     TAILQ_REMOVE(&watch->watches->all, watch, entry);
-    person_stop_watch(watch->watches->person, watch->watch);
+    user_client_stop_watch(watch->watches->user, watch->watch);
 }
 
 static void watch_free(void *arg)
 {
     struct watch *watch = arg;
-    struct person *person = watch->watches->person;
+    struct user_client *user = watch->watches->user;
     buf_free(&watch->options);
     free(watch);
-    person_unref(person);
+    user_client_unref(user);
 }
 
 /* Encodes the request without its position. */
 static struct buf encode_scope(const struct lapse_watch_options *options)
 {
-    struct lapse_watch_options placeless = *options;
+    struct lapse_watch_options from_now = *options;
     struct buf text;
-    placeless.epoch = placeless.revision = 0;
-    placeless.snapshot = false;
+    from_now.epoch = from_now.revision = 0;
+    from_now.snapshot = false;
     buf_init(&text, LIMIT_MESSAGE_IN);
     /* Encoding cannot fail, because the options were received in a message and fit within its limit. */
-    CHECK(lapse_is_ok(codec_encode(&schema_watch_options, &placeless, &text)));
+    CHECK(lapse_is_ok(codec_encode(&schema_watch_options, &from_now, &text)));
     return text;
 }
 
@@ -168,12 +168,12 @@ static struct watch *find_watch(struct watches *watches, struct slice options, s
 }
 
 static void start_watch(struct watches *watches, const struct json_stream *stream,
-                        const struct lapse_watch_options *options, struct exchange *exchange)
+                        const struct lapse_watch_options *options, struct console_exchange *exchange)
 {
     static const struct feed_source source = {watch_stop, watch_free};
     struct watch *watch = mem_calloc(1, sizeof *watch);
     struct lapse_error error;
-    (void)person_ref(watches->person);
+    (void)user_client_ref(watches->user);
     watch->watches = watches;
     watch->position = (struct feed_position){options->epoch, options->revision};
     watch->stream = *stream;
@@ -182,32 +182,32 @@ static void start_watch(struct watches *watches, const struct json_stream *strea
     TAILQ_INSERT_TAIL(&watches->all, watch, entry);
     if (options->snapshot)
         feed_break(watch->feed);
-    if (!lapse_is_ok(lapse_watch_start(watches->person->client, options, &callbacks, watch, &watch->watch, &error)))
+    if (!lapse_is_ok(lapse_watch_start(watches->user->client, options, &callbacks, watch, &watch->watch, &error)))
         feed_end(watch->feed, &error);
 }
 
 /* Adds a tab to a shared watch. A tab without a position starts after the latest event. As in every stream, its first
  * message has the start position. */
 static void join_watch(struct watch *watch, struct json_stream *stream, struct feed_position position,
-                       struct exchange *exchange)
+                       struct console_exchange *exchange)
 {
-    struct buf greeting;
-    buf_init(&greeting, LIMIT_JSON_OUT);
+    struct buf preamble;
+    buf_init(&preamble, LIMIT_JSON_OUT);
     position = position.epoch == 0 ? feed_newest(watch->feed) : position;
-    /* If the position is still unknown, the tab needs no greeting, because the watch has yet to send its own first
+    /* If the position is still unknown, the tab needs no preamble, because the watch has yet to send its own first
      * message. */
     if (position.epoch != 0) {
         struct buf message = encode_message(
             &(struct watch_message){.epoch = position.epoch, .has_created = true, .created = {position.revision, 0}});
-        CHECK(lapse_is_ok(json_stream_event(stream, buf_slice(&message), &greeting)));
+        CHECK(lapse_is_ok(json_stream_event(stream, buf_slice(&message), &preamble)));
         buf_free(&message);
     }
-    feed_respond(watch->feed, position, buf_slice(&greeting), exchange);
-    buf_free(&greeting);
+    feed_respond(watch->feed, position, buf_slice(&preamble), exchange);
+    buf_free(&preamble);
 }
 
 void watches_respond(struct watches *watches, struct json_stream *stream, struct slice message,
-                     struct exchange *exchange)
+                     struct console_exchange *exchange)
 {
     struct lapse_watch_options options;
     struct lapse_error error;
@@ -226,10 +226,10 @@ void watches_respond(struct watches *watches, struct json_stream *stream, struct
     codec_release(&schema_watch_options, &options);
 }
 
-struct watches *watches_new(struct person *person, struct feeds *feeds)
+struct watches *watches_new(struct user_client *user, struct feeds *feeds)
 {
     struct watches *watches = mem_calloc(1, sizeof *watches);
-    watches->person = person;
+    watches->user = user;
     watches->feeds = feeds;
     TAILQ_INIT(&watches->all);
     return watches;

@@ -1,5 +1,5 @@
 # PostgreSQL protocol code for the programs that sit in front of a server.
-postgres_lib = static_library('lapse-postgres', files('db/postgres/pg_elsewhere.c', 'db/postgres/pg_frames.c', 'db/postgres/pg_locks.c', 'db/postgres/pg_message.c', 'db/postgres/pg_passwords.c', 'db/postgres/pg_trace.c'),
+postgres_lib = static_library('lapse-postgres', files('db/postgres/pg_residual_access.c', 'db/postgres/pg_frames.c', 'db/postgres/pg_locks.c', 'db/postgres/pg_message.c', 'db/postgres/pg_passwords.c', 'db/postgres/pg_trace.c'),
   implicit_include_directories: false, dependencies: base_dep)
 postgres_dep = declare_dependency(link_with: postgres_lib, dependencies: base_dep)
 
@@ -8,7 +8,7 @@ enforce_common_deps = [text_dep, proto_dep, http1_dep, jansson_dep, notify_dep, 
 enforce_common_dep = declare_dependency(dependencies: enforce_common_deps, link_with: static_library('lapse-enforce-common',
   files(
     'common/catalog.c', 'common/cgroup.c', 'common/config.c', 'common/counters.c', 'common/databases.c', 'common/history_file.c',
-    'common/location.c', 'common/metrics.c', 'common/metrics_port.c', 'common/own_directory.c', 'common/point.c', 'common/readers.c',
+    'common/location.c', 'common/metrics.c', 'common/metrics_port.c', 'common/private_directory.c', 'common/point.c', 'common/metrics_allowlist.c',
     'common/server_fingerprint.c', 'common/server_locations.c', 'common/server_record.c'),
   implicit_include_directories: false, dependencies: enforce_common_deps))
 
@@ -21,12 +21,12 @@ agent_lib = static_library('lapse-agent',
     'agent/map/certificate.c', 'agent/map/connection.c', 'agent/map/map.c', 'agent/map/map_config.c', 'agent/map/request.c',
     'agent/map/request_attributes.c', 'agent/map/target.c', 'agent/map/template.c'),
   files(
-    'agent/connections/closer.c', 'agent/connections/connections.c', 'agent/connections/sockets.c'),
+    'agent/connections/privileged_helper.c', 'agent/connections/connections.c', 'agent/connections/sockets.c'),
   files(
     'agent/programs/program_files.c', 'agent/programs/programs.c'),
   files(
     'agent/http/decide.c', 'agent/http/denial_page.c', 'agent/http/ext_authz.c', 'agent/http/ext_authz_message.c', 'agent/http/http.c',
-    'agent/http/http_answer.c', 'agent/http/program_events.c'),
+    'agent/http/http_response.c', 'agent/http/program_events.c'),
   files(
     'agent/sessions/local.c', 'agent/sessions/local_ending.c', 'agent/sessions/local_message.c', 'agent/sessions/local_processes.c',
     'agent/sessions/local_records.c', 'agent/sessions/local_sessions.c', 'agent/sessions/pam_services.c',
@@ -57,7 +57,7 @@ provisioner_dep = declare_dependency(link_with: provisioner_lib, dependencies: p
 
 # The proxy.
 proxy_deps = [seccomp_dep, enforce_common_dep, client_dep, jansson_dep, postgres_dep, pq_dep, standing_dep]
-proxy_lib = static_library('lapse-proxy', files('db/proxy/backend_file.c', 'db/proxy/check.c', 'db/proxy/claims.c', 'db/proxy/config.c', 'db/proxy/leftovers.c', 'db/proxy/location.c',
+proxy_lib = static_library('lapse-proxy', files('db/proxy/backend_file.c', 'db/proxy/check.c', 'db/proxy/claims.c', 'db/proxy/config.c', 'db/proxy/prepared_transactions.c', 'db/proxy/location.c',
     'db/proxy/scan.c', 'db/proxy/open_roles.c', 'db/proxy/pg_servers.c', 'db/proxy/proxy.c', 'db/proxy/server.c',
     'db/proxy/session.c', 'db/proxy/session_login.c', 'db/proxy/session_end.c', 'db/proxy/session_relay.c', 'db/proxy/session_startup.c', 'db/proxy/shared_role.c', 'db/proxy/standing.c', 'db/proxy/statement_log.c', 'db/proxy/watchdog.c', 'db/proxy/watchdog_process.c'),
   implicit_include_directories: false, dependencies: proxy_deps)
@@ -70,9 +70,9 @@ mcp_lib = static_library('lapse-mcp',
     'mcp/access_retained.c', 'mcp/mapping.c'),
   files('mcp/call.c', 'mcp/config.c', 'mcp/core.c', 'mcp/from_server.c', 'mcp/gateway.c', 'mcp/json_exact.c', 'mcp/message.c',
     'mcp/offered.c', 'mcp/retained.c'),
-  files('mcp/advisory.c', 'mcp/lines.c', 'mcp/server_keeper.c', 'mcp/server_records.c', 'mcp/server_user.c',
+  files('mcp/advisory.c', 'mcp/lines.c', 'mcp/server_supervisor.c', 'mcp/server_records.c', 'mcp/server_user.c',
     'mcp/stdio_front.c', 'mcp/stdio_server.c'),
-  files('mcp/http_connection.c', 'mcp/http_front.c', 'mcp/http_server.c', 'mcp/http_text.c', 'mcp/call_record.c'),
+  files('mcp/http_connection.c', 'mcp/http_listener.c', 'mcp/http_upstream.c', 'mcp/http_text.c', 'mcp/call_record.c'),
   implicit_include_directories: false, dependencies: mcp_deps)
 mcp_dep = declare_dependency(link_with: mcp_lib, dependencies: mcp_deps)
 

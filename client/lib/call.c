@@ -40,7 +40,7 @@ struct lapse_call {
     char id[LIMIT_REQUEST_ID + 1]; /* The request ID or a trace ID; after a response, the ID that the node returned. */
 
     /* The remaining members belong to the client's thread. */
-    struct pending pending;
+    struct pending_operation pending;
     TAILQ_ENTRY(lapse_call) entry; /* In client->running. */
     struct grpc_request *running;
     struct link_connection *connection;
@@ -48,8 +48,8 @@ struct lapse_call {
     bool has_share;    /* This attempt has only half of the remaining time. */
     bool perhaps_sent; /* An attempt may have reached a node, and that attempt's outcome is unknown. */
     uint32_t timeout_ms;
-    void *result;               /* The decoded output, or NULL. */
-    struct lapse_error trouble; /* The latest transient failure or decoding error. */
+    void *result;                  /* The decoded output, or NULL. */
+    struct lapse_error last_error; /* The latest transient failure or decoding error. */
 };
 
 static void call_unref(struct lapse_call *call)
@@ -112,8 +112,8 @@ static void finish_late(struct lapse_call *call)
     if (call->perhaps_sent && call->method->request_id_offset != CALL_NO_REQUEST_ID)
         advice = "; the outcome is unknown: retry with the same request_id, or check the grant";
     (void)lapse_fail(&error, LAPSE_DEADLINE_EXCEEDED, "timeout: no response within %" PRIu32 " ms%s%s%s",
-                     call->timeout_ms, call->trouble.message[0] != '\0' ? " (last: " : "", call->trouble.message,
-                     call->trouble.message[0] != '\0' ? ")" : "");
+                     call->timeout_ms, call->last_error.message[0] != '\0' ? " (last: " : "", call->last_error.message,
+                     call->last_error.message[0] != '\0' ? ")" : "");
     size_t len = strlen(error.message);
     snprintf(error.message + len, sizeof error.message - len, "%s", advice);
     finish_call(call, &error);
@@ -121,7 +121,7 @@ static void finish_late(struct lapse_call *call)
 
 /* --- Attempts ----------------------------------------------------------------------------------------------------- */
 
-static struct lapse_call *call_of(struct pending *pending)
+static struct lapse_call *call_of(struct pending_operation *pending)
 {
     return CONTAINER_OF(pending, struct lapse_call, pending);
 }
@@ -131,7 +131,7 @@ static void on_message(struct grpc_request *request, struct slice message)
     struct lapse_call *call = grpc_request_owner(request);
     void *result = mem_alloc(call->method->output->size);
     result_free(call);
-    if (!lapse_is_ok(codec_decode(call->method->output, message, result, &call->trouble))) {
+    if (!lapse_is_ok(codec_decode(call->method->output, message, result, &call->last_error))) {
         free(result);
         return;
     }
@@ -154,9 +154,10 @@ static void finish_attempt(struct lapse_call *call, enum lapse_code code, const 
         finish_with(call, LAPSE_CANCELLED, "the client was freed");
     /* An empty stream is valid. */
     else if (code == LAPSE_OK && call->result == NULL &&
-             (call->callback.deliver_message == NULL || call->trouble.code == LAPSE_INTERNAL))
+             (call->callback.deliver_message == NULL || call->last_error.code == LAPSE_INTERNAL))
         finish_with(call, LAPSE_INTERNAL,
-                    call->trouble.code == LAPSE_INTERNAL ? call->trouble.message : "the node's response has no result");
+                    call->last_error.code == LAPSE_INTERNAL ? call->last_error.message
+                                                            : "the node's response has no result");
     else if (code == LAPSE_DEADLINE_EXCEEDED && !is_pending_revocation(code, message))
         finish_late(call);
     else
@@ -194,7 +195,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     call->perhaps_sent = call->perhaps_sent || (sent && code != LAPSE_OK);
     /* Every call is idempotent: writes have a request_id, and membership changes specify their desired result. */
     if (!call->cancelled && !call->client->ending && !is_partial_stream(call) && client_is_transient(code)) {
-        (void)lapse_fail(&call->trouble, code, "%s: %s", link_connection_endpoint(call->connection), message);
+        (void)lapse_fail(&call->last_error, code, "%s: %s", link_connection_endpoint(call->connection), message);
         client_wait_again(client, &call->pending);
     } else {
         finish_attempt(call, code, message);
@@ -204,7 +205,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
 
 static const struct grpc_request_handler request_handler = {on_message, on_end, NULL};
 
-static void start_attempt(struct pending *pending)
+static void start_attempt(struct pending_operation *pending)
 {
     struct lapse_call *call = call_of(pending);
     struct lapse_client *client = call->client;
@@ -222,12 +223,12 @@ static void start_attempt(struct pending *pending)
         client_wait_again(client, pending);
 }
 
-static void on_failure(struct pending *pending, const struct lapse_error *cause)
+static void on_failure(struct pending_operation *pending, const struct lapse_error *cause)
 {
-    call_of(pending)->trouble = *cause;
+    call_of(pending)->last_error = *cause;
 }
 
-static void give_up(struct pending *pending, const struct lapse_error *cause)
+static void give_up(struct pending_operation *pending, const struct lapse_error *cause)
 {
     struct lapse_call *call = call_of(pending);
     if (cause->code == LAPSE_DEADLINE_EXCEEDED)

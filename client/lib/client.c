@@ -89,7 +89,7 @@ static void on_timer(uv_timer_t *timer)
     client_process_queue(timer->data);
 }
 
-void client_wait(struct lapse_client *client, struct pending *pending)
+void client_wait(struct lapse_client *client, struct pending_operation *pending)
 {
     CHECK(!pending->waiting);
     pending->waiting = true;
@@ -97,7 +97,7 @@ void client_wait(struct lapse_client *client, struct pending *pending)
     CHECK(uv_timer_start(&client->timer, on_timer, 0, 0) == 0);
 }
 
-void client_wait_again(struct lapse_client *client, struct pending *pending)
+void client_wait_again(struct lapse_client *client, struct pending_operation *pending)
 {
     uint32_t shift = pending->attempts < 8 ? pending->attempts : 8;
     uint32_t delay = BACKOFF_MIN_MS << shift;
@@ -108,14 +108,14 @@ void client_wait_again(struct lapse_client *client, struct pending *pending)
     client_wait(client, pending);
 }
 
-void client_wait_idle(struct lapse_client *client, struct pending *pending, int64_t ms)
+void client_wait_idle(struct lapse_client *client, struct pending_operation *pending, int64_t ms)
 {
     pending->not_before_ms = clock_boot_ms() + ms;
     pending->is_idle = true;
     client_wait(client, pending);
 }
 
-void client_wait_end(struct lapse_client *client, struct pending *pending)
+void client_wait_end(struct lapse_client *client, struct pending_operation *pending)
 {
     if (!pending->waiting)
         return;
@@ -123,14 +123,14 @@ void client_wait_end(struct lapse_client *client, struct pending *pending)
     TAILQ_REMOVE(&client->waiting, pending, entry);
 }
 
-static void give_up(struct lapse_client *client, struct pending *pending, const struct lapse_error *cause)
+static void give_up(struct lapse_client *client, struct pending_operation *pending, const struct lapse_error *cause)
 {
     client_wait_end(client, pending);
     pending->ops->give_up(pending, cause);
 }
 
 /* Fails or starts one waiting operation, or leaves it in the queue. Returns when it must be checked again. */
-static int64_t check_pending(struct lapse_client *client, struct pending *pending, int64_t now)
+static int64_t check_pending(struct lapse_client *client, struct pending_operation *pending, int64_t now)
 {
     if (now >= pending->deadline_ms) {
         struct lapse_error late = {.code = LAPSE_DEADLINE_EXCEEDED};
@@ -154,9 +154,9 @@ static int64_t check_pending(struct lapse_client *client, struct pending *pendin
  * marker. */
 void client_process_queue(struct lapse_client *client)
 {
-    struct pending *pending;
+    struct pending_operation *pending;
     int64_t now = clock_boot_ms(), again = INT64_MAX;
-    struct pending mark = {.waiting = true}; /* Marks the end of this pass. */
+    struct pending_operation mark = {.waiting = true}; /* Marks the end of this pass. */
 
     if (client->ending)
         return;
@@ -182,7 +182,7 @@ static void on_link_ready(void *arg)
 static int64_t on_link_wanted_ms(void *arg)
 {
     struct lapse_client *client = arg;
-    struct pending *pending;
+    struct pending_operation *pending;
     int64_t now_ms = clock_boot_ms(), until_ms = INT64_MAX;
     bool is_wanted = false;
     for (pending = TAILQ_FIRST(&client->waiting); pending != NULL; pending = TAILQ_NEXT(pending, entry)) {
@@ -194,15 +194,15 @@ static int64_t on_link_wanted_ms(void *arg)
     return until_ms > now_ms ? until_ms - now_ms : 1;
 }
 
-static void on_link_failure(void *arg, const struct lapse_error *cause, bool hopeless)
+static void on_link_failure(void *arg, const struct lapse_error *cause, bool is_permanent)
 {
     struct lapse_client *client = arg;
-    struct pending *pending, *next;
+    struct pending_operation *pending, *next;
     if (client->ending)
         return;
     for (pending = TAILQ_FIRST(&client->waiting); pending != NULL; pending = next) {
         next = TAILQ_NEXT(pending, entry);
-        if (hopeless)
+        if (is_permanent)
             give_up(client, pending, cause);
         else if (pending->ops->on_failure != NULL)
             pending->ops->on_failure(pending, cause);
@@ -263,7 +263,7 @@ static const struct link_handler link_handler = {on_link_ready, on_link_failure,
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 /* Runs the queued tasks. Operations that they create start immediately, not in the loop's next iteration. */
-static void on_deferred(struct client_turn *deferred)
+static void on_deferred(struct client_deferred *deferred)
 {
     struct lapse_client *client = CONTAINER_OF(deferred, struct lapse_client, deferred);
     bool stop;
@@ -282,7 +282,7 @@ static void on_deferred(struct client_turn *deferred)
     }
     if (stop && !client->ending) {
         struct lapse_error cancelled;
-        struct pending *pending;
+        struct pending_operation *pending;
         (void)lapse_fail(&cancelled, LAPSE_CANCELLED, "the client was freed");
         client->ending = true;
         while ((pending = TAILQ_FIRST(&client->waiting)) != NULL)
@@ -331,8 +331,8 @@ void lapse_client_free(struct lapse_client *client)
     if (client == NULL)
         return;
     CHECK(!client_is_own_thread(client));
-    /* Schedule the client's callback (`turn`) under the lock. Otherwise an earlier run of that callback might close the
-     * client first. */
+    /* Schedule the client's callback (`deferred`) under the lock. Otherwise an earlier run of that callback might close
+     * the client first. */
     pthread_mutex_lock(&client->lock);
     client->stop = true;
     client_thread_schedule(client->thread, &client->deferred);

@@ -3,8 +3,8 @@
  *   any thread  --client_post(task)-->  the client's thread: calls, watches, link
  *
  * Everything except the task queue belongs to the client's thread. An operation that needs a connection, such as a call
- * or a watch, embeds a `struct pending`. It waits in a FIFO queue until the link is ready and its own backoff has
- * elapsed, or until its deadline. */
+ * or a watch, embeds a `struct pending_operation`. It waits in a FIFO queue until the link is ready and its own backoff
+ * has elapsed, or until its deadline. */
 #ifndef LAPSE_CLIENT_LIB_CLIENT_H
 #define LAPSE_CLIENT_LIB_CLIENT_H
 
@@ -26,19 +26,19 @@ struct client_task {
     bool queued;
 };
 
-struct pending;
+struct pending_operation;
 struct pending_ops {
     /* Starts the operation, because the link is ready. */
-    void (*start)(struct pending *pending);
+    void (*start)(struct pending_operation *pending);
     /* Abandons the wait because the deadline has passed (DEADLINE_EXCEEDED), all endpoints reject this client (their
      * error code), or the client is being freed (CANCELLED). */
-    void (*give_up)(struct pending *pending, const struct lapse_error *cause);
+    void (*give_up)(struct pending_operation *pending, const struct lapse_error *cause);
     /* A connection attempt has failed, and the link will retry. */
-    void (*on_failure)(struct pending *pending, const struct lapse_error *cause);
+    void (*on_failure)(struct pending_operation *pending, const struct lapse_error *cause);
 };
 
-struct pending {
-    TAILQ_ENTRY(pending) entry;
+struct pending_operation {
+    TAILQ_ENTRY(pending_operation) entry;
     const struct pending_ops *ops;
     /* Earliest time at which the operation may start, on CLOCK_BOOTTIME like all local times here. */
     int64_t not_before_ms;
@@ -47,21 +47,21 @@ struct pending {
     bool waiting;        /* The operation is in the client's queue. */
     uint32_t attempts;   /* Number of consecutive transient failures. */
 };
-TAILQ_HEAD(pending_queue, pending);
+TAILQ_HEAD(pending_queue, pending_operation);
 
 struct lapse_watch;
 TAILQ_HEAD(watch_list, lapse_watch);
 
 struct lapse_client {
     struct client_thread *thread;
-    struct client_turn deferred;
+    struct client_deferred deferred;
     struct client_task renew_task;
     uv_timer_t timer; /* Fires at the earliest backoff expiry or deadline in `waiting`. */
-    struct link *link;
+    struct client_link *link;
     struct pending_queue waiting;
     struct watch_list watches; /* All watches that have not finished. */
     TAILQ_HEAD(, lapse_call) running;
-    bool started;        /* The client's callback (`turn`) has run at least once on its thread. */
+    bool started;        /* The client's callback (`deferred`) has run at least once on its thread. */
     _Atomic bool ending; /* The client is shutting down. Written by its thread, and read by any thread. */
     sem_t closed;        /* Posted when the thread no longer references the client. */
 
@@ -101,12 +101,12 @@ bool client_is_own_thread(const struct lapse_client *client);
 void client_renew(struct lapse_client *client);
 
 /* Appends `pending` to the queue, which is processed before the loop sleeps. Call it on the client's thread. */
-void client_wait(struct lapse_client *client, struct pending *pending);
+void client_wait(struct lapse_client *client, struct pending_operation *pending);
 /* Like client_wait, but after a failure: it applies a jittered backoff that doubles from 10 ms to 500 ms. */
-void client_wait_again(struct lapse_client *client, struct pending *pending);
+void client_wait_again(struct lapse_client *client, struct pending_operation *pending);
 /* Like client_wait, but with a delay of `ms`, during which no connection is opened for `pending`. */
-void client_wait_idle(struct lapse_client *client, struct pending *pending, int64_t ms);
-void client_wait_end(struct lapse_client *client, struct pending *pending);
+void client_wait_idle(struct lapse_client *client, struct pending_operation *pending, int64_t ms);
+void client_wait_end(struct lapse_client *client, struct pending_operation *pending);
 /* Processes the queue after a change that may affect the waiting operations. */
 void client_process_queue(struct lapse_client *client);
 

@@ -12,26 +12,27 @@ struct client_thread {
     struct async_notify wake; /* Wakes the loop from other threads. */
     uv_timer_t soon;          /* Wakes the loop from this thread, without a system call. */
     pthread_t id;
-    pthread_mutex_t lock; /* Protects the three members below, and each turn's `entry` and `is_due`. */
-    TAILQ_HEAD(, client_turn) due;
+    pthread_mutex_t lock; /* Protects the three members below, and each callback's `entry` and `is_due`. */
+    TAILQ_HEAD(, client_deferred) due;
     uint32_t n_due;
     uint32_t refs;
 };
 
-static void dequeue_turn(struct client_thread *thread, struct client_turn *deferred)
+static void dequeue_deferred(struct client_thread *thread, struct client_deferred *deferred)
 {
     TAILQ_REMOVE(&thread->due, deferred, entry);
     thread->n_due--;
     deferred->is_due = false;
 }
 
-/* Runs the scheduled callbacks (struct client_turn). A callback that is scheduled meanwhile wakes the loop again. */
-static void run_turns(struct client_thread *thread)
+/* Runs the scheduled callbacks (struct client_deferred). A callback that is scheduled meanwhile wakes the loop
+ * again. */
+static void run_deferred(struct client_thread *thread)
 {
-    struct client_turn *deferred;
+    struct client_deferred *deferred;
     pthread_mutex_lock(&thread->lock);
     for (uint32_t left = thread->n_due; left > 0 && (deferred = TAILQ_FIRST(&thread->due)) != NULL; left--) {
-        dequeue_turn(thread, deferred);
+        dequeue_deferred(thread, deferred);
         pthread_mutex_unlock(&thread->lock);
         deferred->run(deferred);
         pthread_mutex_lock(&thread->lock);
@@ -46,12 +47,12 @@ static void run_turns(struct client_thread *thread)
 
 static void on_wake(struct async_notify *wake)
 {
-    run_turns(CONTAINER_OF(wake, struct client_thread, wake));
+    run_deferred(CONTAINER_OF(wake, struct client_thread, wake));
 }
 
 static void on_soon(uv_timer_t *soon)
 {
-    run_turns(CONTAINER_OF(soon, struct client_thread, soon));
+    run_deferred(CONTAINER_OF(soon, struct client_thread, soon));
 }
 
 static void *thread_main(void *arg)
@@ -88,7 +89,7 @@ lapse_result client_thread_new(struct client_thread **out, struct lapse_error *e
     failed = thread_start(&thread->id, thread_main, thread);
     if (failed != 0) {
         thread->refs = 0;
-        run_turns(thread);
+        run_deferred(thread);
         free_thread(thread);
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "cannot start a thread: %s", strerror(failed));
     }
@@ -129,7 +130,7 @@ bool client_thread_is_self(const struct client_thread *thread)
     return pthread_equal(pthread_self(), thread->id);
 }
 
-void client_thread_schedule(struct client_thread *thread, struct client_turn *deferred)
+void client_thread_schedule(struct client_thread *thread, struct client_deferred *deferred)
 {
     pthread_mutex_lock(&thread->lock);
     if (!deferred->is_due) {
@@ -144,10 +145,10 @@ void client_thread_schedule(struct client_thread *thread, struct client_turn *de
         CHECK(uv_timer_start(&thread->soon, on_soon, 0, 0) == 0);
 }
 
-void client_thread_unschedule(struct client_thread *thread, struct client_turn *deferred)
+void client_thread_unschedule(struct client_thread *thread, struct client_deferred *deferred)
 {
     pthread_mutex_lock(&thread->lock);
     if (deferred->is_due)
-        dequeue_turn(thread, deferred);
+        dequeue_deferred(thread, deferred);
     pthread_mutex_unlock(&thread->lock);
 }

@@ -15,9 +15,9 @@
 struct client_thread;
 
 /* A callback to run on the thread, embedded in its owner. Initialize all members except `run` with zeros. */
-struct client_turn {
-    void (*run)(struct client_turn *deferred);
-    TAILQ_ENTRY(client_turn) entry;
+struct client_deferred {
+    void (*run)(struct client_deferred *deferred);
+    TAILQ_ENTRY(client_deferred) entry;
     bool is_due;
 };
 
@@ -33,10 +33,10 @@ void client_thread_unref(struct client_thread *thread);
 uv_loop_t *client_thread_loop(struct client_thread *thread);
 bool client_thread_is_self(const struct client_thread *thread);
 
-/* Schedules `turn` on the thread; it never runs within this call. Several requests before it starts result in one run.
- * Any thread may call it. */
-void client_thread_schedule(struct client_thread *thread, struct client_turn *deferred);
-/* Cancels a scheduled turn. Call it on the thread. */
-void client_thread_unschedule(struct client_thread *thread, struct client_turn *deferred);
+/* Schedules `deferred` on the thread; it never runs within this call. Several requests before it starts result in one
+ * run. Any thread may call it. */
+void client_thread_schedule(struct client_thread *thread, struct client_deferred *deferred);
+/* Cancels a scheduled callback. Call it on the thread. */
+void client_thread_unschedule(struct client_thread *thread, struct client_deferred *deferred);
 
 #endif

@@ -32,7 +32,7 @@
  * would fail those calls. */
 #define PROBES_UP_TO_MS 3000
 
-static void dial_next_endpoint(struct link *link);
+static void dial_next_endpoint(struct client_link *link);
 
 /* --- Endpoints ---------------------------------------------------------------------------------------------------- */
 
@@ -73,9 +73,9 @@ lapse_result link_endpoint_parse(struct slice text, char host[LINK_ENDPOINT_SIZE
     return lapse_ok();
 }
 
-lapse_result link_endpoint_add(struct link *link, struct slice text, bool is_seed, struct lapse_error *error)
+lapse_result link_endpoint_add(struct client_link *link, struct slice text, bool is_seed, struct lapse_error *error)
 {
-    struct endpoint parsed = {.references = 1, .is_seed = is_seed, .is_fallback = !is_seed};
+    struct link_endpoint parsed = {.references = 1, .is_seed = is_seed, .is_fallback = !is_seed};
     if (is_seed && link->n_seeds == LINK_ENDPOINTS_MAX)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %d endpoints are configured; list fewer nodes",
                           LINK_ENDPOINTS_MAX);
@@ -97,14 +97,14 @@ lapse_result link_endpoint_add(struct link *link, struct slice text, bool is_see
     return result;
 }
 
-bool endpoint_is_better(const struct endpoint *endpoint, const struct endpoint *than)
+bool endpoint_is_better(const struct link_endpoint *endpoint, const struct link_endpoint *than)
 {
     if (endpoint->failed_ms != than->failed_ms)
         return endpoint->failed_ms < than->failed_ms;
     return endpoint->trip_us != 0 && (than->trip_us == 0 || 2 * endpoint->trip_us < than->trip_us);
 }
 
-static lapse_result endpoints_parse(struct link *link, const char *list, struct lapse_error *error)
+static lapse_result endpoints_parse(struct client_link *link, const char *list, struct lapse_error *error)
 {
     if (list == NULL || *list == '\0')
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "no endpoints given: name at least one node as host:port");
@@ -143,7 +143,7 @@ static uint32_t or_default(uint32_t value, uint32_t fallback)
     return value == 0 ? fallback : value;
 }
 
-void link_free(struct link *link)
+void link_free(struct client_link *link)
 {
     if (link == NULL)
         return;
@@ -161,14 +161,15 @@ void link_free(struct link *link)
     free(link);
 }
 
-static lapse_result renew_identity(const struct link *link, struct tls_identity **identity, struct lapse_error *error)
+static lapse_result renew_identity(const struct client_link *link, struct tls_identity **identity,
+                                   struct lapse_error *error)
 {
     const struct tls_files files = {link->certificate, link->key, link->ca_file, NULL};
     /* A guard's registration belongs to its principal. */
     return tls_identity_renew(&files, link->confirms_nodes ? TLS_USE_FIXED_CLIENT : TLS_USE_CLIENT, identity, error);
 }
 
-lapse_result link_check_files(struct link *link, bool *has_changed, struct lapse_error *error)
+lapse_result link_check_files(struct client_link *link, bool *has_changed, struct lapse_error *error)
 {
     CHECK(pthread_mutex_lock(&link->checked_lock) == 0);
     struct tls_identity *before = tls_identity_ref(link->checked);
@@ -179,7 +180,7 @@ lapse_result link_check_files(struct link *link, bool *has_changed, struct lapse
     return result;
 }
 
-static lapse_result copy_settings(struct link *link, const struct lapse_client_options *options,
+static lapse_result copy_settings(struct client_link *link, const struct lapse_client_options *options,
                                   struct lapse_error *error)
 {
     if (options->certificate == NULL || options->key == NULL || options->ca_file == NULL)
@@ -204,9 +205,9 @@ static lapse_result copy_settings(struct link *link, const struct lapse_client_o
 }
 
 lapse_result link_new(const struct lapse_client_options *options, const struct link_handler *handler, void *arg,
-                      struct link **out, struct lapse_error *error)
+                      struct client_link **out, struct lapse_error *error)
 {
-    struct link *link = mem_calloc(1, sizeof *link);
+    struct client_link *link = mem_calloc(1, sizeof *link);
     CHECK(pthread_mutex_init(&link->checked_lock, NULL) == 0);
     lapse_result result = copy_settings(link, options, error);
     if (lapse_is_ok(result))
@@ -219,13 +220,13 @@ lapse_result link_new(const struct lapse_client_options *options, const struct l
     link->handler = *handler;
     link->arg = arg;
     link_members_load(link);
-    link->survey_ms = 10 * (link->backoff_max_ms < 60000 ? link->backoff_max_ms : 60000);
+    link->search_interval_ms = 10 * (link->backoff_max_ms < 60000 ? link->backoff_max_ms : 60000);
     TAILQ_INIT(&link->connections);
     *out = link;
     return result;
 }
 
-void link_start(struct link *link, uv_loop_t *loop)
+void link_start(struct client_link *link, uv_loop_t *loop)
 {
     link->loop = loop;
     CHECK(uv_timer_init(loop, &link->pause) == 0);
@@ -238,7 +239,7 @@ void link_start(struct link *link, uv_loop_t *loop)
     link->timers_open = 5;
 }
 
-void link_confirm_nodes(struct link *link)
+void link_confirm_nodes(struct client_link *link)
 {
     link->confirms_nodes = true;
 }
@@ -251,7 +252,7 @@ static void connection_close(struct link_connection *connection)
     grpc_channel_close(connection->channel);
 }
 
-static void maybe_closed(struct link *link)
+static void maybe_closed(struct client_link *link)
 {
     if (!link->closing || link->timers_open > 0 || !TAILQ_EMPTY(&link->connections))
         return;
@@ -261,12 +262,12 @@ static void maybe_closed(struct link *link)
 
 static void on_timer_closed(uv_handle_t *handle)
 {
-    struct link *link = handle->data;
+    struct client_link *link = handle->data;
     link->timers_open--;
     maybe_closed(link);
 }
 
-void link_close(struct link *link)
+void link_close(struct client_link *link)
 {
     CHECK(!link->closing);
     link->closing = true;
@@ -285,7 +286,7 @@ void link_close(struct link *link)
 
 static void on_pause_over(uv_timer_t *timer)
 {
-    struct link *link = timer->data;
+    struct client_link *link = timer->data;
     link->pausing = false;
     if (link->current != NULL)
         return;
@@ -295,7 +296,7 @@ static void on_pause_over(uv_timer_t *timer)
         link_standby_release(link);
 }
 
-static void begin_round(struct link *link)
+static void begin_round(struct client_link *link)
 {
     for (uint32_t i = 0; i < link->n_endpoints; i++)
         link->endpoints[i]->has_failed = false;
@@ -303,11 +304,11 @@ static void begin_round(struct link *link)
 
 /* Returns the next endpoint that has not failed in this round of attempts, or NULL. Fallback endpoints, which are not a
  * member's primary address, come last. */
-static struct endpoint *next_endpoint(const struct link *link)
+static struct link_endpoint *next_endpoint(const struct client_link *link)
 {
-    struct endpoint *fallback = NULL;
+    struct link_endpoint *fallback = NULL;
     for (uint32_t i = 0; i < link->n_endpoints; i++) {
-        struct endpoint *endpoint = link->endpoints[(link->next + i) % link->n_endpoints];
+        struct link_endpoint *endpoint = link->endpoints[(link->next + i) % link->n_endpoints];
         if (!endpoint->has_failed && !endpoint->is_fallback)
             return endpoint;
         if (!endpoint->has_failed && fallback == NULL)
@@ -318,7 +319,7 @@ static struct endpoint *next_endpoint(const struct link *link)
 
 /* Schedules the next connection attempt. It always starts from the timer, so that a failure never causes recursion.
  * Half of the backoff is random, so that clients that have lost the same node do not reconnect together. */
-static void schedule_attempt(struct link *link, bool is_round_over)
+static void schedule_attempt(struct client_link *link, bool is_round_over)
 {
     uint64_t delay_ms = 0;
     link->failed_ms = clock_boot_ms();
@@ -333,17 +334,17 @@ static void schedule_attempt(struct link *link, bool is_round_over)
     CHECK(uv_timer_start(&link->pause, on_pause_over, delay_ms, 0) == 0);
 }
 
-static int64_t handshake_cost_ms(const struct link *link)
+static int64_t handshake_cost_ms(const struct client_link *link)
 {
     return (int64_t)BUDGET_BACKOFFS * link->backoff_max_ms;
 }
 
-void link_budget_charge(struct link *link, int handshakes)
+void link_budget_charge(struct client_link *link, int handshakes)
 {
     link->budget_full_ms = max_i64(link->budget_full_ms, clock_boot_ms()) + handshakes * handshake_cost_ms(link);
 }
 
-int64_t link_budget_wait_ms(const struct link *link)
+int64_t link_budget_wait_ms(const struct client_link *link)
 {
     const int64_t wait_ms = link->budget_full_ms - clock_boot_ms() - (BUDGET_HANDSHAKES - 1) * handshake_cost_ms(link);
     return max_i64(min_i64(wait_ms, handshake_cost_ms(link)), 0);
@@ -353,7 +354,7 @@ int64_t link_budget_wait_ms(const struct link *link)
  * connections are overloaded, so the attempt waits for the retry budget. A call that has a deadline does not wait. */
 static void throttle_next_attempt(const struct link_connection *connection)
 {
-    struct link *link = connection->link;
+    struct client_link *link = connection->link;
     if (!connection->is_connected || connection->has_succeeded)
         return;
     const int64_t wanted_ms = link->handler.wanted_ms(link->arg);
@@ -370,7 +371,7 @@ bool link_is_permanent_failure(enum lapse_code code)
     return code == LAPSE_UNAUTHENTICATED || code == LAPSE_INVALID_ARGUMENT;
 }
 
-static void note_failure(struct link *link, struct endpoint *endpoint, enum lapse_code code)
+static void note_failure(struct client_link *link, struct link_endpoint *endpoint, enum lapse_code code)
 {
     endpoint->has_failed = true;
     for (uint32_t i = 0; i < link->n_endpoints; i++)
@@ -379,19 +380,19 @@ static void note_failure(struct link *link, struct endpoint *endpoint, enum laps
     /* Ignore transient failures of fallback endpoints here, so that they do not hide that all members reject the
      * certificate. */
     if (link_is_permanent_failure(code) || !endpoint->is_fallback)
-        link->hopeless = link_is_permanent_failure(code) ? link->hopeless + 1 : 0;
+        link->is_permanent = link_is_permanent_failure(code) ? link->is_permanent + 1 : 0;
     schedule_attempt(link, link->only != NULL || next_endpoint(link) == NULL);
 }
 
-void link_round_failed(struct link *link, const struct lapse_error *cause, bool is_hopeless)
+void link_round_failed(struct client_link *link, const struct lapse_error *cause, bool is_permanent)
 {
     schedule_attempt(link, true);
-    link->handler.on_failure(link->arg, cause, is_hopeless);
+    link->handler.on_failure(link->arg, cause, is_permanent);
 }
 
 /* With `stale`, the link stays with the first node that responds, because partitioned nodes may return different
  * data. */
-void link_succeeded(struct link *link)
+void link_succeeded(struct client_link *link)
 {
     if (link->stale && link->only == NULL && link->current != NULL) {
         link->only = link->current->endpoint;
@@ -401,14 +402,14 @@ void link_succeeded(struct link *link)
         begin_round(link);
     if (link->current != NULL)
         link->current->has_succeeded = true;
-    link->failures = link->rounds = link->hopeless = link->handshake_timeouts = 0;
+    link->failures = link->rounds = link->is_permanent = link->handshake_timeouts = 0;
 }
 
 /* --- Connections -------------------------------------------------------------------------------------------------- */
 
 void link_retire(struct link_connection *connection)
 {
-    struct link *link = connection->link;
+    struct client_link *link = connection->link;
     if (link->current == connection)
         link->current = NULL;
     if (link->standby.connection == connection)
@@ -418,7 +419,7 @@ void link_retire(struct link_connection *connection)
         connection_close(connection);
 }
 
-void link_renew(struct link *link)
+void link_renew(struct client_link *link)
 {
     if (link->current != NULL)
         link_retire(link->current);
@@ -427,7 +428,7 @@ void link_renew(struct link *link)
     link_hedge_stop(link);
 }
 
-static void leave_current(struct link *link)
+static void leave_current(struct client_link *link)
 {
     struct link_connection *connection = link->current;
     link_near_failed(connection);
@@ -457,7 +458,7 @@ void link_reject(struct link_connection *connection, const char *format, ...)
 
 void link_verified(struct link_connection *connection)
 {
-    struct link *link = connection->link;
+    struct client_link *link = connection->link;
     connection->is_verified = true;
     link_near_opened(connection);
     if (connection->is_hedge)
@@ -482,7 +483,7 @@ static void on_channel_goaway(struct grpc_channel *channel)
         throttle_next_attempt(connection);
 }
 
-static bool has_primary(const struct link *link)
+static bool has_primary(const struct client_link *link)
 {
     for (uint32_t i = 0; i < link->n_endpoints; i++)
         if (!link->endpoints[i]->is_fallback)
@@ -493,7 +494,7 @@ static bool has_primary(const struct link *link)
 static void on_channel_close(struct grpc_channel *channel, const struct lapse_error *cause)
 {
     struct link_connection *connection = grpc_channel_owner(channel);
-    struct link *link = connection->link;
+    struct client_link *link = connection->link;
     bool was_current = connection == link->current;
 
     CHECK(connection->calls == 0);
@@ -518,7 +519,7 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
         /* A fallback endpoint is tried last, so its error would replace the error that explains why the members have
          * failed. */
         if (!connection->endpoint->is_fallback || connection->fault.code != LAPSE_OK || !has_primary(link))
-            link->handler.on_failure(link->arg, &error, link->hopeless >= link->n_endpoints);
+            link->handler.on_failure(link->arg, &error, link->is_permanent >= link->n_endpoints);
     }
     link_endpoint_unref(connection->endpoint);
     free(connection);
@@ -535,14 +536,14 @@ static void on_channel_ping(struct grpc_channel *channel)
 static const struct grpc_channel_handler channel_handler = {on_channel_open, on_channel_goaway, on_channel_close,
                                                             on_channel_ping};
 
-bool link_has_others(const struct link *link)
+bool link_has_others(const struct client_link *link)
 {
     return link->n_endpoints > 1 && link->only == NULL;
 }
 
 /* Returns `usual_ms`, limited to 1/`part` of the time that the waiting callers have left if there are other endpoints.
  * The limit is at least SHARE_MS_MIN, so that a busy machine does not cause a timeout. */
-static uint32_t limit_timeout_ms(const struct link *link, uint32_t part, uint32_t usual_ms)
+static uint32_t limit_timeout_ms(const struct client_link *link, uint32_t part, uint32_t usual_ms)
 {
     int64_t ms = link->handler.wanted_ms(link->arg) / part;
     if (!link_has_others(link) || ms == 0 || ms >= usual_ms)
@@ -551,7 +552,7 @@ static uint32_t limit_timeout_ms(const struct link *link, uint32_t part, uint32_
     return ms > least_ms ? (uint32_t)ms : least_ms;
 }
 
-void link_refresh(struct link *link)
+void link_refresh(struct client_link *link)
 {
     /* The files may be unreadable while they are replaced. Ignore that, because the previous identity may still be
      * valid. */
@@ -568,8 +569,8 @@ static bool on_connected(void *arg)
     return connection->is_connected;
 }
 
-lapse_result link_connect(struct link *link, struct endpoint *endpoint, bool is_hedge, struct link_connection **out,
-                          struct lapse_error *error)
+lapse_result link_connect(struct client_link *link, struct link_endpoint *endpoint, bool is_hedge,
+                          struct link_connection **out, struct lapse_error *error)
 {
     struct link_connection *connection = mem_calloc(1, sizeof *connection);
     struct tls_options tls = {
@@ -606,7 +607,7 @@ lapse_result link_connect(struct link *link, struct endpoint *endpoint, bool is_
     return result;
 }
 
-static void dial_next_endpoint(struct link *link)
+static void dial_next_endpoint(struct client_link *link)
 {
     struct lapse_error error, named;
     if (link_needs_poll(link)) {
@@ -626,7 +627,7 @@ static void dial_next_endpoint(struct link *link)
         link->handler.on_ready(link->arg);
         return;
     }
-    struct endpoint *endpoint = link->only != NULL ? link->only : next_endpoint(link);
+    struct link_endpoint *endpoint = link->only != NULL ? link->only : next_endpoint(link);
 
     link_refresh(link);
     if (lapse_is_ok(link_connect(link, endpoint, false, &link->current, &error))) {
@@ -636,10 +637,10 @@ static void dial_next_endpoint(struct link *link)
     }
     note_failure(link, endpoint, error.code);
     (void)lapse_fail(&named, error.code, "%s: %s", endpoint->text, error.message);
-    link->handler.on_failure(link->arg, &named, link->hopeless >= link->n_endpoints);
+    link->handler.on_failure(link->arg, &named, link->is_permanent >= link->n_endpoints);
 }
 
-bool link_is_usable(struct link *link, const struct link_connection *connection)
+bool link_is_usable(struct client_link *link, const struct link_connection *connection)
 {
     return connection != NULL && connection->is_verified && grpc_channel_is_ready(connection->channel) &&
            !membership_is_removed(&link->membership, connection->node) &&
@@ -647,12 +648,12 @@ bool link_is_usable(struct link *link, const struct link_connection *connection)
             membership_find(&link->membership, connection->node) != NULL);
 }
 
-bool link_is_ready(const struct link *link)
+bool link_is_ready(const struct client_link *link)
 {
     return link->current != NULL && link->current->is_verified && grpc_channel_is_ready(link->current->channel);
 }
 
-void link_want(struct link *link)
+void link_want(struct client_link *link)
 {
     if (link->current != NULL || link->pausing || link->closing)
         return;
@@ -662,8 +663,8 @@ void link_want(struct link *link)
 
 /* --- Calls -------------------------------------------------------------------------------------------------------- */
 
-static lapse_result call_on(struct link *link, const char *path, const char *trace, struct slice message, bool more,
-                            int64_t timeout_ms, const struct grpc_request_handler *handler, void *owner,
+static lapse_result call_on(struct client_link *link, const char *path, const char *trace, struct slice message,
+                            bool more, int64_t timeout_ms, const struct grpc_request_handler *handler, void *owner,
                             struct grpc_request **request, struct link_connection **connection)
 {
     struct link_connection *chosen = *connection != NULL ? *connection : link->current;
@@ -679,15 +680,15 @@ static lapse_result call_on(struct link *link, const char *path, const char *tra
     return result;
 }
 
-lapse_result link_call(struct link *link, const char *path, const char *trace, struct slice message, int64_t timeout_ms,
-                       const struct grpc_request_handler *handler, void *owner, struct grpc_request **request,
-                       struct link_connection **connection)
+lapse_result link_call(struct client_link *link, const char *path, const char *trace, struct slice message,
+                       int64_t timeout_ms, const struct grpc_request_handler *handler, void *owner,
+                       struct grpc_request **request, struct link_connection **connection)
 {
     *connection = NULL;
     return call_on(link, path, trace, message, false, timeout_ms, handler, owner, request, connection);
 }
 
-lapse_result link_stream(struct link *link, const char *path, struct slice message,
+lapse_result link_stream(struct client_link *link, const char *path, struct slice message,
                          const struct grpc_request_handler *handler, void *owner, struct grpc_request **request,
                          struct link_connection **connection)
 {
@@ -696,7 +697,7 @@ lapse_result link_stream(struct link *link, const char *path, struct slice messa
 
 void link_call_ended(struct link_connection *connection, bool can_serve)
 {
-    struct link *link = connection->link;
+    struct client_link *link = connection->link;
     CHECK(connection->calls > 0);
     connection->calls--;
     if (link->closing)

@@ -32,18 +32,19 @@
 #define LINK_ENDPOINT_SIZE MEMBERSHIP_ENDPOINT_SIZE
 
 struct lapse_client_options;
-struct link;
+struct client_link;
 struct link_connection;
 
 struct link_handler {
     /* New calls can be started, because a connection has opened or has free capacity. */
     void (*on_ready)(void *arg);
-    /* A connection attempt has failed. If `hopeless` is true, all endpoints have rejected this client's certificate. */
-    void (*on_failure)(void *arg, const struct lapse_error *cause, bool hopeless);
+    /* A connection attempt has failed. If `is_permanent` is true, all endpoints have rejected this client's
+     * certificate. */
+    void (*on_failure)(void *arg, const struct lapse_error *cause, bool is_permanent);
     /* Returns the time until the earliest deadline of the callers that wait for a connection, or 0 if none is
      * waiting. */
     int64_t (*wanted_ms)(void *arg);
-    /* The link proposes to move to another node, for the reason `why`. `trip_us` is the round-trip time of the more
+    /* The link proposes to move to another node, for the reason `cause`. `trip_us` is the round-trip time of the more
      * distant of the two nodes. To accept, cancel the long-running streams and return true; new calls then go to the
      * new node. After false, the link proposes the move again later. */
     bool (*on_move)(void *arg, int64_t trip_us, const char *cause);
@@ -57,74 +58,74 @@ struct link_handler {
 
 /* Creates a link, parses the endpoints and reads the certificate files. Any thread may call it. */
 lapse_result link_new(const struct lapse_client_options *options, const struct link_handler *handler, void *arg,
-                      struct link **link, struct lapse_error *error) LAPSE_MUST_USE;
+                      struct client_link **link, struct lapse_error *error) LAPSE_MUST_USE;
 /* Frees a link that was not started. Accepts NULL. */
-void link_free(struct link *link);
+void link_free(struct client_link *link);
 /* Attaches the link to `loop`. Call it on the loop's thread, before the functions below. */
-void link_start(struct link *link, uv_loop_t *loop);
+void link_start(struct client_link *link, uv_loop_t *loop);
 /* Closes all connections after failing their calls. on_closed follows from the loop. Call it only once. */
-void link_close(struct link *link);
+void link_close(struct client_link *link);
 
 /* Checks the current certificate files, and fails like tls_identity_renew. Sets `*has_changed` if a new connection
  * would differ since the previous call, which a new CRL causes even after a failure. Any thread may call it between
  * link_new and link_close. */
-lapse_result link_check_files(struct link *link, bool *has_changed, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result link_check_files(struct client_link *link, bool *has_changed, struct lapse_error *error) LAPSE_MUST_USE;
 /* Sends all further calls over a new connection, after a certificate renewal. Running calls continue on the old
  * connection. */
-void link_renew(struct link *link);
+void link_renew(struct client_link *link);
 
 /* Makes this a guard's link: it uses only nodes that are known to be members, and receives the membership through
  * link_apply_membership. Call it before the first connection. */
-void link_confirm_nodes(struct link *link);
+void link_confirm_nodes(struct client_link *link);
 /* Binds a guard's link to the cluster of its current membership, if it has one. A poll then ignores other clusters. */
-void link_bind_cluster(struct link *link);
+void link_bind_cluster(struct client_link *link);
 /* Returns the ID of the cluster to which the link is bound, or "". The link owns the string. */
-const char *link_bound_cluster(const struct link *link);
+const char *link_bound_cluster(const struct client_link *link);
 /* Accepts an encoded lapse.v1.Membership from the node of this connection, and calls on_membership. Fails if the
  * message is malformed, or if the node itself was removed. */
 lapse_result link_apply_membership(struct link_connection *connection, struct slice bytes,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns the newest known membership, which the link owns. It has no nodes before the link has learned any. */
-const struct membership *link_membership(const struct link *link);
+const struct membership *link_membership(const struct client_link *link);
 
 /* Raises the base interval between searches for a nearer node to at least `ms`. */
-void link_survey_after(struct link *link, uint32_t ms);
+void link_set_search_interval(struct client_link *link, uint32_t ms);
 
 /* Configures the standby connection of a guard's link, which keeps one only if its node requests it. The link opens the
  * connection at a random time within `window_ms`; 0 closes it. `instance` identifies the enforcement point, and is
  * copied. */
-void link_set_standby(struct link *link, uint32_t window_ms, const uint8_t instance[16]);
+void link_set_standby(struct client_link *link, uint32_t window_ms, const uint8_t instance[16]);
 
 /* Makes a guard's link offer further connections through on_hedge, about one per `interval_ms` and within the retry
  * budget. The current connection is not affected. An interval of 0 suspends the offers, and keeps the connections. */
-void link_hedge(struct link *link, uint32_t interval_ms);
+void link_hedge(struct client_link *link, uint32_t interval_ms);
 /* Stops the offers, and closes each of the further connections after its last call. */
-void link_hedge_stop(struct link *link);
+void link_hedge_stop(struct client_link *link);
 /* Makes a connection from on_hedge the current one. The previous one stays open until link_hedge_stop. Returns false if
  * the connection accepts no more calls. */
 bool link_adopt(struct link_connection *connection) LAPSE_MUST_USE;
 
-bool link_is_ready(const struct link *link);
+bool link_is_ready(const struct client_link *link);
 /* Returns whether the link can fail over to another endpoint. */
-bool link_has_others(const struct link *link);
+bool link_has_others(const struct client_link *link);
 /* Requests a connection, unless one is open or an attempt is in progress. */
-void link_want(struct link *link);
+void link_want(struct client_link *link);
 
 /* Starts a call on the current connection, and sets `*connection`, which is valid until link_call_ended. `trace` is as
  * for grpc_channel_call. Returns UNAVAILABLE if the link is not ready. */
-lapse_result link_call(struct link *link, const char *path, const char *trace, struct slice message, int64_t timeout_ms,
-                       const struct grpc_request_handler *handler, void *owner, struct grpc_request **request,
-                       struct link_connection **connection) LAPSE_MUST_USE;
+lapse_result link_call(struct client_link *link, const char *path, const char *trace, struct slice message,
+                       int64_t timeout_ms, const struct grpc_request_handler *handler, void *owner,
+                       struct grpc_request **request, struct link_connection **connection) LAPSE_MUST_USE;
 /* Like link_call, for a bidirectional stream without a timeout. Send further messages with grpc_request_send. On entry,
  * `*connection` is a connection from on_hedge, or NULL for the current one. */
-lapse_result link_stream(struct link *link, const char *path, struct slice message,
+lapse_result link_stream(struct client_link *link, const char *path, struct slice message,
                          const struct grpc_request_handler *handler, void *owner, struct grpc_request **request,
                          struct link_connection **connection) LAPSE_MUST_USE;
 /* Reports the completion of a call; call it from the call's on_end. Set `can_serve` to false if the node is
  * unavailable. The link then fails over if it has another endpoint. */
 void link_call_ended(struct link_connection *connection, bool can_serve);
 /* Resets the backoff and the failure counts after a node has responded successfully. */
-void link_succeeded(struct link *link);
+void link_succeeded(struct client_link *link);
 /* Returns the connection's endpoint as "host:port". */
 const char *link_connection_endpoint(const struct link_connection *connection);
 

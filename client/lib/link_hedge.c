@@ -15,7 +15,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 
-static struct link_connection *find_hedge(const struct link *link, const struct endpoint *endpoint)
+static struct link_connection *find_hedge(const struct client_link *link, const struct link_endpoint *endpoint)
 {
     struct link_connection *connection;
     TAILQ_FOREACH (connection, &link->connections, entry)
@@ -27,7 +27,7 @@ static struct link_connection *find_hedge(const struct link *link, const struct 
 /* Returns whether an attempt at this endpoint can start now. A guard also tries the endpoint of its current connection,
  * because a new connection does not wait for TCP's retransmission backoff. It has only one attempt at each node, where
  * a delayed registration would replace the successful one. */
-static bool can_attempt(struct link *link, const struct endpoint *endpoint)
+static bool can_attempt(struct client_link *link, const struct link_endpoint *endpoint)
 {
     const struct link_connection *hedge = find_hedge(link, endpoint), *other;
     TAILQ_FOREACH (other, &link->connections, entry)
@@ -43,10 +43,10 @@ static bool can_attempt(struct link *link, const struct endpoint *endpoint)
     return endpoint_is_candidate(endpoint);
 }
 
-static void start_attempt(struct link *link)
+static void start_attempt(struct client_link *link)
 {
     struct link_connection *connection = link->standby.connection;
-    struct endpoint *best = NULL;
+    struct link_endpoint *best = NULL;
     if (!link->hedging.has_started) {
         link->hedging.has_started = true;
         if (link->current != NULL)
@@ -79,7 +79,7 @@ static void start_attempt(struct link *link)
 
 static void on_interval(uv_timer_t *timer)
 {
-    struct link *link = timer->data;
+    struct client_link *link = timer->data;
     if (!link->confirms_nodes && !link_standby_is_missing(link)) {
         link_hedge_stop(link);
         return;
@@ -91,7 +91,7 @@ static void on_interval(uv_timer_t *timer)
         start_attempt(link);
 }
 
-void link_hedge(struct link *link, uint32_t interval_ms)
+void link_hedge(struct client_link *link, uint32_t interval_ms)
 {
     if (interval_ms == 0)
         CHECK(uv_timer_stop(&link->hedging.timer) == 0);
@@ -100,7 +100,7 @@ void link_hedge(struct link *link, uint32_t interval_ms)
     link->hedging.interval_ms = interval_ms;
 }
 
-void link_hedge_stop(struct link *link)
+void link_hedge_stop(struct client_link *link)
 {
     struct link_connection *connection;
     link_hedge(link, 0);
@@ -112,7 +112,7 @@ void link_hedge_stop(struct link *link)
 
 void link_hedge_opened(struct link_connection *connection)
 {
-    struct link *link = connection->link;
+    struct client_link *link = connection->link;
     if (link->hedging.interval_ms == 0 || connection->retired)
         return;
     if (link->confirms_nodes) {
@@ -127,7 +127,7 @@ void link_hedge_opened(struct link_connection *connection)
 
 bool link_adopt(struct link_connection *connection)
 {
-    struct link *link = connection->link;
+    struct client_link *link = connection->link;
     struct link_connection *previous = link->current;
     if (connection == previous)
         return true;

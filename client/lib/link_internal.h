@@ -7,7 +7,7 @@
 
 #include "client/lib/link.h"
 
-struct endpoint {
+struct link_endpoint {
     char text[LINK_ENDPOINT_SIZE];
     char host[LINK_ENDPOINT_SIZE];
     uint16_t port;
@@ -20,22 +20,22 @@ struct endpoint {
      * first. */
     bool was_left;
     int64_t trip_us, measured_ms; /* The last round-trip time and when it was measured; 0 if it was never measured. */
-    int64_t barred_until_ms;      /* The link does not move to this endpoint before this time. */
+    int64_t excluded_until_ms;    /* The link does not move to this endpoint before this time. */
     uint32_t bars; /* Number of consecutive moves to this endpoint that were followed by an early failure. */
     /* Time on the boot clock at which a connection to this endpoint last failed or was hedged; 0 if never. */
     int64_t failed_ms;
 };
 
 /* Returns false for the second address of a member, and for an address at which a non-member was found. */
-static inline bool endpoint_is_candidate(const struct endpoint *endpoint)
+static inline bool endpoint_is_candidate(const struct link_endpoint *endpoint)
 {
     return !endpoint->is_fallback || endpoint->node == 0;
 }
 
 struct link_connection {
     TAILQ_ENTRY(link_connection) entry;
-    struct link *link;
-    struct endpoint *endpoint;
+    struct client_link *link;
+    struct link_endpoint *endpoint;
     struct grpc_channel *channel;
     uint32_t calls;
     /* The connection gets no new calls. A connection that is not retired, current, standby, a hedge or a poll is a
@@ -92,12 +92,12 @@ struct link_hedging {
     bool has_started;     /* An attempt was started since the last link_hedge_stop. */
 };
 
-struct link {
+struct client_link {
     uv_loop_t *loop;
     struct link_handler handler;
     void *arg;
 
-    struct endpoint *endpoints[LINK_ENDPOINTS_MAX + LIMIT_PEERS]; /* The known endpoints, in random order. */
+    struct link_endpoint *endpoints[LINK_ENDPOINTS_MAX + LIMIT_PEERS]; /* The known endpoints, in random order. */
     uint32_t n_endpoints, n_seeds;
     uint32_t next; /* Index of the next endpoint to try. */
 
@@ -114,7 +114,7 @@ struct link {
     pthread_mutex_t checked_lock;
     bool stale;
     /* With the option `stale`, the first endpoint that responded. The link then uses no other endpoint. */
-    struct endpoint *only;
+    struct link_endpoint *only;
     uint32_t connect_timeout_ms, keepalive_ms, keepalive_timeout_ms, backoff_min_ms, backoff_max_ms;
 
     TAILQ_HEAD(, link_connection) connections;
@@ -122,7 +122,7 @@ struct link {
     struct link_connection *current;
     uint32_t failures;           /* Number of consecutive failed attempts. */
     uint32_t rounds;             /* Consecutive rounds in which all endpoints have failed. */
-    uint32_t hopeless;           /* Number of consecutive attempts in which the certificate was rejected. */
+    uint32_t is_permanent;       /* Number of consecutive attempts in which the certificate was rejected. */
     int64_t failed_ms;           /* Time of the last failed attempt. */
     uint32_t handshake_timeouts; /* Number of handshakes that have timed out since the last success. */
     int64_t budget_full_ms;      /* Time on the boot clock at which the retry budget is full again. */
@@ -139,7 +139,7 @@ struct link {
     /* Connections that measure the distance to other nodes (scouts) were started for the current connection. */
     bool has_scouted;
     /* The base interval between searches for a nearer node, and how often it has been doubled. */
-    uint32_t survey_ms, surveys;
+    uint32_t search_interval_ms, n_searches;
 
     struct link_standby standby;
     struct link_hedging hedging;
@@ -148,23 +148,23 @@ struct link {
 /* --- link.c --- */
 uint32_t link_random_below(uint32_t bound);
 /* Starts a connection, without making it the current one. */
-lapse_result link_connect(struct link *link, struct endpoint *endpoint, bool is_hedge,
+lapse_result link_connect(struct client_link *link, struct link_endpoint *endpoint, bool is_hedge,
                           struct link_connection **connection, struct lapse_error *error) LAPSE_MUST_USE;
 /* Charges `handshakes` to the retry budget. A negative number is a refund. */
-void link_budget_charge(struct link *link, int handshakes);
+void link_budget_charge(struct client_link *link, int handshakes);
 /* Returns the time until the retry budget allows another handshake; 0 if it does now. */
-int64_t link_budget_wait_ms(const struct link *link);
+int64_t link_budget_wait_ms(const struct client_link *link);
 /* Returns whether the connection is open and may receive calls. Accepts NULL. */
-bool link_is_usable(struct link *link, const struct link_connection *connection);
+bool link_is_usable(struct client_link *link, const struct link_connection *connection);
 /* Returns whether `endpoint` should be tried before `than`: its last failure is older, or it is much nearer. */
-bool endpoint_is_better(const struct endpoint *endpoint, const struct endpoint *than);
+bool endpoint_is_better(const struct link_endpoint *endpoint, const struct link_endpoint *than);
 /* Gives the connection no new calls, and closes it after its last call. This does not count as a failure. */
 void link_retire(struct link_connection *connection);
 /* Reads the certificate files again. If they are unreadable, the previous identity is kept. */
-void link_refresh(struct link *link);
+void link_refresh(struct client_link *link);
 
 /* Adds an endpoint at a random position. Returns INVALID_ARGUMENT if it is not "host:port". */
-lapse_result link_endpoint_add(struct link *link, struct slice text, bool is_seed,
+lapse_result link_endpoint_add(struct client_link *link, struct slice text, bool is_seed,
                                struct lapse_error *error) LAPSE_MUST_USE;
 /* Makes an open connection available for calls. */
 void link_verified(struct link_connection *connection);
@@ -173,50 +173,50 @@ __attribute__((format(printf, 2, 3))) void link_reject(struct link_connection *c
 /* Retires a connection. If it is the current one, the link continues at the next endpoint. */
 void link_leave(struct link_connection *connection);
 /* Reports that all endpoints have failed, and retries after the backoff. */
-void link_round_failed(struct link *link, const struct lapse_error *cause, bool is_hopeless);
+void link_round_failed(struct client_link *link, const struct lapse_error *cause, bool is_permanent);
 /* Returns whether a connection that has failed with this code would fail again. */
 bool link_is_permanent_failure(enum lapse_code code);
 
 /* --- link_members.c --- */
-void link_endpoint_unref(struct endpoint *endpoint); /* Accepts NULL. */
+void link_endpoint_unref(struct link_endpoint *endpoint); /* Accepts NULL. */
 /* Reads the stored membership, and adds its endpoints. */
-void link_members_load(struct link *link);
+void link_members_load(struct client_link *link);
 /* Checks the node of a connection that has just opened. link_verified or link_reject follows, unless the connection
  * belongs to a membership poll. */
 void link_members_opened(struct link_connection *connection, const struct stream_peer *peer);
 /* Returns whether the link has to confirm the membership before it uses any node. */
-bool link_needs_poll(const struct link *link);
+bool link_needs_poll(const struct client_link *link);
 /* Requests the membership from all endpoints, unless such a poll is already in progress. */
-void link_poll(struct link *link);
+void link_poll(struct client_link *link);
 void link_poll_closed(struct link_connection *connection, const struct lapse_error *cause);
 
 /* --- link_standby.c --- */
 /* Schedules the standby connection. Call it when the endpoints change, and when the current connection is dialled or
  * receives its first open call. */
-void link_standby_schedule(struct link *link);
+void link_standby_schedule(struct client_link *link);
 /* Updates the standby state. Call it when the standby connection has opened, or another connection has opened or become
  * the current one. */
-void link_standby_update(struct link *link);
+void link_standby_update(struct client_link *link);
 /* Makes an open standby connection the current one, if its node has not failed in this round. Returns whether it
  * did. */
-bool link_standby_promote(struct link *link);
+bool link_standby_promote(struct client_link *link);
 /* Closes the standby connection when the link is idle, so that the next call goes to the nearest node. A guard keeps
  * its standby connection, because it is only waiting for its reconnect delay. */
-void link_standby_release(struct link *link);
+void link_standby_release(struct client_link *link);
 /* Closes the standby connection, and makes its endpoint the next one to dial. Call it after leaving an open connection
  * without a hint from the standby node. One partition may have cut off both nodes, and only a new connection detects
  * that quickly. */
-void link_standby_redial(struct link *link);
+void link_standby_redial(struct client_link *link);
 /* Forgets the standby connection, which has failed or was retired, and schedules the next with a backoff of at least
  * `least_backoff_ms`. */
-void link_standby_fail(struct link *link, int64_t least_backoff_ms);
+void link_standby_fail(struct client_link *link, int64_t least_backoff_ms);
 
 /* Starts the wait for the response to a keepalive ping. Call it when the current connection has sent that ping. */
-void link_standby_await_ping(struct link *link);
+void link_standby_await_ping(struct client_link *link);
 /* Gives up the standby role of the standby connection, which stays open. */
-void link_standby_detach(struct link *link);
+void link_standby_detach(struct client_link *link);
 /* Returns whether a plain client needs a standby connection and has none that is open. */
-bool link_standby_is_missing(const struct link *link);
+bool link_standby_is_missing(const struct client_link *link);
 /* Makes an open connection the standby connection, and closes the previous one. */
 void link_standby_replace(struct link_connection *connection);
 
@@ -228,7 +228,7 @@ void link_hedge_opened(struct link_connection *connection);
 /* Returns the connection's round trip in microseconds; 0 if TCP is not connected. */
 int64_t link_round_trip_us(const struct link_connection *connection);
 /* Starts the choice of the nearest node. Call it when the current connection has just been started. */
-void link_near_dialled(struct link *link);
+void link_near_dialled(struct client_link *link);
 /* Records the distance when TCP has connected. Returns false if the connection is not needed. */
 bool link_near_connected(struct link_connection *connection);
 /* Lets the choice of the nearest node consider this connection. Call it when any connection has opened. */
@@ -236,6 +236,6 @@ void link_near_opened(struct link_connection *connection);
 /* Records a failure for the choice of the nearest node. Call it when the current connection has failed. */
 void link_near_failed(struct link_connection *connection);
 /* Allows the search for a nearer node to try all endpoints again. Call it after a period without failures. */
-void link_near_reset_failures(struct link *link);
+void link_near_reset_failures(struct client_link *link);
 
 #endif

@@ -19,13 +19,13 @@
 
 /* --- Endpoints --- */
 
-void link_endpoint_unref(struct endpoint *endpoint)
+void link_endpoint_unref(struct link_endpoint *endpoint)
 {
     if (endpoint != NULL && --endpoint->references == 0)
         free(endpoint);
 }
 
-static bool is_advertised(const struct link *link, const struct endpoint *endpoint)
+static bool is_advertised(const struct client_link *link, const struct link_endpoint *endpoint)
 {
     for (uint32_t i = 0; i < link->membership.n_nodes; i++)
         if (strcmp(link->membership.nodes[i].endpoint, endpoint->text) == 0)
@@ -33,7 +33,7 @@ static bool is_advertised(const struct link *link, const struct endpoint *endpoi
     return false;
 }
 
-static struct endpoint *find_endpoint(const struct link *link, const char *text)
+static struct link_endpoint *find_endpoint(const struct client_link *link, const char *text)
 {
     for (uint32_t i = 0; i < link->n_endpoints; i++)
         if (strcmp(link->endpoints[i]->text, text) == 0)
@@ -42,7 +42,7 @@ static struct endpoint *find_endpoint(const struct link *link, const char *text)
 }
 
 /* Returns a hash of the configured endpoints that does not depend on their order. */
-static uint64_t hash_seeds(const struct link *link)
+static uint64_t hash_seeds(const struct client_link *link)
 {
     uint64_t sum = 0;
     for (uint32_t i = 0; i < link->n_endpoints; i++) {
@@ -58,14 +58,14 @@ static uint64_t hash_seeds(const struct link *link)
 
 /* Makes the endpoints match the membership. Each member has one primary endpoint, so that a failed node costs only one
  * attempt per round even if it has two addresses. */
-static void update_endpoints(struct link *link)
+static void update_endpoints(struct client_link *link)
 {
     const struct membership *membership = &link->membership;
     uint32_t n = 0;
     if (link->has_fixed_endpoints || membership->n_nodes == 0)
         return;
     for (uint32_t i = 0; i < link->n_endpoints; i++) {
-        struct endpoint *endpoint = link->endpoints[i];
+        struct link_endpoint *endpoint = link->endpoints[i];
         endpoint->is_fallback = true;
         if (endpoint->is_seed || is_advertised(link, endpoint))
             link->endpoints[n++] = endpoint;
@@ -75,7 +75,7 @@ static void update_endpoints(struct link *link)
     link->n_endpoints = n;
     for (const struct membership_node *node = membership->nodes; node < membership->nodes + membership->n_nodes;
          node++) {
-        struct endpoint *advertised = find_endpoint(link, node->endpoint), *seed = find_endpoint(link, node->seed);
+        struct link_endpoint *advertised = find_endpoint(link, node->endpoint), *seed = find_endpoint(link, node->seed);
         if (advertised == NULL && lapse_is_ok(link_endpoint_add(link, slice_str(node->endpoint), false, NULL)))
             advertised = find_endpoint(link, node->endpoint);
         if (advertised != NULL)
@@ -88,7 +88,7 @@ static void update_endpoints(struct link *link)
     link->next %= link->n_endpoints;
 }
 
-static void on_membership_changed(struct link *link)
+static void on_membership_changed(struct client_link *link)
 {
     update_endpoints(link);
     link_standby_schedule(link);
@@ -99,20 +99,21 @@ static void on_membership_changed(struct link *link)
 /* Records that a seed (a configured endpoint) leads to a member. The seed is known to be reachable from this client, so
  * it replaces the advertised address, which may be unreachable behind NAT or a load balancer. Returns whether the
  * membership has changed. */
-static bool record_seed(struct link *link, const struct link_connection *connection)
+static bool record_seed(struct client_link *link, const struct link_connection *connection)
 {
     struct membership_node *node = membership_find(&link->membership, connection->node);
-    const struct endpoint *endpoint = connection->endpoint;
+    const struct link_endpoint *endpoint = connection->endpoint;
     if (node == NULL || !endpoint->is_seed || !endpoint->is_fallback || link->has_fixed_endpoints)
         return false;
-    const struct endpoint *earlier = find_endpoint(link, node->seed);
+    const struct link_endpoint *earlier = find_endpoint(link, node->seed);
     if (earlier != NULL && !earlier->has_failed)
         return false;
     memcpy(node->seed, endpoint->text, sizeof node->seed);
     return true;
 }
 
-static void adopt_membership(struct link *link, const struct link_connection *source, const struct membership *received)
+static void adopt_membership(struct client_link *link, const struct link_connection *source,
+                             const struct membership *received)
 {
     const uint64_t seeds_hash = hash_seeds(link);
     bool has_changed = membership_update(&link->membership, received);
@@ -127,7 +128,7 @@ static void adopt_membership(struct link *link, const struct link_connection *so
     link->handler.on_membership(link->arg);
 }
 
-void link_members_load(struct link *link)
+void link_members_load(struct client_link *link)
 {
     if (link->membership_file != NULL)
         membership_load(link->membership_file, &link->membership);
@@ -148,17 +149,17 @@ lapse_result link_apply_membership(struct link_connection *connection, struct sl
     return lapse_ok();
 }
 
-const struct membership *link_membership(const struct link *link)
+const struct membership *link_membership(const struct client_link *link)
 {
     return &link->membership;
 }
 
-void link_bind_cluster(struct link *link)
+void link_bind_cluster(struct client_link *link)
 {
     link->is_bound = link->membership.n_nodes > 0;
 }
 
-const char *link_bound_cluster(const struct link *link)
+const char *link_bound_cluster(const struct client_link *link)
 {
     return link->is_bound ? link->membership.cluster : "";
 }
@@ -175,7 +176,7 @@ static void reject_other_cluster(struct link_connection *connection, const struc
 static void on_response(struct grpc_request *request, struct slice message)
 {
     struct link_connection *connection = grpc_request_owner(request);
-    struct link *link = connection->link;
+    struct client_link *link = connection->link;
     struct membership received;
     if (connection->closing || !membership_decode(message, &received))
         return;
@@ -216,21 +217,21 @@ static void request_membership(struct link_connection *connection)
 
 static void on_refresh(uv_timer_t *timer)
 {
-    struct link *link = timer->data;
+    struct client_link *link = timer->data;
     if (link_is_ready(link) && link->current->calls > 0)
         request_membership(link->current);
 }
 
 /* --- The poll of a guard --- */
 
-bool link_needs_poll(const struct link *link)
+bool link_needs_poll(const struct client_link *link)
 {
     return link->confirms_nodes && link->membership.n_nodes == 0 && link->n_seeds > 1;
 }
 
 /* Returns the number of distinct nodes at configured endpoints that have reported the same configuration as
  * `membership`. */
-static uint32_t count_votes(const struct link *link, const struct membership *membership)
+static uint32_t count_votes(const struct client_link *link, const struct membership *membership)
 {
     uint32_t votes = 0;
     for (uint32_t i = 0; i < link->poll.n_votes; i++)
@@ -238,7 +239,7 @@ static uint32_t count_votes(const struct link *link, const struct membership *me
     return votes;
 }
 
-static bool has_voted(const struct link *link, uint64_t node)
+static bool has_voted(const struct client_link *link, uint64_t node)
 {
     for (uint32_t i = 0; i < link->poll.n_votes; i++)
         if (link->poll.votes[i].node == node)
@@ -249,7 +250,7 @@ static bool has_voted(const struct link *link, uint64_t node)
 static void on_poll_response(struct grpc_request *request, struct slice message)
 {
     struct link_connection *connection = grpc_request_owner(request), *other;
-    struct link *link = connection->link;
+    struct client_link *link = connection->link;
     struct link_poll *poll = &link->poll;
     struct membership received;
     if (connection->closing || !membership_decode(message, &received) ||
@@ -286,7 +287,7 @@ static void on_poll_request_end(struct grpc_request *request, enum lapse_code co
     link_retire(connection);
 }
 
-static void finish_poll(struct link *link)
+static void finish_poll(struct client_link *link)
 {
     const struct link_poll poll = link->poll;
     struct lapse_error error;
@@ -309,7 +310,8 @@ static void finish_poll(struct link *link)
     link_round_failed(link, &error, poll.n_permanent_failures == link->n_endpoints);
 }
 
-static void record_poll_failure(struct link *link, const struct endpoint *endpoint, const struct lapse_error *cause)
+static void record_poll_failure(struct client_link *link, const struct link_endpoint *endpoint,
+                                const struct lapse_error *cause)
 {
     link->poll.n_permanent_failures += link_is_permanent_failure(cause->code);
     (void)lapse_fail(&link->poll.error, cause->code, "%s: %s", endpoint->text, cause->message);
@@ -317,14 +319,14 @@ static void record_poll_failure(struct link *link, const struct endpoint *endpoi
 
 void link_poll_closed(struct link_connection *connection, const struct lapse_error *cause)
 {
-    struct link *link = connection->link;
+    struct client_link *link = connection->link;
     if (cause->code != LAPSE_OK)
         record_poll_failure(link, connection->endpoint, cause);
     if (--link->poll.n_open == 0)
         finish_poll(link);
 }
 
-void link_poll(struct link *link)
+void link_poll(struct client_link *link)
 {
     if (link->poll.n_open > 0)
         return;
@@ -349,7 +351,7 @@ void link_poll(struct link *link)
 void link_members_opened(struct link_connection *connection, const struct stream_peer *peer)
 {
     static const struct grpc_request_handler poll_handler = {on_poll_response, on_poll_request_end, NULL};
-    struct link *link = connection->link;
+    struct client_link *link = connection->link;
     const bool is_seed = connection->endpoint->is_seed;
     const uint64_t node = connection->node = connection->endpoint->node = spiffe_node_id(peer->principal);
     if (membership_is_removed(&link->membership, node)) {

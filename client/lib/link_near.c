@@ -11,7 +11,7 @@
  * STAGGER_MS, these are tried too (RFC 8305, section 5), so that an address without a host does not cost a timeout.
  * Endpoints that have failed in this round come last, and only if the current address is unlikely to have a host.
  *
- * A link that is connected to a distant node periodically starts scouts again, which is a *survey*. A survey tries only
+ * A link that is connected to a distant node periodically starts scouts again. This search tries only
  * nodes that were much nearer, or that were not reached within the last hour. Its intervals are random and increasing,
  * so the clients of a restarted node do not return all at once. A node that fails soon after a move is excluded for
  * longer each time. */
@@ -60,7 +60,7 @@ static bool is_scout(const struct link_connection *connection)
 
 /* Starts a scout, a connection that measures the distance to the endpoint, unless the endpoint already has a
  * connection. Returns whether a new attempt has started. */
-static bool send_scout(struct link *link, struct endpoint *endpoint)
+static bool send_scout(struct client_link *link, struct link_endpoint *endpoint)
 {
     struct link_connection *connection;
     TAILQ_FOREACH (connection, &link->connections, entry)
@@ -72,7 +72,7 @@ static bool send_scout(struct link *link, struct endpoint *endpoint)
 
 /* --- While the current connection opens --------------------------------------------------------------------------- */
 
-static void scout_for_current(struct link *link)
+static void scout_for_current(struct client_link *link)
 {
     if (link->has_scouted || !link_has_others(link))
         return;
@@ -83,7 +83,7 @@ static void scout_for_current(struct link *link)
             send_scout(link, link->endpoints[i]);
 }
 
-static bool is_connecting(const struct link *link)
+static bool is_connecting(const struct client_link *link)
 {
     return link->current != NULL && link_round_trip_us(link->current) == 0 && link_has_others(link);
 }
@@ -93,10 +93,10 @@ static bool is_connecting(const struct link *link)
  * balancer. */
 static void retry_failed_members(uv_timer_t *timer)
 {
-    struct link *link = timer->data;
+    struct client_link *link = timer->data;
     if (!is_connecting(link))
         return;
-    const struct endpoint *silent = link->current->endpoint;
+    const struct link_endpoint *silent = link->current->endpoint;
     if (!silent->is_fallback && (silent->is_seed || silent->trip_us != 0))
         return;
     for (uint32_t i = 0; i < link->n_endpoints; i++)
@@ -106,7 +106,7 @@ static void retry_failed_members(uv_timer_t *timer)
 
 static void on_stagger(uv_timer_t *timer)
 {
-    struct link *link = timer->data;
+    struct client_link *link = timer->data;
     bool has_started = false;
     if (!is_connecting(link))
         return;
@@ -118,7 +118,7 @@ static void on_stagger(uv_timer_t *timer)
 
 /* Counts the unanswered attempts as failed when a retried member has connected first, so that the round of attempts
  * completes. Otherwise the nearest member would win each retry, and the other endpoints would never be used. */
-static void fail_silent_endpoints(struct link *link)
+static void fail_silent_endpoints(struct client_link *link)
 {
     struct link_connection *connection;
     TAILQ_FOREACH (connection, &link->connections, entry)
@@ -128,7 +128,7 @@ static void fail_silent_endpoints(struct link *link)
 
 static void on_head_start_over(uv_timer_t *timer)
 {
-    struct link *link = timer->data;
+    struct client_link *link = timer->data;
     const struct stream *stream = link->current == NULL ? NULL : grpc_channel_stream(link->current->channel);
     /* If TCP has connected, this timer fired only because the loop was busy, and link_near_connected will run next. */
     if (stream == NULL || link_round_trip_us(link->current) != 0)
@@ -145,7 +145,7 @@ static void on_head_start_over(uv_timer_t *timer)
     CHECK(uv_timer_start(timer, on_stagger, (uint64_t)stagger_ms, 0) == 0);
 }
 
-void link_near_dialled(struct link *link)
+void link_near_dialled(struct client_link *link)
 {
     struct link_connection *connection;
     TAILQ_FOREACH (connection, &link->connections, entry)
@@ -161,7 +161,7 @@ void link_near_dialled(struct link *link)
 
 bool link_near_connected(struct link_connection *connection)
 {
-    struct link *link = connection->link;
+    struct client_link *link = connection->link;
     struct link_connection *current = link->current;
     int64_t trip_us = link_round_trip_us(connection);
     if (trip_us != 0) {
@@ -191,41 +191,41 @@ bool link_near_connected(struct link_connection *connection)
     return true;
 }
 
-/* --- Surveys ------------------------------------------------------------------------------------------------------ */
+/* --- Searchs ------------------------------------------------------------------------------------------------------ */
 
-void link_survey_after(struct link *link, uint32_t ms)
+void link_set_search_interval(struct client_link *link, uint32_t ms)
 {
-    link->survey_ms = ms > link->survey_ms ? ms : link->survey_ms;
+    link->search_interval_ms = ms > link->search_interval_ms ? ms : link->search_interval_ms;
 }
 
-static void on_survey(uv_timer_t *timer);
+static void on_search_timer(uv_timer_t *timer);
 
-static void plan_survey(struct link *link)
+static void schedule_search(struct client_link *link)
 {
-    uint32_t pause_ms = link->survey_ms << link->surveys;
+    uint32_t pause_ms = link->search_interval_ms << link->n_searches;
     if (link_has_others(link) && link_round_trip_us(link->current) > NEAR_US)
-        CHECK(uv_timer_start(&link->near, on_survey, pause_ms / 2 + link_random_below(pause_ms), 0) == 0);
+        CHECK(uv_timer_start(&link->near, on_search_timer, pause_ms / 2 + link_random_below(pause_ms), 0) == 0);
     else
         CHECK(uv_timer_stop(&link->near) == 0);
 }
 
-static void on_survey(uv_timer_t *timer)
+static void on_search_timer(uv_timer_t *timer)
 {
-    struct link *link = timer->data;
+    struct client_link *link = timer->data;
     if (link->current == NULL)
         return;
     int64_t current_us = link_round_trip_us(link->current), now_ms = clock_boot_ms();
     for (uint32_t i = 0; i < link->n_endpoints && current_us > NEAR_US && link_has_others(link); i++) {
-        struct endpoint *endpoint = link->endpoints[i];
+        struct link_endpoint *endpoint = link->endpoints[i];
         bool is_known = endpoint->trip_us != 0 && now_ms - endpoint->measured_ms < REMEASURE_INTERVAL_MS;
         if (endpoint == link->current->endpoint || !endpoint_is_candidate(endpoint) ||
-            now_ms < endpoint->barred_until_ms || (is_known && !is_much_nearer(endpoint->trip_us, current_us)))
+            now_ms < endpoint->excluded_until_ms || (is_known && !is_much_nearer(endpoint->trip_us, current_us)))
             continue;
         link_refresh(link);
         send_scout(link, endpoint);
     }
-    link->surveys += link->surveys < DOUBLINGS_MAX;
-    plan_survey(link);
+    link->n_searches += link->n_searches < DOUBLINGS_MAX;
+    schedule_search(link);
 }
 
 /* --- Trials: a node without a quorum reports NOT_SERVING; a full node sends GOAWAY, which retires the scout ------- */
@@ -241,7 +241,7 @@ static void on_health(struct grpc_request *request, struct slice message)
 static void on_trial_over(struct grpc_request *request, enum lapse_code code, const char *message, bool sent)
 {
     struct link_connection *scout = grpc_request_owner(request);
-    struct link *link = scout->link;
+    struct client_link *link = scout->link;
     struct link_connection *current = link->current;
     (void)message, (void)sent;
     bool has_passed =
@@ -256,7 +256,7 @@ static void on_trial_over(struct grpc_request *request, enum lapse_code code, co
     link->current = scout;
     scout->since_ms = clock_boot_ms();
     scout->was_moved_to = true;
-    plan_survey(link);
+    schedule_search(link);
     link_standby_update(link);
     link->handler.on_ready(link->arg);
 }
@@ -266,14 +266,14 @@ void link_near_opened(struct link_connection *connection)
     static const struct grpc_request_handler trial_handler = {on_health, on_trial_over, NULL};
     connection->since_ms = clock_boot_ms();
     if (connection == connection->link->current)
-        plan_survey(connection->link);
+        schedule_search(connection->link);
     else if (is_scout(connection) &&
              !lapse_is_ok(grpc_channel_call(connection->channel, HEALTH_PATH, NULL, slice_of(NULL, 0), false, TRIAL_MS,
                                             &trial_handler, connection, NULL)))
         link_retire(connection);
 }
 
-void link_near_reset_failures(struct link *link)
+void link_near_reset_failures(struct client_link *link)
 {
     for (uint32_t i = 0; i < link->n_endpoints; i++)
         link->endpoints[i]->was_left = false;
@@ -281,14 +281,14 @@ void link_near_reset_failures(struct link *link)
 
 void link_near_failed(struct link_connection *connection)
 {
-    struct link *link = connection->link;
-    struct endpoint *endpoint = connection->endpoint;
-    int64_t now_ms = clock_boot_ms(), proof_ms = (int64_t)link->survey_ms << DOUBLINGS_MAX;
+    struct client_link *link = connection->link;
+    struct link_endpoint *endpoint = connection->endpoint;
+    int64_t now_ms = clock_boot_ms(), proof_ms = (int64_t)link->search_interval_ms << DOUBLINGS_MAX;
     if (connection->since_ms != 0 && now_ms - connection->since_ms >= proof_ms) {
-        link->surveys = endpoint->bars = 0;
+        link->n_searches = endpoint->bars = 0;
         link_near_reset_failures(link);
     } else if (connection->was_moved_to) {
-        endpoint->barred_until_ms = now_ms + (proof_ms << endpoint->bars);
+        endpoint->excluded_until_ms = now_ms + (proof_ms << endpoint->bars);
         endpoint->bars += endpoint->bars < BARS_MAX;
     }
     /* Each response from a node starts a new round of attempts. Without this flag, the link would alternate forever

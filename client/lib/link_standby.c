@@ -41,7 +41,7 @@
 #define TWO_FAILURES_NODES_MIN 5
 #define KEEPALIVE_DIVISOR 2
 
-static bool is_wanted(const struct link *link)
+static bool is_wanted(const struct client_link *link)
 {
     const struct link_connection *current = link->current;
     if (current == NULL || !link_has_others(link))
@@ -52,7 +52,7 @@ static bool is_wanted(const struct link *link)
 }
 
 /* Closes the standby connection without counting a failure. */
-static void drop_standby(struct link *link)
+static void drop_standby(struct client_link *link)
 {
     struct link_connection *connection = link->standby.connection;
     link->standby.connection = NULL;
@@ -61,7 +61,7 @@ static void drop_standby(struct link *link)
         link_retire(connection);
 }
 
-void link_standby_release(struct link *link)
+void link_standby_release(struct client_link *link)
 {
     if (!link->confirms_nodes)
         drop_standby(link);
@@ -70,24 +70,24 @@ void link_standby_release(struct link *link)
 /* --- Opening --- */
 
 /* Returns the time after which a handshake or a call on the current connection counts as slow. */
-static int64_t slow_after_ms(const struct link *link)
+static int64_t slow_after_ms(const struct client_link *link)
 {
     return link->connect_timeout_ms / SLOW_TIMEOUT_DIVISOR + SLOW_ROUND_TRIPS * link->current->endpoint->trip_us / 1000;
 }
 
-static uint32_t overdue_after_ms(const struct link *link)
+static uint32_t overdue_after_ms(const struct client_link *link)
 {
     return (uint32_t)(OVERDUE_FACTOR * slow_after_ms(link));
 }
 
-bool link_standby_is_missing(const struct link *link)
+bool link_standby_is_missing(const struct client_link *link)
 {
     return is_wanted(link) && (link->standby.connection == NULL || !link->standby.connection->is_verified);
 }
 
 void link_standby_replace(struct link_connection *connection)
 {
-    struct link *link = connection->link;
+    struct client_link *link = connection->link;
     drop_standby(link);
     link->standby.connection = connection;
     link_standby_update(link);
@@ -95,19 +95,19 @@ void link_standby_replace(struct link_connection *connection)
 
 static void hedge_standby(uv_timer_t *timer)
 {
-    struct link *link = timer->data;
+    struct client_link *link = timer->data;
     if (link_standby_is_missing(link))
         link_hedge(link, overdue_after_ms(link));
 }
 
 /* Returns the endpoint for the standby connection, or NULL. It chooses the other node whose last failure is oldest, and
  * prefers a near node. */
-static struct endpoint *choose_endpoint(const struct link *link)
+static struct link_endpoint *choose_endpoint(const struct client_link *link)
 {
-    const struct endpoint *current = link->current->endpoint;
-    struct endpoint *best = NULL;
+    const struct link_endpoint *current = link->current->endpoint;
+    struct link_endpoint *best = NULL;
     for (uint32_t i = 0; i < link->n_endpoints; i++) {
-        struct endpoint *endpoint = link->endpoints[i];
+        struct link_endpoint *endpoint = link->endpoints[i];
         const bool is_current = endpoint == current || (endpoint->node != 0 && endpoint->node == current->node);
         if (!is_current && endpoint_is_candidate(endpoint) && (best == NULL || endpoint_is_better(endpoint, best)))
             best = endpoint;
@@ -115,7 +115,7 @@ static struct endpoint *choose_endpoint(const struct link *link)
     return best;
 }
 
-static void back_off(struct link *link, struct endpoint *endpoint, int64_t least_ms)
+static void back_off(struct client_link *link, struct link_endpoint *endpoint, int64_t least_ms)
 {
     struct link_standby *standby = &link->standby;
     const int64_t most_ms = (int64_t)BACKOFF_FACTOR_MAX * link->backoff_max_ms;
@@ -128,7 +128,7 @@ static void back_off(struct link *link, struct endpoint *endpoint, int64_t least
 
 static void open_standby(uv_timer_t *timer)
 {
-    struct link *link = timer->data;
+    struct client_link *link = timer->data;
     if (link->standby.connection != NULL || !is_wanted(link))
         return;
     /* Until the current connection has connected over TCP, link_near.c already tries the other endpoints. */
@@ -136,7 +136,7 @@ static void open_standby(uv_timer_t *timer)
         link_standby_schedule(link);
         return;
     }
-    struct endpoint *endpoint = choose_endpoint(link);
+    struct link_endpoint *endpoint = choose_endpoint(link);
     if (endpoint == NULL)
         return;
     link_refresh(link);
@@ -146,7 +146,7 @@ static void open_standby(uv_timer_t *timer)
         CHECK(uv_timer_start(timer, hedge_standby, overdue_after_ms(link), 0) == 0);
 }
 
-void link_standby_schedule(struct link *link)
+void link_standby_schedule(struct client_link *link)
 {
     struct link_standby *standby = &link->standby;
     if (standby->connection != NULL || !is_wanted(link))
@@ -156,7 +156,7 @@ void link_standby_schedule(struct link *link)
     CHECK(uv_timer_start(&standby->timer, open_standby, (uint64_t)(delay_ms + backoff_ms), 0) == 0);
 }
 
-void link_set_standby(struct link *link, uint32_t window_ms, const uint8_t instance[16])
+void link_set_standby(struct client_link *link, uint32_t window_ms, const uint8_t instance[16])
 {
     struct link_standby *standby = &link->standby;
     const bool has_changed = (window_ms == 0) != (standby->window_ms == 0) ||
@@ -169,7 +169,7 @@ void link_set_standby(struct link *link, uint32_t window_ms, const uint8_t insta
     link_standby_schedule(link);
 }
 
-void link_standby_fail(struct link *link, int64_t least_backoff_ms)
+void link_standby_fail(struct client_link *link, int64_t least_backoff_ms)
 {
     struct link_connection *connection = link->standby.connection;
     /* Reset the backoff if the connection was stable. */
@@ -182,14 +182,14 @@ void link_standby_fail(struct link *link, int64_t least_backoff_ms)
 
 /* --- Overdue pings --- */
 
-static bool is_ping_overdue(const struct link *link)
+static bool is_ping_overdue(const struct client_link *link)
 {
     return !link->confirms_nodes && grpc_channel_ping_age_ms(link->current->channel) > overdue_after_ms(link);
 }
 
 static void check_ping(uv_timer_t *timer)
 {
-    struct link *link = timer->data;
+    struct client_link *link = timer->data;
     if (!is_wanted(link) || !is_ping_overdue(link) || link_budget_wait_ms(link) > 0)
         return;
     link_budget_charge(link, 1);
@@ -197,7 +197,7 @@ static void check_ping(uv_timer_t *timer)
     open_standby(timer);
 }
 
-void link_standby_await_ping(struct link *link)
+void link_standby_await_ping(struct client_link *link)
 {
     /* Without an established standby connection, the timer is in use for opening one. */
     if (!link->confirms_nodes && link->standby.call != NULL)
@@ -206,17 +206,17 @@ void link_standby_await_ping(struct link *link)
 
 /* --- Moving --- */
 
-static bool is_usable(struct link *link, const struct link_connection *standby)
+static bool is_usable(struct client_link *link, const struct link_connection *standby)
 {
     return link_has_others(link) && link_is_usable(link, standby);
 }
 
-static bool has_short_keepalive(const struct link *link)
+static bool has_short_keepalive(const struct client_link *link)
 {
     return !link->confirms_nodes && link->membership.n_nodes >= TWO_FAILURES_NODES_MIN;
 }
 
-void link_standby_detach(struct link *link)
+void link_standby_detach(struct client_link *link)
 {
     struct grpc_request *call = link->standby.call;
     if (call != NULL && has_short_keepalive(link))
@@ -229,7 +229,7 @@ void link_standby_detach(struct link *link)
 }
 
 /* Makes the standby connection the current one. The previous one, if any, is closed, so its calls are retried. */
-static void move_to_standby(struct link *link)
+static void move_to_standby(struct client_link *link)
 {
     struct link_connection *previous = link->current;
     link->current = link->standby.connection;
@@ -245,7 +245,7 @@ static void move_to_standby(struct link *link)
     link_standby_schedule(link);
 }
 
-bool link_standby_promote(struct link *link)
+bool link_standby_promote(struct client_link *link)
 {
     const struct link_connection *standby = link->standby.connection;
     if (!is_usable(link, standby) || standby->endpoint->has_failed) {
@@ -256,7 +256,7 @@ bool link_standby_promote(struct link *link)
     return true;
 }
 
-void link_standby_redial(struct link *link)
+void link_standby_redial(struct client_link *link)
 {
     const struct link_connection *standby = link->standby.connection;
     if (is_usable(link, standby))
@@ -269,7 +269,7 @@ void link_standby_redial(struct link *link)
 static void on_hint(struct grpc_request *request, struct slice message)
 {
     struct link_connection *standby = grpc_request_owner(request);
-    struct link *link = standby->link;
+    struct client_link *link = standby->link;
     char reason[96];
     (void)message;
     if (request != link->standby.call || link->closing || !is_usable(link, standby))
@@ -286,7 +286,7 @@ static void on_hint(struct grpc_request *request, struct slice message)
 static void on_call_end(struct grpc_request *request, enum lapse_code code, const char *message, bool sent)
 {
     struct link_connection *standby = grpc_request_owner(request);
-    struct link *link = standby->link;
+    struct client_link *link = standby->link;
     (void)message, (void)sent;
     if (request != link->standby.call || link->closing)
         return;
@@ -295,7 +295,7 @@ static void on_call_end(struct grpc_request *request, enum lapse_code code, cons
 }
 
 /* The call is not counted in the connection's `calls`, so a retired standby connection closes at once. */
-static void start_call(struct link *link)
+static void start_call(struct client_link *link)
 {
     static const struct grpc_request_handler handler = {on_hint, on_call_end, NULL};
     struct link_standby *standby = &link->standby;
@@ -317,7 +317,7 @@ static void start_call(struct link *link)
         link_standby_await_ping(link);
 }
 
-void link_standby_update(struct link *link)
+void link_standby_update(struct client_link *link)
 {
     struct link_connection *standby = link->standby.connection, *current = link->current;
     if (link->standby.call != NULL) /* The running Cluster.Standby call refers to the node that was current before. */

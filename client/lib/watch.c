@@ -67,21 +67,21 @@ struct lapse_watch {
     /* A deep copy of the watch's options. Its `epoch`, `revision` and `snapshot` are updated for the next stream's
      * request. */
     struct lapse_watch_options options;
-    struct pending pending;
+    struct pending_operation pending;
     uv_timer_t timer;
     struct grpc_request *running;
     struct link_connection *connection;
     char endpoint[LINK_ENDPOINT_SIZE];
     bool stopping;
-    bool was_in_place;        /* At least one stream of this watch has been established. */
+    bool was_established;     /* At least one stream of this watch has been established. */
     bool created;             /* The current stream is established. */
     bool in_snapshot;         /* The current stream is in a snapshot and awaits snapshot_end. */
     bool snapshot_partial;    /* Part of an incomplete snapshot was delivered. */
     uint64_t stream_revision; /* Revision of the current stream's latest event. */
-    int64_t heard_ms;
+    int64_t last_contact_ms;
     struct lapse_error fault; /* Why the watch is closing the stream; its code is OK otherwise. */
 
-    struct pending read_pending;
+    struct pending_operation read_pending;
     struct grpc_request *read; /* The checkpoint read in flight, or NULL. */
     struct link_connection *read_connection;
     int64_t read_sent_ms;
@@ -216,7 +216,7 @@ static void on_checkpoint_end(struct grpc_request *request, enum lapse_code code
     watch_unref(watch);
 }
 
-static void send_read(struct pending *pending)
+static void send_read(struct pending_operation *pending)
 {
     static const struct grpc_request_handler handler = {on_checkpoint, on_checkpoint_end, NULL};
     static const struct lapse_preview_item item = {.resource = "checkpoint", .action = "read"};
@@ -234,7 +234,7 @@ static void send_read(struct pending *pending)
         atomic_fetch_add(&watch->refs, 1);
 }
 
-static void ignore_read_failure(struct pending *pending, const struct lapse_error *cause)
+static void ignore_read_failure(struct pending_operation *pending, const struct lapse_error *cause)
 {
     (void)pending;
     (void)cause;
@@ -248,7 +248,7 @@ static void read_checkpoint(struct lapse_watch *watch)
     TAILQ_FOREACH (other, &watch->client->watches, entry)
         if (other->read != NULL || other->read_pending.waiting)
             return;
-    watch->read_pending = (struct pending){.ops = &ops, .deadline_ms = INT64_MAX};
+    watch->read_pending = (struct pending_operation){.ops = &ops, .deadline_ms = INT64_MAX};
     client_wait(watch->client, &watch->read_pending);
 }
 
@@ -260,9 +260,9 @@ static void verify_freshness(struct lapse_watch *watch, const struct watch_messa
     if (watch->in_snapshot || (watch->callbacks.on_progress == NULL && watch->callbacks.on_status == NULL))
         return;
     if (watch->positioned_ms == 0)
-        watch->positioned_ms = watch->heard_ms;
+        watch->positioned_ms = watch->last_contact_ms;
     if (watch->checkpoint.epoch == 0 &&
-        (!message->has_event || watch->heard_ms - watch->read_sent_ms >= watch->options.progress_ms))
+        (!message->has_event || watch->last_contact_ms - watch->read_sent_ms >= watch->options.progress_ms))
         read_checkpoint(watch);
 }
 
@@ -408,7 +408,7 @@ static void handle_message(struct lapse_watch *watch, const struct watch_message
 {
     if (message->has_created) {
         watch->created = true;
-        watch->was_in_place = true;
+        watch->was_established = true;
         watch->pending.attempts = 0;
         link_succeeded(watch->client->link);
         if (watch->is_stale)
@@ -443,7 +443,7 @@ static void on_message(struct grpc_request *request, struct slice bytes)
     struct lapse_watch *watch = grpc_request_owner(request);
     struct watch_message message;
     struct lapse_error error;
-    watch->heard_ms = clock_boot_ms();
+    watch->last_contact_ms = clock_boot_ms();
     if (!is_streaming(watch))
         return;
     if (!lapse_is_ok(codec_decode(&schema_watch_message, bytes, &message, &error))) {
@@ -507,7 +507,7 @@ static void check_timeouts(uv_timer_t *timer)
 {
     struct lapse_watch *watch = timer->data;
     const int64_t timeout_ms = (int64_t)watch->options.progress_ms * SILENCES_MAX;
-    const int64_t remaining_ms = watch->heard_ms + timeout_ms - clock_boot_ms();
+    const int64_t remaining_ms = watch->last_contact_ms + timeout_ms - clock_boot_ms();
     if (remaining_ms > 0) {
         if (is_streaming(watch) && watch->created)
             update_freshness(watch);
@@ -528,7 +528,7 @@ static void check_timeouts(uv_timer_t *timer)
 
 static const struct grpc_request_handler request_handler = {on_message, on_end, NULL};
 
-static void open_stream(struct pending *pending)
+static void open_stream(struct pending_operation *pending)
 {
     struct lapse_watch *watch = CONTAINER_OF(pending, struct lapse_watch, pending);
     watch->created = watch->in_snapshot = false;
@@ -536,7 +536,7 @@ static void open_stream(struct pending *pending)
     watch->checkpoint.epoch = 0;
     watch->positioned_ms = 0;
     watch->fault.code = LAPSE_OK;
-    watch->heard_ms = clock_boot_ms();
+    watch->last_contact_ms = clock_boot_ms();
     struct buf request;
     buf_init(&request, LIMIT_MESSAGE_IN);
     lapse_result result = codec_encode(&schema_watch_options, &watch->options, &request);
@@ -553,16 +553,16 @@ static void open_stream(struct pending *pending)
     CHECK(uv_timer_start(&watch->timer, check_timeouts, watch->options.progress_ms, 0) == 0);
 }
 
-static void on_failure(struct pending *pending, const struct lapse_error *cause)
+static void on_failure(struct pending_operation *pending, const struct lapse_error *cause)
 {
     report_status(CONTAINER_OF(pending, struct lapse_watch, pending), false, cause->message);
 }
 
 /* A watch that was established once keeps retrying, because its certificate may be renewed. */
-static void give_up(struct pending *pending, const struct lapse_error *cause)
+static void give_up(struct pending_operation *pending, const struct lapse_error *cause)
 {
     struct lapse_watch *watch = CONTAINER_OF(pending, struct lapse_watch, pending);
-    if (watch->client->ending || !watch->was_in_place) {
+    if (watch->client->ending || !watch->was_established) {
         finish_watch(watch, cause);
         return;
     }

@@ -25,7 +25,7 @@ JSON = {"Content-Type": "application/json"}
 WAITED = {"wait": 2}  # The value 2 waits for the outcome ENFORCED.
 PIECE = b"x" * 1000
 PIECE_S = 0.002
-EXACT_TIES_PER_CONNECTION = 1024  # LIMIT_AGENT_EXACT_TIES_PER_CONNECTION
+EXACT_TIES_PER_CONNECTION = 1024  # LIMIT_AGENT_EXACT_BINDINGS_PER_CONNECTION
 
 
 class Application:

@@ -32,11 +32,11 @@ int audit_event_type(const char *name)
     return 0;
 }
 
-json_t *audit_cut_text(const char *text)
+json_t *audit_truncated_text(const char *text)
 {
     size_t len = strlen(text);
     json_t *json = json_stringn(text, len);
-    for (int cut = 1; json == NULL && cut < 4 && len > 0; cut++)
+    for (int dropped = 1; json == NULL && dropped < 4 && len > 0; dropped++)
         json = json_stringn(text, --len);
     return json != NULL ? json : json_string("\xEF\xBF\xBD");
 }

@@ -21,7 +21,7 @@ int audit_event_type(const char *name);
 int64_t audit_moment(const json_t *event);
 
 /* Creates a JSON string from `text`, and drops a trailing incomplete UTF-8 character, such as snprintf may leave. */
-json_t *audit_cut_text(const char *text);
+json_t *audit_truncated_text(const char *text);
 
 /* These return the member at a path such as "grant.id", or "" and 0 if it is missing. The string is borrowed. */
 const char *audit_text(const json_t *object, const char *path);

@@ -13,7 +13,7 @@
 
 #define SESSION_HEX 16
 
-struct session {
+struct statement_session {
     char id[SESSION_HEX + 1];
     /* The running digest of the session's lines; NULL once it has been compared with the audit log. */
     EVP_MD_CTX *digest;
@@ -22,7 +22,7 @@ struct session {
 
 struct audit_statements {
     json_t *index; /* Maps a session's ID to its index in `sessions`. */
-    struct session *sessions;
+    struct statement_session *sessions;
     uint32_t n, capacity;
     struct audit_statements_verdict verdict;
     char bad[SESSION_HEX + 1]; /* ID of the first session whose statements differ from the audit log. */
@@ -49,17 +49,17 @@ void audit_statements_free(struct audit_statements *statements)
 
 /* --- The statement files ------------------------------------------------------------------------------------------ */
 
-static struct session *find_session(const struct audit_statements *statements, const char *id)
+static struct statement_session *find_session(const struct audit_statements *statements, const char *id)
 {
     const json_t *position = json_object_get(statements->index, id);
     return position == NULL ? NULL : &statements->sessions[json_integer_value(position)];
 }
 
-static struct session *add_session(struct audit_statements *statements, const char *id)
+static struct statement_session *add_session(struct audit_statements *statements, const char *id)
 {
     ARRAY_GROW(statements->sessions, statements->n, statements->capacity);
-    struct session *session = &statements->sessions[statements->n];
-    *session = (struct session){.digest = EVP_MD_CTX_new()};
+    struct statement_session *session = &statements->sessions[statements->n];
+    *session = (struct statement_session){.digest = EVP_MD_CTX_new()};
     (void)snprintf(session->id, sizeof session->id, "%s", id);
     CHECK(session->digest != NULL && EVP_DigestInit_ex(session->digest, EVP_sha256(), NULL) == 1);
     CHECK(json_object_set_new(statements->index, id, json_integer(statements->n++)) == 0);
@@ -73,7 +73,7 @@ static void add_line(struct audit_statements *statements, const char *line, size
     json_t *object = json_loadb(line, len, JSON_REJECT_DUPLICATES, NULL);
     const char *id = json_string_value(json_object_get(object, "session"));
     if (id != NULL && strlen(id) == SESSION_HEX) {
-        struct session *session = find_session(statements, id);
+        struct statement_session *session = find_session(statements, id);
         session = session != NULL ? session : add_session(statements, id);
         CHECK(EVP_DigestUpdate(session->digest, line, len) == 1);
         session->lines++;
@@ -98,19 +98,19 @@ lapse_result audit_statements_read(struct audit_statements *statements, const ch
 
 /* --- The audit log ------------------------------------------------------------------------------------------------ */
 
-struct claim {
+struct statement_claim {
     char id[SESSION_HEX + 1], sha256[65];
     uint64_t lines;
 };
 
-static bool read_claim(const char *record, struct claim *claim)
+static bool read_claim(const char *record, struct statement_claim *claim)
 {
     const char *at = strstr(record, "session=");
     return at != NULL && sscanf(at, "session=%16[0-9a-f] statements=%" SCNu64 " sha256=%64[0-9a-f]", claim->id,
                                 &claim->lines, claim->sha256) == 3;
 }
 
-static bool is_as_claimed(struct session *session, const struct claim *claim)
+static bool is_as_claimed(struct statement_session *session, const struct statement_claim *claim)
 {
     uint8_t digest[32];
     char hex[2 * sizeof digest + 1];
@@ -125,12 +125,12 @@ void audit_statements_compare(void *arg, const struct lapse_audit_record *record
 {
     struct audit_statements *statements = arg;
     struct audit_statements_verdict *verdict = &statements->verdict;
-    struct claim claim;
+    struct statement_claim claim;
     (void)record;
     if (strcmp(audit_text(event, "type"), "EVENT_SESSION_ENDED") != 0 ||
         !read_claim(audit_text(event, "session.record"), &claim) || claim.lines == 0)
         return;
-    struct session *session = find_session(statements, claim.id);
+    struct statement_session *session = find_session(statements, claim.id);
     if (session == NULL || session->digest == NULL) {
         verdict->elsewhere += session == NULL;
     } else if (is_as_claimed(session, &claim)) {

@@ -24,7 +24,7 @@ _Static_assert(sizeof((struct audit_verdict *)0)->cluster == LIMIT_CLUSTER + 1,
 
 enum state { BEGIN, RECORDS, END, NEXT };
 
-struct kept {
+struct recent_hash {
     uint64_t revision, epoch;
     struct chain_head hash;
 };
@@ -59,7 +59,7 @@ struct audit_verify {
     uint64_t nodes; /* One bit for each node that has signed a head. */
     /* The hashes of the most recent records, indexed by revision modulo the array's size. Revision 0 marks an unused
      * slot. */
-    struct kept kept[LIMIT_AUDIT_HASHES_KEPT];
+    struct recent_hash recent[LIMIT_AUDIT_HASHES_RETAINED];
     struct ahead *ahead;
     size_t n_ahead;
 };
@@ -116,8 +116,8 @@ static lapse_result ahead_add(struct audit_verify *verify, const struct ahead *a
 }
 
 /* Compares a head with its record. */
-static lapse_result compare_head(struct audit_verify *verify, const struct ahead *head, const struct kept *record,
-                                 struct lapse_error *error)
+static lapse_result compare_head(struct audit_verify *verify, const struct ahead *head,
+                                 const struct recent_hash *record, struct lapse_error *error)
 {
     if (strcmp(head->cluster, verify->verdict.cluster) != 0)
         return lapse_fail(error, LAPSE_DATA_LOSS,
@@ -146,7 +146,8 @@ static lapse_result compare_head(struct audit_verify *verify, const struct ahead
     return lapse_ok();
 }
 
-static lapse_result compare_ahead(struct audit_verify *verify, const struct kept *record, struct lapse_error *error)
+static lapse_result compare_ahead(struct audit_verify *verify, const struct recent_hash *record,
+                                  struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     for (size_t i = 0; i < verify->n_ahead && lapse_is_ok(result);) {
@@ -182,13 +183,13 @@ lapse_result audit_verify_head(struct audit_verify *verify, const struct lapse_s
     if (!lapse_is_ok(result))
         return result;
     struct ahead ahead = ahead_of(head, NULL);
-    const struct kept *kept = &verify->kept[head->revision % LIMIT_AUDIT_HASHES_KEPT];
+    const struct recent_hash *recent = &verify->recent[head->revision % LIMIT_AUDIT_HASHES_RETAINED];
     if (head->revision >= verify->next)
         return ahead_add(verify, &ahead, error);
-    if (kept->revision != head->revision || head->revision == 0)
+    if (recent->revision != head->revision || head->revision == 0)
         /* The head's record precedes the first record, or its hash is no longer kept, so the head proves nothing. */
         return lapse_ok();
-    return compare_head(verify, &ahead, kept, error);
+    return compare_head(verify, &ahead, recent, error);
 }
 
 /* --- Records ------------------------------------------------------------------------------------------------------ */
@@ -401,12 +402,12 @@ static lapse_result check_hash(struct audit_verify *verify, const struct lapse_a
 static lapse_result accept_record(struct audit_verify *verify, const struct lapse_audit_record *record,
                                   struct lapse_error *error)
 {
-    struct kept *kept = &verify->kept[record->revision % LIMIT_AUDIT_HASHES_KEPT];
-    *kept = (struct kept){record->revision, record->epoch, verify->chain};
+    struct recent_hash *recent = &verify->recent[record->revision % LIMIT_AUDIT_HASHES_RETAINED];
+    *recent = (struct recent_hash){record->revision, record->epoch, verify->chain};
     verify->next++;
     verify->records++;
     lapse_result result = check_overlap(verify, record->revision, error);
-    return lapse_is_ok(result) ? compare_ahead(verify, kept, error) : result;
+    return lapse_is_ok(result) ? compare_ahead(verify, recent, error) : result;
 }
 
 /* Counts a verified record and passes it to `on_record`. `event` is its JSON form, or NULL if it is not decoded yet. */

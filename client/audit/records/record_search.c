@@ -22,7 +22,7 @@ struct search {
     void *arg;
     struct held *held; /* The ACTIVATED records, sorted by revision. */
     size_t n_held, capacity;
-    json_t *places; /* Maps a grant's ID to its index in `held`. */
+    json_t *indexes; /* Maps a grant's ID to its index in `held`. */
 };
 
 static void emit_record(struct search *search, const struct lapse_audit_record *record)
@@ -35,11 +35,11 @@ static void emit_record(struct search *search, const struct lapse_audit_record *
 
 static void drop_grant(struct search *search, const char *grant)
 {
-    const json_t *position = json_object_get(search->places, grant);
+    const json_t *position = json_object_get(search->indexes, grant);
     if (position == NULL)
         return;
     codec_release(&schema_audit_record, &search->held[json_integer_value(position)].record);
-    json_object_del(search->places, grant);
+    json_object_del(search->indexes, grant);
 }
 
 /* Emits the records of the grants that are active at the start of the period. */
@@ -52,7 +52,7 @@ static void emit_active_grants(struct search *search)
         codec_release(&schema_audit_record, &held->record);
     }
     search->n_held = 0;
-    json_object_clear(search->places);
+    json_object_clear(search->indexes);
 }
 
 static void track_earlier_record(struct search *search, const struct lapse_audit_record *record, const json_t *event)
@@ -61,7 +61,7 @@ static void track_earlier_record(struct search *search, const struct lapse_audit
         return;
     if (strcmp(audit_text(event, "type"), "EVENT_ACTIVATED") == 0 && audit_match(search->filter, event)) {
         ARRAY_GROW(search->held, search->n_held, search->capacity);
-        json_object_set_new(search->places, audit_text(event, "grant.id"), json_integer((json_int_t)search->n_held));
+        json_object_set_new(search->indexes, audit_text(event, "grant.id"), json_integer((json_int_t)search->n_held));
         struct held *held = &search->held[search->n_held++];
         codec_copy(&schema_audit_record, record, &held->record);
         held->deadline_ms = audit_number(event, "grant.deadline_ms");
@@ -92,7 +92,7 @@ lapse_result record_search(const struct audit_source *source, const struct lapse
                             .left = limit,
                             .on_record = on_record,
                             .arg = arg,
-                            .places = json_object()};
+                            .indexes = json_object()};
     struct audit_proof proof;
     lapse_result result = audit_source_read(source, match_record, &search, &proof, error);
     if (lapse_is_ok(result))
@@ -100,6 +100,6 @@ lapse_result record_search(const struct audit_source *source, const struct lapse
     for (size_t i = 0; i < search.n_held; i++)
         codec_release(&schema_audit_record, &search.held[i].record);
     free(search.held);
-    json_decref(search.places);
+    json_decref(search.indexes);
     return result;
 }

@@ -26,7 +26,7 @@
 struct analysis {
     const struct review_input *facts;
     const struct review_limits *limits;
-    struct review *review;
+    struct review_result *review;
 };
 
 const char *review_kind_name(enum review_kind kind)
@@ -40,7 +40,7 @@ const char *review_kind_name(enum review_kind kind)
 static void add_finding(struct analysis *a, struct review_finding about, const char *format, ...) LAPSE_PRINTF(3, 4);
 static void add_finding(struct analysis *a, struct review_finding about, const char *format, ...)
 {
-    struct review *review = a->review;
+    struct review_result *review = a->review;
     char detail[512];
     va_list args;
     va_start(args, format);
@@ -48,22 +48,22 @@ static void add_finding(struct analysis *a, struct review_finding about, const c
     va_end(args);
     ARRAY_GROW(review->findings, review->n, review->capacity);
     about.name = mem_strdup(about.name == NULL ? "" : about.name);
-    about.who = mem_strdup(about.who);
+    about.principal = mem_strdup(about.principal);
     about.what = mem_strdup(about.what);
     about.detail = mem_strdup(detail);
     review->findings[review->n++] = about;
 }
 
-void review_free(struct review *review)
+void review_free(struct review_result *review)
 {
     for (size_t i = 0; i < review->n; i++) {
         free((void *)review->findings[i].name);
-        free((void *)review->findings[i].who);
+        free((void *)review->findings[i].principal);
         free((void *)review->findings[i].what);
         free((void *)review->findings[i].detail);
     }
     free(review->findings);
-    *review = (struct review){0};
+    *review = (struct review_result){0};
 }
 
 static const char *format_span(int64_t ms, char out[32])
@@ -151,7 +151,7 @@ static void check_role(struct analysis *a, const struct lapse_role_binding *bind
         return;
     for (size_t i = 0; i < binding->n_roles && at < sizeof roles; i++)
         at += (size_t)snprintf(roles + at, sizeof roles - at, "%s%s", i == 0 ? "" : ",", binding->roles[i]);
-    add_finding(a, (struct review_finding){.kind = REVIEW_WIDE_ROLE, .who = binding->member, .what = roles},
+    add_finding(a, (struct review_finding){.kind = REVIEW_WIDE_ROLE, .principal = binding->member, .what = roles},
                 wide ? "applies to every name with this prefix"
                      : "any certificate with a matching name has these roles");
 }
@@ -178,7 +178,7 @@ struct group {
 static struct review_finding about_group(enum review_kind kind, struct group group, int64_t number)
 {
     return (struct review_finding){
-        .kind = kind, .who = group.spans->subject, .what = group.spans->resource, .number = number};
+        .kind = kind, .principal = group.spans->subject, .what = group.spans->resource, .number = number};
 }
 
 static void check_broad_grants(struct analysis *a, struct group group)
@@ -288,7 +288,7 @@ static void report_probe_grants(struct analysis *a, struct group group)
 typedef void eligibility_check(struct analysis *a, const struct lapse_eligibility *e, struct review_finding about);
 typedef void group_check(struct analysis *a, struct group group);
 
-void review_analyze(const struct review_input *input, const struct review_limits *limits, struct review *review)
+void review_analyze(const struct review_input *input, const struct review_limits *limits, struct review_result *review)
 {
     static eligibility_check *const checks[REVIEW_KINDS] = {
         [REVIEW_DORMANT] = check_dormancy, [REVIEW_ENDS_SOON] = check_expiry, [REVIEW_BROAD] = check_breadth};
@@ -298,7 +298,7 @@ void review_analyze(const struct review_input *input, const struct review_limits
     struct analysis a = {input, limits, review};
     struct review_span *spans = mem_calloc(input->n_spans + 1, sizeof *spans);
     CHECK(input->from_ms < input->now_ms);
-    *review = (struct review){0};
+    *review = (struct review_result){0};
     for (size_t i = 0; i < input->n_spans; i++)
         spans[i] = input->spans[i];
     qsort(spans, input->n_spans, sizeof *spans, compare_spans);
@@ -306,8 +306,9 @@ void review_analyze(const struct review_input *input, const struct review_limits
         for (size_t i = 0; checks[kind] != NULL && i < input->n_eligibilities; i++) {
             const struct lapse_eligibility *e = &input->eligibilities[i];
             checks[kind](&a, e,
-                         (struct review_finding){
-                             .name = e->name, .who = e->member, .what = e->n_resources == 0 ? "" : e->resources[0]});
+                         (struct review_finding){.name = e->name,
+                                                 .principal = e->member,
+                                                 .what = e->n_resources == 0 ? "" : e->resources[0]});
         }
         for (size_t i = 0, n; group_checks[kind] != NULL && i < input->n_spans; i += n) {
             for (n = 1; i + n < input->n_spans && strcmp(spans[i].subject, spans[i + n].subject) == 0 &&

@@ -51,20 +51,20 @@ const char *review_kind_name(enum review_kind kind); /* For example "DORMANT". *
 struct review_finding {
     enum review_kind kind;
     const char *name; /* The eligibility's name, or "". */
-    const char *who;
+    const char *principal;
     const char *what; /* The resource or the roles, or "". */
     const char *detail;
     int64_t number; /* The number in `detail`: milliseconds, grants or percent. */
 };
 
-struct review {
+struct review_result {
     struct review_finding *findings;
     size_t n, capacity;
 };
 
 /* Fills `review` with the findings, sorted by kind and then by name. Release it with review_free. */
-void review_analyze(const struct review_input *input, const struct review_limits *limits, struct review *review);
-void review_free(struct review *review);
+void review_analyze(const struct review_input *input, const struct review_limits *limits, struct review_result *review);
+void review_free(struct review_result *review);
 
 /* Returns whether a member is a prefix that matches all names of a kind: "user:" or "spiffe://example.org/", followed
  * by an asterisk. */

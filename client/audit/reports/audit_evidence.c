@@ -20,16 +20,16 @@
 #include "proto/grant/grant.h"
 
 /* Maximum number of uses in the timeline. A grant may have a billion uses, so later uses are only counted. */
-#define USES_SHOWN 50
+#define USES_DISPLAYED 50
 /* Maximum number of timeline entries of the kinds that can be repeated without limit, such as new tokens and locks. */
 #define REPEATABLE_ENTRIES_MAX 5000
 /* An expiry that was recorded at least this long after the deadline is shown as late. It is normally recorded within
  * milliseconds, unless the cluster was down. */
 #define LATE_RECORD_MS 1000
 
-struct evidence *evidence_new(const char *grant_id, bool from_start)
+struct grant_evidence *evidence_new(const char *grant_id, bool from_start)
 {
-    struct evidence *evidence = mem_calloc(1, sizeof *evidence);
+    struct grant_evidence *evidence = mem_calloc(1, sizeof *evidence);
     evidence->id = mem_strdup(grant_id);
     evidence->from_start = from_start;
     evidence->timeline = json_array();
@@ -48,12 +48,12 @@ struct evidence *evidence_new(const char *grant_id, bool from_start)
     return evidence;
 }
 
-void evidence_list_all_sessions(struct evidence *evidence)
+void evidence_list_all_sessions(struct grant_evidence *evidence)
 {
     evidence->lists_all_sessions = true;
 }
 
-void evidence_free(struct evidence *evidence)
+void evidence_free(struct grant_evidence *evidence)
 {
     if (evidence == NULL)
         return;
@@ -69,32 +69,32 @@ void evidence_free(struct evidence *evidence)
     free(evidence);
 }
 
-bool evidence_found(const struct evidence *evidence)
+bool evidence_found(const struct grant_evidence *evidence)
 {
     return evidence->grant != NULL;
 }
 
-uint64_t evidence_first(const struct evidence *evidence)
+uint64_t evidence_first(const struct grant_evidence *evidence)
 {
     if (evidence->task != NULL)
         return task_timeline_first(evidence->task);
     return (uint64_t)audit_number(json_array_get(evidence->timeline, 0), "revision");
 }
 
-bool evidence_lacks_use(const struct evidence *evidence)
+bool evidence_lacks_use(const struct grant_evidence *evidence)
 {
     return audit_number(evidence->grant, "activated_ms") != 0 && audit_number(evidence->use, "count") == 0 &&
            audit_number(evidence->grant, "times_used") == 0 && audit_number(evidence->grant, "uses") == 0;
 }
 
-void evidence_classify_use(struct evidence *evidence, struct use_gaps *gaps)
+void evidence_classify_use(struct grant_evidence *evidence, struct use_gaps *gaps)
 {
     const json_t *grant = evidence->grant;
     const struct use_span span = {audit_text(grant, "resource"), audit_number(grant, "activated_ms"),
                                   audit_number(grant, "deadline_ms"), audit_number(grant, "ended_ms")};
     char detail[UNUSED_DETAIL_SIZE];
     json_object_set_new(evidence->use, "never_used", json_boolean(unused_is_never(gaps, &span, detail)));
-    json_object_set_new(evidence->use, "summary", audit_cut_text(detail));
+    json_object_set_new(evidence->use, "summary", audit_truncated_text(detail));
 }
 
 /* --- The timeline ------------------------------------------------------------------------------------------------- */
@@ -105,17 +105,17 @@ json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *ev
     return json_pack("{s:I, s:I, s:I, s:s, s:s, s:s, s:o, s:s, s:o}", "revision", (json_int_t)record->revision, "epoch",
                      (json_int_t)record->epoch, "time_ms", (json_int_t)audit_number(event, "time_ms"), "type",
                      audit_text(event, "type"), "kind", kind, "actor", audit_text(event, "actor"), "title",
-                     audit_cut_text(title), "detail", detail, "hash", audit_base64(record->hash));
+                     audit_truncated_text(title), "detail", detail, "hash", audit_base64(record->hash));
 }
 
-static void add_entry(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event,
+static void add_entry(struct grant_evidence *evidence, const struct lapse_audit_record *record, const json_t *event,
                       const char *kind, const char *title, const char *detail)
 {
     json_array_append_new(evidence->timeline, evidence_entry(record, event, kind, title, detail));
 }
 
 /* Adds an entry of which a grant can have any number, unless there are too many already. */
-static void add_repeatable_entry(struct evidence *evidence, const struct lapse_audit_record *record,
+static void add_repeatable_entry(struct grant_evidence *evidence, const struct lapse_audit_record *record,
                                  const json_t *event, const char *kind, const char *title, const char *detail)
 {
     if (++evidence->n_repeatable <= REPEATABLE_ENTRIES_MAX)
@@ -132,7 +132,8 @@ static const char *describe_actor(const json_t *event)
 
 /* --- Events of the grant itself ----------------------------------------------------------------------------------- */
 
-static void add_approval_entry(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void add_approval_entry(struct grant_evidence *evidence, const struct lapse_audit_record *record,
+                               const json_t *event)
 {
     const json_t *approvals = audit_member(event, "grant.approvals");
     size_t n = json_array_size(approvals);
@@ -155,21 +156,21 @@ static void add_approval_entry(struct evidence *evidence, const struct lapse_aud
     add_entry(evidence, record, event, "decision", title, audit_text(last, "comment"));
 }
 
-static void add_use_entry(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void add_use_entry(struct grant_evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     char title[64];
     evidence->uses_last_ms = audit_number(event, "time_ms");
     if (evidence->uses_seen == 0)
         evidence->uses_first_ms = evidence->uses_last_ms;
-    if (++evidence->uses_seen > USES_SHOWN)
+    if (++evidence->uses_seen > USES_DISPLAYED)
         return;
     snprintf(title, sizeof title, "Used (%" PRId64 " in total)", audit_number(event, "grant.uses"));
     add_entry(evidence, record, event, "access", title,
-              evidence->uses_seen == USES_SHOWN ? "further uses are counted, not shown" : "");
+              evidence->uses_seen == USES_DISPLAYED ? "further uses are counted, not shown" : "");
 }
 
 /* Adds uses to the sum. Only the first use at each point gets a timeline entry. */
-static void handle_use(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void handle_use(struct grant_evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     char title[LIMIT_POINT_ID + 32], clock[AUDIT_CLOCK_SIZE];
     if (!use_sum_add(evidence->use, event))
@@ -191,7 +192,7 @@ static bool scope_has(const json_t *scope, const char *resource)
 
 /* Remembers the first point in scope that could be bypassed. It runs for each point that terminates while the grant is
  * active, or is registered when the grant ends. Accepts NULL. */
-static void record_advisory(struct evidence *evidence, json_t *point)
+static void record_advisory(struct grant_evidence *evidence, json_t *point)
 {
     if (evidence->advisory == NULL && evidence->activated && *audit_text(point, "advisory") != '\0' &&
         scope_has(audit_member(point, "scope"), audit_text(evidence->grant, "resource")))
@@ -211,7 +212,7 @@ static const char *late_record(const json_t *event, char out[2 * AUDIT_CLOCK_SIZ
     return out;
 }
 
-static void add_end_entry(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void add_end_entry(struct grant_evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     static const struct {
         const char *type, *words;
@@ -252,7 +253,7 @@ static void add_end_entry(struct evidence *evidence, const struct lapse_audit_re
     }
 }
 
-static void handle_grant(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void handle_grant(struct grant_evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     const char *type = audit_text(event, "type");
     char title[512];
@@ -283,7 +284,8 @@ static void handle_grant(struct evidence *evidence, const struct lapse_audit_rec
 
 /* --- Related events ----------------------------------------------------------------------------------------------- */
 
-static void add_extension_entry(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void add_extension_entry(struct grant_evidence *evidence, const struct lapse_audit_record *record,
+                                const json_t *event)
 {
     char title[160], clock[AUDIT_CLOCK_SIZE];
     snprintf(title, sizeof title, "Extended until %s", audit_clock(audit_number(event, "grant.deadline_ms"), clock));
@@ -291,7 +293,7 @@ static void add_extension_entry(struct evidence *evidence, const struct lapse_au
 }
 
 /* Adds the request to terminate a session. The termination itself is a later event. */
-static void add_termination_entry(struct evidence *evidence, const struct lapse_audit_record *record,
+static void add_termination_entry(struct grant_evidence *evidence, const struct lapse_audit_record *record,
                                   const json_t *event)
 {
     char title[512];
@@ -300,8 +302,8 @@ static void add_termination_entry(struct evidence *evidence, const struct lapse_
     add_repeatable_entry(evidence, record, event, "access", title, audit_text(event, "session.reason"));
 }
 
-static void add_session_entry(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event,
-                              bool began)
+static void add_session_entry(struct grant_evidence *evidence, const struct lapse_audit_record *record,
+                              const json_t *event, bool began)
 {
     const json_t *session = audit_member(event, "session");
     const char *other = audit_text(session, "other_grant_id"), *failure = audit_text(session, "failure");
@@ -337,7 +339,7 @@ bool session_has_incomplete_statements(const json_t *session)
 }
 
 /* Returns true if the session has ended in time, and if no check would find fault with it. */
-static bool is_ordinary(const struct evidence *evidence, const json_t *session)
+static bool is_ordinary(const struct grant_evidence *evidence, const json_t *session)
 {
     /* An expiry may be recorded long after the deadline. */
     const int64_t grant_end_ms =
@@ -352,7 +354,7 @@ static void set_number(json_t *object, const char *name, int64_t value)
     json_object_set_new(object, name, json_integer(value));
 }
 
-static void summarize_session(struct evidence *evidence, const json_t *session)
+static void summarize_session(struct grant_evidence *evidence, const json_t *session)
 {
     const char *point = audit_text(session, "point");
     const int64_t started_ms = audit_number(session, "started_ms");
@@ -371,7 +373,7 @@ static void summarize_session(struct evidence *evidence, const json_t *session)
         json_object_set(sum, "advisory", audit_member(session, "advisory"));
 }
 
-size_t evidence_sum_summarized(const struct evidence *evidence, const char *name)
+size_t evidence_sum_summarized(const struct grant_evidence *evidence, const char *name)
 {
     size_t total = 0;
     const char *point;
@@ -383,7 +385,8 @@ size_t evidence_sum_summarized(const struct evidence *evidence, const char *name
 
 /* Records the start or the end of a session. Only the first sessions get timeline entries. A later session is kept
  * until it ends, and is then summarized if it is ordinary. */
-static void handle_session(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void handle_session(struct grant_evidence *evidence, const struct lapse_audit_record *record,
+                           const json_t *event)
 {
     const json_t *session = audit_member(event, "session");
     const bool began = strcmp(audit_text(event, "type"), "EVENT_SESSION_STARTED") == 0;
@@ -413,7 +416,7 @@ static void handle_session(struct evidence *evidence, const struct lapse_audit_r
     json_object_set_new(evidence->sessions, key, copy);
 }
 
-static void handle_review(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void handle_review(struct grant_evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     const char *type = audit_text(event, "type");
     char title[512];
@@ -429,7 +432,7 @@ static void handle_review(struct evidence *evidence, const struct lapse_audit_re
     add_entry(evidence, record, event, "review", title, audit_text(event, "review.comment"));
 }
 
-static void handle_barrier_completed(struct evidence *evidence, const struct lapse_audit_record *record,
+static void handle_barrier_completed(struct grant_evidence *evidence, const struct lapse_audit_record *record,
                                      const json_t *event)
 {
     const json_t *barrier = audit_member(event, "barrier");
@@ -450,7 +453,7 @@ static void handle_barrier_completed(struct evidence *evidence, const struct lap
 
 /* --- Exposures ---------------------------------------------------------------------------------------------------- */
 
-static bool concerns_grant(const struct evidence *evidence, const json_t *exposure)
+static bool concerns_grant(const struct grant_evidence *evidence, const json_t *exposure)
 {
     const json_t *grant = evidence->grant;
     const struct exposed_access access = {evidence->id, audit_text(grant, "subject"), audit_text(grant, "resource"),
@@ -458,14 +461,15 @@ static bool concerns_grant(const struct evidence *evidence, const json_t *exposu
     return exposure_concerns(exposure, &access);
 }
 
-static void handle_exposure(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void handle_exposure(struct grant_evidence *evidence, const struct lapse_audit_record *record,
+                            const json_t *event)
 {
     char text[EXPOSURE_TEXT_SIZE];
     const json_t *exposure =
         exposure_trail_add(evidence->exposures, event, concerns_grant(evidence, audit_member(event, "exposure")));
     if (exposure == NULL)
         return;
-    json_t *detail = audit_cut_text(exposure_describe(exposure, text));
+    json_t *detail = audit_truncated_text(exposure_describe(exposure, text));
     add_entry(evidence, record, event, "enforcement",
               exposure_is_attested(exposure)                 ? "Attested, not verified"
               : audit_member(exposure, "resolution") == NULL ? "Access may be open"
@@ -474,12 +478,12 @@ static void handle_exposure(struct evidence *evidence, const struct lapse_audit_
     json_decref(detail);
 }
 
-json_t *evidence_exposures(const struct evidence *evidence)
+json_t *evidence_exposures(const struct grant_evidence *evidence)
 {
     return exposure_trail_all(evidence->exposures);
 }
 
-void evidence_set_open_exposures(struct evidence *evidence, const struct lapse_exposure *exposures, size_t n)
+void evidence_set_open_exposures(struct grant_evidence *evidence, const struct lapse_exposure *exposures, size_t n)
 {
     char key[32];
     const char *id;
@@ -510,7 +514,7 @@ void evidence_set_open_exposures(struct evidence *evidence, const struct lapse_e
 
 /* --- Points, policies and locks ----------------------------------------------------------------------------------- */
 
-static void handle_point(struct evidence *evidence, const json_t *event)
+static void handle_point(struct grant_evidence *evidence, const json_t *event)
 {
     const char *type = audit_text(event, "type"), *instance = audit_text(event, "point.instance");
     if (evidence->end == NULL)
@@ -525,7 +529,7 @@ static void handle_point(struct evidence *evidence, const json_t *event)
 }
 
 /* Keeps the newest version of each policy, until the grant's own version is found. */
-static void handle_policy(struct evidence *evidence, const json_t *event)
+static void handle_policy(struct grant_evidence *evidence, const json_t *event)
 {
     const json_t *policy = audit_member(event, "policy");
     json_t *copy =
@@ -546,7 +550,7 @@ static bool lock_has_name(const json_t *lock, const char *name)
     return strcmp(audit_text(lock, "target"), name) == 0;
 }
 
-static bool lock_denies(const struct evidence *evidence, const json_t *lock)
+static bool lock_denies(const struct grant_evidence *evidence, const json_t *lock)
 {
     const char *kind = audit_text(lock, "kind"), *target = audit_text(lock, "target");
     bool has_token = *audit_text(evidence->grant, "token_sha256") != '\0'; /* The requester may hold the token. */
@@ -557,7 +561,7 @@ static bool lock_denies(const struct evidence *evidence, const json_t *lock)
            resource_overlaps(slice_str(target), slice_str(audit_text(evidence->grant, "resource")));
 }
 
-static void handle_lock(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+static void handle_lock(struct grant_evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     const json_t *lock = audit_member(event, "lock");
     char title[600];
@@ -572,14 +576,14 @@ static void handle_lock(struct evidence *evidence, const struct lapse_audit_reco
 
 /* --- Dispatching records ------------------------------------------------------------------------------------------ */
 
-static bool is_about(const struct evidence *evidence, const json_t *event, const char *path)
+static bool is_about(const struct grant_evidence *evidence, const json_t *event, const char *path)
 {
     return strcmp(audit_text(event, path), evidence->id) == 0;
 }
 
 void evidence_add(void *arg, const struct lapse_audit_record *record, const json_t *event)
 {
-    struct evidence *evidence = arg;
+    struct grant_evidence *evidence = arg;
     const char *type = audit_text(event, "type");
     evidence_add_ancestry(evidence, event);
     task_timeline_add(evidence, record, event);

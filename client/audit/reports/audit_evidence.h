@@ -18,35 +18,35 @@
 
 #define EVIDENCE_SESSIONS_LISTED 50
 
-struct evidence;
+struct grant_evidence;
 
 /* Creates an empty collection. Set `from_start` if the records start at revision 1, so that none is missing. */
-struct evidence *evidence_new(const char *grant_id, bool from_start);
+struct grant_evidence *evidence_new(const char *grant_id, bool from_start);
 /* Lists every session in the document. By default, the ordinary sessions after the first EVIDENCE_SESSIONS_LISTED of
  * each grant are only summarized. Call it before evidence_add. */
-void evidence_list_all_sessions(struct evidence *evidence);
+void evidence_list_all_sessions(struct grant_evidence *evidence);
 /* Accepts NULL. */
-void evidence_free(struct evidence *evidence);
+void evidence_free(struct grant_evidence *evidence);
 /* Adds the next record in revision order, and ignores it if it does not concern the grant. It is an audit_record_cb. */
 void evidence_add(void *evidence, const struct lapse_audit_record *record, const json_t *event);
 /* Returns the ID of the barrier of the grant's final event, or 0 if the records name none. */
-uint64_t evidence_barrier_id(const struct evidence *evidence);
+uint64_t evidence_barrier_id(const struct grant_evidence *evidence);
 /* Adds the state of the revocation's barrier as a node reports it. The audit records do not contain that state before
  * the first receipt. */
-void evidence_barrier(struct evidence *evidence, const struct lapse_barrier *barrier);
+void evidence_barrier(struct grant_evidence *evidence, const struct lapse_barrier *barrier);
 /* Adds the exposures that a node lists for the grant now. Call it after evidence_barrier. */
-void evidence_set_open_exposures(struct evidence *evidence, const struct lapse_exposure *exposures, size_t n);
+void evidence_set_open_exposures(struct grant_evidence *evidence, const struct lapse_exposure *exposures, size_t n);
 /* Returns the exposures that concern the grant, by ID. The result is borrowed. */
-json_t *evidence_exposures(const struct evidence *evidence);
+json_t *evidence_exposures(const struct grant_evidence *evidence);
 /* Returns true if the grant was activated, but no use of it is recorded. */
-bool evidence_lacks_use(const struct evidence *evidence);
+bool evidence_lacks_use(const struct grant_evidence *evidence);
 /* Determines whether a grant without recorded use is proven to be unused. Without this call, the document leaves that
  * question open. */
-void evidence_classify_use(struct evidence *evidence, struct use_gaps *gaps);
+void evidence_classify_use(struct grant_evidence *evidence, struct use_gaps *gaps);
 /* Returns whether any record of the grant was added. */
-bool evidence_found(const struct evidence *evidence);
+bool evidence_found(const struct grant_evidence *evidence);
 /* Returns the revision of the first record in the document, or 0 if there is none. */
-uint64_t evidence_first(const struct evidence *evidence);
+uint64_t evidence_first(const struct grant_evidence *evidence);
 /* The extent to which the records are verified. */
 struct evidence_proof {
     bool verified;    /* The chain has no gap between the first record shown and a signed head. */
@@ -58,7 +58,8 @@ struct evidence_proof {
 };
 
 /* Returns the document as a new object. `generated_ms` is its creation time. */
-json_t *evidence_document(const struct evidence *evidence, const struct evidence_proof *proof, int64_t generated_ms);
+json_t *evidence_document(const struct grant_evidence *evidence, const struct evidence_proof *proof,
+                          int64_t generated_ms);
 
 /* Lays out a result of evidence_document. It is a layout_builder. */
 void evidence_layout(struct layout *layout, const json_t *document);

@@ -27,7 +27,7 @@ static const char *key_of(uint64_t id, char key[KEY_SIZE])
 }
 
 /* Returns whether `grant_id` is the grant or one of its ancestors. */
-static bool is_self_or_ancestor(const struct evidence *evidence, const char *grant_id)
+static bool is_self_or_ancestor(const struct grant_evidence *evidence, const char *grant_id)
 {
     const char *at = evidence->id;
     for (int depth = 0; depth < DEPTH_MAX && at != NULL; depth++) {
@@ -39,7 +39,7 @@ static bool is_self_or_ancestor(const struct evidence *evidence, const char *gra
 }
 
 /* Returns whether the final event of the grant or of an ancestor names this barrier. */
-static bool is_named(const struct evidence *evidence, uint64_t barrier)
+static bool is_named(const struct grant_evidence *evidence, uint64_t barrier)
 {
     const char *grant_id;
     json_t *id;
@@ -51,7 +51,7 @@ static bool is_named(const struct evidence *evidence, uint64_t barrier)
 }
 
 /* Records how many points the barrier waits for. BARRIER_COMPLETED replaces this entry later. */
-static void record_points(struct evidence *evidence, const json_t *event)
+static void record_points(struct grant_evidence *evidence, const json_t *event)
 {
     json_t *id = audit_member(event, "barrier_id"), *points = audit_member(event, "barrier_points");
     char key[KEY_SIZE];
@@ -63,7 +63,7 @@ static void record_points(struct evidence *evidence, const json_t *event)
         json_pack("{s:O, s:O, s:b}", "id", id, "points", points, "done", json_integer_value(points) == 0));
 }
 
-void evidence_add_ancestry(struct evidence *evidence, const json_t *event)
+void evidence_add_ancestry(struct grant_evidence *evidence, const json_t *event)
 {
     const char *grant_id = audit_text(event, "grant.id"), *parent = audit_text(event, "grant.parent");
     bool revoked = strcmp(audit_text(event, "type"), "EVENT_REVOKED") == 0;
@@ -83,12 +83,12 @@ void evidence_add_ancestry(struct evidence *evidence, const json_t *event)
     record_points(evidence, event);
 }
 
-void evidence_add_bulk_revocation(struct evidence *evidence, const json_t *event)
+void evidence_add_bulk_revocation(struct grant_evidence *evidence, const json_t *event)
 {
     record_points(evidence, event);
 }
 
-bool evidence_add_barrier_completion(struct evidence *evidence, const json_t *event)
+bool evidence_add_barrier_completion(struct grant_evidence *evidence, const json_t *event)
 {
     json_t *barrier = audit_member(event, "barrier"), *exposure;
     uint64_t id = (uint64_t)audit_number(barrier, "id");
@@ -108,7 +108,7 @@ bool evidence_add_barrier_completion(struct evidence *evidence, const json_t *ev
 /* Returns whether the barrier has a receipt from a point that only checks access and cannot terminate sessions. Only
  * these receipts are marked `not_ended` without a reason. Resolving exposures does not change their effect on the
  * outcome. */
-static bool has_check_only_receipt(const struct evidence *evidence, const json_t *barrier)
+static bool has_check_only_receipt(const struct grant_evidence *evidence, const json_t *barrier)
 {
     size_t i;
     json_t *receipt;
@@ -119,7 +119,7 @@ static bool has_check_only_receipt(const struct evidence *evidence, const json_t
     return false;
 }
 
-const char *evidence_outcome(const struct evidence *evidence, const json_t *barrier)
+const char *evidence_outcome(const struct grant_evidence *evidence, const json_t *barrier)
 {
     const int64_t n = audit_number(barrier, "exposures");
     if (audit_member(barrier, "current_outcome") != NULL)
@@ -152,7 +152,7 @@ static bool count_receipt(json_t *barrier, const json_t *receipt)
 
 /* Completes a barrier from its receipts. A caller may lack permission to read the BARRIER_COMPLETED event of another
  * user's command, but receives the receipts of all points. The outcome must then come from a node. */
-static void note_receipt(struct evidence *evidence, const json_t *event, const json_t *receipt)
+static void note_receipt(struct grant_evidence *evidence, const json_t *event, const json_t *receipt)
 {
     char key[KEY_SIZE];
     json_t *barrier = json_object_get(evidence->barriers, key_of((uint64_t)audit_number(receipt, "barrier"), key));
@@ -162,7 +162,8 @@ static void note_receipt(struct evidence *evidence, const json_t *event, const j
     json_object_set_new(barrier, "done_ms", json_integer(audit_number(event, "time_ms")));
 }
 
-void evidence_add_receipts(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+void evidence_add_receipts(struct grant_evidence *evidence, const struct lapse_audit_record *record,
+                           const json_t *event)
 {
     size_t i;
     json_t *receipt;
@@ -178,12 +179,12 @@ void evidence_add_receipts(struct evidence *evidence, const struct lapse_audit_r
     }
 }
 
-uint64_t evidence_barrier_id(const struct evidence *evidence)
+uint64_t evidence_barrier_id(const struct grant_evidence *evidence)
 {
     return evidence->barrier;
 }
 
-void evidence_barrier(struct evidence *evidence, const struct lapse_barrier *barrier)
+void evidence_barrier(struct grant_evidence *evidence, const struct lapse_barrier *barrier)
 {
     char key[KEY_SIZE];
     if (evidence->barrier == 0 || barrier->id != evidence->barrier)

@@ -28,15 +28,15 @@ struct checks {
 
 static void check_add(struct checks *checks, const char *what, const char *status, const char *detail)
 {
-    json_array_append_new(
-        checks->array, json_pack("{s:s, s:s, s:o}", "what", what, "status", status, "detail", audit_cut_text(detail)));
+    json_array_append_new(checks->array, json_pack("{s:s, s:s, s:o}", "what", what, "status", status, "detail",
+                                                   audit_truncated_text(detail)));
     if (strcmp(status, "MISSING") == 0 || strcmp(status, "OPEN") == 0)
         checks->complete = false;
 }
 
 /* --- Request and decision ----------------------------------------------------------------------------------------- */
 
-static void check_request(struct checks *checks, const struct evidence *evidence)
+static void check_request(struct checks *checks, const struct grant_evidence *evidence)
 {
     const char *reason = audit_text(evidence->grant, "justification");
     if (!evidence->requested)
@@ -56,7 +56,7 @@ static size_t approvals_needed(const json_t *grant)
     return needed == 0 ? 1 : needed;
 }
 
-static void check_policy(struct checks *checks, const struct evidence *evidence)
+static void check_policy(struct checks *checks, const struct grant_evidence *evidence)
 {
     const char *policy = audit_text(evidence->grant, "policy");
     char detail[DETAIL];
@@ -71,7 +71,7 @@ static void check_policy(struct checks *checks, const struct evidence *evidence)
     check_add(checks, "Policy", *audit_text(evidence->grant, "rule") == '\0' ? "MISSING" : "PRESENT", detail);
 }
 
-static void check_decision(struct checks *checks, const struct evidence *evidence)
+static void check_decision(struct checks *checks, const struct grant_evidence *evidence)
 {
     const json_t *grant = evidence->grant;
     size_t have = json_array_size(audit_member(grant, "approvals")), needed = approvals_needed(grant);
@@ -95,7 +95,7 @@ static void check_decision(struct checks *checks, const struct evidence *evidenc
 
 /* --- Activation, end and sessions --------------------------------------------------------------------------------- */
 
-static void check_access(struct checks *checks, const struct evidence *evidence)
+static void check_access(struct checks *checks, const struct grant_evidence *evidence)
 {
     bool began = audit_number(evidence->grant, "activated_ms") != 0;
     if (began)
@@ -106,7 +106,7 @@ static void check_access(struct checks *checks, const struct evidence *evidence)
         check_add(checks, "Activation", evidence->end != NULL ? "NOT_NEEDED" : "OPEN", "the grant was never activated");
 }
 
-static void check_end(struct checks *checks, const struct evidence *evidence)
+static void check_end(struct checks *checks, const struct grant_evidence *evidence)
 {
     char detail[DETAIL];
     if (evidence->end == NULL) {
@@ -124,7 +124,7 @@ static void check_end(struct checks *checks, const struct evidence *evidence)
 
 /* Returns the resolved exposure that covers a session without a recorded end, or NULL. The instance that last reported
  * the session must have terminated, and the grant must have no open exposure at that enforcement point. */
-static const json_t *find_termination(const struct evidence *evidence, const json_t *session)
+static const json_t *find_termination(const struct grant_evidence *evidence, const json_t *session)
 {
     const json_t *last = NULL;
     const char *id;
@@ -162,12 +162,12 @@ static const char *describe_termination(const json_t *exposure, char out[TERMINA
 }
 
 /* Checks the sessions, and counts those that outlived the grant, which is an auditor's first concern. */
-static void check_sessions(struct checks *checks, const struct evidence *evidence)
+static void check_sessions(struct checks *checks, const struct grant_evidence *evidence)
 {
     int64_t ended_ms = audit_number(evidence->end, "time_ms"), allowed_ms = 0;
     const size_t n = json_object_size(evidence->sessions) + evidence_sum_summarized(evidence, "sessions");
     size_t open = 0, late = 0, resolved = 0;
-    const json_t *shown = NULL;
+    const json_t *selected = NULL;
     const char *id;
     json_t *session;
     char detail[DETAIL], allowed[AUDIT_CLOCK_SIZE], text[TERMINATION_SIZE];
@@ -177,27 +177,28 @@ static void check_sessions(struct checks *checks, const struct evidence *evidenc
         open += audit_number(session, "ended_ms") == 0 && termination == NULL;
         resolved += termination != NULL;
         /* Of all these sessions, show the one with the weakest evidence of termination. */
-        if (termination != NULL && (shown == NULL || exposure_is_attested(termination) > exposure_is_attested(shown)))
-            shown = termination;
+        if (termination != NULL &&
+            (selected == NULL || exposure_is_attested(termination) > exposure_is_attested(selected)))
+            selected = termination;
         late += session_end_late_ms(evidence->leases, session, ended_ms) != 0;
         allowed_ms = may_ms > allowed_ms ? may_ms : allowed_ms;
     }
     snprintf(detail, sizeof detail,
              "%zu session%s, %zu without a recorded end, %zu outlived the grant (a point has %s to terminate them)", n,
              audit_plural((int64_t)n), open, late, audit_duration(allowed_ms, allowed));
-    if (shown != NULL)
+    if (selected != NULL)
         snprintf(detail + strlen(detail), sizeof detail - strlen(detail), "; %zu at an absent point%s %s", resolved,
-                 resolved == 1 ? ":" : ", of which one was", describe_termination(shown, text));
+                 resolved == 1 ? ":" : ", of which one was", describe_termination(selected, text));
     check_add(checks, "Sessions",
               n == 0                  ? "NOT_NEEDED"
-              : open == 0             ? (exposure_is_attested(shown) ? "ATTESTED" : "PRESENT")
+              : open == 0             ? (exposure_is_attested(selected) ? "ATTESTED" : "PRESENT")
               : evidence->end == NULL ? "OPEN"
                                       : "MISSING",
               n == 0 ? "no enforcement point reported a session" : detail);
 }
 
 /* Returns true if the records have the resolution of the session's exposure. */
-static bool is_resolved(const struct evidence *evidence, const json_t *session)
+static bool is_resolved(const struct grant_evidence *evidence, const json_t *session)
 {
     const char *id;
     json_t *exposure;
@@ -209,7 +210,7 @@ static bool is_resolved(const struct evidence *evidence, const json_t *session)
 }
 
 /* Checks the tool calls. This also applies to an expired grant, which has no barrier. */
-static void check_calls(struct checks *checks, const struct evidence *evidence)
+static void check_calls(struct checks *checks, const struct grant_evidence *evidence)
 {
     struct call_sum sum = {.ended = evidence_sum_summarized(evidence, "tool_calls")};
     const char *id;
@@ -234,7 +235,7 @@ static void check_calls(struct checks *checks, const struct evidence *evidence)
 }
 
 /* Checks the sessions whose statements a proxy has logged. */
-static void check_statements(struct checks *checks, const struct evidence *evidence)
+static void check_statements(struct checks *checks, const struct grant_evidence *evidence)
 {
     size_t written = evidence_sum_summarized(evidence, "with_statements"), partly = 0;
     const char *id;
@@ -254,21 +255,21 @@ static void check_statements(struct checks *checks, const struct evidence *evide
 /* --- Enforcement -------------------------------------------------------------------------------------------------- */
 
 /* Returns the barrier of the grant's end, or NULL if the records do not contain it. */
-static const json_t *barrier_of(const struct evidence *evidence)
+static const json_t *barrier_of(const struct grant_evidence *evidence)
 {
     char key[32];
     snprintf(key, sizeof key, "%" PRIu64, evidence->barrier);
     return json_object_get(evidence->barriers, key);
 }
 
-static bool has_outcome(const struct evidence *evidence, const json_t *barrier, const char *outcome)
+static bool has_outcome(const struct grant_evidence *evidence, const json_t *barrier, const char *outcome)
 {
     return strcmp(evidence_outcome(evidence, barrier), outcome) == 0;
 }
 
 /* Returns whether the revocation needed no confirmation. For a barrier without points, a missing BARRIER_COMPLETED
  * event means that the command has succeeded. */
-static bool needs_no_confirmation(const struct evidence *evidence, const json_t *barrier)
+static bool needs_no_confirmation(const struct grant_evidence *evidence, const json_t *barrier)
 {
     return json_is_true(audit_member(barrier, "done")) && audit_number(barrier, "points") == 0 &&
            (has_outcome(evidence, barrier, "") ||
@@ -277,7 +278,7 @@ static bool needs_no_confirmation(const struct evidence *evidence, const json_t 
 
 /* Checks a barrier that a node has reported, but that the audit records do not contain. Either no point had to confirm,
  * or the confirmations are still pending. */
-static void check_unrecorded(struct checks *checks, const struct evidence *evidence, const json_t *barrier)
+static void check_unrecorded(struct checks *checks, const struct grant_evidence *evidence, const json_t *barrier)
 {
     bool done = json_is_true(audit_member(barrier, "done")), none = needs_no_confirmation(evidence, barrier);
     if (done && none && evidence->from_start && evidence->points_in_scope > 0)
@@ -293,7 +294,7 @@ static void check_unrecorded(struct checks *checks, const struct evidence *evide
 }
 
 /* Writes the barrier's points that may have open sessions, as "edge1, edge2", as far as they fit. */
-static void name_not_ended(const struct evidence *evidence, const json_t *barrier, char *names, size_t size)
+static void name_not_ended(const struct grant_evidence *evidence, const json_t *barrier, char *names, size_t size)
 {
     size_t i, len = 0;
     json_t *receipt;
@@ -307,7 +308,7 @@ static void name_not_ended(const struct evidence *evidence, const json_t *barrie
     }
 }
 
-static void check_not_ended(struct checks *checks, const struct evidence *evidence, const json_t *barrier)
+static void check_not_ended(struct checks *checks, const struct grant_evidence *evidence, const json_t *barrier)
 {
     char names[DETAIL / 2], detail[DETAIL];
     name_not_ended(evidence, barrier, names, sizeof names);
@@ -317,7 +318,7 @@ static void check_not_ended(struct checks *checks, const struct evidence *eviden
     checks->not_ended = true;
 }
 
-static void check_barrier(struct checks *checks, const struct evidence *evidence, const json_t *barrier)
+static void check_barrier(struct checks *checks, const struct grant_evidence *evidence, const json_t *barrier)
 {
     char detail[DETAIL];
     snprintf(detail, sizeof detail,
@@ -333,7 +334,7 @@ static void check_barrier(struct checks *checks, const struct evidence *evidence
               detail);
 }
 
-static void check_enforcement(struct checks *checks, const struct evidence *evidence)
+static void check_enforcement(struct checks *checks, const struct grant_evidence *evidence)
 {
     const json_t *barrier = barrier_of(evidence);
     if (evidence->end == NULL || strcmp(audit_text(evidence->end, "type"), "EVENT_REVOKED") != 0)
@@ -360,7 +361,7 @@ static void check_enforcement(struct checks *checks, const struct evidence *evid
 }
 
 /* Adds a check for each exposure, whether the grant was revoked or has expired. */
-static void check_exposures(struct checks *checks, const struct evidence *evidence)
+static void check_exposures(struct checks *checks, const struct grant_evidence *evidence)
 {
     char detail[EXPOSURE_TEXT_SIZE];
     const char *id;
@@ -381,7 +382,7 @@ static void check_exposures(struct checks *checks, const struct evidence *eviden
 }
 
 /* Adds a failed check if the timeline omits records. */
-static void check_timeline(struct checks *checks, const struct evidence *evidence)
+static void check_timeline(struct checks *checks, const struct grant_evidence *evidence)
 {
     char detail[DETAIL];
     if (evidence->n_omitted == 0)
@@ -391,7 +392,7 @@ static void check_timeline(struct checks *checks, const struct evidence *evidenc
     check_add(checks, "Timeline", "MISSING", detail);
 }
 
-static void check_review(struct checks *checks, const struct evidence *evidence)
+static void check_review(struct checks *checks, const struct grant_evidence *evidence)
 {
     if (!json_is_true(audit_member(evidence->grant, "break_glass")) ||
         audit_number(evidence->grant, "activated_ms") == 0) {
@@ -409,7 +410,7 @@ static void check_review(struct checks *checks, const struct evidence *evidence)
 
 /* --- Parts of the document ---------------------------------------------------------------------------------------- */
 
-static json_t *approvals_json(const struct evidence *evidence)
+static json_t *approvals_json(const struct grant_evidence *evidence)
 {
     json_t *approvals = audit_member(evidence->grant, "approvals");
     return approvals == NULL ? json_array() : json_deep_copy(approvals);
@@ -435,7 +436,7 @@ json_t *evidence_sorted(json_t *array, int (*compare)(const void *, const void *
     return array;
 }
 
-static json_t *sessions_json(const struct evidence *evidence)
+static json_t *sessions_json(const struct grant_evidence *evidence)
 {
     json_t *array = json_array(), *session;
     int64_t ended_ms = audit_number(evidence->end, "time_ms");
@@ -460,7 +461,7 @@ static json_t *sessions_json(const struct evidence *evidence)
     return evidence_sorted(array, evidence_compare_sessions);
 }
 
-static json_t *summarized_sessions_json(const struct evidence *evidence)
+static json_t *summarized_sessions_json(const struct grant_evidence *evidence)
 {
     json_t *array = json_array(), *sum;
     const char *point;
@@ -470,7 +471,7 @@ static json_t *summarized_sessions_json(const struct evidence *evidence)
 }
 
 /* Returns a new array with the receipts of the grant's barrier. */
-static json_t *receipts_json(const struct evidence *evidence)
+static json_t *receipts_json(const struct grant_evidence *evidence)
 {
     json_t *array = json_array(), *receipt;
     int64_t from_ms = audit_number(evidence->end, "time_ms");
@@ -485,7 +486,7 @@ static json_t *receipts_json(const struct evidence *evidence)
     return array;
 }
 
-static const char *via_of(const struct evidence *evidence)
+static const char *via_of(const struct grant_evidence *evidence)
 {
     if (strcmp(audit_text(evidence->end, "reason"), AUDIT_PARENT_ENDED) == 0)
         return "the end of a parent grant";
@@ -493,7 +494,7 @@ static const char *via_of(const struct evidence *evidence)
     return evidence->barrier < evidence->end_revision ? "a bulk revocation" : "the end of this grant";
 }
 
-static json_t *enforcement_json(const struct evidence *evidence)
+static json_t *enforcement_json(const struct grant_evidence *evidence)
 {
     const json_t *barrier = barrier_of(evidence);
     json_t *receipts = receipts_json(evidence);
@@ -511,7 +512,7 @@ static json_t *enforcement_json(const struct evidence *evidence)
 }
 
 /* Returns the exposures without their lists of grants, which include the grants of other subjects. */
-static json_t *exposures_json(const struct evidence *evidence)
+static json_t *exposures_json(const struct grant_evidence *evidence)
 {
     json_t *array = json_array(), *exposure;
     const char *id;
@@ -523,7 +524,7 @@ static json_t *exposures_json(const struct evidence *evidence)
     return array;
 }
 
-static json_t *policy_json(const struct evidence *evidence)
+static json_t *policy_json(const struct grant_evidence *evidence)
 {
     const json_t *grant = evidence->grant;
     json_t *json =
@@ -543,12 +544,12 @@ static json_t *receipt_entry(const json_t *receipt)
     return json_pack("{s:I, s:I, s:I, s:s, s:s, s:s, s:o, s:s, s:s}", "revision",
                      (json_int_t)audit_number(receipt, "record"), "epoch", (json_int_t)audit_number(receipt, "epoch"),
                      "time_ms", (json_int_t)audit_number(receipt, "time_ms"), "type", "EVENT_RECEIPTS", "kind",
-                     "enforcement", "actor", "", "title", audit_cut_text(title), "detail",
+                     "enforcement", "actor", "", "title", audit_truncated_text(title), "detail",
                      audit_text(receipt, "reason"), "hash", audit_text(receipt, "hash"));
 }
 
 /* Returns a copy of the timeline with the receipts inserted. */
-static json_t *timeline_json(const struct evidence *evidence)
+static json_t *timeline_json(const struct grant_evidence *evidence)
 {
     json_t *timeline = json_deep_copy(evidence->timeline), *receipts = receipts_json(evidence), *receipt;
     size_t i, at = 0;
@@ -570,9 +571,10 @@ static json_t *proof_json(const struct evidence_proof *proof)
                      (json_int_t)proof->signed_ms);
 }
 
-json_t *evidence_document(const struct evidence *evidence, const struct evidence_proof *proof, int64_t generated_ms)
+json_t *evidence_document(const struct grant_evidence *evidence, const struct evidence_proof *proof,
+                          int64_t generated_ms)
 {
-    static void (*const all[])(struct checks *, const struct evidence *) = {
+    static void (*const all[])(struct checks *, const struct grant_evidence *) = {
         check_request, check_policy,     check_decision,    check_access,    check_end,    check_sessions,
         check_calls,   check_statements, check_enforcement, check_exposures, check_review, check_timeline};
     struct checks checks = {json_array(), true, false};

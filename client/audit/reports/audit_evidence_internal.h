@@ -4,7 +4,7 @@
 
 #include "client/audit/reports/audit_evidence.h"
 
-struct evidence {
+struct grant_evidence {
     char *id;
     bool from_start;
     json_t *grant;         /* The grant as of its last record; NULL before the first record. */
@@ -57,18 +57,19 @@ int evidence_compare_sessions(const void *a, const void *b);
 bool session_has_statements(const json_t *session);
 bool session_has_incomplete_statements(const json_t *session);
 /* Returns the total of the member `name` in the rows of `summarized`. */
-size_t evidence_sum_summarized(const struct evidence *evidence, const char *name);
+size_t evidence_sum_summarized(const struct grant_evidence *evidence, const char *name);
 
 /* --- audit_evidence_barrier.c --- */
 
 /* Records the parent of the event's grant, and the barriers of this grant and its ancestors. Call it for every
  * event. */
-void evidence_add_ancestry(struct evidence *evidence, const json_t *event);
-void evidence_add_bulk_revocation(struct evidence *evidence, const json_t *event);
-void evidence_add_receipts(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event);
+void evidence_add_ancestry(struct grant_evidence *evidence, const json_t *event);
+void evidence_add_bulk_revocation(struct grant_evidence *evidence, const json_t *event);
+void evidence_add_receipts(struct grant_evidence *evidence, const struct lapse_audit_record *record,
+                           const json_t *event);
 /* Handles a BARRIER_COMPLETED event. Returns false if the barrier belongs to another grant. */
-bool evidence_add_barrier_completion(struct evidence *evidence, const json_t *event);
+bool evidence_add_barrier_completion(struct grant_evidence *evidence, const json_t *event);
 /* Returns the current outcome of a barrier in `barriers`, such as "OUTCOME_FAILED", or "" if the records lack it. */
-const char *evidence_outcome(const struct evidence *evidence, const json_t *barrier);
+const char *evidence_outcome(const struct grant_evidence *evidence, const json_t *barrier);
 
 #endif

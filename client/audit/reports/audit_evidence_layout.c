@@ -30,37 +30,37 @@ static char *format_responsible(const json_t *grant, const char *path)
 
 static void add_request(struct layout *layout, const json_t *grant)
 {
-    static const struct field facts[] = {{"Subject", "subject"},
-                                         {"Resource", "resource"},
-                                         {"Actions", "actions", field_list},
-                                         {"Duration", "duration_ms", field_duration},
-                                         {"Reason", "justification"},
-                                         {"Ticket", "ticket"},
-                                         {"Task", "task"},
-                                         {"Task ID", "task_id"},
-                                         {"Requester", "requester"},
-                                         {"Responsible", "responsible", format_responsible},
-                                         {"Login claims", "claims", field_list},
-                                         {"Manual approval", "manual_approval_reason"},
-                                         {"Through", "requested_via"},
-                                         {"Bound to", "binding.spiffe_id"},
-                                         {"Networks", "binding.networks", field_list},
-                                         {"Derived from", "parent"},
-                                         {"Extends", "extends"},
-                                         {"Break-glass", "break_glass", field_flag},
-                                         {0}};
+    static const struct layout_field facts[] = {{"Subject", "subject"},
+                                                {"Resource", "resource"},
+                                                {"Actions", "actions", field_list},
+                                                {"Duration", "duration_ms", field_duration},
+                                                {"Reason", "justification"},
+                                                {"Ticket", "ticket"},
+                                                {"Task", "task"},
+                                                {"Task ID", "task_id"},
+                                                {"Requester", "requester"},
+                                                {"Responsible", "responsible", format_responsible},
+                                                {"Login claims", "claims", field_list},
+                                                {"Manual approval", "manual_approval_reason"},
+                                                {"Through", "requested_via"},
+                                                {"Bound to", "binding.spiffe_id"},
+                                                {"Networks", "binding.networks", field_list},
+                                                {"Derived from", "parent"},
+                                                {"Extends", "extends"},
+                                                {"Break-glass", "break_glass", field_flag},
+                                                {0}};
     layout_add(layout, BLOCK_SECTION, "Request");
     layout_facts(layout, grant, facts);
 }
 
 static void add_decision(struct layout *layout, const json_t *document)
 {
-    static const struct field facts[] = {{"Rule", "rule"},
-                                         {"Policy source", "source"},
-                                         {"Applied by", "applied_by"},
-                                         {"Automatic approval", "automatic", field_flag},
-                                         {0}};
-    static const struct field columns[] = {
+    static const struct layout_field facts[] = {{"Rule", "rule"},
+                                                {"Policy source", "source"},
+                                                {"Applied by", "applied_by"},
+                                                {"Automatic approval", "automatic", field_flag},
+                                                {0}};
+    static const struct layout_field columns[] = {
         {"Approver", "approver"}, {"Time", "time_ms", field_time}, {"Comment", "comment"}, {0}};
     const json_t *policy = audit_member(document, "policy");
     layout_add(layout, BLOCK_SECTION, "Decision");
@@ -98,24 +98,24 @@ static char *format_overrun(const json_t *session, const char *path)
 
 static void add_sessions(struct layout *layout, const json_t *sessions)
 {
-    static const struct field columns[] = {{"Enforcement point", "point"},
-                                           {"Session", "description"},
-                                           {"Started", "started_ms", field_time},
-                                           {"Ended", "ended_ms", format_session_end},
-                                           {"Outlived grant by", "after_end_ms", format_overrun},
-                                           {"Result", "verdict"},
-                                           {0}};
+    static const struct layout_field columns[] = {{"Enforcement point", "point"},
+                                                  {"Session", "description"},
+                                                  {"Started", "started_ms", field_time},
+                                                  {"Ended", "ended_ms", format_session_end},
+                                                  {"Outlived grant by", "after_end_ms", format_overrun},
+                                                  {"Result", "verdict"},
+                                                  {0}};
     layout_titled_table(layout, BLOCK_SECTION, "Sessions", sessions, columns);
 }
 
 static void add_summarized_sessions(struct layout *layout, const json_t *document)
 {
-    static const struct field columns[] = {{"Grant", "grant_id"},
-                                           {"Enforcement point", "point"},
-                                           {"Sessions", "sessions", field_number},
-                                           {"First started", "started_ms", field_time},
-                                           {"Last ended", "ended_ms", field_time},
-                                           {0}};
+    static const struct layout_field columns[] = {{"Grant", "grant_id"},
+                                                  {"Enforcement point", "point"},
+                                                  {"Sessions", "sessions", field_number},
+                                                  {"First started", "started_ms", field_time},
+                                                  {"Last ended", "ended_ms", field_time},
+                                                  {0}};
     if (layout_titled_table(layout, BLOCK_SECTION, "Further sessions", audit_member(document, "summarized_sessions"),
                             columns))
         layout_add(layout, BLOCK_PARAGRAPH,
@@ -178,37 +178,37 @@ static char *format_call_note(const json_t *session, const char *path)
 
 static void add_task(struct layout *layout, const json_t *document)
 {
-    static const struct field login[] = {
+    static const struct layout_field login[] = {
         {"Responsible", "responsible", format_responsible}, {"Login claims", "claims", field_list}, {0}};
-    static const struct field facts[] = {{"Purpose", "description"},
-                                         {"Requester", "requester"},
-                                         {"Policy", "policy"},
-                                         {"Rule", "rule"},
-                                         {"Budget", "budget", format_budget},
-                                         {"Started", "started_ms", field_time},
-                                         {"Ended", "ended_ms", field_time},
-                                         {"Ended by", "ended_by", format_ended_by},
-                                         {"End reason", "reason"},
-                                         {0}};
-    static const struct field grants[] = {{"Grant", "id"},
-                                          {"Subject", "subject"},
-                                          {"Resource", "resource"},
-                                          {"State", "state"},
-                                          {"Calls", "sessions", field_number},
-                                          {"Reason", "justification"},
-                                          {0}};
-    static const struct field refusals[] = {
+    static const struct layout_field facts[] = {{"Purpose", "description"},
+                                                {"Requester", "requester"},
+                                                {"Policy", "policy"},
+                                                {"Rule", "rule"},
+                                                {"Budget", "budget", format_budget},
+                                                {"Started", "started_ms", field_time},
+                                                {"Ended", "ended_ms", field_time},
+                                                {"Ended by", "ended_by", format_ended_by},
+                                                {"End reason", "reason"},
+                                                {0}};
+    static const struct layout_field grants[] = {{"Grant", "id"},
+                                                 {"Subject", "subject"},
+                                                 {"Resource", "resource"},
+                                                 {"State", "state"},
+                                                 {"Calls", "sessions", field_number},
+                                                 {"Reason", "justification"},
+                                                 {0}};
+    static const struct layout_field refusals[] = {
         {"Time", "time_ms", field_time},    {"Subject", "subject"}, {"Resource", "resource"},
         {"Result", "what", format_refusal}, {"Reason", "reason"},   {0}};
-    static const struct field calls[] = {{"Started", "started_ms", field_time},
-                                         {"Subject", "subject"},
-                                         {"Call or session", "description"},
-                                         {"Enforcement point", "point"},
-                                         {"Duration", "ended_ms", format_call_duration},
-                                         {"Result", "ended_ms", format_call_result},
-                                         {"After revocation", "after_ms", field_duration},
-                                         {"Note", "", format_call_note},
-                                         {0}};
+    static const struct layout_field calls[] = {{"Started", "started_ms", field_time},
+                                                {"Subject", "subject"},
+                                                {"Call or session", "description"},
+                                                {"Enforcement point", "point"},
+                                                {"Duration", "ended_ms", format_call_duration},
+                                                {"Result", "ended_ms", format_call_result},
+                                                {"After revocation", "after_ms", field_duration},
+                                                {"Note", "", format_call_note},
+                                                {0}};
     const json_t *task = audit_member(document, "task");
     layout_add(layout, BLOCK_SECTION, "Task");
     layout_fact(layout, "AI agent", "%s", audit_text(task, "agent"));
@@ -228,8 +228,8 @@ static void add_span(struct layout *layout, const char *label, int64_t from_ms, 
 {
     if (from_ms == 0 || to_ms < from_ms)
         return;
-    struct cell *cell = layout_cell(layout, "%s", label);
-    *cell = (struct cell){cell->text, style, from_ms, to_ms};
+    struct layout_cell *cell = layout_cell(layout, "%s", label);
+    *cell = (struct layout_cell){cell->text, style, from_ms, to_ms};
 }
 
 static void add_spans(struct layout *layout, const json_t *document)
@@ -282,7 +282,7 @@ static char *format_receipt_note(const json_t *receipt, const char *path)
 
 static void add_receipts(struct layout *layout, const json_t *receipts)
 {
-    static const struct field columns[] = {
+    static const struct layout_field columns[] = {
         {"Enforcement point", "point"},          {"Receipt", "level", field_enum},
         {"Time", "time_ms", field_time},         {"Latency", "after_ms", field_duration},
         {"Note", "reason", format_receipt_note}, {0}};
@@ -346,7 +346,7 @@ static void add_verdict(struct layout *layout, const json_t *document)
 
 static void add_checks(struct layout *layout, const json_t *document)
 {
-    static const struct field columns[] = {
+    static const struct layout_field columns[] = {
         {"Check", "what"}, {"Status", "status", format_status, style_of_status}, {"Detail", "detail"}, {0}};
     char advice[REASON_MESSAGE_SIZE];
     layout_titled_table(layout, BLOCK_SECTION, "Completeness checks", audit_member(document, "checks"), columns);
@@ -357,7 +357,7 @@ static void add_checks(struct layout *layout, const json_t *document)
 
 static void add_proof(struct layout *layout, const json_t *document)
 {
-    static const struct field facts[] = {
+    static const struct layout_field facts[] = {
         {"Cluster", "cluster"}, {"Hash chain", "text"}, {"Signed at", "signed_ms", field_time}, {0}};
     const json_t *proof = audit_member(document, "proof");
     char hex[AUDIT_HEX_SIZE];

@@ -30,35 +30,35 @@ void layout_free(struct layout *layout)
 
 /* --- Blocks ------------------------------------------------------------------------------------------------------- */
 
-static struct block *last_block(struct layout *layout)
+static struct layout_block *last_block(struct layout *layout)
 {
     CHECK(layout->n_blocks > 0);
     return &layout->blocks[layout->n_blocks - 1];
 }
 
 /* Takes ownership of `text`. */
-static struct cell *append_cell(struct layout *layout, char *text)
+static struct layout_cell *append_cell(struct layout *layout, char *text)
 {
-    struct block *block = last_block(layout);
+    struct layout_block *block = last_block(layout);
     ARRAY_GROW(block->cells, block->n_cells, block->capacity);
-    block->cells[block->n_cells] = (struct cell){.text = text};
+    block->cells[block->n_cells] = (struct layout_cell){.text = text};
     return &block->cells[block->n_cells++];
 }
 
 void layout_begin(struct layout *layout, enum block_kind kind)
 {
     ARRAY_GROW(layout->blocks, layout->n_blocks, layout->capacity);
-    layout->blocks[layout->n_blocks++] = (struct block){.kind = kind};
+    layout->blocks[layout->n_blocks++] = (struct layout_block){.kind = kind};
 }
 
-struct cell *layout_cell(struct layout *layout, const char *format, ...)
+struct layout_cell *layout_cell(struct layout *layout, const char *format, ...)
 {
     char *text;
     FORMAT_ARGUMENTS(text, format);
     return append_cell(layout, text);
 }
 
-struct cell *layout_add(struct layout *layout, enum block_kind kind, const char *format, ...)
+struct layout_cell *layout_add(struct layout *layout, enum block_kind kind, const char *format, ...)
 {
     char *text;
     FORMAT_ARGUMENTS(text, format);
@@ -135,38 +135,38 @@ char *field_flag(const json_t *object, const char *path)
     return mem_strdup(json_is_true(audit_member(object, path)) ? "yes" : "");
 }
 
-static char *format_field(const json_t *object, const struct field *field)
+static char *format_field(const json_t *object, const struct layout_field *field)
 {
     return field->format != NULL ? field->format(object, field->path) : mem_strdup(audit_text(object, field->path));
 }
 
-void layout_facts(struct layout *layout, const json_t *object, const struct field *fields)
+void layout_facts(struct layout *layout, const json_t *object, const struct layout_field *fields)
 {
-    for (const struct field *field = fields; field->title != NULL; field++)
+    for (const struct layout_field *field = fields; field->title != NULL; field++)
         append_fact(layout, field->title, format_field(object, field));
 }
 
-bool layout_table(struct layout *layout, const json_t *rows, const struct field *columns)
+bool layout_table(struct layout *layout, const json_t *rows, const struct layout_field *columns)
 {
     size_t i;
     json_t *row;
     if (json_array_size(rows) == 0)
         return false;
     layout_begin(layout, BLOCK_TABLE);
-    for (const struct field *column = columns; column->title != NULL; column++) {
+    for (const struct layout_field *column = columns; column->title != NULL; column++) {
         append_cell(layout, mem_strdup(column->title));
         last_block(layout)->n_columns++;
     }
     json_array_foreach (rows, i, row)
-        for (const struct field *column = columns; column->title != NULL; column++) {
-            struct cell *cell = append_cell(layout, format_field(row, column));
+        for (const struct layout_field *column = columns; column->title != NULL; column++) {
+            struct layout_cell *cell = append_cell(layout, format_field(row, column));
             cell->style = column->style_of != NULL ? column->style_of(cell->text) : NULL;
         }
     return true;
 }
 
 bool layout_titled_table(struct layout *layout, enum block_kind heading, const char *title, const json_t *rows,
-                         const struct field *columns)
+                         const struct layout_field *columns)
 {
     if (json_array_size(rows) > 0)
         layout_add(layout, heading, "%s", title);

@@ -30,22 +30,22 @@ enum block_kind {
     BLOCK_FOOTER,   /* The last block. */
 };
 
-struct cell {
+struct layout_cell {
     char *text;
     const char *style; /* A CSS class of html_page.c, or NULL. Borrowed. */
     int64_t from, to;  /* The extent of a span. The height of a bar is `to`. */
 };
 
-struct block {
+struct layout_block {
     enum block_kind kind;
     int n_columns;
-    struct cell *cells;
+    struct layout_cell *cells;
     size_t n_cells, capacity;
 };
 
 /* A zeroed struct is an empty layout. */
 struct layout {
-    struct block *blocks;
+    struct layout_block *blocks;
     size_t n_blocks, capacity;
 };
 
@@ -61,9 +61,9 @@ void layout_free(struct layout *layout);
 /* Starts a block without cells. */
 void layout_begin(struct layout *layout, enum block_kind kind);
 /* Adds a cell to the last block. The result is valid until the next cell is added. */
-struct cell *layout_cell(struct layout *layout, const char *format, ...) LAPSE_PRINTF(2, 3);
+struct layout_cell *layout_cell(struct layout *layout, const char *format, ...) LAPSE_PRINTF(2, 3);
 /* Starts a block and adds its first cell. */
-struct cell *layout_add(struct layout *layout, enum block_kind kind, const char *format, ...) LAPSE_PRINTF(3, 4);
+struct layout_cell *layout_add(struct layout *layout, enum block_kind kind, const char *format, ...) LAPSE_PRINTF(3, 4);
 /* Adds a name and a value, unless the value is empty. Consecutive facts share one block. */
 void layout_fact(struct layout *layout, const char *name, const char *format, ...) LAPSE_PRINTF(3, 4);
 /* Adds the footer with the version of this program and the time `created_ms`. `note` follows them. */
@@ -75,7 +75,7 @@ void layout_footer(struct layout *layout, int64_t created_ms, const char *note);
 typedef char *(*field_formatter)(const json_t *object, const char *path);
 
 /* A fact or a table column. A list of fields ends with a zeroed field. */
-struct field {
+struct layout_field {
     const char *title;
     const char *path;
     field_formatter format;                    /* Formats the member; NULL if the member is a plain string. */
@@ -93,11 +93,11 @@ char *field_flag(const json_t *object, const char *path);
 /* Returns a new string, for other formatters. */
 char *field_printf(const char *format, ...) LAPSE_PRINTF(1, 2);
 
-void layout_facts(struct layout *layout, const json_t *object, const struct field *fields);
+void layout_facts(struct layout *layout, const json_t *object, const struct layout_field *fields);
 /* Adds a table with a row for each object of the array `rows`. Adds nothing and returns false if there are no rows. */
-bool layout_table(struct layout *layout, const json_t *rows, const struct field *columns);
+bool layout_table(struct layout *layout, const json_t *rows, const struct layout_field *columns);
 /* Like layout_table, but adds a heading of the given kind first. The heading is also omitted if there are no rows. */
 bool layout_titled_table(struct layout *layout, enum block_kind heading, const char *title, const json_t *rows,
-                         const struct field *columns);
+                         const struct layout_field *columns);
 
 #endif

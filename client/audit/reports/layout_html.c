@@ -15,13 +15,13 @@ static void print_element(FILE *out, const char *open, const char *text, const c
 }
 
 /* Prints each cell from `first` on as an element. */
-static void print_cells(FILE *out, const struct block *block, size_t first, const char *open, const char *close)
+static void print_cells(FILE *out, const struct layout_block *block, size_t first, const char *open, const char *close)
 {
     for (size_t i = first; i < block->n_cells; i++)
         print_element(out, open, block->cells[i].text, close);
 }
 
-static void print_figures(FILE *out, const struct block *block)
+static void print_figures(FILE *out, const struct layout_block *block)
 {
     fputs("<div class=\"figures\">\n", out);
     for (size_t i = 0; i < block->n_cells; i += 2) {
@@ -31,7 +31,7 @@ static void print_figures(FILE *out, const struct block *block)
     fputs("</div>\n", out);
 }
 
-static void print_table(FILE *out, const struct block *block)
+static void print_table(FILE *out, const struct layout_block *block)
 {
     const size_t n = (size_t)block->n_columns;
     const char **titles = mem_calloc(n, sizeof *titles);
@@ -48,7 +48,7 @@ static void print_table(FILE *out, const struct block *block)
     html_table_end(out);
 }
 
-static void print_hashes(FILE *out, const struct block *block)
+static void print_hashes(FILE *out, const struct layout_block *block)
 {
     html_table(out, 2, (const char *const[]){"Record", "SHA-256 of the chain up to this record"});
     for (size_t i = 0; i < block->n_cells; i += 2) {
@@ -58,11 +58,11 @@ static void print_hashes(FILE *out, const struct block *block)
     html_table_end(out);
 }
 
-static void print_timeline(FILE *out, const struct block *block)
+static void print_timeline(FILE *out, const struct layout_block *block)
 {
     fputs("<ol class=\"time\">\n", out);
     for (size_t i = 0; i < block->n_cells; i += 4) {
-        const struct cell *row = &block->cells[i];
+        const struct layout_cell *row = &block->cells[i];
         print_element(out, "<li class=\"", row[0].style, "\">");
         print_element(out, "<span class=\"when\">", row[0].text, "");
         print_element(out, " · record ", row[1].text, "</span>");
@@ -72,7 +72,7 @@ static void print_timeline(FILE *out, const struct block *block)
     fputs("</ol>\n", out);
 }
 
-static void print_bars(FILE *out, const struct block *block)
+static void print_bars(FILE *out, const struct layout_block *block)
 {
     struct plot_bar *bars = mem_calloc(block->n_cells, sizeof *bars);
     for (size_t i = 1; i < block->n_cells; i++)
@@ -82,18 +82,18 @@ static void print_bars(FILE *out, const struct block *block)
     free(bars);
 }
 
-static void print_spans(FILE *out, const struct block *block)
+static void print_spans(FILE *out, const struct layout_block *block)
 {
     struct plot_span *spans = mem_calloc(block->n_cells, sizeof *spans);
     for (size_t i = 1; i < block->n_cells; i++) {
-        const struct cell *cell = &block->cells[i];
+        const struct layout_cell *cell = &block->cells[i];
         spans[i - 1] = (struct plot_span){cell->text, cell->from, cell->to, cell->style};
     }
     plot_spans(out, block->cells[0].text, spans, block->n_cells - 1);
     free(spans);
 }
 
-static void print_block(FILE *out, const struct block *block)
+static void print_block(FILE *out, const struct layout_block *block)
 {
     switch (block->kind) {
     case BLOCK_TITLE:

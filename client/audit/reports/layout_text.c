@@ -15,13 +15,13 @@ static void print_line(FILE *out, const char *before, const char *text, const ch
 }
 
 /* Prints each cell from `first` on as an indented line. */
-static void print_items(FILE *out, const struct block *block, size_t first)
+static void print_items(FILE *out, const struct layout_block *block, size_t first)
 {
     for (size_t i = first; i < block->n_cells; i++)
         print_line(out, "  ", block->cells[i].text, "");
 }
 
-static void print_facts(FILE *out, const struct block *block)
+static void print_facts(FILE *out, const struct layout_block *block)
 {
     int64_t width = 0;
     for (size_t i = 0; i < block->n_cells; i += 2)
@@ -34,7 +34,7 @@ static void print_facts(FILE *out, const struct block *block)
     }
 }
 
-static void print_table(FILE *out, const struct block *block)
+static void print_table(FILE *out, const struct layout_block *block)
 {
     char **titles = mem_calloc((size_t)block->n_columns, sizeof *titles);
     for (int i = 0; i < block->n_columns; i++) {
@@ -52,10 +52,10 @@ static void print_table(FILE *out, const struct block *block)
     free(titles);
 }
 
-static void print_timeline(FILE *out, const struct block *block)
+static void print_timeline(FILE *out, const struct layout_block *block)
 {
     for (size_t i = 0; i < block->n_cells; i += 4) {
-        const struct cell *row = &block->cells[i];
+        const struct layout_cell *row = &block->cells[i];
         fputs("  ", out);
         output_text(out, row[0].text);
         fprintf(out, "  %*s", (int)max_i64(0, 8 - (int64_t)strlen(row[1].text)), "");
@@ -66,7 +66,7 @@ static void print_timeline(FILE *out, const struct block *block)
     }
 }
 
-static void print_block(FILE *out, const struct block *block)
+static void print_block(FILE *out, const struct layout_block *block)
 {
     switch (block->kind) {
     case BLOCK_TITLE:

@@ -180,8 +180,8 @@ static void sort_grants(struct grant_counts *counts, const struct report *report
 struct grant_counts *grant_counts_new(const struct report *report, const struct record_range *records, json_t *all)
 {
     struct grant_counts *counts = mem_calloc(1, sizeof *counts);
-    bool is_cut = records->first > 1 && records->first_ms > report->from_ms;
-    counts->from_ms = is_cut ? records->first_ms : report->from_ms;
+    bool is_truncated = records->first > 1 && records->first_ms > report->from_ms;
+    counts->from_ms = is_truncated ? records->first_ms : report->from_ms;
     counts->to_ms = report->to_ms;
     counts->counts = all;
     counts->by_rule = json_object();

@@ -36,13 +36,13 @@ static void add_figures(struct layout *layout, const json_t *document)
 
 static void add_probes(struct layout *layout, const json_t *document)
 {
-    static const struct field columns[] = {{"Target", "target"},
-                                           {"Resource", "resource"},
-                                           {"Prober", "prober"},
-                                           {"Result", "summary"},
-                                           {"Latest failure", "finding"},
-                                           {"Failed at", "finding_ms", field_time},
-                                           {0}};
+    static const struct layout_field columns[] = {{"Target", "target"},
+                                                  {"Resource", "resource"},
+                                                  {"Prober", "prober"},
+                                                  {"Result", "summary"},
+                                                  {"Latest failure", "finding"},
+                                                  {"Failed at", "finding_ms", field_time},
+                                                  {0}};
     size_t i;
     json_t *probe;
     if (!layout_titled_table(layout, BLOCK_SECTION, "Probe results", audit_member(document, "probe_targets"), columns))
@@ -77,9 +77,9 @@ static void add_exposures(struct layout *layout, const json_t *document)
 
 static void add_distribution(struct layout *layout, const char *title, const char *counted, json_t *numbers)
 {
-    static const struct field columns[] = {{"Count", "count", field_number},      {"Median", "p50_ms", field_duration},
-                                           {"p90", "p90_ms", field_duration},     {"p99", "p99_ms", field_duration},
-                                           {"Maximum", "max_ms", field_duration}, {0}};
+    static const struct layout_field columns[] = {
+        {"Count", "count", field_number},  {"Median", "p50_ms", field_duration},  {"p90", "p90_ms", field_duration},
+        {"p99", "p99_ms", field_duration}, {"Maximum", "max_ms", field_duration}, {0}};
     size_t i;
     json_t *bucket;
     layout_add(layout, BLOCK_SUBSECTION, "%s", title);
@@ -111,31 +111,31 @@ static void add_activity(struct layout *layout, const json_t *buckets)
 
 static void add_breakdown(struct layout *layout, const char *title, const char *key, const json_t *rows)
 {
-    const struct field columns[] = {{key, "name"},
-                                    {"Active", "active", field_number},
-                                    {"Requested", "requested", field_number},
-                                    {"Activated", "activated", field_number},
-                                    {"Ended", "ended", field_number},
-                                    {0}};
+    const struct layout_field columns[] = {{key, "name"},
+                                           {"Active", "active", field_number},
+                                           {"Requested", "requested", field_number},
+                                           {"Activated", "activated", field_number},
+                                           {"Ended", "ended", field_number},
+                                           {0}};
     layout_titled_table(layout, BLOCK_SUBSECTION, title, rows, columns);
 }
 
 static void add_grants(struct layout *layout, const json_t *document)
 {
-    static const struct field counts[] = {{"Requested", "requested", field_number},
-                                          {"Approved automatically", "automatic", field_number},
-                                          {"Sent to manual approval", "manual_approval", field_number},
-                                          {"Denied", "denied", field_number},
-                                          {"Timed out without a decision", "timed_out", field_number},
-                                          {"Cancelled", "cancelled", field_number},
-                                          {"Activated", "activated", field_number},
-                                          {"Expired", "expired", field_number},
-                                          {"Revoked", "revoked", field_number},
-                                          {"Completed by the holder", "completed", field_number},
-                                          {"Reached their use limit", "exhausted", field_number},
-                                          {"Without a ticket", "without_ticket", field_number},
-                                          {"Counted uses", "uses", field_number},
-                                          {0}};
+    static const struct layout_field counts[] = {{"Requested", "requested", field_number},
+                                                 {"Approved automatically", "automatic", field_number},
+                                                 {"Sent to manual approval", "manual_approval", field_number},
+                                                 {"Denied", "denied", field_number},
+                                                 {"Timed out without a decision", "timed_out", field_number},
+                                                 {"Cancelled", "cancelled", field_number},
+                                                 {"Activated", "activated", field_number},
+                                                 {"Expired", "expired", field_number},
+                                                 {"Revoked", "revoked", field_number},
+                                                 {"Completed by the holder", "completed", field_number},
+                                                 {"Reached their use limit", "exhausted", field_number},
+                                                 {"Without a ticket", "without_ticket", field_number},
+                                                 {"Counted uses", "uses", field_number},
+                                                 {0}};
     layout_add(layout, BLOCK_SECTION, "Grants");
     add_activity(layout, audit_member(document, "activity"));
     layout_facts(layout, audit_member(document, "counts"), counts);
@@ -153,12 +153,12 @@ static char *format_end(const json_t *grant, const char *path)
 
 static void add_active_grants(struct layout *layout, const json_t *active)
 {
-    static const struct field columns[] = {{"Grant", "grant"},
-                                           {"Subject", "subject"},
-                                           {"Resource", "resource"},
-                                           {"From", "started_ms", field_time},
-                                           {"To", "ended_ms", format_end},
-                                           {0}};
+    static const struct layout_field columns[] = {{"Grant", "grant"},
+                                                  {"Subject", "subject"},
+                                                  {"Resource", "resource"},
+                                                  {"From", "started_ms", field_time},
+                                                  {"To", "ended_ms", format_end},
+                                                  {0}};
     const int64_t count = audit_number(active, "count");
     const size_t listed = json_array_size(audit_member(active, "grants"));
     layout_add(layout, BLOCK_SECTION, "Grants that were active in this period: %" PRId64, count);
@@ -169,9 +169,10 @@ static void add_active_grants(struct layout *layout, const json_t *active)
 
 static void add_revocations(struct layout *layout, const json_t *document)
 {
-    static const struct field counts[] = {{"Receipts with a failed termination", "receipts_failed", field_number},
-                                          {"Receipts for an expired lease", "receipts_lease_expired", field_number},
-                                          {0}};
+    static const struct layout_field counts[] = {
+        {"Receipts with a failed termination", "receipts_failed", field_number},
+        {"Receipts for an expired lease", "receipts_lease_expired", field_number},
+        {0}};
     layout_add(layout, BLOCK_SECTION, "Revocation latency");
     layout_add(
         layout, BLOCK_PARAGRAPH,
@@ -185,7 +186,7 @@ static void add_revocations(struct layout *layout, const json_t *document)
 
 static void add_evidence(struct layout *layout, const json_t *evidence)
 {
-    static const struct field columns[] = {
+    static const struct layout_field columns[] = {
         {"Grant", "grant"}, {"Subject", "subject"}, {"Resource", "resource"}, {"Missing", "missing"}, {0}};
     const int64_t ended = audit_number(evidence, "ended");
     layout_add(layout, BLOCK_SECTION, "Evidence");
@@ -210,18 +211,18 @@ static char *format_session_finding(const json_t *session, const char *path)
 
 static void add_sessions(struct layout *layout, const json_t *document)
 {
-    static const struct field counts[] = {
+    static const struct layout_field counts[] = {
         {"Total", "sessions", field_number},
         {"Without a recorded grant", "without_grant", field_number},
         {"Without a reason", "without_reason", field_number},
         {"Outlived the grant and the time allowed for termination", "outlived_grant", field_number},
         {0}};
-    static const struct field columns[] = {{"Time", "time_ms", field_time},
-                                           {"Enforcement point", "point"},
-                                           {"Grant", "grant"},
-                                           {"Session", "description"},
-                                           {"Finding", "what", format_session_finding},
-                                           {0}};
+    static const struct layout_field columns[] = {{"Time", "time_ms", field_time},
+                                                  {"Enforcement point", "point"},
+                                                  {"Grant", "grant"},
+                                                  {"Session", "description"},
+                                                  {"Finding", "what", format_session_finding},
+                                                  {0}};
     layout_add(layout, BLOCK_SECTION, "Sessions");
     layout_facts(layout, audit_member(document, "counts"), counts);
     layout_table(layout, audit_member(document, "session_findings"), columns);
@@ -239,25 +240,25 @@ static char *format_role_note(const json_t *binding, const char *path)
 
 static void add_standing_access(struct layout *layout, const json_t *document)
 {
-    static const struct field roles[] = {{"Member", "member"},
-                                         {"Roles", "roles", field_list},
-                                         {"Expiring roles", "expiry.roles", field_list},
-                                         {"Owner", "expiry.owner"},
-                                         {"Expires", "expiry.expires_ms", field_time},
-                                         {"Note", "", format_role_note},
-                                         {0}};
-    static const struct field eligibility[] = {{"Name", "name"},
-                                               {"Member", "member"},
-                                               {"Resources", "resources", field_list},
-                                               {"Expires", "expires_ms", field_time},
-                                               {"Broad", "wide", field_flag},
-                                               {0}};
-    static const struct field long_grants[] = {{"Grant", "grant"},
-                                               {"Subject", "subject"},
-                                               {"Resource", "resource"},
-                                               {"Expires", "deadline_ms", field_time},
-                                               {0}};
-    static const struct field renewals[] = {
+    static const struct layout_field roles[] = {{"Member", "member"},
+                                                {"Roles", "roles", field_list},
+                                                {"Expiring roles", "expiry.roles", field_list},
+                                                {"Owner", "expiry.owner"},
+                                                {"Expires", "expiry.expires_ms", field_time},
+                                                {"Note", "", format_role_note},
+                                                {0}};
+    static const struct layout_field eligibility[] = {{"Name", "name"},
+                                                      {"Member", "member"},
+                                                      {"Resources", "resources", field_list},
+                                                      {"Expires", "expires_ms", field_time},
+                                                      {"Broad", "wide", field_flag},
+                                                      {0}};
+    static const struct layout_field long_grants[] = {{"Grant", "grant"},
+                                                      {"Subject", "subject"},
+                                                      {"Resource", "resource"},
+                                                      {"Expires", "deadline_ms", field_time},
+                                                      {0}};
+    static const struct layout_field renewals[] = {
         {"Subject and resource", "access"}, {"Consecutive grants", "grants", field_number}, {0}};
     const json_t *standing = audit_member(document, "standing");
     layout_add(layout, BLOCK_SECTION, "Standing access at the end of the period");
@@ -277,11 +278,11 @@ static void add_standing_access(struct layout *layout, const json_t *document)
 /* Adds a table of either the expected or the unexpected findings in a database. */
 static void add_database_findings(struct layout *layout, const json_t *database, bool expected)
 {
-    static const struct field columns[] = {{"Kind", "kind"},
-                                           {"Account", "account"},
-                                           {"First seen", "first_seen_ms", field_time},
-                                           {"Privileges", "detail"},
-                                           {0}};
+    static const struct layout_field columns[] = {{"Kind", "kind"},
+                                                  {"Account", "account"},
+                                                  {"First seen", "first_seen_ms", field_time},
+                                                  {"Privileges", "detail"},
+                                                  {0}};
     json_t *rows = json_array(), *finding;
     size_t i;
     json_array_foreach (audit_member(database, "findings"), i, finding)
@@ -295,16 +296,16 @@ static void add_database_findings(struct layout *layout, const json_t *database,
 
 static void add_databases(struct layout *layout, const json_t *databases)
 {
-    static const struct field facts[] = {{"Result", "summary"},
-                                         {"Reported by", "reported_by"},
-                                         {"Removed in the period", "removed_count", field_number},
-                                         {0}};
-    static const struct field removed[] = {{"Kind", "kind"},
-                                           {"Account", "account"},
-                                           {"First seen", "first_seen_ms", field_time},
-                                           {"Removed", "absent_since_ms", field_time},
-                                           {"Privileges", "detail"},
-                                           {0}};
+    static const struct layout_field facts[] = {{"Result", "summary"},
+                                                {"Reported by", "reported_by"},
+                                                {"Removed in the period", "removed_count", field_number},
+                                                {0}};
+    static const struct layout_field removed[] = {{"Kind", "kind"},
+                                                  {"Account", "account"},
+                                                  {"First seen", "first_seen_ms", field_time},
+                                                  {"Removed", "absent_since_ms", field_time},
+                                                  {"Privileges", "detail"},
+                                                  {0}};
     size_t i;
     json_t *database;
     layout_add(layout, BLOCK_SECTION, "Standing access outside Lapse");
@@ -331,18 +332,18 @@ static void add_databases(struct layout *layout, const json_t *databases)
 
 static void add_exceptions(struct layout *layout, const json_t *document)
 {
-    static const struct field counts[] = {{"Break-glass requests", "break_glass", field_number},
-                                          {"Reviews opened", "reviews_opened", field_number},
-                                          {"Reviews closed", "reviews_closed", field_number},
-                                          {"Reviews that became overdue", "reviews_overdue", field_number},
-                                          {"Reviews that found misuse", "misused", field_number},
-                                          {"Locks set", "locked", field_number},
-                                          {"Locks lifted", "unlocked", field_number},
-                                          {"Users offboarded", "offboarded", field_number},
-                                          {0}};
+    static const struct layout_field counts[] = {{"Break-glass requests", "break_glass", field_number},
+                                                 {"Reviews opened", "reviews_opened", field_number},
+                                                 {"Reviews closed", "reviews_closed", field_number},
+                                                 {"Reviews that became overdue", "reviews_overdue", field_number},
+                                                 {"Reviews that found misuse", "misused", field_number},
+                                                 {"Locks set", "locked", field_number},
+                                                 {"Locks lifted", "unlocked", field_number},
+                                                 {"Users offboarded", "offboarded", field_number},
+                                                 {0}};
     static const struct {
         const char *title, *path;
-        struct field columns[5];
+        struct layout_field columns[5];
     } tables[] = {
         {"Open reviews",
          "reviews_open",

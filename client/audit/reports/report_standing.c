@@ -89,7 +89,7 @@ static json_t *sort_findings(json_t *findings)
 }
 
 /* Returns the state of a scan: "COMPLETE", "INCOMPLETE" or "STALE". Unless it is complete, writes the reason to
- * `why`. */
+ * `reason`. */
 static const char *classify_scan(const json_t *scan, size_t n_known, int64_t end_ms, char *reason, size_t size)
 {
     char clock[AUDIT_CLOCK_SIZE];

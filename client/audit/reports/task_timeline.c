@@ -18,14 +18,14 @@
 
 #define DETAIL 1024
 /* Maximum number of findings that are listed individually for the task's grants other than its first. */
-#define FAULTS_SHOWN 20
+#define FAULTS_DISPLAYED 20
 
 struct task_timeline {
-    json_t *task;             /* The task as of its last record. */
-    json_t *timeline;         /* The entries for the task's own records. */
-    json_t *refused;          /* The requests that were refused or sent to manual approval, in order. */
-    json_t *index_by_id;      /* Maps a grant's ID to its index in `grants`. */
-    struct evidence **grants; /* All grants except the first, in the order of their requests. */
+    json_t *task;                   /* The task as of its last record. */
+    json_t *timeline;               /* The entries for the task's own records. */
+    json_t *refused;                /* The requests that were refused or sent to manual approval, in order. */
+    json_t *index_by_id;            /* Maps a grant's ID to its index in `grants`. */
+    struct grant_evidence **grants; /* All grants except the first, in the order of their requests. */
     size_t n, capacity;
 };
 
@@ -92,10 +92,10 @@ static void handle_task(struct task_timeline *timeline, const struct lapse_audit
 
 /* Starts the evidence of a further grant of the task. That evidence has missed the earlier records, so it shares the
  * parents, enforcement points and exposures of the first grant. */
-static void add_grant(const struct evidence *first, const char *id)
+static void add_grant(const struct grant_evidence *first, const char *id)
 {
     struct task_timeline *timeline = first->task;
-    struct evidence *grant = evidence_new(id, false);
+    struct grant_evidence *grant = evidence_new(id, false);
     grant->lists_all_sessions = first->lists_all_sessions;
     json_t **const own[] = {&grant->parents, &grant->points, &grant->leases, &grant->exposures};
     json_t *const shared[] = {first->parents, first->points, first->leases, first->exposures};
@@ -108,13 +108,14 @@ static void add_grant(const struct evidence *first, const char *id)
     timeline->grants[timeline->n++] = grant;
 }
 
-static struct evidence *find_grant(const struct task_timeline *timeline, const char *id)
+static struct grant_evidence *find_grant(const struct task_timeline *timeline, const char *id)
 {
     const json_t *position = json_object_get(timeline->index_by_id, id);
     return position == NULL ? NULL : timeline->grants[json_integer_value(position)];
 }
 
-static void handle_grant(const struct evidence *first, const struct lapse_audit_record *record, const json_t *event)
+static void handle_grant(const struct grant_evidence *first, const struct lapse_audit_record *record,
+                         const json_t *event)
 {
     const json_t *grant = audit_member(event, "grant");
     const char *id = audit_text(grant, "id"), *task_id = first->id;
@@ -129,7 +130,7 @@ static void handle_grant(const struct evidence *first, const struct lapse_audit_
                                ? audit_text(grant, "manual_approval_reason")
                                : "the subject has made many requests recently");
     }
-    struct evidence *own = find_grant(timeline, id);
+    struct grant_evidence *own = find_grant(timeline, id);
     if (own != NULL)
         evidence_add(own, record, event);
     for (size_t i = 0; audit_member(event, "barrier_id") != NULL && i < timeline->n; i++)
@@ -137,7 +138,7 @@ static void handle_grant(const struct evidence *first, const struct lapse_audit_
             evidence_add_ancestry(timeline->grants[i], event);
 }
 
-void task_timeline_add(struct evidence *first, const struct lapse_audit_record *record, const json_t *event)
+void task_timeline_add(struct grant_evidence *first, const struct lapse_audit_record *record, const json_t *event)
 {
     static const char *const of_grant[] = {"session.grant_id", "use.grant_id", "review.name"};
     const char *id = first->id;
@@ -180,7 +181,7 @@ static void add_check(struct joining *joining, const char *what, const char *sta
     /* Insert the check before the last entry, because the check of the audit chain must stay last. */
     json_array_insert_new(
         checks, json_array_size(checks) - 1,
-        json_pack("{s:s, s:s, s:o}", "what", what, "status", status, "detail", audit_cut_text(detail)));
+        json_pack("{s:s, s:s, s:o}", "what", what, "status", status, "detail", audit_truncated_text(detail)));
     joining->complete = joining->complete && strcmp(status, "MISSING") != 0 && strcmp(status, "OPEN") != 0;
 }
 
@@ -205,7 +206,7 @@ static void join_timeline(struct joining *joining, const json_t *of_grant)
                    (strcmp(kind, "access") != 0 && !(automatic && strcmp(type, "EVENT_APPROVED") == 0))) {
             snprintf(title, sizeof title, "%s on %s: %s", audit_text(grant, "subject"), audit_text(grant, "resource"),
                      audit_text(entry, "title"));
-            json_object_set_new(entry, "title", audit_cut_text(title));
+            json_object_set_new(entry, "title", audit_truncated_text(title));
             json_object_set(entry, "grant_id", audit_member(grant, "id"));
             json_array_append(joining->timeline, entry);
         }
@@ -251,7 +252,7 @@ static void join_checks(struct joining *joining, const json_t *of_grant)
         const char *status = audit_text(check, "status"), *what = audit_text(check, "what");
         if ((strcmp(status, "PRESENT") == 0 && strcmp(what, "Enforcement") != 0) || strcmp(status, "NOT_NEEDED") == 0 ||
             strcmp(what, "Calls") == 0 || (is_live && strcmp(status, "OPEN") == 0) || is_duplicate(joining, check) ||
-            ++joining->faults > FAULTS_SHOWN)
+            ++joining->faults > FAULTS_DISPLAYED)
             continue;
         snprintf(detail, sizeof detail, "grant %s: %s", audit_text(of_grant, "evidence"), audit_text(check, "detail"));
         add_check(joining, what, status, detail);
@@ -290,9 +291,9 @@ static void check_task(struct joining *joining, const struct task_timeline *time
     if (calls.ended + calls.cancel_requested > 0)
         add_check(joining, "Calls", calls.cancel_requested > 0 && joining->not_ended ? "NOT_ENDED" : "PRESENT",
                   call_sum_text(&calls, detail));
-    if (joining->faults > FAULTS_SHOWN) {
+    if (joining->faults > FAULTS_DISPLAYED) {
         snprintf(detail, sizeof detail, "findings not shown: %zu; run `lapse evidence` with the ID of each grant",
-                 joining->faults - FAULTS_SHOWN);
+                 joining->faults - FAULTS_DISPLAYED);
         add_check(joining, "Other grants",
                   !joining->complete   ? "MISSING"
                   : joining->not_ended ? "NOT_ENDED"

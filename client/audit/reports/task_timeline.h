@@ -14,7 +14,7 @@ struct task_timeline;
 
 /* Adds the next record to the task that the grant `first` has started. The task's first record creates
  * `first->task`. */
-void task_timeline_add(struct evidence *first, const struct lapse_audit_record *record, const json_t *event);
+void task_timeline_add(struct grant_evidence *first, const struct lapse_audit_record *record, const json_t *event);
 /* Accepts NULL. */
 void task_timeline_free(struct task_timeline *timeline);
 /* Returns the revision at which the task started. */

@@ -180,7 +180,7 @@ void unused_add_record(void *unused, const struct lapse_audit_record *record)
 
 bool unused_is_never(struct use_gaps *gaps, const struct use_span *span, char detail[UNUSED_DETAIL_SIZE])
 {
-    char reason[USE_WHY_SIZE], clock[AUDIT_CLOCK_SIZE];
+    char reason[USE_REASON_SIZE], clock[AUDIT_CLOCK_SIZE];
     int64_t until_ms = use_gaps_known_until(gaps, span, reason);
     if (until_ms == 0)
         snprintf(detail, UNUSED_DETAIL_SIZE, "no use on record; %s", reason);
@@ -235,7 +235,7 @@ static void end_group(struct findings *findings, enum verdict verdict, struct gr
         add_finding(findings, verdict, group->n_active > 0,
                     json_pack("{s:s, s:s, s:s, s:s, s:I, s:o}", "eligibility", "", "grant", newest->id, "who",
                               newest->subject, "what", newest->resource, "number", (json_int_t)group->n, "detail",
-                              audit_cut_text(detail)));
+                              audit_truncated_text(detail)));
     group->n = group->n_active = 0;
 }
 
@@ -410,9 +410,9 @@ json_t *unused_campaign_items(struct unused *unused, const struct lapse_campaign
 
 void unused_layout(struct layout *layout, const char *title, const json_t *findings, size_t total)
 {
-    static const struct field columns[] = {{"Finding", "finding"},         {"Subject", "who"},
-                                           {"Resource", "what"},           {"Detail", "detail"},
-                                           {"Eligibility", "eligibility"}, {0}};
+    static const struct layout_field columns[] = {{"Finding", "finding"},         {"Subject", "who"},
+                                                  {"Resource", "what"},           {"Detail", "detail"},
+                                                  {"Eligibility", "eligibility"}, {0}};
     layout_add(layout, BLOCK_SECTION, "%s", title);
     if (!layout_table(layout, findings, columns))
         layout_add(layout, BLOCK_PARAGRAPH, "None.");

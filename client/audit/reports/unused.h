@@ -50,7 +50,7 @@ json_t *unused_findings(struct unused *unused, int64_t from_ms, int64_t to_ms);
 /* Returns a new array with a finding for each eligibility that still awaits certification in this campaign. */
 json_t *unused_campaign_items(struct unused *unused, const struct lapse_campaign *campaign);
 
-#define UNUSED_DETAIL_SIZE (USE_WHY_SIZE + 96)
+#define UNUSED_DETAIL_SIZE (USE_REASON_SIZE + 96)
 /* Returns whether a grant without recorded use is proven to be unused, and writes an explanation to `detail`. */
 bool unused_is_never(struct use_gaps *gaps, const struct use_span *span, char detail[UNUSED_DETAIL_SIZE]);
 

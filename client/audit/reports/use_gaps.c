@@ -164,7 +164,7 @@ static const char *describe_gap(const struct point_usage *point_usage, int64_t f
     return point_usage->ended_ms != 0 ? "stopped without sending its last usage report" : NULL;
 }
 
-int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span, char reason[USE_WHY_SIZE])
+int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span, char reason[USE_REASON_SIZE])
 {
     char clock[AUDIT_CLOCK_SIZE];
     const char *lack = admin_role_of_resource(slice_str(span->resource)) != 0
@@ -173,7 +173,7 @@ int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span,
                        : span->activated_ms < gaps->since_ms ? gaps->before
                                                              : NULL;
     if (lack != NULL) {
-        snprintf(reason, USE_WHY_SIZE, "%s", lack);
+        snprintf(reason, USE_REASON_SIZE, "%s", lack);
         return 0;
     }
     select_points(gaps, span->resource);
@@ -183,7 +183,7 @@ int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span,
         is_active ? span->deadline_ms : min_i64(span->ended_ms + gaps->longest_lease_ms, span->deadline_ms);
     for (size_t i = 0; i < gaps->n_near; i++)
         if ((lack = describe_gap(gaps->near[i], span->activated_ms, to_ms)) != NULL) {
-            snprintf(reason, USE_WHY_SIZE, "%s %s", gaps->near[i]->id, lack);
+            snprintf(reason, USE_REASON_SIZE, "%s %s", gaps->near[i]->id, lack);
             return 0;
         }
     /* Nodes also record uses for the checks that they serve, and report them within LIMIT_USE_PAUSE_MS_MIN. */
@@ -195,8 +195,9 @@ int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span,
     if (is_active && until_ms > span->activated_ms && until_ms > gaps->until_ms - SILENT_MS)
         return until_ms;
     if (waits_for_point)
-        snprintf(reason, USE_WHY_SIZE, "%s has not reported since %s", gaps->slowest->id, audit_clock(until_ms, clock));
+        snprintf(reason, USE_REASON_SIZE, "%s has not reported since %s", gaps->slowest->id,
+                 audit_clock(until_ms, clock));
     else
-        snprintf(reason, USE_WHY_SIZE, "the grant's latest use may not be recorded yet");
+        snprintf(reason, USE_REASON_SIZE, "the grant's latest use may not be recorded yet");
     return 0;
 }

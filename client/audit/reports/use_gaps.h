@@ -29,10 +29,10 @@ struct use_span {
     const char *resource;
     int64_t activated_ms, deadline_ms, ended_ms;
 };
-#define USE_WHY_SIZE 160
+#define USE_REASON_SIZE 160
 /* Returns the time up to which all uses of the grant are known to be recorded: INT64_MAX for its whole lifetime, or a
- * recent time for an active grant. Otherwise it returns 0, and writes what is missing to `why`. Consecutive queries for
- * the same resource are faster. */
-int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span, char reason[USE_WHY_SIZE]);
+ * recent time for an active grant. Otherwise it returns 0, and writes what is missing to `reason`. Consecutive queries
+ * for the same resource are faster. */
+int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span, char reason[USE_REASON_SIZE]);
 
 #endif

@@ -77,16 +77,16 @@ static void add_enforcement(struct layout *layout, const json_t *enforcement)
 
 static void add_access(struct layout *layout, const json_t *access)
 {
-    static const struct field facts[] = {{"Grant", "id"},
-                                         {"Resource", "resource"},
-                                         {"Actions", "actions", field_list},
-                                         {"Reason", "justification"},
-                                         {"Ticket", "ticket"},
-                                         {"Break-glass", "break_glass", field_flag},
-                                         {"Derived from", "parent"},
-                                         {"Extends", "extends"},
-                                         {"Requested by", "requester"},
-                                         {0}};
+    static const struct layout_field facts[] = {{"Grant", "id"},
+                                                {"Resource", "resource"},
+                                                {"Actions", "actions", field_list},
+                                                {"Reason", "justification"},
+                                                {"Ticket", "ticket"},
+                                                {"Break-glass", "break_glass", field_flag},
+                                                {"Derived from", "parent"},
+                                                {"Extends", "extends"},
+                                                {"Requested by", "requester"},
+                                                {0}};
     const json_t *grant = audit_member(access, "grant");
     layout_add(layout, BLOCK_SECTION, "%s", audit_text(grant, "subject"));
     layout_facts(layout, grant, facts);

@@ -29,7 +29,7 @@
 /* A long list is split into files of about this many entries and bytes, so that each file can be read back. */
 #define EXPORT_ENTRIES 500u
 #define EXPORT_BYTES (LIMIT_YAML_FILE / 2)
-#define GRANTS_SHOWN 20u
+#define GRANTS_DISPLAYED 20u
 
 static const char *const kinds[] = {[ITEM_DOMAIN] = "domain",
                                     [ITEM_ISSUER] = "issuer",
@@ -88,7 +88,7 @@ static lapse_result write_kind(const char *dir, const struct folder *cluster, en
     return result;
 }
 
-static int is_shown(const struct dirent *entry)
+static int is_visible(const struct dirent *entry)
 {
     return entry->d_name[0] != '.';
 }
@@ -96,11 +96,11 @@ static int is_shown(const struct dirent *entry)
 static int cmd_export(struct cli *cli)
 {
     const char *dir = cli->operands[0];
-    struct changes changes = {0};
+    struct cli_changes changes = {0};
     struct lapse_error error;
     struct dirent **names = NULL;
     struct buf text;
-    const int n = scandir(dir, &names, is_shown, NULL);
+    const int n = scandir(dir, &names, is_visible, NULL);
     for (int i = 0; i < n; i++)
         free(names[i]);
     free(names);
@@ -165,13 +165,13 @@ static void note_grant(void *arg, const struct lapse_grant *grant)
 {
     struct affected *affected = arg;
     const enum policy_effect effect = policy_effect_of(affected->after, grant);
-    if (effect != POLICY_STAYS && affected->n++ < GRANTS_SHOWN)
+    if (effect != POLICY_STAYS && affected->n++ < GRANTS_DISPLAYED)
         CHECK(lapse_is_ok(buf_printf(affected->out, "! %s of %s on %s: %s\n", grant->id, grant->subject,
                                      grant->resource, policy_effect_description(effect, grant))));
 }
 
 /* Appends the differences of each rule, and the live grants that the new policy would not allow. */
-static lapse_result put_policy_diff(struct cli *cli, const struct change *change, struct buf *out,
+static lapse_result put_policy_diff(struct cli *cli, const struct cli_change *change, struct buf *out,
                                     struct lapse_error *error)
 {
     static const enum lapse_grant_state live[] = {LAPSE_STATE_PENDING, LAPSE_STATE_APPROVED, LAPSE_STATE_ACTIVE};
@@ -187,14 +187,15 @@ static lapse_result put_policy_diff(struct cli *cli, const struct change *change
         result = record_source_grants(cli->client, cli->timeout_ms, &filter, note_grant, &affected, NULL, error);
     else
         result = lapse_fail(error, LAPSE_INTERNAL, "the differences of policy %s are too long to display", name);
-    if (lapse_is_ok(result) && affected.n > GRANTS_SHOWN)
-        result = buf_printf(out, "! and %" PRIu32 " more\n", affected.n - GRANTS_SHOWN);
+    if (lapse_is_ok(result) && affected.n > GRANTS_DISPLAYED)
+        result = buf_printf(out, "! and %" PRIu32 " more\n", affected.n - GRANTS_DISPLAYED);
     policy_free(before);
     policy_free(after);
     return result;
 }
 
-static lapse_result put_diff(struct cli *cli, const struct change *change, struct buf *out, struct lapse_error *error)
+static lapse_result put_diff(struct cli *cli, const struct cli_change *change, struct buf *out,
+                             struct lapse_error *error)
 {
     struct buf before, after;
     if (change->item.kind == ITEM_DOMAIN || change->left_out != NULL)
@@ -221,7 +222,8 @@ static lapse_result put_diff(struct cli *cli, const struct change *change, struc
 }
 
 /* Adds the change to `list`, or prints it if `list` is NULL. */
-static lapse_result show_change(struct cli *cli, const struct change *change, json_t *list, struct lapse_error *error)
+static lapse_result show_change(struct cli *cli, const struct cli_change *change, json_t *list,
+                                struct lapse_error *error)
 {
     const char *what = change->was == NULL ? "new" : change->wanted == NULL ? "removed" : "changed";
     char name[LIMIT_PRINCIPAL + 1];
@@ -251,7 +253,7 @@ static lapse_result show_change(struct cli *cli, const struct change *change, js
 
 /* Finds the requests that the changed and removed policies no longer allow. Leaves `*losses` NULL if no policy
  * changes. */
-static lapse_result find_losses(struct cli *cli, const struct changes *changes, json_t **losses,
+static lapse_result find_losses(struct cli *cli, const struct cli_changes *changes, json_t **losses,
                                 struct lapse_error *error)
 {
     struct policy_change *changed = mem_calloc(changes->n_sent + 1, sizeof *changed);
@@ -275,17 +277,17 @@ static lapse_result find_losses(struct cli *cli, const struct changes *changes, 
 
 /* --- The checks that the individual commands perform before they send --------------------------------------------- */
 
-/* Returns whether another entry in the files gives a role to a principal that the member of `asked` matches. */
-static bool has_role_in(const struct folder *folder, const struct folder_entry *asked)
+/* Returns whether another entry in the files gives a role to a principal that the member of `wanted` matches. */
+static bool has_role_in(const struct folder *folder, const struct folder_entry *wanted)
 {
     for (const struct folder_entry *entry = folder->entries; entry < ARRAY_END(folder->entries, folder->n); entry++)
-        if (entry != asked && entry->item.kind == ITEM_ROLES && principal_matches(asked->member, entry->member))
+        if (entry != wanted && entry->item.kind == ITEM_ROLES && principal_matches(wanted->member, entry->member))
             return true;
     return false;
 }
 
 /* Checks one change. Prints any error and returns an exit code. */
-static int check_change(struct cli *cli, const struct changes *changes, const struct change *change)
+static int check_change(struct cli *cli, const struct cli_changes *changes, const struct cli_change *change)
 {
     const struct folder_entry *entry = change->wanted;
     char name[LIMIT_PRINCIPAL + 1], canonical[CLI_TARGET_SIZE];
@@ -313,7 +315,7 @@ static int check_change(struct cli *cli, const struct changes *changes, const st
 
 /* Warns about names in policies that match no principal with a role. The warning is meaningful only once the cluster's
  * roles match the files. */
-static lapse_result warn_unmatched(struct cli *cli, const struct changes *changes, bool applied,
+static lapse_result warn_unmatched(struct cli *cli, const struct cli_changes *changes, bool applied,
                                    struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
@@ -334,7 +336,7 @@ static lapse_result warn_unmatched(struct cli *cli, const struct changes *change
 /* ---- diff */
 
 /* Sends a dry run. Auditors may compare, but only operators may send a dry run. */
-static int try_changes(struct cli *cli, const struct changes *changes)
+static int try_changes(struct cli *cli, const struct cli_changes *changes)
 {
     const struct lapse_apply_changes_args args = {.changes = {.reason = "a dry run"}, .dry_run = true};
     struct lapse_error error;
@@ -356,14 +358,14 @@ static int try_changes(struct cli *cli, const struct changes *changes)
 
 /* ---- apply */
 
-struct barriers {
+struct barrier_ids {
     uint64_t ids[LIMIT_CHANGE_ITEMS];
     uint32_t n;
 };
 
 static void collect_barriers(void *arg, const struct lapse_audit_record *record)
 {
-    struct barriers *barriers = arg;
+    struct barrier_ids *barriers = arg;
     struct lapse_event event;
     struct lapse_error error;
     if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, &error)))
@@ -379,7 +381,7 @@ static int await_barriers(struct cli *cli, uint64_t revision)
 {
     static const struct lapse_audit_callbacks callbacks = {collect_barriers, NULL};
     const struct lapse_audit_tail_args args = {.from_revision = revision, .to_revision = revision};
-    struct barriers barriers = {.n = 0};
+    struct barrier_ids barriers = {.n = 0};
     struct lapse_error error;
     int code = CLI_OK;
     if (!lapse_is_ok(lapse_audit_tail(cli->client, &args, cli->timeout_ms, &callbacks, &barriers, &error))) {
@@ -394,7 +396,7 @@ static int await_barriers(struct cli *cli, uint64_t revision)
 
 /* Waits for the revocations that the cluster performs in the background. Unchanged policies are included, so that a
  * retry does not succeed while a mass revocation still awaits an operator's confirmation. Returns an exit code. */
-static int await_policies(struct cli *cli, const struct changes *changes)
+static int await_policies(struct cli *cli, const struct cli_changes *changes)
 {
     int code = CLI_OK;
     for (uint32_t i = 0; i < changes->folder.n; i++) {
@@ -411,7 +413,7 @@ static int await_policies(struct cli *cli, const struct changes *changes)
     return code;
 }
 
-static int send_changes(struct cli *cli, const struct changes *changes, uint64_t *revision)
+static int send_changes(struct cli *cli, const struct cli_changes *changes, uint64_t *revision)
 {
     const struct lapse_apply_changes_args args = {
         .changes = {.reason = cli_text(cli, "reason"), .source = cli_text(cli, "source")}};
@@ -433,7 +435,7 @@ static int send_changes(struct cli *cli, const struct changes *changes, uint64_t
         if (cli_output(cli) == CLI_TABLE)
             fprintf(cli->out, "%" PRIu32 " %s applied, at revision %" PRIu64 ".\n", n,
                     n == 1 ? "change is" : "changes are", *revision);
-        for (const struct change *change = changes->all + from; change < changes->all + from + n; change++) {
+        for (const struct cli_change *change = changes->all + from; change < changes->all + from + n; change++) {
             has_policy = has_policy || change->item.policy.len > 0;
             if (effects.revision == 0 && change->was != NULL &&
                 (change->item.kind != ITEM_POLICY || change->item.policy.len == 0))
@@ -450,7 +452,7 @@ static int send_changes(struct cli *cli, const struct changes *changes, uint64_t
 
 /* --- Shared by diff and apply ------------------------------------------------------------------------------------- */
 
-static int check_and_send(struct cli *cli, const struct changes *changes, uint64_t *revision)
+static int check_and_send(struct cli *cli, const struct cli_changes *changes, uint64_t *revision)
 {
     struct lapse_error error;
     const char *expected = cli->command == &command_apply ? cli_text(cli, "expect") : NULL;
@@ -476,7 +478,7 @@ static int check_and_send(struct cli *cli, const struct changes *changes, uint64
 }
 
 /* Reports the entries whose access the files specify but `lapse apply` has not granted. Returns an exit code. */
-static int report_withheld(const struct changes *changes)
+static int report_withheld(const struct cli_changes *changes)
 {
     const uint32_t n = changes_count_withheld(changes);
     if (n == 0)
@@ -490,7 +492,7 @@ static int report_withheld(const struct changes *changes)
 static int cmd_diff_or_apply(struct cli *cli)
 {
     const bool applies = cli->command == &command_apply;
-    struct changes changes = {0};
+    struct cli_changes changes = {0};
     struct lapse_error error;
     uint64_t revision = 0;
     json_t *list = cli_output(cli) == CLI_JSON ? json_array() : NULL, *losses = NULL;

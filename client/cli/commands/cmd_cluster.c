@@ -144,9 +144,9 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
 static int cmd_cluster_status(struct cli *cli)
 {
     struct lapse_cluster_status status;
-    struct lapse_error error, obstacle = {0};
+    struct lapse_error error, last_failure = {0};
     const int64_t wanted = cli_number(cli, "voters");
-    lapse_result result = wanted == 0 ? lapse_ok() : voters_wait(cli, wanted, &obstacle, &error);
+    lapse_result result = wanted == 0 ? lapse_ok() : voters_wait(cli, wanted, &last_failure, &error);
     if (lapse_is_ok(result))
         result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error);
     if (!lapse_is_ok(result))
@@ -162,10 +162,10 @@ static int cmd_cluster_status(struct cli *cli)
     else
         print_status(cli->out, &status);
     lapse_cluster_status_free(&status);
-    if (obstacle.code == LAPSE_OK)
+    if (last_failure.code == LAPSE_OK)
         return CLI_OK;
     fputs("lapse: ", stderr);
-    output_text(stderr, obstacle.message);
+    output_text(stderr, last_failure.message);
     fputc('\n', stderr);
     return CLI_UNAVAILABLE;
 }

@@ -1,4 +1,4 @@
-/* lapse cluster check: see client/cli/checkup.h. */
+/* lapse cluster check: see client/cli/cluster_check.h. */
 #include <dirent.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/ini.h"
-#include "client/cli/checkup.h"
+#include "client/cli/cluster_check.h"
 #include "client/cli/command.h"
 #include "client/cli/plan/plan.h"
 
@@ -30,9 +30,9 @@ static lapse_result read_login_setting(void *arg, const char *section, const cha
 
 /* Checks the login ports in the installation plan. A node listens on all its addresses, so the check uses the host at
  * which that node has responded. */
-static void check_planned_logins(struct checkup *checkup, const char *directory)
+static void check_planned_logins(struct cluster_check *check, const char *directory)
 {
-    char path[PATH_MAX], address[sizeof checkup->target];
+    char path[PATH_MAX], address[sizeof check->target];
     struct dirent **parts = NULL;
     int n_parts = scandir(directory, &parts, NULL, alphasort);
     for (int i = 0; i < n_parts; i++) {
@@ -43,23 +43,23 @@ static void check_planned_logins(struct checkup *checkup, const char *directory)
         free(parts[i]);
         if (!is_part || access(path, F_OK) != 0)
             continue;
-        checkup_set_target(checkup, "login", "%s", "");
+        cluster_check_set_target(check, "login", "%s", "");
         if (!lapse_is_ok(ini_read(path, read_login_setting, &login, &error)))
-            checkup_report(checkup, CHECKUP_FAILED, "Correct that file: lapsed.conf(5)", "%s", error.message);
+            cluster_check_report(check, CLUSTER_CHECK_FAILED, "Correct that file: lapsed.conf(5)", "%s", error.message);
         if (login.port[0] == '\0')
             continue;
-        for (size_t j = 0; j < checkup->n_nodes; j++) {
-            const char *endpoint = checkup->nodes[j].endpoint, *port = strrchr(endpoint, ':');
-            if (checkup->nodes[j].status.node_id != login.node_id || port == NULL)
+        for (size_t j = 0; j < check->n_nodes; j++) {
+            const char *endpoint = check->nodes[j].endpoint, *port = strrchr(endpoint, ':');
+            if (check->nodes[j].status.node_id != login.node_id || port == NULL)
                 continue;
             (void)snprintf(address, sizeof address, "%.*s%s", (int)(port - endpoint), endpoint, login.port);
-            checkup_login_port(checkup, address);
+            cluster_check_login_port(check, address);
             was_tried = true;
         }
-        checkup_set_target(checkup, "login", "node %" PRIu64, login.node_id);
+        cluster_check_set_target(check, "login", "node %" PRIu64, login.node_id);
         if (!was_tried)
-            checkup_report(
-                checkup, CHECKUP_FAILED,
+            cluster_check_report(
+                check, CLUSTER_CHECK_FAILED,
                 "Install or start the node with the plan's run.sh, and add it to your endpoints.",
                 "not checked: the deployment plan contains this node, but it responds at none of your endpoints");
     }
@@ -75,30 +75,31 @@ static bool is_on(const char *address, const char *host)
 
 /* Checks that the cluster matches the plan. The endpoints come from the profile, which may belong to another cluster,
  * even one with the same name. */
-static void check_planned_hosts(struct checkup *checkup, const char *directory)
+static void check_planned_hosts(struct cluster_check *check, const char *directory)
 {
     struct lapse_error error;
     struct plan *plan = mem_calloc(1, sizeof *plan);
-    const struct lapse_cluster_status *status = &checkup->best->status;
+    const struct lapse_cluster_status *status = &check->best->status;
     bool is_read = lapse_is_ok(plan_read(directory, plan, &error)), found = false;
     for (const struct plan_machine *node = plan->nodes.at; node < plan->nodes.at + plan->nodes.n; node++) {
-        found |= is_on(checkup->best->endpoint, node->host);
+        found |= is_on(check->best->endpoint, node->host);
         for (size_t i = 0; i < status->n_nodes; i++)
             found |= is_on(status->nodes[i].address, node->host);
     }
-    checkup_set_target(checkup, "plan", "%s", directory);
+    cluster_check_set_target(check, "plan", "%s", directory);
     if (!is_read && error.code != LAPSE_NOT_FOUND)
-        checkup_report(checkup, CHECKUP_FAILED, "Correct that file.", "%s", error.message);
+        cluster_check_report(check, CLUSTER_CHECK_FAILED, "Correct that file.", "%s", error.message);
     else if (is_read && !found)
-        checkup_report(
-            checkup, CHECKUP_FAILED, "Select the plan's cluster with --profile, or run the plan's \"run.sh check\".",
-            "your endpoints belong to the cluster %s, which has no node on a host of this plan", status->cluster);
+        cluster_check_report(check, CLUSTER_CHECK_FAILED,
+                             "Select the plan's cluster with --profile, or run the plan's \"run.sh check\".",
+                             "your endpoints belong to the cluster %s, which has no node on a host of this plan",
+                             status->cluster);
     free(plan);
 }
 
 static int cmd_cluster_check(struct cli *cli)
 {
-    struct checkup checkup = {.cli = cli};
+    struct cluster_check check = {.cli = cli};
     const char *directory = cli->n_operands > 0 ? cli->operands[0] : NULL, *scrape = cli_text(cli, "scrape");
     char planned[PATH_MAX], **logins = NULL;
     if (directory != NULL) {
@@ -109,24 +110,24 @@ static int cmd_cluster_check(struct cli *cli)
         scrape = scrape == NULL ? planned : scrape;
     }
     size_t n_logins = cli_list(cli, "login", &logins);
-    checkup_nodes(&checkup);
-    if (checkup.best != NULL && directory != NULL)
-        check_planned_hosts(&checkup, directory);
-    if (checkup.best != NULL && checkup.best->serves) {
+    cluster_check_nodes(&check);
+    if (check.best != NULL && directory != NULL)
+        check_planned_hosts(&check, directory);
+    if (check.best != NULL && check.best->serves) {
         for (size_t i = 0; i < n_logins; i++)
-            checkup_login_port(&checkup, logins[i]);
+            cluster_check_login_port(&check, logins[i]);
         if (directory != NULL)
-            check_planned_logins(&checkup, directory);
-        checkup_issuers(&checkup);
-        checkup_backup(&checkup);
+            check_planned_logins(&check, directory);
+        cluster_check_issuers(&check);
+        cluster_check_backup(&check);
     }
-    if (checkup.best != NULL && scrape != NULL)
-        checkup_scrape_targets(&checkup, scrape);
-    size_t failed = checkup.counts[CHECKUP_FAILED], warnings = checkup.counts[CHECKUP_WARNING];
+    if (check.best != NULL && scrape != NULL)
+        cluster_check_scrape_targets(&check, scrape);
+    size_t failed = check.counts[CLUSTER_CHECK_FAILED], warnings = check.counts[CLUSTER_CHECK_WARNING];
     if (cli_output(cli) != CLI_JSON) {
-        fprintf(cli->out, "\n%zu ok, %zu warning%s, %zu failed.\n", checkup.counts[CHECKUP_OK], warnings,
+        fprintf(cli->out, "\n%zu ok, %zu warning%s, %zu failed.\n", check.counts[CLUSTER_CHECK_OK], warnings,
                 warnings == 1 ? "" : "s", failed);
-        if (checkup.best == NULL || !checkup.best->serves)
+        if (check.best == NULL || !check.best->serves)
             fprintf(cli->out,
                     "Not checked, because no node is available: enforcement points, roles, logins and backups.\n");
         else if (directory == NULL && n_logins == 0)
@@ -134,11 +135,11 @@ static int cmd_cluster_check(struct cli *cli)
         if (scrape == NULL)
             fprintf(cli->out, "Not checked: scrape targets. Specify your prometheus.yml with --scrape.\n");
     }
-    int code = checkup.best == NULL                                       ? CLI_UNAVAILABLE
+    int code = check.best == NULL                                         ? CLI_UNAVAILABLE
                : failed > 0 || (warnings > 0 && cli_given(cli, "strict")) ? CLI_ERROR
                                                                           : CLI_OK;
     cli_list_free(logins, n_logins);
-    checkup_close(&checkup);
+    cluster_check_close(&check);
     return code;
 }
 

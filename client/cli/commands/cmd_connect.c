@@ -22,8 +22,8 @@
 #define CONNINFO_SIZE (2 * LIMIT_RESOURCE + 256)
 
 struct connect {
-    struct access access; /* Must be the first member. */
-    char directory[32];   /* Directory of the socket, or "". */
+    struct cli_access access; /* Must be the first member. */
+    char directory[32];       /* Directory of the socket, or "". */
 };
 
 /* ---- psql */

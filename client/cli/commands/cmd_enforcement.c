@@ -104,9 +104,9 @@ static int cmd_barrier(struct cli *cli)
 
 /* ---- revoke */
 
-struct following {
+struct progress_printer {
     struct cli *cli;
-    struct outcome *outcome;
+    struct cli_outcome *outcome;
     bool shows;   /* Print each step on standard error. */
     bool matches; /* A filter selects the grants, and may match none. */
     /* A copy of the last message. It is printed after the stream has ended, because that requires further calls. */
@@ -135,17 +135,17 @@ static void show_step(const struct lapse_revoke_progress *progress)
     }
 }
 
-static bool has_matched_nothing(const struct following *following, const struct lapse_barrier *barrier)
+static bool has_matched_nothing(const struct progress_printer *printer, const struct lapse_barrier *barrier)
 {
-    return following->matches && barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->grants == 0;
+    return printer->matches && barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->grants == 0;
 }
 
-static void print_last_progress(const struct following *following, const struct lapse_revoke_progress *progress)
+static void print_last_progress(const struct progress_printer *printer, const struct lapse_revoke_progress *progress)
 {
-    struct cli *cli = following->cli;
+    struct cli *cli = printer->cli;
     if (cli_output(cli) == CLI_JSON)
-        outcome_print_json(following->outcome, &schema_revoke_progress, progress, &progress->barrier);
-    if (cli_output(cli) == CLI_TABLE && !has_matched_nothing(following, &progress->barrier)) {
+        outcome_print_json(printer->outcome, &schema_revoke_progress, progress, &progress->barrier);
+    if (cli_output(cli) == CLI_TABLE && !has_matched_nothing(printer, &progress->barrier)) {
         output_barrier(cli->out, &progress->barrier);
         if (progress->n_receipts > 0) {
             fputc('\n', cli->out);
@@ -157,21 +157,21 @@ static void print_last_progress(const struct following *following, const struct 
 
 static void on_progress(void *arg, const struct lapse_revoke_progress *progress)
 {
-    struct following *following = arg;
-    struct cli *cli = following->cli;
+    struct progress_printer *printer = arg;
+    struct cli *cli = printer->cli;
     if (progress->last) {
-        codec_release(&schema_revoke_progress, &following->last);
-        codec_copy(&schema_revoke_progress, progress, &following->last);
-    } else if (following->shows && cli_output(cli) == CLI_JSON) {
-        output_json_response(cli->out, &schema_revoke_progress, progress, following->outcome->request_id);
+        codec_release(&schema_revoke_progress, &printer->last);
+        codec_copy(&schema_revoke_progress, progress, &printer->last);
+    } else if (printer->shows && cli_output(cli) == CLI_JSON) {
+        output_json_response(cli->out, &schema_revoke_progress, progress, printer->outcome->request_id);
         fflush(cli->out);
-    } else if (following->shows) {
+    } else if (printer->shows) {
         show_step(progress);
     }
 }
 
 /* Waits for the exposures of a revocation. `progress` then borrows the barrier and the receipts from `outcome`. */
-static void await_exposures(struct outcome *outcome, struct lapse_revoke_progress *progress)
+static void await_exposures(struct cli_outcome *outcome, struct lapse_revoke_progress *progress)
 {
     const struct lapse_barrier_view *view = &outcome->view;
     outcome_await(outcome, &progress->barrier);
@@ -184,46 +184,46 @@ static void await_exposures(struct outcome *outcome, struct lapse_revoke_progres
 }
 
 /* Prints the result of a stream that has ended, with its error in `outcome->failure`. Returns an exit code. */
-static int finish_following(const struct following *following, const struct lapse_follow_args *args)
+static int finish_following(const struct progress_printer *printer, const struct lapse_follow_args *args)
 {
-    struct outcome *outcome = following->outcome;
-    struct lapse_revoke_progress progress = following->last;
+    struct cli_outcome *outcome = printer->outcome;
+    struct lapse_revoke_progress progress = printer->last;
     const bool has_exposures = outcome->is_required && output_has_exposures(&progress.barrier);
     const bool has_failed = outcome->failure.code != LAPSE_OK && !has_exposures;
     outcome->lists_remaining = !has_failed;
     if (has_exposures)
         await_exposures(outcome, &progress);
     if (progress.last)
-        print_last_progress(following, &progress);
+        print_last_progress(printer, &progress);
     const int code = has_failed ? cli_fail(&outcome->failure) : outcome_finish(outcome, &progress.barrier);
     if (code != CLI_OK)
         return code;
-    if (has_matched_nothing(following, &progress.barrier)) {
+    if (has_matched_nothing(printer, &progress.barrier)) {
         /* The filter may have a mistyped name. */
         fputs("lapse: no live grant or request matches: nothing was revoked\n", stderr);
-        known_name_warn_filter(following->cli, &args->bulk_revoke.filter);
+        known_name_warn_filter(printer->cli, &args->bulk_revoke.filter);
         return CLI_NO_MATCH;
     }
-    if (cli_output(following->cli) == CLI_ID && args->revoke.grant_id != NULL)
-        fprintf(following->cli->out, "%s\n", args->revoke.grant_id);
+    if (cli_output(printer->cli) == CLI_ID && args->revoke.grant_id != NULL)
+        fprintf(printer->cli->out, "%s\n", args->revoke.grant_id);
     return CLI_OK;
 }
 
 static int revoke_and_follow(struct cli *cli, struct lapse_follow_args *args)
 {
-    struct outcome outcome;
+    struct cli_outcome outcome;
     const bool matches = args->revoke.grant_id == NULL;
     int code = outcome_begin(&outcome, cli, matches ? &args->bulk_revoke.request_id : &args->revoke.request_id);
     if (code != CLI_OK)
         return code;
     outcome.grant_id = args->revoke.grant_id;
-    struct following following = {
+    struct progress_printer printer = {
         .cli = cli, .outcome = &outcome, .shows = cli_given(cli, "progress"), .matches = matches};
     struct lapse_error error;
-    if (!lapse_is_ok(lapse_revoke_and_follow(cli->client, args, cli->timeout_ms, on_progress, &following, &error)))
+    if (!lapse_is_ok(lapse_revoke_and_follow(cli->client, args, cli->timeout_ms, on_progress, &printer, &error)))
         outcome.failure = error;
-    code = finish_following(&following, args);
-    codec_release(&schema_revoke_progress, &following.last);
+    code = finish_following(&printer, args);
+    codec_release(&schema_revoke_progress, &printer.last);
     return code;
 }
 
@@ -257,7 +257,7 @@ static int cmd_revoke(struct cli *cli)
     struct lapse_error error;
     if (cli_given(cli, "progress"))
         return revoke_and_follow(cli, &(struct lapse_follow_args){.revoke = args});
-    struct outcome outcome;
+    struct cli_outcome outcome;
     int code = outcome_begin(&outcome, cli, &args.request_id);
     if (code != CLI_OK)
         return code;

@@ -27,7 +27,7 @@ struct timeline {
     const char *grant_id;
     bool lists_all_sessions;
     struct audit_source source;
-    struct evidence *evidence; /* NULL until the first record arrives. */
+    struct grant_evidence *evidence; /* NULL until the first record arrives. */
     struct audit_proof proof;
     uint64_t *revisions; /* Revisions of the grant's records. */
     size_t n, capacity;
@@ -116,7 +116,7 @@ static void follow_exposure(void *arg, const struct lapse_audit_record *record)
 
 /* Adds the events of the grant's exposures. An exposure may concern many grants, so a node does not return its events
  * with this grant's records. */
-static lapse_result add_exposures(struct timeline *timeline, struct evidence *streamed, uint64_t newest,
+static lapse_result add_exposures(struct timeline *timeline, struct grant_evidence *streamed, uint64_t newest,
                                   struct lapse_error *error)
 {
     static const enum lapse_event_type types[] = {LAPSE_EVENT_EXPOSURE_OPENED, LAPSE_EVENT_EXPOSURE_RESOLVED};
@@ -148,7 +148,7 @@ static lapse_result read_cluster(struct timeline *timeline, struct lapse_error *
         result = lapse_audit_head(source->client, NULL, source->timeout_ms, &newest, error);
     if (!lapse_is_ok(result) || timeline->evidence == NULL)
         return result;
-    struct evidence *streamed = timeline->evidence;
+    struct grant_evidence *streamed = timeline->evidence;
     const uint64_t first = evidence_first(streamed);
     const bool is_auditor =
         record_source_check(source->client, source->timeout_ms, first, error).code != LAPSE_PERMISSION_DENIED;

@@ -15,10 +15,10 @@ static int show_settings(struct cli *cli)
 {
     struct lapse_lifecycle found;
     struct lapse_error error;
-    char kept[64];
+    char retention[64];
     if (!lapse_is_ok(lapse_get_lifecycle(cli->client, NULL, cli->timeout_ms, &found, &error)))
         return cli_fail(&error);
-    duration_format(found.settings.leavers_kept_ms, kept, sizeof kept);
+    duration_format(found.settings.leavers_kept_ms, retention, sizeof retention);
     if (cli_output(cli) == CLI_JSON)
         output_json_message(cli->out, &schema_lifecycle_settings, &found.settings);
     else
@@ -28,7 +28,7 @@ static int show_settings(struct cli *cli)
             " per hour: users who may lose access for one cause; further revocations are held\nleavers       %" PRIu32
             " per hour: users whom one SCIM client may disable; further changes are held\nkeep-leavers  %s: how long a "
             "disabled user keeps roles and eligibility\n",
-            found.settings.movers_max, found.settings.leavers_max, kept);
+            found.settings.movers_max, found.settings.leavers_max, retention);
     lapse_lifecycle_free(&found);
     return CLI_OK;
 }
@@ -124,7 +124,7 @@ static int cmd_confirm(struct cli *cli)
                                            .wait = cli_wait(cli)};
     struct lapse_change done;
     struct lapse_error error;
-    struct outcome outcome;
+    struct cli_outcome outcome;
     const int code = outcome_begin(&outcome, cli, &args.request_id);
     if (code != CLI_OK)
         return code;

@@ -42,7 +42,7 @@ static int cmd_lock(struct cli *cli)
         .wait = kind == LAPSE_LOCK_POINT ? LAPSE_WAIT_COMMITTED : cli_wait(cli)};
     struct lapse_change done;
     struct lapse_error error;
-    struct outcome outcome;
+    struct cli_outcome outcome;
     int code = outcome_begin(&outcome, cli, &args.request_id);
     if (code == CLI_OK)
         code = known_name_check(cli, kind, cli->operands[1], target);

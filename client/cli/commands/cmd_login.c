@@ -88,7 +88,7 @@ static int cmd_logout(struct cli *cli)
                                       .wait = cli_wait(cli)};
     struct lapse_change done;
     struct lapse_error error;
-    struct outcome outcome;
+    struct cli_outcome outcome;
     int code = outcome_begin(&outcome, cli, &args.request_id);
     if (code != CLI_OK)
         return code;

@@ -25,7 +25,7 @@ struct evidence {
     pthread_mutex_t lock;
     pthread_cond_t ended;
     bool done;
-    struct lapse_error why; /* LAPSE_OK if all events were printed. */
+    struct lapse_error end_error; /* LAPSE_OK if all events were printed. */
 };
 
 static void finish_evidence(struct evidence *evidence, enum lapse_code code, const char *message)
@@ -33,8 +33,8 @@ static void finish_evidence(struct evidence *evidence, enum lapse_code code, con
     pthread_mutex_lock(&evidence->lock);
     if (!evidence->done) {
         evidence->done = true;
-        evidence->why.code = code;
-        snprintf(evidence->why.message, sizeof evidence->why.message, "%s", message);
+        evidence->end_error.code = code;
+        snprintf(evidence->end_error.message, sizeof evidence->end_error.message, "%s", message);
         pthread_cond_signal(&evidence->ended);
     }
     pthread_mutex_unlock(&evidence->lock);
@@ -116,7 +116,7 @@ static int collect_evidence(struct evidence *evidence, uint64_t epoch, uint64_t 
         "the principal is offboarded, and its grants are no longer valid, but their revocation is still being "
         "recorded; follow it with `lapse watch`");
     lapse_watch_stop(watch);
-    return evidence->why.code == LAPSE_OK ? CLI_OK : cli_fail(&evidence->why);
+    return evidence->end_error.code == LAPSE_OK ? CLI_OK : cli_fail(&evidence->end_error);
 }
 
 /* Finds the lock that the offboarding has set. */
@@ -153,7 +153,7 @@ static int cmd_offboard(struct cli *cli)
     struct lapse_change change;
     struct lapse_error error;
     uint64_t since = 0;
-    struct outcome outcome;
+    struct cli_outcome outcome;
     int code = outcome_begin(&outcome, cli, &args.request_id);
     if (code == CLI_OK)
         code = known_name_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], evidence.subject);

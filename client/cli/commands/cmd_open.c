@@ -3,11 +3,11 @@
  * The operator first sees which grants would be active, and confirms that the old nodes are stopped. The cluster then
  * waits until the last leases that the old nodes gave to enforcement points have expired. Given an audit export that is
  * newer than the backup, the command first repeats the revocations and removals made since the backup
- * (after_backup.h). */
+ * (restore_replay.h). */
 #include <inttypes.h>
 #include <string.h>
 
-#include "client/cli/after_backup.h"
+#include "client/cli/restore_replay.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 #include "client/cli/passphrase.h"
@@ -99,7 +99,7 @@ static int cmd_open(struct cli *cli)
     bool opens = lapse_is_ok(check_preconditions(cli, &status, &error));
     int code = CLI_OK;
     if (status.epoch_start.epoch != 0 && cli_given(cli, "export"))
-        code = after_backup_repeat(cli, &status, opens);
+        code = restore_replay(cli, &status, opens);
     if (code == CLI_OK && !opens)
         code = cli_fail(&error);
     if (code == CLI_OK)

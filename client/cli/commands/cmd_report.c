@@ -28,7 +28,7 @@ struct reporting {
     struct record_range records;
     /* Only one of these two sources is used, and `records` borrows from it. */
     struct audit_proof proof;
-    struct record_source told;
+    struct record_source proof_source;
 };
 
 /* Returns whether a probe found a violation. Probe targets with a violation are listed first. */
@@ -43,10 +43,11 @@ static int print_report(const struct reporting *reporting)
 {
     struct cli *cli = reporting->cli;
     json_t *document = report_document(reporting->report, &reporting->records, (int64_t)time(NULL) * 1000);
-    bool goes_on = audit_number(document, "exposures.count") > 0 ||
-                   json_array_size(audit_member(document, "not_ended_at")) > 0 || has_probe_violation(document);
+    bool access_continues = audit_number(document, "exposures.count") > 0 ||
+                            json_array_size(audit_member(document, "not_ended_at")) > 0 ||
+                            has_probe_violation(document);
     output_document(cli, document, report_layout);
-    return goes_on ? CLI_NOT_ENDED : CLI_OK;
+    return access_continues ? CLI_NOT_ENDED : CLI_OK;
 }
 
 /* --- Reading and verifying every record --------------------------------------------------------------------------- */
@@ -101,13 +102,13 @@ static lapse_result read_types(struct reporting *reporting, uint64_t last, struc
         LAPSE_EVENT_PROBE_RESULT};
     enum { STANDING = 16 };
     _Static_assert(ARRAY_LEN(types) == STANDING + 21, "the events that change lasting state must come first");
-    const struct record_range *range = &reporting->told.range;
-    const int64_t cut_ms = reporting->period.from_ms - LIMIT_DURATION_MS_MAX;
-    const bool has_older = cut_ms > range->first_ms;
+    const struct record_range *range = &reporting->proof_source.range;
+    const int64_t earliest_ms = reporting->period.from_ms - LIMIT_DURATION_MS_MAX;
+    const bool has_older = earliest_ms > range->first_ms;
     const struct lapse_audit_tail_args old = {
-        {.types = types, .n_types = STANDING, .to_ms = cut_ms}, range->first, last};
+        {.types = types, .n_types = STANDING, .to_ms = earliest_ms}, range->first, last};
     const struct lapse_audit_tail_args needed = {
-        {.types = types, .n_types = ARRAY_LEN(types), .from_ms = has_older ? cut_ms : 0}, range->first, last};
+        {.types = types, .n_types = ARRAY_LEN(types), .from_ms = has_older ? earliest_ms : 0}, range->first, last};
     struct cli *cli = reporting->cli;
     lapse_result result = lapse_ok();
     if (has_older)
@@ -131,10 +132,10 @@ static lapse_result read_needed(struct reporting *reporting, struct lapse_error 
         result = record_source_grants(cli->client, cli->timeout_ms, &filter, report_add_grant, reporting->report,
                                       &live_at, error);
     if (lapse_is_ok(result))
-        result = record_source_open(cli->client, cli->timeout_ms, &reporting->told, error);
+        result = record_source_open(cli->client, cli->timeout_ms, &reporting->proof_source, error);
     if (lapse_is_ok(result))
         result = read_types(reporting, live_at, error);
-    reporting->records = reporting->told.range;
+    reporting->records = reporting->proof_source.range;
     const struct lapse_audit_tail_args since = {.from_revision = live_at + 1, .to_revision = reporting->records.last};
     if (lapse_is_ok(result))
         result = record_source_read(cli->client, cli->timeout_ms, &since, &callbacks, reporting->report, error);
@@ -154,7 +155,7 @@ static int cmd_report(struct cli *cli)
     reporting.report = report_new(reporting.period.from_ms, reporting.period.to_ms);
     lapse_result result = record_flags_given(cli) ? read_all(&reporting, &error) : read_needed(&reporting, &error);
     code = lapse_is_ok(result) ? print_report(&reporting) : cli_fail_records(&error);
-    record_source_close(&reporting.told);
+    record_source_close(&reporting.proof_source);
     report_free(reporting.report);
     return code;
 }

@@ -155,7 +155,7 @@ static lapse_result gather_findings(struct gathered *all, struct lapse_error *er
 
 /* ---- the report */
 
-static void analyze_gathered(const struct gathered *all, struct review *review)
+static void analyze_gathered(const struct gathered *all, struct review_result *review)
 {
     const struct cli *cli = all->cli;
     const struct review_limits limits = {.dormant_ms = cli_number(cli, "dormant"),
@@ -199,7 +199,7 @@ static lapse_result print_unused(struct cli *cli, int64_t from_ms, struct output
     return result;
 }
 
-static void print_findings(struct cli *cli, const struct review *review, struct output_table *table)
+static void print_findings(struct cli *cli, const struct review_result *review, struct output_table *table)
 {
     for (size_t i = 0; i < review->n; i++) {
         const struct review_finding *finding = &review->findings[i];
@@ -208,7 +208,7 @@ static void print_findings(struct cli *cli, const struct review *review, struct 
                 json_t *json = json_object();
                 json_object_set_new(json, "finding", json_string(review_kind_name(finding->kind)));
                 json_object_set_new(json, "eligibility", json_string(finding->name));
-                json_object_set_new(json, "who", json_string(finding->who));
+                json_object_set_new(json, "who", json_string(finding->principal));
                 json_object_set_new(json, "what", json_string(finding->what));
                 json_object_set_new(json, "number", json_integer(finding->number));
                 json_object_set_new(json, "detail", json_string(finding->detail));
@@ -216,7 +216,7 @@ static void print_findings(struct cli *cli, const struct review *review, struct 
             }
             continue;
         }
-        output_table_strings(table, review_kind_name(finding->kind), finding->who, finding->what, finding->detail,
+        output_table_strings(table, review_kind_name(finding->kind), finding->principal, finding->what, finding->detail,
                              finding->name, NULL);
     }
     if (cli_output(cli) == CLI_JSON)
@@ -229,7 +229,7 @@ static int cmd_review(struct cli *cli)
     static const char *const titles[] = {"FINDING", "PRINCIPAL", "ACCESS", "DETAILS", "ELIGIBILITY"};
     struct gathered all = {.cli = cli};
     struct lapse_error error;
-    struct review review;
+    struct review_result review;
     if (cli_output(cli) == CLI_ID)
         return cli_usage_error(cli, "findings have no ids; use --output table or json");
     if (cli_number(cli, "standing-percent") > 100)

@@ -7,7 +7,7 @@
 
 static int supervise_access(void *arg)
 {
-    struct access *access = arg;
+    struct cli_access *access = arg;
     struct cli *cli = access->cli;
     int code = cli_connect(cli);
     if (code != CLI_OK)
@@ -36,8 +36,8 @@ static int cmd_run(struct cli *cli)
     }
     /* The supervisor opens its own connection, because threads do not survive a fork. */
     cli_disconnect(cli);
-    return supervisor_run(&(struct supervisor_job){supervise_access, on_supervisor_killed, sizeof(struct access)},
-                          &(struct access){.cli = cli});
+    return supervisor_run(&(struct supervisor_job){supervise_access, on_supervisor_killed, sizeof(struct cli_access)},
+                          &(struct cli_access){.cli = cli});
 }
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */

@@ -28,9 +28,9 @@ struct watching {
     pthread_t main;
     pthread_mutex_t lock;
     bool done;
-    struct lapse_error why; /* LAPSE_OK if the watch completed normally. */
-    int64_t reported_us;    /* When the lost connection was last reported; 0 while connected. */
-    bool is_stale;          /* The watch was reported as stale, and has not caught up. */
+    struct lapse_error end_error; /* LAPSE_OK if the watch completed normally. */
+    int64_t reported_us;          /* When the lost connection was last reported; 0 while connected. */
+    bool is_stale;                /* The watch was reported as stale, and has not caught up. */
 };
 
 static void finish_watch(struct watching *w, const struct lapse_error *cause)
@@ -38,7 +38,7 @@ static void finish_watch(struct watching *w, const struct lapse_error *cause)
     pthread_mutex_lock(&w->lock);
     if (!w->done) {
         w->done = true;
-        w->why = cause == NULL ? (struct lapse_error){.code = LAPSE_OK} : *cause;
+        w->end_error = cause == NULL ? (struct lapse_error){.code = LAPSE_OK} : *cause;
         pthread_kill(w->main, WAKE);
     }
     pthread_mutex_unlock(&w->lock);
@@ -346,7 +346,7 @@ static int watch_run(struct watching *w, const struct lapse_watch_options *optio
     /* Callbacks use `w` until the client is freed. */
     lapse_client_free(w->cli->client);
     w->cli->client = NULL;
-    return w->why.code == LAPSE_OK ? CLI_OK : cli_fail(&w->why);
+    return w->end_error.code == LAPSE_OK ? CLI_OK : cli_fail(&w->end_error);
 }
 
 static int cmd_watch(struct cli *cli)

@@ -25,43 +25,43 @@
 
 /* --- Querying all nodes ------------------------------------------------------------------------------------------- */
 
-struct asked {
-    struct inquiry *inquiry;
+struct node_query {
+    struct explain_state *state;
     struct lapse_client *client;
     struct lapse_explanation response; /* The node's response; its node_id is 0 if there was none. */
     struct lapse_error error;
 };
 
-struct inquiry {
+struct explain_state {
     pthread_mutex_t lock;
     pthread_cond_t changed;
-    struct asked asked[ENDPOINTS_MAX];
+    struct node_query queries[ENDPOINTS_MAX];
     size_t n, n_done;
     struct lapse_cluster_status status;
 };
 
 static void on_response(void *arg, const struct lapse_explanation *response, const struct lapse_error *error)
 {
-    struct asked *asked = arg;
-    struct inquiry *inquiry = asked->inquiry;
-    pthread_mutex_lock(&inquiry->lock);
+    struct node_query *query = arg;
+    struct explain_state *state = query->state;
+    pthread_mutex_lock(&state->lock);
     if (response != NULL)
-        codec_copy(&schema_explanation, response, &asked->response);
-    asked->error = *error;
-    inquiry->n_done++;
-    pthread_cond_signal(&inquiry->changed);
-    pthread_mutex_unlock(&inquiry->lock);
+        codec_copy(&schema_explanation, response, &query->response);
+    query->error = *error;
+    state->n_done++;
+    pthread_cond_signal(&state->changed);
+    pthread_mutex_unlock(&state->lock);
 }
 
-static lapse_result query_node(struct cli *cli, struct inquiry *inquiry, const char *endpoint,
+static lapse_result query_node(struct cli *cli, struct explain_state *state, const char *endpoint,
                                const struct lapse_explain_args *args, struct lapse_error *error)
 {
-    struct asked *asked = &inquiry->asked[inquiry->n++];
-    asked->inquiry = inquiry;
+    struct node_query *query = &state->queries[state->n++];
+    query->state = state;
     const struct lapse_client_options options = cli_node_options(cli, endpoint);
-    lapse_result result = lapse_client_new(&options, &asked->client, error);
+    lapse_result result = lapse_client_new(&options, &query->client, error);
     return lapse_is_ok(result)
-               ? lapse_explain_async(asked->client, args, cli->timeout_ms, on_response, asked, NULL, error)
+               ? lapse_explain_async(query->client, args, cli->timeout_ms, on_response, query, NULL, error)
                : result;
 }
 
@@ -73,54 +73,54 @@ static size_t count_reachable(const struct lapse_cluster_status *status)
     return n;
 }
 
-static const struct lapse_explanation *response_of(const struct inquiry *inquiry, uint64_t node_id)
+static const struct lapse_explanation *response_of(const struct explain_state *state, uint64_t node_id)
 {
-    for (size_t i = 0; i < inquiry->n; i++)
-        if (inquiry->asked[i].response.node_id != 0 && (node_id == 0 || inquiry->asked[i].response.node_id == node_id))
-            return &inquiry->asked[i].response;
+    for (size_t i = 0; i < state->n; i++)
+        if (state->queries[i].response.node_id != 0 && (node_id == 0 || state->queries[i].response.node_id == node_id))
+            return &state->queries[i].response;
     return NULL;
 }
 
 /* Returns the number of completed calls. A node that responds at several endpoints counts once. */
-static size_t count_nodes_done(const struct inquiry *inquiry)
+static size_t count_nodes_done(const struct explain_state *state)
 {
-    size_t n = inquiry->n_done;
-    for (const struct asked *asked = inquiry->asked; asked < inquiry->asked + inquiry->n; asked++)
-        n -= asked->response.node_id != 0 && response_of(inquiry, asked->response.node_id) != &asked->response;
+    size_t n = state->n_done;
+    for (const struct node_query *query = state->queries; query < state->queries + state->n; query++)
+        n -= query->response.node_id != 0 && response_of(state, query->response.node_id) != &query->response;
     return n;
 }
 
 /* Queries the configured endpoints, and the members that are not among them. */
-static lapse_result query_all_nodes(struct cli *cli, struct inquiry *inquiry, const struct lapse_explain_args *args,
+static lapse_result query_all_nodes(struct cli *cli, struct explain_state *state, const struct lapse_explain_args *args,
                                     struct lapse_error *error)
 {
     char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
     struct membership membership;
     lapse_result result = lapse_ok();
     for (char *one = strtok_r(endpoints, ", ", &rest);
-         one != NULL && inquiry->n < LINK_ENDPOINTS_MAX && lapse_is_ok(result); one = strtok_r(NULL, ", ", &rest))
-        result = query_node(cli, inquiry, one, args, error);
+         one != NULL && state->n < LINK_ENDPOINTS_MAX && lapse_is_ok(result); one = strtok_r(NULL, ", ", &rest))
+        result = query_node(cli, state, one, args, error);
     free(endpoints);
     cli_load_membership(cli, &membership);
     for (uint32_t i = 0; i < membership.n_nodes && lapse_is_ok(result); i++)
         if (membership.nodes[i].endpoint[0] != '\0' && !cli_is_seed(cli, membership.nodes[i].endpoint))
-            result = query_node(cli, inquiry, membership.nodes[i].endpoint, args, error);
+            result = query_node(cli, state, membership.nodes[i].endpoint, args, error);
     if (lapse_is_ok(result)) {
         /* Do not wait for nodes that the other nodes cannot reach, because a client would retry them until its
          * timeout. */
-        pthread_mutex_lock(&inquiry->lock);
-        while (inquiry->n_done < inquiry->n && count_nodes_done(inquiry) < count_reachable(&inquiry->status))
-            CHECK(pthread_cond_wait(&inquiry->changed, &inquiry->lock) == 0);
-        pthread_mutex_unlock(&inquiry->lock);
+        pthread_mutex_lock(&state->lock);
+        while (state->n_done < state->n && count_nodes_done(state) < count_reachable(&state->status))
+            CHECK(pthread_cond_wait(&state->changed, &state->lock) == 0);
+        pthread_mutex_unlock(&state->lock);
     }
-    for (size_t i = 0; i < inquiry->n; i++)
-        lapse_client_free(inquiry->asked[i].client);
+    for (size_t i = 0; i < state->n; i++)
+        lapse_client_free(state->queries[i].client);
     return result;
 }
 
 /* --- Merging the refusals of all nodes ---------------------------------------------------------------------------- */
 
-struct told {
+struct refusal_row {
     const struct lapse_refusal *refusal;
     uint64_t node_id;
     int64_t distance_ms; /* Difference between the time of this denial and the time given by --at. */
@@ -128,7 +128,7 @@ struct told {
 
 static int by_distance(const void *a, const void *b)
 {
-    const struct told *one = a, *other = b;
+    const struct refusal_row *one = a, *other = b;
     if (one->distance_ms != other->distance_ms)
         return one->distance_ms < other->distance_ms ? -1 : 1;
     return one->refusal->last_ms > other->refusal->last_ms ? -1 : one->refusal->last_ms < other->refusal->last_ms;
@@ -142,22 +142,22 @@ static int64_t distance_ms(const struct lapse_refusal *refusal, int64_t at_ms)
 }
 
 /* Returns all refusals, sorted by their distance to `at_ms`. The caller frees the array. */
-static struct told *collect_refusals(const struct inquiry *inquiry, int64_t at_ms, size_t *n)
+static struct refusal_row *collect_refusals(const struct explain_state *state, int64_t at_ms, size_t *n)
 {
     size_t most = 1;
-    for (size_t i = 0; i < inquiry->n; i++)
-        most += inquiry->asked[i].response.n_refusals;
-    struct told *told = mem_calloc(most, sizeof *told);
+    for (size_t i = 0; i < state->n; i++)
+        most += state->queries[i].response.n_refusals;
+    struct refusal_row *rows = mem_calloc(most, sizeof *rows);
     *n = 0;
-    for (size_t i = 0; i < inquiry->n; i++) {
-        const struct lapse_explanation *response = &inquiry->asked[i].response;
+    for (size_t i = 0; i < state->n; i++) {
+        const struct lapse_explanation *response = &state->queries[i].response;
         /* Two endpoints may belong to one node. */
-        for (size_t j = 0; j < response->n_refusals && response_of(inquiry, response->node_id) == response; j++)
-            told[(*n)++] =
-                (struct told){&response->refusals[j], response->node_id, distance_ms(&response->refusals[j], at_ms)};
+        for (size_t j = 0; j < response->n_refusals && response_of(state, response->node_id) == response; j++)
+            rows[(*n)++] = (struct refusal_row){&response->refusals[j], response->node_id,
+                                                distance_ms(&response->refusals[j], at_ms)};
     }
-    qsort(told, *n, sizeof *told, by_distance);
-    return told;
+    qsort(rows, *n, sizeof *rows, by_distance);
+    return rows;
 }
 
 /* --- Text output -------------------------------------------------------------------------------------------------- */
@@ -174,15 +174,15 @@ static void print_when(FILE *out, const struct lapse_refusal *refusal, int64_t n
         fprintf(out, " %" PRIu64 " times", refusal->count);
 }
 
-static void print_refusal(FILE *out, const struct told *told, int64_t now_ms)
+static void print_refusal(FILE *out, const struct refusal_row *row, int64_t now_ms)
 {
-    const struct lapse_refusal *refusal = told->refusal;
+    const struct lapse_refusal *refusal = row->refusal;
     print_when(out, refusal, now_ms);
     if (*refusal->point != '\0') {
         fputs(" by enforcement point ", out);
         output_text(out, refusal->point);
     } else {
-        fprintf(out, " by node %" PRIu64 ", call ", told->node_id);
+        fprintf(out, " by node %" PRIu64 ", call ", row->node_id);
         output_text(out, *refusal->call == '\0' ? "-" : refusal->call);
     }
     if (*refusal->resource != '\0') {
@@ -226,13 +226,13 @@ static void print_last_ended_grant(struct cli *cli, const char *subject, int64_t
         .descending = true};
     struct lapse_audit_page page;
     struct lapse_error error;
-    bool told = false;
+    bool rows = false;
     if (!lapse_is_ok(lapse_audit_query(cli->client, &args, cli->timeout_ms, &page, &error)))
         return;
-    for (size_t i = 0; i < page.n_records && !told; i++) {
+    for (size_t i = 0; i < page.n_records && !rows; i++) {
         json_t *event = audit_event_json(slice_of(page.records[i].event.data, page.records[i].event.len), NULL, &error);
-        told = event != NULL && was_for(event, cli->operands[cli->n_operands - 2], cli->operands[cli->n_operands - 1]);
-        if (told) {
+        rows = event != NULL && was_for(event, cli->operands[cli->n_operands - 2], cli->operands[cli->n_operands - 1]);
+        if (rows) {
             char when[96];
             value_format_time(audit_moment(event), now_ms, when, sizeof when);
             fprintf(cli->out, "Before that: grant %s was %s at %s", audit_text(event, "grant.id"),
@@ -268,43 +268,44 @@ static void print_now(struct cli *cli, const struct lapse_explanation *response)
     }
 }
 
-static void print_all(struct cli *cli, const struct inquiry *inquiry, const struct told *told, size_t n, int64_t at_ms)
+static void print_all(struct cli *cli, const struct explain_state *state, const struct refusal_row *rows, size_t n,
+                      int64_t at_ms)
 {
-    const struct lapse_explanation *any = response_of(inquiry, 0);
-    size_t shown = cli_given(cli, "limit") ? (size_t)cli_number(cli, "limit") : 5;
-    for (size_t i = 0; i < n && i < shown; i++)
-        print_refusal(cli->out, &told[i], any->time_ms);
-    if (n > shown)
-        fprintf(cli->out, "%zu more: --limit %zu shows them\n", n - shown, n);
+    const struct lapse_explanation *any = response_of(state, 0);
+    size_t limit = cli_given(cli, "limit") ? (size_t)cli_number(cli, "limit") : 5;
+    for (size_t i = 0; i < n && i < limit; i++)
+        print_refusal(cli->out, &rows[i], any->time_ms);
+    if (n > limit)
+        fprintf(cli->out, "%zu more: --limit %zu shows them\n", n - limit, n);
     if (n == 0)
         fputs("No refusal is recorded.\n", cli->out);
     if (*any->verdict == '\0')
         return;
-    int64_t refused_ms = n > 0 && told[0].refusal->last_ms < at_ms ? told[0].refusal->last_ms : at_ms;
+    int64_t refused_ms = n > 0 && rows[0].refusal->last_ms < at_ms ? rows[0].refusal->last_ms : at_ms;
     print_last_ended_grant(cli, any->subject, refused_ms + 1, any->time_ms);
     print_now(cli, any);
 }
 
 /* ---- The command */
 
-static int print_explanation(struct cli *cli, const struct inquiry *inquiry)
+static int print_explanation(struct cli *cli, const struct explain_state *state)
 {
-    const struct lapse_explanation *any = response_of(inquiry, 0);
+    const struct lapse_explanation *any = response_of(state, 0);
     int64_t at_ms = cli_number(cli, "at");
     size_t n = 0;
     if (any == NULL)
-        return cli_fail(&inquiry->asked[0].error);
+        return cli_fail(&state->queries[0].error);
     at_ms = at_ms > 0 ? at_ms : any->time_ms + at_ms;
-    struct told *told = collect_refusals(inquiry, at_ms, &n);
-    for (size_t i = 0; i < inquiry->n && cli_output(cli) == CLI_JSON; i++)
-        if (inquiry->asked[i].response.node_id != 0)
-            output_json_message(cli->out, &schema_explanation, &inquiry->asked[i].response);
+    struct refusal_row *rows = collect_refusals(state, at_ms, &n);
+    for (size_t i = 0; i < state->n && cli_output(cli) == CLI_JSON; i++)
+        if (state->queries[i].response.node_id != 0)
+            output_json_message(cli->out, &schema_explanation, &state->queries[i].response);
     if (cli_output(cli) != CLI_JSON)
-        print_all(cli, inquiry, told, n, at_ms);
-    free(told);
-    for (size_t i = 0; i < inquiry->status.n_nodes; i++) {
-        const struct lapse_node_status *node = &inquiry->status.nodes[i];
-        if (response_of(inquiry, node->id) == NULL)
+        print_all(cli, state, rows, n, at_ms);
+    free(rows);
+    for (size_t i = 0; i < state->status.n_nodes; i++) {
+        const struct lapse_node_status *node = &state->status.nodes[i];
+        if (response_of(state, node->id) == NULL)
             fprintf(stderr, "Node %" PRIu64 " was not queried, so its refusals are missing from this output: %s.\n",
                     node->id,
                     strcmp(node->link, "unreachable") == 0 ? "it is unreachable"
@@ -321,16 +322,16 @@ static int cmd_why(struct cli *cli)
                                             .action = is_general ? NULL : cli->operands[cli->n_operands - 1],
                                             .at_ms = cli_number(cli, "at")};
     struct lapse_error error;
-    struct inquiry *inquiry = mem_calloc(1, sizeof *inquiry);
-    CHECK(pthread_mutex_init(&inquiry->lock, NULL) == 0 && pthread_cond_init(&inquiry->changed, NULL) == 0);
-    lapse_result result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &inquiry->status, &error);
+    struct explain_state *state = mem_calloc(1, sizeof *state);
+    CHECK(pthread_mutex_init(&state->lock, NULL) == 0 && pthread_cond_init(&state->changed, NULL) == 0);
+    lapse_result result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &state->status, &error);
     if (lapse_is_ok(result))
-        result = query_all_nodes(cli, inquiry, &args, &error);
-    int code = lapse_is_ok(result) ? print_explanation(cli, inquiry) : cli_fail(&error);
-    for (size_t i = 0; i < inquiry->n; i++)
-        lapse_explanation_free(&inquiry->asked[i].response);
-    lapse_cluster_status_free(&inquiry->status);
-    free(inquiry);
+        result = query_all_nodes(cli, state, &args, &error);
+    int code = lapse_is_ok(result) ? print_explanation(cli, state) : cli_fail(&error);
+    for (size_t i = 0; i < state->n; i++)
+        lapse_explanation_free(&state->queries[i].response);
+    lapse_cluster_status_free(&state->status);
+    free(state);
     return code;
 }
 

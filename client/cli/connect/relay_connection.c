@@ -51,10 +51,10 @@ void relay_connection_close(struct relay_connection *connection)
 static void reject_client(struct relay_connection *connection, const char *sqlstate, const char *message)
 {
     struct buf out;
-    const struct pg_error_report complaint = {.severity = "FATAL", .sqlstate = sqlstate, .message = message};
+    const struct pg_error_report report = {.severity = "FATAL", .sqlstate = sqlstate, .message = message};
     buf_init(&out, PG_OPENING_MAX);
     /* If the write fails, the client is gone anyway. */
-    if (!connection->is_cancel && lapse_is_ok(pg_write_error_report(&out, &complaint)))
+    if (!connection->is_cancel && lapse_is_ok(pg_write_error_report(&out, &report)))
         (void)!lapse_is_ok(stream_write(connection->client, buf_slice(&out)));
     buf_free(&out);
     relay_connection_close(connection);

@@ -27,7 +27,7 @@ struct browser {
     struct MHD_Daemon *daemon;
     char *state, *url;
     sem_t responded;
-    /* Owned by the server's thread until `answered` is posted. */
+    /* Owned by the server's thread until `responded` is posted. */
     char *code, *refusal;
 };
 

@@ -46,7 +46,7 @@ struct login_attempt {
     /* A copy of the options. Their strings are stored in `strings`, except those for the login port, which are in
      * `port`. */
     struct login_options options;
-    struct login_port port;
+    struct login_endpoint port;
     struct arena strings;
     int lock; /* Locks the directory during a workload's login; not locked unless positive. */
     EVP_PKEY *key;
@@ -54,7 +54,7 @@ struct login_attempt {
      * issuers, or NULL. */
     bool is_issuer_implied;
     bool has_old_key;  /* The token has been presented with this key before, or may have been. */
-    bool is_key_kept;  /* The key is in key.pem, not in key.new.pem. */
+    bool is_key_saved; /* The key is in key.pem, not in key.new.pem. */
     const char *usual; /* Issuer of the previous login in this directory, or NULL if unknown. */
     /* Parameters of the redirect in a browser login. */
     const char *redirect_uri;
@@ -120,7 +120,7 @@ static lapse_result generate_key(struct login_attempt *attempt, struct lapse_err
 {
     char path[LOGIN_PATH_SIZE];
     EVP_PKEY_free(attempt->key);
-    attempt->has_old_key = attempt->is_key_kept = false;
+    attempt->has_old_key = attempt->is_key_saved = false;
     attempt->key = EVP_EC_gen("P-256");
     if (attempt->key == NULL)
         return pki_failed(error, "cannot generate a key");
@@ -238,15 +238,15 @@ static lapse_result choose_issuer(struct login_attempt *attempt, struct lapse_er
 static void find_old_key(struct login_attempt *attempt)
 {
     const char *directory = attempt->options.directory;
-    char path[LOGIN_PATH_SIZE], shown[SECRET_SIZE];
+    char path[LOGIN_PATH_SIZE], token_hash[SECRET_SIZE];
     attempt->lock = file_lock(directory, false);
     attempt->has_old_key = lapse_is_ok(read_key(login_file(directory, "key.new.pem", path), &attempt->key, NULL));
     if (attempt->has_old_key)
         return;
-    hash_secret(attempt->options.token, shown);
+    hash_secret(attempt->options.token, token_hash);
     json_t *before = json_load_file(login_file(directory, "login.json", path), 0, NULL);
-    attempt->has_old_key = attempt->is_key_kept =
-        strcmp(text_of(before, "shown"), shown) == 0 &&
+    attempt->has_old_key = attempt->is_key_saved =
+        strcmp(text_of(before, "shown"), token_hash) == 0 &&
         lapse_is_ok(read_key(login_file(directory, "key.pem", path), &attempt->key, NULL));
     json_decref(before);
 }
@@ -435,15 +435,15 @@ static lapse_result write_state(const char *directory, const json_t *state, stru
     return result;
 }
 
-/* Writes login.json. `shown` is the hash of a workload's token, or NULL for a person's login. */
-static lapse_result store_state(const struct login_attempt *attempt, const char *shown, struct lapse_error *error)
+/* Writes login.json. `token_hash` is the hash of a workload's token, or NULL for a person's login. */
+static lapse_result store_state(const struct login_attempt *attempt, const char *token_hash, struct lapse_error *error)
 {
-    const struct login_port *port = &attempt->port;
+    const struct login_endpoint *port = &attempt->port;
     const json_t *login = json_object_get(attempt->response, "login");
     json_t *state = json_pack("{s:s, s:s*, s:O*, s:s, s:s, s:s, s:I, s:s*}", "address", port->address, "ca_file",
                               port->ca_file, "nodes", port->nodes, "issuer", text_of(login, "issuer"), "login",
                               text_of(login, "name"), "refresh_token", text_of(attempt->response, "refresh_token"),
-                              "until_ms", (json_int_t)number_of(login, "until_ms"), "shown", shown);
+                              "until_ms", (json_int_t)number_of(login, "until_ms"), "shown", token_hash);
     lapse_result result = write_state(attempt->options.directory, state, error);
     json_decref(state);
     return result;
@@ -471,9 +471,9 @@ static lapse_result store_login(const struct login_attempt *attempt, struct logi
     const json_t *login = json_object_get(attempt->response, "login");
     json_t *group;
     size_t i, len = 0;
-    char path[LOGIN_PATH_SIZE], shown[SECRET_SIZE];
+    char path[LOGIN_PATH_SIZE], token_hash[SECRET_SIZE];
     if (token != NULL)
-        hash_secret(token, shown);
+        hash_secret(token, token_hash);
     /* Wait for a running renewal, which would otherwise overwrite the new files with those of the old login. */
     const int lock = attempt->lock > 0 ? 0 : file_lock(directory, false);
     /* Remove the stored membership, because the new login may be for another cluster. */
@@ -481,8 +481,8 @@ static lapse_result store_login(const struct login_attempt *attempt, struct logi
     lapse_result result =
         write_login_file(directory, "authorities.pem", text_of(attempt->described, "ca_certificates"), error);
     if (lapse_is_ok(result))
-        result = store_state(attempt, token != NULL ? shown : NULL, error);
-    if (lapse_is_ok(result) && !attempt->is_key_kept)
+        result = store_state(attempt, token != NULL ? token_hash : NULL, error);
+    if (lapse_is_ok(result) && !attempt->is_key_saved)
         result = store_key(attempt, error);
     if (lapse_is_ok(result))
         result = write_login_file(directory, "certificate.pem", text_of(attempt->response, "certificate"), error);
@@ -619,7 +619,7 @@ static bool is_valid(const char *directory)
 struct renewal {
     const char *directory;
     json_t *state; /* The contents of login.json. */
-    struct login_port port;
+    struct login_endpoint port;
     bool is_sent;
 };
 
@@ -713,11 +713,11 @@ lapse_result login_keep(const char *directory, struct lapse_error *error)
         json_decref(state);
     }
     file_unlock(lock);
-    bool still_good = is_valid(directory);
-    if (result.code == LAPSE_ABORTED && !still_good)
+    bool is_still_valid = is_valid(directory);
+    if (result.code == LAPSE_ABORTED && !is_still_valid)
         return lapse_fail(error, LAPSE_UNAUTHENTICATED, "your certificate has expired and cannot be renewed: %s",
                           TOKEN_LOST);
-    return result.code != LAPSE_UNAUTHENTICATED && still_good ? lapse_ok() : result;
+    return result.code != LAPSE_UNAUTHENTICATED && is_still_valid ? lapse_ok() : result;
 }
 
 struct login_renewer {
@@ -743,8 +743,8 @@ static void *run_renewer(void *arg)
         pthread_mutex_unlock(&renewer->lock);
         if (stops)
             return NULL;
-        bool kept = lapse_is_ok(login_keep(renewer->directory, NULL));
-        pause_ms = kept ? CHECK_INTERVAL_MS : pause_ms < PAUSE_MS_MAX / 2 ? pause_ms * 2 : PAUSE_MS_MAX;
+        bool saved = lapse_is_ok(login_keep(renewer->directory, NULL));
+        pause_ms = saved ? CHECK_INTERVAL_MS : pause_ms < PAUSE_MS_MAX / 2 ? pause_ms * 2 : PAUSE_MS_MAX;
     }
 }
 

@@ -22,7 +22,7 @@
 #define STAGGER_MS 250
 /* Delay before the next address is tried, if the current node received an earlier request and did not respond. It is
  * long, because only that node has the request's result. */
-#define UNANSWERED_STAGGER_MS 3000
+#define NO_RESPONSE_STAGGER_MS 3000
 #define RETRY_MS 500
 #define POLL_MS 50
 #define HTTP_UNAVAILABLE 503
@@ -48,7 +48,7 @@ struct probe {
 
 /* The search for a healthy node. */
 struct selection {
-    struct login_port *port;
+    struct login_endpoint *port;
     CURLM *multi;
     struct curl_slist *headers;
     struct membership membership;
@@ -210,7 +210,7 @@ static struct probe *poll_requests(struct selection *selection, CURLcode *code)
     return (struct probe *)(void *)probe;
 }
 
-static struct selection *selection_new(struct login_port *port)
+static struct selection *selection_new(struct login_endpoint *port)
 {
     struct selection *selection = mem_calloc(1, sizeof *selection);
     char path[LOGIN_PATH_SIZE];
@@ -314,7 +314,7 @@ static void start_due_probes(struct selection *selection)
         }
     if (selection->n_started < selection->n_targets && now_ms >= selection->next_ms) {
         bool has_result = selection->n_started == 0 && selection->port->is_unanswered;
-        selection->next_ms = now_ms + (has_result ? UNANSWERED_STAGGER_MS : STAGGER_MS);
+        selection->next_ms = now_ms + (has_result ? NO_RESPONSE_STAGGER_MS : STAGGER_MS);
         start_next_probe(selection);
     }
 }
@@ -352,7 +352,7 @@ static lapse_result select_node(struct selection *selection, struct lapse_error 
     return lapse_ok();
 }
 
-lapse_result login_describe(struct login_port *port, json_t **response, struct lapse_error *error)
+lapse_result login_describe(struct login_endpoint *port, json_t **response, struct lapse_error *error)
 {
     struct selection *selection = selection_new(port);
     lapse_result result = select_node(selection, error);
@@ -390,7 +390,7 @@ static lapse_result send_request(struct selection *selection, const struct login
 
 /* The progress of one login_call. */
 struct call {
-    struct login_port *port;
+    struct login_endpoint *port;
     const struct login_request *request;
     bool may_retry;
     char rejected_by[LOGIN_ADDRESS_SIZE]; /* The endpoint whose error response was the last result, if any. */
@@ -419,7 +419,7 @@ static lapse_result attempt_call(struct call *call, lapse_result previous, json_
     return result;
 }
 
-lapse_result login_call(struct login_port *port, const struct login_request *request, json_t **response,
+lapse_result login_call(struct login_endpoint *port, const struct login_request *request, json_t **response,
                         struct lapse_error *error)
 {
     struct call call = {.port = port, .request = request, .may_retry = true};

@@ -13,7 +13,7 @@
 
 #include "base/result.h"
 
-struct login_port {
+struct login_endpoint {
     const char *address;   /* "login.example.com", "HOST:PORT", or several of these separated by commas. */
     const char *ca_file;   /* CA certificates to trust for `address`; NULL: the system's. */
     const char *directory; /* The login's directory, whose stored membership lists the removed nodes; may be NULL. */
@@ -38,10 +38,10 @@ struct login_request {
 
 /* Returns the DescribeLoginResponse of the first healthy node; the caller releases it. Fails with UNAVAILABLE and a
  * message that lists each address and why it failed. */
-lapse_result login_describe(struct login_port *port, json_t **response, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result login_describe(struct login_endpoint *port, json_t **response, struct lapse_error *error) LAPSE_MUST_USE;
 /* Sends the request to the first healthy node, and again if that node fails meanwhile. The caller releases the
  * response. Fails with the node's code and message, or as login_describe does. */
-lapse_result login_call(struct login_port *port, const struct login_request *request, json_t **response,
+lapse_result login_call(struct login_endpoint *port, const struct login_request *request, json_t **response,
                         struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

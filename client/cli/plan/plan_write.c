@@ -305,7 +305,7 @@ static void begin_part(struct writer *writer, const struct plan_machine *machine
 }
 
 /* Moves the directories of removed nodes aside, so that they are not installed again. */
-static void put_removed_aside(struct writer *writer)
+static void retire_removed_nodes(struct writer *writer)
 {
     char from[PATH_MAX], to[PATH_MAX];
     const struct plan_machines *removed = &writer->plan->removed;
@@ -383,7 +383,7 @@ lapse_result plan_write(const char *dir, const struct plan *plan, struct lapse_e
     write_file(&writer, ".gitignore", "*.key\n", OPERATOR_OWNED, NULL);
     write_file(&writer, "prometheus.yml", template_prometheus_yml, GENERATED, NULL);
     write_file(&writer, "lapse-alerts.yml", template_lapse_alerts_yml, GENERATED, NULL);
-    put_removed_aside(&writer);
+    retire_removed_nodes(&writer);
     for (uint32_t i = 0; i < plan->nodes.n; i++) {
         plan_part_name(&plan->nodes.at[i], writer.part);
         begin_part(&writer, &plan->nodes.at[i], template_node_sh);

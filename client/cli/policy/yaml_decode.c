@@ -5,16 +5,16 @@
 
 #include <stdio.h>
 
-#define SHOWN_MAX 60
+#define DISPLAYED_MAX 60
 
 /* --- Scalars ------------------------------------------------------------------------------------------------------ */
 
 /* Returns `text` for use in a message, or "..." if it is too long or has control characters. */
-static const char *format_for_message(struct slice text, char out[SHOWN_MAX + 1])
+static const char *format_for_message(struct slice text, char out[DISPLAYED_MAX + 1])
 {
-    if (!slice_is_text(text, false) || text.len > SHOWN_MAX)
+    if (!slice_is_text(text, false) || text.len > DISPLAYED_MAX)
         return "...";
-    return slice_to_cstr(text, out, SHOWN_MAX + 1) ? out : "...";
+    return slice_to_cstr(text, out, DISPLAYED_MAX + 1) ? out : "...";
 }
 
 static lapse_result no_value(const struct yaml_tree *tree, const struct yaml_at *at, struct lapse_error *error)
@@ -25,7 +25,7 @@ static lapse_result no_value(const struct yaml_tree *tree, const struct yaml_at 
 static lapse_result kind_check(const struct yaml_tree *tree, const struct yaml_at *at, enum yaml_kind kind,
                                struct lapse_error *error)
 {
-    char key[SHOWN_MAX + 1];
+    char key[DISPLAYED_MAX + 1];
     if (at->kind == kind)
         return lapse_ok();
     if (at->kind == YAML_IS_STRING && at->plain && at->text.len == 0)
@@ -62,7 +62,7 @@ static const char *scalar_cstr(const struct yaml_at *at)
 static lapse_result parse_flag(const struct yaml_tree *tree, const struct yaml_at *at, bool *value,
                                struct lapse_error *error)
 {
-    char text[SHOWN_MAX + 1];
+    char text[DISPLAYED_MAX + 1];
     lapse_result result = text_check(tree, at, error);
     if (!lapse_is_ok(result))
         return result;
@@ -75,7 +75,7 @@ static lapse_result parse_flag(const struct yaml_tree *tree, const struct yaml_a
 static lapse_result parse_number(const struct yaml_tree *tree, const struct yaml_at *at, uint32_t *value,
                                  struct lapse_error *error)
 {
-    char text[SHOWN_MAX + 1];
+    char text[DISPLAYED_MAX + 1];
     uint64_t number = 0;
     lapse_result result = text_check(tree, at, error);
     if (!lapse_is_ok(result))
@@ -95,7 +95,7 @@ static lapse_result parse_number(const struct yaml_tree *tree, const struct yaml
 static lapse_result parse_duration(const struct yaml_tree *tree, const struct yaml_at *at, int64_t *value,
                                    struct lapse_error *error)
 {
-    char text[SHOWN_MAX + 1];
+    char text[DISPLAYED_MAX + 1];
     lapse_result result = text_check(tree, at, error);
     if (!lapse_is_ok(result))
         return result;
@@ -110,7 +110,7 @@ static lapse_result parse_duration(const struct yaml_tree *tree, const struct ya
 static lapse_result parse_choice(const struct yaml_tree *tree, const struct yaml_at *at, const char *choices,
                                  int *choice_index, struct lapse_error *error)
 {
-    char word[SHOWN_MAX + 1], text[SHOWN_MAX + 1];
+    char word[DISPLAYED_MAX + 1], text[DISPLAYED_MAX + 1];
     lapse_result result = text_check(tree, at, error);
     int i = 0;
     if (!lapse_is_ok(result))
@@ -225,7 +225,7 @@ static lapse_result parse_value(struct yaml_tree *tree, const struct yaml_at *at
 static lapse_result unknown_key(const struct yaml_tree *tree, const struct yaml_at *key, const struct yaml_key *keys,
                                 struct lapse_error *error)
 {
-    char text[SHOWN_MAX + 1], known[200] = "";
+    char text[DISPLAYED_MAX + 1], known[200] = "";
     struct suggestion suggestion = {.typed = scalar_cstr(key)};
     size_t len = 0;
     for (; keys->name != NULL; keys++) {

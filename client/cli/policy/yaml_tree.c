@@ -12,7 +12,7 @@
 #include "client/cli/policy/limits.h"
 
 /* Maximum length of a file name in a message, which leaves space for the error itself. */
-#define FILE_SHOWN_MAX 120
+#define FILE_DISPLAYED_MAX 120
 
 struct chunk {
     struct chunk *next;
@@ -88,8 +88,9 @@ static lapse_result fail_at(const struct yaml_tree *tree, uint32_t line, uint32_
     char what[LAPSE_ERROR_MESSAGE_SIZE];
     vsnprintf(what, sizeof what, format, args);
     if (line == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.*s: %s", FILE_SHOWN_MAX, tree->file, what);
-    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.*s:%u:%u: %s", FILE_SHOWN_MAX, tree->file, line, column, what);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.*s: %s", FILE_DISPLAYED_MAX, tree->file, what);
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.*s:%u:%u: %s", FILE_DISPLAYED_MAX, tree->file, line, column,
+                      what);
 }
 
 lapse_result yaml_fail(const struct yaml_tree *tree, const struct yaml_at *at, struct lapse_error *error,
@@ -336,13 +337,13 @@ lapse_result yaml_read_file(const char *file, struct yaml_tree **tree, struct la
 {
     FILE *in = fopen(file, "rbe");
     if (in == NULL)
-        return lapse_fail(error, errno == ENOENT ? LAPSE_NOT_FOUND : LAPSE_INVALID_ARGUMENT, "%.*s: %s", FILE_SHOWN_MAX,
-                          file, strerror(errno));
+        return lapse_fail(error, errno == ENOENT ? LAPSE_NOT_FOUND : LAPSE_INVALID_ARGUMENT, "%.*s: %s",
+                          FILE_DISPLAYED_MAX, file, strerror(errno));
     uint8_t *bytes = mem_alloc(LIMIT_YAML_FILE + 1);
     errno = 0;
     size_t len = fread(bytes, 1, LIMIT_YAML_FILE + 1, in);
     lapse_result result =
-        ferror(in) ? lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.*s: %s", FILE_SHOWN_MAX, file, strerror(errno))
+        ferror(in) ? lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.*s: %s", FILE_DISPLAYED_MAX, file, strerror(errno))
                    : yaml_parse(slice_of(bytes, len), file, tree, error);
     free(bytes);
     fclose(in);

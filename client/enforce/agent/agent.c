@@ -18,19 +18,20 @@
 #include "client/enforce/agent/sessions/local.h"
 #include "client/enforce/agent/sessions/pam_services.h"
 #include "client/enforce/common/location.h"
-#include "client/enforce/common/own_directory.h"
+#include "client/enforce/common/private_directory.h"
 #include "client/enforce/common/point.h"
 #include "client/enforce/common/limits.h"
 
 struct agent {
-    struct point point;
+    struct enforcement_point point;
     const char *file;
     struct agent_config *config;
     struct agent_decider *decider;
     struct worker_pool *pool; /* Runs decisions that wait for the cluster. */
     struct agent_http *http;
     struct ext_authz *ext_authz;
-    struct closer *closer; /* Owned here until `connections` takes it over. NULL if connections are not closed. */
+    /* Owned here until `connections` takes it over. NULL if connections are not closed. */
+    struct privileged_helper *helper;
     /* At most one of `local`, `connections` and `programs` is set. Other threads may read them before they are set. */
     _Atomic(struct agent_local *) local;
     _Atomic(struct connections *) connections;
@@ -41,7 +42,7 @@ struct agent {
     /* The lock on `directory`, or -1. An agent that closes connections holds the lock until its process exits. */
     int directory_lock;
     bool stopping;
-    bool closer_died; /* The agent can no longer close connections, although it registered as able to. */
+    bool helper_died; /* The agent can no longer close connections, although it registered as able to. */
 };
 
 /* --- Callbacks of the point --------------------------------------------------------------------------------------- */
@@ -85,7 +86,8 @@ static void on_scan(void *point)
 }
 
 /* Reloads the configuration. The maps are always replaced, without checking whether they changed. */
-static lapse_result reload_config(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
+static lapse_result reload_config(struct enforcement_point *point, struct buf *changed, struct buf *held,
+                                  struct lapse_error *error)
 {
     struct agent *agent = CONTAINER_OF(point, struct agent, point);
     struct agent_config *fresh = mem_calloc(1, sizeof *fresh);
@@ -104,7 +106,7 @@ static lapse_result reload_config(struct point *point, struct buf *changed, stru
     return result;
 }
 
-static void on_stop(struct point *point, int signal)
+static void on_stop(struct enforcement_point *point, int signal)
 {
     struct agent *agent = CONTAINER_OF(point, struct agent, point);
     if (agent->stopping)
@@ -116,13 +118,13 @@ static void on_stop(struct point *point, int signal)
 
 /* Exits when another agent has taken over the ID, so that the service manager notices and proxies stop receiving
  * denials from this process. An agent with sessions keeps running to terminate them on time. */
-static void on_tick(struct point *point)
+static void on_tick(struct enforcement_point *point)
 {
     struct agent *agent = CONTAINER_OF(point, struct agent, point);
     programs_tick(agent->programs);
     start_scan(agent);
-    agent->closer_died = agent->connections != NULL && !connections_can_close(agent->connections);
-    if (agent->closer_died || (point->is_fenced && agent->local == NULL && agent->programs == NULL))
+    agent->helper_died = agent->connections != NULL && !connections_can_close(agent->connections);
+    if (agent->helper_died || (point->is_fenced && agent->local == NULL && agent->programs == NULL))
         uv_stop(&point->loop);
 }
 
@@ -149,13 +151,13 @@ static void write_metrics(void *point, struct exposition *page)
 static void name_directory(struct agent *agent, const char *kind)
 {
     const char *parent = agent->config->point.state_directory;
-    (void)own_directory_create(parent); /* a failure is reported when the directory is used */
+    (void)private_directory_create(parent); /* a failure is reported when the directory is used */
     (void)snprintf(agent->directory, sizeof agent->directory, "%s/%s", parent, kind);
 }
 
 static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCATION_SIZE], struct lapse_error *error)
 {
-    const struct closer_ports *ports = &agent->config->connections.ports;
+    const struct helper_ports *ports = &agent->config->connections.ports;
     char detail[sizeof "net:18446744073709551615" + LIMIT_AGENT_PORTS * sizeof ",65535"];
     if (agent->config->point.state_directory[0] == '\0') {
         log_warn("point.state-directory is not set, so after a restart the agent cannot verify that its earlier "
@@ -163,7 +165,7 @@ static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCA
         return lapse_ok();
     }
     name_directory(agent, "connections");
-    if (own_directory_create(agent->directory))
+    if (private_directory_create(agent->directory))
         agent->directory_lock = open(agent->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (agent->directory_lock < 0 || flock(agent->directory_lock, LOCK_EX | LOCK_NB) != 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot lock %s: %s", agent->directory,
@@ -181,7 +183,7 @@ static lapse_result locate_work(struct agent *agent, char name[POINT_LOCATION_SI
 {
     const struct agent_config *config = agent->config;
     char detail[sizeof config->local_state + sizeof ",pid:18446744073709551615"];
-    if (agent->closer != NULL)
+    if (agent->helper != NULL)
         return locate_connections(agent, name, error);
     if (config->ends == LAPSE_TERMINATION_NONE)
         return lapse_ok();
@@ -222,7 +224,7 @@ static lapse_result start_point(struct agent *agent, bool accept_new_history, st
                 .n_scope = config->n_scope,
                 .locations = locations,
                 .n_locations = location[0] == '\0' ? 0 : config->n_scope,
-                .termination = agent->closer != NULL ? LAPSE_TERMINATION_WHILE_RUNNING : config->ends,
+                .termination = agent->helper != NULL ? LAPSE_TERMINATION_WHILE_RUNNING : config->ends,
                 .use_share = config->use_share,
                 /* The margin lets the agent report a failed termination, with its reason, before this timeout. */
                 .terminate_timeout_ms = end_ms + end_ms / 10,
@@ -241,12 +243,12 @@ static lapse_result start_point(struct agent *agent, bool accept_new_history, st
 
 static lapse_result open_connections(struct agent *agent, struct lapse_error *error)
 {
-    struct closer *closer = agent->closer;
-    agent->closer = NULL;
-    if (closer == NULL)
+    struct privileged_helper *helper = agent->helper;
+    agent->helper = NULL;
+    if (helper == NULL)
         return lapse_ok();
     struct connections *connections = NULL;
-    lapse_result result = connections_open(closer, &agent->config->connections, agent->directory, agent->point.guard,
+    lapse_result result = connections_open(helper, &agent->config->connections, agent->directory, agent->point.guard,
                                            &connections, error);
     agent->connections = connections;
     agent_decider_set_connections(agent->decider, connections);
@@ -330,22 +332,22 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
     (void)umask(0117); /* Sockets are accessible to their owner and group only. */
     /* Fork before any thread starts and before any external input is read. Without the capability the agent still runs,
      * and registers as a point that does not terminate sessions. */
-    const struct closer_ports *ports = &config->connections.ports;
-    struct lapse_error closer_error;
-    const bool has_closer_failed = ports->n > 0 && !lapse_is_ok(closer_start(ports, &agent.closer, &closer_error));
+    const struct helper_ports *ports = &config->connections.ports;
+    struct lapse_error helper_error;
+    const bool has_helper_failed = ports->n > 0 && !lapse_is_ok(helper_start(ports, &agent.helper, &helper_error));
     /* Capabilities belong to a thread, so drop this one before the log's thread can inherit it. */
-    lapse_result result = closer_drop_capability(error);
+    lapse_result result = helper_drop_capability(error);
     log_queue_start();
-    if (has_closer_failed)
+    if (has_helper_failed)
         log_warn("the agent cannot close client connections when a grant is revoked or expires",
-                 LOG_STR("reason", closer_error.message));
+                 LOG_STR("reason", helper_error.message));
     if (ports->n > 0 && config->proxy.headers.uri[0] != '\0' && config->proxy.headers.connection[0] == '\0')
         log_warn("connections.ports is set without http.connection-header, so the agent cannot close the proxy's "
                  "connections");
     if (lapse_is_ok(result))
         result = start_point(&agent, accept_new_history, error);
     if (!lapse_is_ok(result)) {
-        closer_stop(agent.closer);
+        helper_stop(agent.helper);
         return result;
     }
     agent.decider = agent_decider_new(agent.point.guard, &agent.point.counters, &config->maps);
@@ -360,7 +362,7 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
         result = point_serve(&agent.point, error);
     }
     stop_agent(&agent);
-    if (agent.closer_died)
+    if (agent.helper_died)
         return lapse_fail(error, LAPSE_INTERNAL,
                           "the helper process that closes connections has exited; restart the agent");
     return result;

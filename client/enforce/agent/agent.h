@@ -7,8 +7,8 @@
  * With point.termination = sessions, programs open a stream on which the agent sends the connections that they must
  * close (programs.h).
  *
- * With [connections], a permit is tied to the client's TCP connection (connections.h). A privileged helper process
- * (closer.h) closes that connection when access is revoked or expires.
+ * With [connections], a permit is bound to the client's TCP connection (connections.h). A privileged helper process
+ * (privileged_helper.h) closes that connection when access is revoked or expires.
  *
  * There is one thread for HTTP, one for metrics, the main thread for gRPC and signals, a few workers for waiting
  * checks, and the guard's thread. A check that does not wait for the cluster acquires only locks that are held

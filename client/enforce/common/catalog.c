@@ -51,7 +51,7 @@ static void handle_outcome(struct catalog_sender *sender)
     sender->again_ms = clock_boot_ms() + (is_transient ? RETRY_MS : SLOW_RETRY_MS);
 }
 
-void catalog_sender_tick(struct point *point, bool deciding)
+void catalog_sender_tick(struct enforcement_point *point, bool deciding)
 {
     struct catalog_sender *sender = &point->catalog;
     if (atomic_exchange(&sender->responded, false))

@@ -33,8 +33,8 @@ struct catalog_sender {
     enum lapse_code logged; /* The last result, so that a recurring failure is logged once. */
 };
 
-struct point;
+struct enforcement_point;
 /* Sends the catalog if it is due. Call it a few times per second. */
-void catalog_sender_tick(struct point *point, bool deciding);
+void catalog_sender_tick(struct enforcement_point *point, bool deciding);
 
 #endif

@@ -6,7 +6,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/settings.h"
-#include "client/enforce/common/readers.h"
+#include "client/enforce/common/metrics_allowlist.h"
 
 #define AGENT_PATH_SIZE 512
 

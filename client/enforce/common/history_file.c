@@ -13,7 +13,7 @@
 #include "base/replace_file.h"
 #include "base/thread.h"
 #include "client/lib/codec.h"
-#include "client/enforce/common/own_directory.h"
+#include "client/enforce/common/private_directory.h"
 #include "client/lib/text/audit_line.h"
 #include "client/lib/text/value.h"
 #include "client/rpc.h"
@@ -25,7 +25,7 @@
 #define HISTORY_VERSION 1
 
 /* One of the two history files, and its newest content. */
-struct kept {
+struct saved_file {
     char path[PATH_SIZE];
     char text[TEXT_SIZE];
     bool changed; /* The content has changed since it was last written. */
@@ -38,8 +38,8 @@ struct history_file {
     struct lapse_guard_history known;
     pthread_t writer;     /* Writes the files, so that no other thread waits for the disk. */
     pthread_mutex_t lock; /* Protects the members below. */
-    pthread_cond_t news;
-    struct kept head_text, known_text;
+    pthread_cond_t changed;
+    struct saved_file head_text, known_text;
     bool ends;
 };
 
@@ -47,17 +47,17 @@ struct history_file {
 
 /* Reads the file into `text`, which is empty if the file does not exist. With `should_back_up`, first renames the file
  * to a name with a timestamp. */
-static lapse_result read_saved(struct kept *kept, const char *directory, const char *name, bool should_back_up,
+static lapse_result read_saved(struct saved_file *saved, const char *directory, const char *name, bool should_back_up,
                                char text[TEXT_SIZE], struct lapse_error *error)
 {
     char backup_path[PATH_SIZE + 32];
     text[0] = '\0';
-    CHECK(snprintf(kept->path, PATH_SIZE, "%s/%s", directory, name) < PATH_SIZE);
-    (void)snprintf(backup_path, sizeof backup_path, "%s.before-%lld", kept->path, (long long)(clock_wall_ms() / 1000));
-    if (should_back_up && rename(kept->path, backup_path) != 0 && errno != ENOENT)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot rename %s to a backup file: %s", kept->path,
+    CHECK(snprintf(saved->path, PATH_SIZE, "%s/%s", directory, name) < PATH_SIZE);
+    (void)snprintf(backup_path, sizeof backup_path, "%s.before-%lld", saved->path, (long long)(clock_wall_ms() / 1000));
+    if (should_back_up && rename(saved->path, backup_path) != 0 && errno != ENOENT)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot rename %s to a backup file: %s", saved->path,
                           strerror(errno));
-    int fd = open(kept->path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    int fd = open(saved->path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     if (fd < 0 && errno == ENOENT)
         return lapse_ok();
     ssize_t n = fd < 0 ? -1 : read(fd, text, TEXT_SIZE - 1);
@@ -65,7 +65,7 @@ static lapse_result read_saved(struct kept *kept, const char *directory, const c
     if (fd >= 0)
         (void)close(fd);
     if (n < 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s: %s", kept->path, strerror(cause));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s: %s", saved->path, strerror(cause));
     text[n] = '\0';
     return lapse_ok();
 }
@@ -81,17 +81,17 @@ static void *run_writer(void *arg)
     for (;;) {
         /* The known history is written first, because it has the recovery key. A process that found only the head
          * would reject every restore. */
-        struct kept *kept = file->known_text.changed ? &file->known_text : &file->head_text;
-        if (!kept->changed && file->ends)
+        struct saved_file *saved = file->known_text.changed ? &file->known_text : &file->head_text;
+        if (!saved->changed && file->ends)
             break;
-        if (!kept->changed) {
-            CHECK(pthread_cond_wait(&file->news, &file->lock) == 0);
+        if (!saved->changed) {
+            CHECK(pthread_cond_wait(&file->changed, &file->lock) == 0);
             continue;
         }
-        int len = snprintf(line, sizeof line, "%s\n", kept->text);
-        kept->changed = false;
+        int len = snprintf(line, sizeof line, "%s\n", saved->text);
+        saved->changed = false;
         CHECK(pthread_mutex_unlock(&file->lock) == 0);
-        if (!lapse_is_ok(replace_file(kept->path, slice_of(line, (size_t)len), (struct replace_options){0}, &error)))
+        if (!lapse_is_ok(replace_file(saved->path, slice_of(line, (size_t)len), (struct replace_options){0}, &error)))
             log_error("cannot save the cluster's history to the state directory", LOG_STR("error", error.message));
         CHECK(pthread_mutex_lock(&file->lock) == 0);
     }
@@ -100,15 +100,15 @@ static void *run_writer(void *arg)
 }
 
 /* Schedules `json` for writing and takes ownership of it. NULL means that its allocation failed. */
-static void schedule_write(struct history_file *file, struct kept *kept, json_t *json)
+static void schedule_write(struct history_file *file, struct saved_file *saved, json_t *json)
 {
     char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
     json_decref(json);
     if (text != NULL && strlen(text) < TEXT_SIZE) {
         CHECK(pthread_mutex_lock(&file->lock) == 0);
-        strcpy(kept->text, text);
-        kept->changed = true;
-        CHECK(pthread_cond_signal(&file->news) == 0);
+        strcpy(saved->text, text);
+        saved->changed = true;
+        CHECK(pthread_cond_signal(&file->changed) == 0);
         CHECK(pthread_mutex_unlock(&file->lock) == 0);
     }
     free(text);
@@ -221,7 +221,7 @@ lapse_result history_file_open(const char *directory, bool accept_new, struct hi
             "--accept-new-history has no effect: point.state-directory is not set, so no history is stored");
     if (*directory == '\0')
         return lapse_ok();
-    if (!own_directory_create(directory))
+    if (!private_directory_create(directory))
         return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot create %s: %s", directory,
                           strerror(errno));
     struct history_file *file = mem_calloc(1, sizeof *file);
@@ -237,7 +237,7 @@ lapse_result history_file_open(const char *directory, bool accept_new, struct hi
         return result;
     }
     CHECK(pthread_mutex_init(&file->lock, NULL) == 0);
-    CHECK(pthread_cond_init(&file->news, NULL) == 0);
+    CHECK(pthread_cond_init(&file->changed, NULL) == 0);
     CHECK(thread_start(&file->writer, run_writer, file) == 0);
     *out = file;
     return result;
@@ -259,10 +259,10 @@ void history_file_free(struct history_file *file)
         return;
     CHECK(pthread_mutex_lock(&file->lock) == 0);
     file->ends = true;
-    CHECK(pthread_cond_signal(&file->news) == 0);
+    CHECK(pthread_cond_signal(&file->changed) == 0);
     CHECK(pthread_mutex_unlock(&file->lock) == 0);
     CHECK(pthread_join(file->writer, NULL) == 0);
-    CHECK(pthread_cond_destroy(&file->news) == 0);
+    CHECK(pthread_cond_destroy(&file->changed) == 0);
     CHECK(pthread_mutex_destroy(&file->lock) == 0);
     free(file);
 }

@@ -12,7 +12,7 @@
 #include "base/random.h"
 #include "base/replace_file.h"
 #include "base/sha256.h"
-#include "client/enforce/common/own_directory.h"
+#include "client/enforce/common/private_directory.h"
 
 #define ID_FILE "location-id"
 #define ID_BYTES 16
@@ -51,7 +51,7 @@ static lapse_result read_directory_id(const char *directory, char id[LINE_SIZE],
     char path[PATH_MAX];
     lapse_result result = lapse_ok();
     (void)snprintf(path, sizeof path, "%s/" ID_FILE, directory);
-    const int lock = own_directory_create(directory) ? file_lock(path, true) : -1;
+    const int lock = private_directory_create(directory) ? file_lock(path, true) : -1;
     if (lock < 0 || !read_line(path, id))
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s: %s", path, strerror(errno));
     else if (id[0] == '\0')

@@ -10,7 +10,7 @@
 
 /* ---- The page */
 
-static double certificate_left_s(const struct point *point)
+static double certificate_left_s(const struct enforcement_point *point)
 {
     const double left_s = (double)point->certificate_expiry_s - (double)tls_time_ms() / 1000;
     return left_s > 0 ? left_s : 0;
@@ -23,7 +23,7 @@ static double to_seconds(int64_t ms)
 
 static lapse_result render_metrics(void *arg, struct buf *out)
 {
-    struct point *point = arg;
+    struct enforcement_point *point = arg;
     struct lapse_guard_status status;
     lapse_guard_get_status(point->guard, &status);
     const struct {
@@ -94,10 +94,10 @@ bool point_is_ready(struct lapse_guard *guard, char line[METRICS_READINESS_SIZE]
 
 static bool is_ready(void *arg, char line[METRICS_READINESS_SIZE])
 {
-    return point_is_ready(((const struct point *)arg)->guard, line);
+    return point_is_ready(((const struct enforcement_point *)arg)->guard, line);
 }
 
-lapse_result point_metrics_start(struct point *point, struct lapse_error *error)
+lapse_result point_metrics_start(struct enforcement_point *point, struct lapse_error *error)
 {
     point->metrics =
         (struct metrics_port){.config = point->config, .render = render_metrics, .is_ready = is_ready, .arg = point};

@@ -56,7 +56,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
 static enum MHD_Result may_connect(void *arg, const struct sockaddr *address, socklen_t len)
 {
     const struct metrics_port *port = arg;
-    return port->port == 0 || agent_readers_allow(&port->config->readers, address, len) ? MHD_YES : MHD_NO;
+    return port->port == 0 || metrics_allowlist_permits(&port->config->readers, address, len) ? MHD_YES : MHD_NO;
 }
 
 lapse_result metrics_port_start(struct metrics_port *port, struct lapse_error *error)

@@ -22,7 +22,7 @@
 
 static void on_state(void *arg, enum lapse_guard_state state, const char *message)
 {
-    const struct point *point = arg;
+    const struct enforcement_point *point = arg;
     const char *name = lapse_guard_state_name(state);
     message = message == NULL ? "" : message;
     notify_status("%s%s%s", name, *message == '\0' ? "" : ": ", message);
@@ -37,7 +37,7 @@ static void on_state(void *arg, enum lapse_guard_state state, const char *messag
 /* Logs each grant that was active and has become terminal, with the revision of that change. */
 static void on_grant(void *arg, const struct lapse_grant *grant)
 {
-    const struct point *point = arg;
+    const struct enforcement_point *point = arg;
     if (lapse_grant_state_is_terminal(grant->state) && grant->activated_ms != 0)
         log_info_batched("grant ended", LOG_STR("grant", grant->id), LOG_STR("subject", grant->subject),
                          LOG_STR("resource", grant->resource), LOG_STR("state", lapse_grant_state_name(grant->state)),
@@ -48,17 +48,17 @@ static void on_grant(void *arg, const struct lapse_grant *grant)
 
 static void on_head(void *arg, struct lapse_bytes head)
 {
-    const struct point *point = arg;
+    const struct enforcement_point *point = arg;
     history_file_save_head(point->history, head);
 }
 
 static void on_history(void *arg, const struct lapse_guard_history *history)
 {
-    const struct point *point = arg;
+    const struct enforcement_point *point = arg;
     history_file_save_known(point->history, history);
 }
 
-static void record_guard_progress(struct client_turn *deferred)
+static void record_guard_progress(struct client_deferred *deferred)
 {
     (void)deferred;
     liveness_record("guard", clock_boot_ms());
@@ -79,7 +79,7 @@ struct lapse_client_options point_client_options(const struct point_config *conf
                                          .membership_file = path_or_null(config->client_membership_file)};
 }
 
-static lapse_result open_guard(struct point *point, struct lapse_guard_options options, bool is_confined,
+static lapse_result open_guard(struct enforcement_point *point, struct lapse_guard_options options, bool is_confined,
                                struct lapse_error *error)
 {
     const struct point_config *config = point->config;
@@ -111,7 +111,7 @@ static struct tls_files get_certificate_files(const struct point_config *config)
 }
 
 /* Renews point->identity. Without an earlier identity, it leaves errors to the guard, which reads the same files. */
-static lapse_result renew_identity(struct point *point, struct lapse_error *error)
+static lapse_result renew_identity(struct enforcement_point *point, struct lapse_error *error)
 {
     const struct tls_files files = get_certificate_files(point->config);
     lapse_result result = tls_identity_renew(&files, point->certificate_use, &point->identity, error);
@@ -123,7 +123,7 @@ static lapse_result renew_identity(struct point *point, struct lapse_error *erro
 
 static bool read_certificate(void *arg, bool again)
 {
-    struct point *point = arg;
+    struct enforcement_point *point = arg;
     struct lapse_error error;
     bool usable = lapse_is_ok(renew_identity(point, &error));
     if (!usable && again)
@@ -141,7 +141,7 @@ static bool read_certificate(void *arg, bool again)
 
 static void on_signal(uv_signal_t *handle, int signal)
 {
-    struct point *point = handle->data;
+    struct enforcement_point *point = handle->data;
     if (signal == SIGHUP) {
         struct buf changed, held;
         struct lapse_error error;
@@ -181,15 +181,15 @@ static void load_dns_cache(const char *directory)
 }
 
 /* Records the progress of the main loop, and makes the guard's loop record its own. */
-static void record_progress(struct point *point)
+static void record_progress(struct enforcement_point *point)
 {
     liveness_record("main", clock_boot_ms());
-    guard_schedule_turn(point->guard, &point->guard_progress);
+    guard_defer(point->guard, &point->guard_progress);
 }
 
 static void on_timer(uv_timer_t *timer)
 {
-    struct point *point = timer->data;
+    struct enforcement_point *point = timer->data;
     struct lapse_guard_status status;
     int64_t paused_ms = clock_unreported_pause_ms();
     if (paused_ms > 0)
@@ -212,15 +212,16 @@ static void on_timer(uv_timer_t *timer)
 
 /* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
-lapse_result point_begin(struct point *point, const struct point_options *options, struct lapse_error *error)
+lapse_result point_begin(struct enforcement_point *point, const struct point_options *options,
+                         struct lapse_error *error)
 {
     static const int signals[] = {SIGTERM, SIGINT, SIGHUP};
     const struct point_config *config = options->config;
     const struct tls_files files = get_certificate_files(config);
-    *point = (struct point){.config = config,
-                            .callbacks = options->callbacks,
-                            .certificate_use = options->serves_tls ? TLS_USE_SERVER : TLS_USE_FIXED_CLIENT,
-                            .guard_progress.run = record_guard_progress};
+    *point = (struct enforcement_point){.config = config,
+                                        .callbacks = options->callbacks,
+                                        .certificate_use = options->serves_tls ? TLS_USE_SERVER : TLS_USE_FIXED_CLIENT,
+                                        .guard_progress.run = record_guard_progress};
     CHECK(uv_loop_init(&point->loop) == 0);
     /* Handle signals first, so that a point that is stopped during startup also deregisters. */
     for (size_t i = 0; i < ARRAY_LEN(signals); i++) {
@@ -253,7 +254,7 @@ lapse_result point_begin(struct point *point, const struct point_options *option
     return result;
 }
 
-lapse_result point_serve(struct point *point, struct lapse_error *error)
+lapse_result point_serve(struct enforcement_point *point, struct lapse_error *error)
 {
     const char *id = point->config->id;
     struct lapse_guard_status status;
@@ -272,7 +273,7 @@ lapse_result point_serve(struct point *point, struct lapse_error *error)
                       id, id);
 }
 
-void point_end(struct point *point)
+void point_end(struct enforcement_point *point)
 {
     lapse_client_free(point->catalog.client);
     metrics_port_stop(&point->metrics);

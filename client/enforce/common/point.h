@@ -20,7 +20,7 @@
 #include "client/enforce/common/metrics_port.h"
 #include "net/tls/tls_watch.h"
 
-struct point;
+struct enforcement_point;
 
 /* Program-specific behavior. */
 struct point_callbacks {
@@ -29,16 +29,17 @@ struct point_callbacks {
     struct lapse_guard_callbacks guard;
     /* Reloads the configuration on SIGHUP. Appends the names of changed settings to `changed`, and of settings that
      * require a restart to `held`. On failure, nothing has changed. */
-    lapse_result (*reload)(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error);
+    lapse_result (*reload)(struct enforcement_point *point, struct buf *changed, struct buf *held,
+                           struct lapse_error *error);
     /* Called after the certificate files have changed, so that their other users can reconnect or switch to the
      * point's `identity`. May be NULL. */
-    void (*renewed)(struct point *point);
+    void (*renewed)(struct enforcement_point *point);
     /* Called on every SIGTERM or SIGINT. */
-    void (*stop)(struct point *point, int signal);
-    void (*tick)(struct point *point);
+    void (*stop)(struct enforcement_point *point, int signal);
+    void (*tick)(struct enforcement_point *point);
     uint32_t tick_ms;
     /* Adds all resources that the program serves under its current settings. NULL if the program has no catalog. */
-    void (*catalog)(struct point *point, struct point_catalog *catalog);
+    void (*catalog)(struct enforcement_point *point, struct point_catalog *catalog);
     /* Writes program-specific metrics, on the metrics thread. May be NULL. */
     void (*metrics)(void *point, struct exposition *page);
 };
@@ -56,7 +57,7 @@ struct point_options {
 };
 
 /* Embed this in the program's own struct. */
-struct point {
+struct enforcement_point {
     const struct point_config *config;
     struct point_callbacks callbacks;
     struct lapse_guard *guard;
@@ -73,26 +74,26 @@ struct point {
     uv_loop_t loop;
     uv_signal_t signals[3];
     uv_timer_t timer;
-    struct client_turn guard_progress; /* Runs on the guard's thread after each tick, for /healthz. */
-    int64_t starting_log_ms;           /* Boot time at which to log why the guard is still starting. */
+    struct client_deferred guard_progress; /* Runs on the guard's thread after each tick, for /healthz. */
+    int64_t starting_log_ms;               /* Boot time at which to log why the guard is still starting. */
     bool is_fenced; /* The guard is fenced (its ID was taken over or locked) and denies all access permanently. */
 };
 
 /* Starts the point. This starts threads, so the program must fork and call log_queue_start beforehand. Do not call
  * point_end after a failure. */
-lapse_result point_begin(struct point *point, const struct point_options *options,
+lapse_result point_begin(struct enforcement_point *point, const struct point_options *options,
                          struct lapse_error *error) LAPSE_MUST_USE;
 /* Runs the loop until a callback calls uv_stop. Returns FAILED_PRECONDITION if `is_fenced` is set. */
-lapse_result point_serve(struct point *point, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result point_serve(struct enforcement_point *point, struct lapse_error *error) LAPSE_MUST_USE;
 /* Shuts the point down. Call uv_close on the program's own handles first. Free the data that the guard's callbacks use
  * only afterwards. */
-void point_end(struct point *point);
+void point_end(struct enforcement_point *point);
 
 /* Returns true if the guard is deciding. Writes the response for /readyz to `line`, with the reason if it is not. */
 bool point_is_ready(struct lapse_guard *guard, char line[METRICS_READINESS_SIZE]);
 
 /* Starts the metrics port, which reports readiness while the guard is deciding. point_begin calls this. */
-lapse_result point_metrics_start(struct point *point, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result point_metrics_start(struct enforcement_point *point, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns the options for connecting to the cluster. They point into `config`. */
 struct lapse_client_options point_client_options(const struct point_config *config);

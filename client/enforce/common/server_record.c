@@ -10,7 +10,7 @@
 #include "base/random.h"
 #include "base/replace_file.h"
 #include "base/sha256.h"
-#include "client/enforce/common/own_directory.h"
+#include "client/enforce/common/private_directory.h"
 
 #define RECORD_FORMAT "{ss ss sb ss ss ss ss}"
 /* The file's `seen_us` may be this old. A copy of the server that started after that time can resemble a restart. */
@@ -49,7 +49,7 @@ void server_record_load(struct server_record *record, const char *state_director
     *record = (struct server_record){.path = ""};
     point_host_read(&record->host);
     /* point_begin reports a failure to create the directory. */
-    if (state_directory[0] == '\0' || !own_directory_create(state_directory))
+    if (state_directory[0] == '\0' || !private_directory_create(state_directory))
         return;
     format_path(state_directory, database, address, record->path);
     const struct writer own = describe_writer();

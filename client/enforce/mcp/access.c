@@ -1,4 +1,4 @@
-/* The life cycle of an access request (struct mcp_ask). access_internal.h has its state diagram.
+/* The life cycle of an authorization. access_internal.h has its state diagram.
  *
  * Only the guard permits a tool call, on the loop, in the same step that invokes the callback. A worker only selects
  * the grant that the guard then checks. No revocation can therefore occur between the check and the start of the
@@ -110,274 +110,275 @@ static void end_used_up(struct worker_job *job)
     free(uses);
 }
 
-static void uses_enter(struct mcp_ask *ask)
+static void uses_enter(struct mcp_authz *authz)
 {
-    struct mcp_access *access = ask->access;
+    struct mcp_access *access = authz->access;
     struct mcp_uses *uses = LIST_FIRST(&access->uses);
-    while (uses != NULL && strcmp(uses->grant, ask->grant.id) != 0)
+    while (uses != NULL && strcmp(uses->grant, authz->grant.id) != 0)
         uses = LIST_NEXT(uses, entry);
     if (uses == NULL) {
         uses = mem_alloc(sizeof *uses);
         *uses = (struct mcp_uses){.job.run = end_used_up, .access = access};
-        memcpy(uses->grant, ask->grant.id, sizeof uses->grant);
+        memcpy(uses->grant, authz->grant.id, sizeof uses->grant);
         LIST_INSERT_HEAD(&access->uses, uses, entry);
     }
     uses->n++;
-    ask->uses = uses;
+    authz->uses = uses;
 }
 
-static void uses_leave(struct mcp_ask *ask)
+static void uses_leave(struct mcp_authz *authz)
 {
-    struct mcp_uses *uses = ask->uses;
+    struct mcp_uses *uses = authz->uses;
     if (uses == NULL)
         return;
-    ask->uses = NULL;
-    uses->used_up = uses->used_up || ask->is_last_use;
+    authz->uses = NULL;
+    uses->used_up = uses->used_up || authz->is_last_use;
     if (--uses->n > 0)
         return;
     LIST_REMOVE(uses, entry);
-    if (!uses->used_up || !worker_pool_submit(ask->access->spenders, &uses->job))
+    if (!uses->used_up || !worker_pool_submit(authz->access->spenders, &uses->job))
         free(uses);
 }
 
 /* --- State transitions -------------------------------------------------------------------------------------------- */
 
 /* Thread-safe. */
-static void make_ready(struct mcp_ask *ask)
+static void make_ready(struct mcp_authz *authz)
 {
-    struct mcp_access *access = ask->access;
+    struct mcp_access *access = authz->access;
     pthread_mutex_lock(&access->lock);
-    TAILQ_INSERT_TAIL(&access->ready, ask, entry);
+    TAILQ_INSERT_TAIL(&access->ready, authz, entry);
     pthread_mutex_unlock(&access->lock);
     async_notify_send(&access->wake);
 }
 
-static void pass_turn(struct mcp_ask *ask)
+static void start_next_query(struct mcp_authz *authz)
 {
-    struct mcp_agent_state *known = ask->known;
-    if (known == NULL || known->turn != ask)
+    struct mcp_agent_state *known = authz->known;
+    if (known == NULL || known->querying != authz)
         return;
-    known->turn = TAILQ_FIRST(&known->queue);
-    if (known->turn == NULL)
+    known->querying = TAILQ_FIRST(&known->queue);
+    if (known->querying == NULL)
         return;
-    TAILQ_REMOVE(&known->queue, known->turn, entry);
-    known->turn->state = ASK_NEW;
-    make_ready(known->turn);
+    TAILQ_REMOVE(&known->queue, known->querying, entry);
+    known->querying->state = AUTHZ_NEW;
+    make_ready(known->querying);
 }
 
-static void close_sessions(struct mcp_ask *ask, enum lapse_tool_call_outcome outcome, const char *advisory)
+static void close_sessions(struct mcp_authz *authz, enum lapse_tool_call_outcome outcome, const char *advisory)
 {
     const struct lapse_guard_session_result result = {
-        .tool_call_outcome = outcome, .advisory = advisory, .companion = ask->token_session};
-    mcp_renewal_set(ask, false);
-    if (ask->session != NULL)
-        lapse_guard_session_close(ask->session, &result);
-    ask->session = ask->token_session = NULL;
+        .tool_call_outcome = outcome, .advisory = advisory, .companion = authz->token_session};
+    mcp_renewal_set(authz, false);
+    if (authz->session != NULL)
+        lapse_guard_session_close(authz->session, &result);
+    authz->session = authz->token_session = NULL;
 }
 
-static void destroy_ask(struct mcp_ask *ask)
+static void destroy_authz(struct mcp_authz *authz)
 {
-    pass_turn(ask);
-    uses_leave(ask);
-    if (ask->known != NULL)
-        mcp_agent_release(ask->access, ask->known);
-    for (size_t i = 0; i < ask->n_listed; i++) {
-        json_decref(ask->listed[i].entry);
-        free(ask->listed[i].resource);
+    start_next_query(authz);
+    uses_leave(authz);
+    if (authz->known != NULL)
+        mcp_agent_release(authz->access, authz->known);
+    for (size_t i = 0; i < authz->n_listed; i++) {
+        json_decref(authz->listed[i].entry);
+        free(authz->listed[i].resource);
     }
-    free(ask->listed);
-    json_decref(ask->result);
-    free(ask);
+    free(authz->listed);
+    json_decref(authz->result);
+    free(authz);
 }
 
 /* Reports the decision for one target of a tool call, if that target decides the whole call. The callback may free
- * `ask`. */
-static void answer_call(struct mcp_ask *ask)
+ * `authz`. */
+static void respond_to_call(struct mcp_authz *authz)
 {
-    struct mcp_answer *response = &ask->response;
+    struct mcp_authz_response *response = &authz->response;
     const int64_t now_us = clock_boot_us();
     if (response->outcome != MCP_UNLESS_UNKNOWN &&
-        counters_count(&ask->access->point->counters, response->verdict, now_us - ask->began_us, now_us))
-        log_info("denied", LOG_STR("reason", response->verdict), LOG_STR("subject", ask->agent.subject),
-                 LOG_STR("resource", ask->target.resource), LOG_STR("action", ask->target.action),
-                 LOG_STR("grant", ask->grant.id[0] != '\0' ? ask->grant.id : ask->request));
+        counters_count(&authz->access->point->counters, response->verdict, now_us - authz->began_us, now_us))
+        log_info("denied", LOG_STR("reason", response->verdict), LOG_STR("subject", authz->agent.subject),
+                 LOG_STR("resource", authz->target.resource), LOG_STR("action", authz->target.action),
+                 LOG_STR("grant", authz->grant.id[0] != '\0' ? authz->grant.id : authz->request));
     if (strcmp(response->verdict, "DENIED") == 0)
-        memcpy(ask->known->reported_denials[ask->known->n_reported_denials++ % MCP_AGENT_REPORTED_DENIALS],
-               ask->request, sizeof ask->request);
-    mcp_renewal_set(ask, ask->session != NULL);
-    for (const struct mcp_ask *each = ask->first; each != NULL && ask->session != NULL; each = each->next)
+        memcpy(authz->known->reported_denials[authz->known->n_reported_denials++ % MCP_AGENT_REPORTED_DENIALS],
+               authz->request, sizeof authz->request);
+    mcp_renewal_set(authz, authz->session != NULL);
+    for (const struct mcp_authz *each = authz->first; each != NULL && authz->session != NULL; each = each->next)
         if (each->session == NULL)
             return;
-    if (response->outcome == MCP_UNLESS_UNKNOWN && ask->first->awaits_resume)
+    if (response->outcome == MCP_UNLESS_UNKNOWN && authz->first->awaits_resume)
         return;
-    ask->first->awaits_resume = response->outcome == MCP_UNLESS_UNKNOWN;
-    ask->callback(ask->arg, response);
+    authz->first->awaits_resume = response->outcome == MCP_UNLESS_UNKNOWN;
+    authz->callback(authz->arg, response);
 }
 
-/* The callback may free the ask. */
-static void answer(struct mcp_ask *ask)
+/* The callback may free the authorization. */
+static void respond(struct mcp_authz *authz)
 {
-    const bool is_permitted = ask->purpose == ASK_FOR_CALL ? ask->session != NULL : ask->response.verdict == NULL;
-    pass_turn(ask);
-    ask->state = ASK_ANSWERED;
-    if (ask->response.outcome != MCP_UNLESS_UNKNOWN)
-        ask->response.outcome = is_permitted ? MCP_PERMITTED : MCP_NOT_PERMITTED;
-    ask->response.text = is_permitted ? "" : ask->text;
-    if (ask->purpose == ASK_FOR_LIST) {
-        mcp_list_finish(ask);
-        ask->listed_callback(ask->arg);
-    } else if (ask->purpose == ASK_FOR_CALL) {
-        answer_call(ask);
+    const bool is_permitted =
+        authz->purpose == AUTHZ_FOR_CALL ? authz->session != NULL : authz->response.verdict == NULL;
+    start_next_query(authz);
+    authz->state = AUTHZ_DECIDED;
+    if (authz->response.outcome != MCP_UNLESS_UNKNOWN)
+        authz->response.outcome = is_permitted ? MCP_PERMITTED : MCP_NOT_PERMITTED;
+    authz->response.text = is_permitted ? "" : authz->text;
+    if (authz->purpose == AUTHZ_FOR_LIST) {
+        mcp_list_finish(authz);
+        authz->listed_callback(authz->arg);
+    } else if (authz->purpose == AUTHZ_FOR_CALL) {
+        respond_to_call(authz);
     } else {
-        ask->callback(ask->arg, &ask->response);
+        authz->callback(authz->arg, &authz->response);
     }
 }
 
-static void refuse_busy(struct mcp_ask *ask)
+static void refuse_busy(struct mcp_authz *authz)
 {
-    mcp_ask_refuse(ask, "BUSY", "Too many calls are waiting for access at this gateway. Retry in a few seconds.");
-    answer(ask);
+    mcp_authz_refuse(authz, "BUSY", "Too many calls are waiting for access at this gateway. Retry in a few seconds.");
+    respond(authz);
 }
 
 static void run_job(struct worker_job *job)
 {
-    struct mcp_ask *ask = CONTAINER_OF(job, struct mcp_ask, job);
-    static void (*const jobs[])(struct mcp_ask *) = {[ASK_FOR_CALL] = mcp_cluster_find_grant,
-                                                     [ASK_FOR_LIST] = mcp_list_preview,
-                                                     [ASK_FOR_ADMISSION] = mcp_cluster_admit,
-                                                     [ASK_FOR_RENEWAL] = mcp_cluster_extend};
+    struct mcp_authz *authz = CONTAINER_OF(job, struct mcp_authz, job);
+    static void (*const jobs[])(struct mcp_authz *) = {[AUTHZ_FOR_CALL] = mcp_cluster_find_grant,
+                                                       [AUTHZ_FOR_LIST] = mcp_list_preview,
+                                                       [AUTHZ_FOR_ADMISSION] = mcp_cluster_admit,
+                                                       [AUTHZ_FOR_RENEWAL] = mcp_cluster_extend};
     /* Skip a call that has been freed in the meantime. No limit counts freed calls, so they must consume neither a
      * worker's time nor a use of a grant. */
-    if (!ask->is_freed)
-        (ask->state == ASK_SPENDING ? mcp_cluster_spend : jobs[ask->purpose])(ask);
-    make_ready(ask);
+    if (!authz->is_freed)
+        (authz->state == AUTHZ_SPENDING ? mcp_cluster_spend : jobs[authz->purpose])(authz);
+    make_ready(authz);
 }
 
-/* `state` is ASK_ASKING or ASK_SPENDING. */
-static void hand_to_worker(struct mcp_ask *ask, enum mcp_ask_state state)
+/* `state` is AUTHZ_QUERYING or AUTHZ_SPENDING. */
+static void hand_to_worker(struct mcp_authz *authz, enum mcp_authz_state state)
 {
-    struct mcp_access *access = ask->access;
+    struct mcp_access *access = authz->access;
     const int64_t now_ms = clock_boot_ms();
-    ask->state = state;
-    ask->job.run = run_job;
-    ask->job_until_ms = min_i64(now_ms, ask->wait_until_ms) + LIMIT_MCP_ACCESS_CALL_MS;
-    if (state == ASK_SPENDING)
-        uses_enter(ask);
-    if (now_ms >= ask->job_until_ms ||
-        !worker_pool_submit(state == ASK_SPENDING ? access->spenders : access->askers, &ask->job))
-        refuse_busy(ask);
+    authz->state = state;
+    authz->job.run = run_job;
+    authz->job_until_ms = min_i64(now_ms, authz->wait_until_ms) + LIMIT_MCP_ACCESS_CALL_MS;
+    if (state == AUTHZ_SPENDING)
+        uses_enter(authz);
+    if (now_ms >= authz->job_until_ms ||
+        !worker_pool_submit(state == AUTHZ_SPENDING ? access->spenders : access->query_workers, &authz->job))
+        refuse_busy(authz);
 }
 
-static void query_cluster(struct mcp_ask *ask)
+static void query_cluster(struct mcp_authz *authz)
 {
-    if (ask->known == NULL)
-        ask->known = mcp_agent_hold(ask->access, &ask->agent);
-    struct mcp_agent_state *known = ask->known;
-    if (ask->purpose == ASK_FOR_CALL)
-        ask->grant.id[0] = '\0';
-    if (known->turn != NULL && known->turn != ask) {
-        ask->state = ASK_QUEUED;
-        TAILQ_INSERT_TAIL(&known->queue, ask, entry);
+    if (authz->known == NULL)
+        authz->known = mcp_agent_hold(authz->access, &authz->agent);
+    struct mcp_agent_state *known = authz->known;
+    if (authz->purpose == AUTHZ_FOR_CALL)
+        authz->grant.id[0] = '\0';
+    if (known->querying != NULL && known->querying != authz) {
+        authz->state = AUTHZ_QUEUED;
+        TAILQ_INSERT_TAIL(&known->queue, authz, entry);
         return;
     }
-    known->turn = ask;
-    if ((ask->purpose == ASK_FOR_CALL || ask->purpose == ASK_FOR_ADMISSION) && ask->listed == NULL &&
-        !ask->agent.has_token)
-        mcp_list_whole_server(ask);
-    memcpy(ask->reported_denials, known->reported_denials, sizeof ask->reported_denials);
-    hand_to_worker(ask, ASK_ASKING);
+    known->querying = authz;
+    if ((authz->purpose == AUTHZ_FOR_CALL || authz->purpose == AUTHZ_FOR_ADMISSION) && authz->listed == NULL &&
+        !authz->agent.has_token)
+        mcp_list_whole_server(authz);
+    memcpy(authz->reported_denials, known->reported_denials, sizeof authz->reported_denials);
+    hand_to_worker(authz, AUTHZ_QUERYING);
 }
 
 /* ---- The guard */
 
-/* Begins the call's sessions under `ask->grant`. If that is empty, the guard chooses a grant from the AI agent's
- * credentials, which for a token is the token's own grant. Returns the guard's verdict, and sets `ask->grant` to the
+/* Begins the call's sessions under `authz->grant`. If that is empty, the guard chooses a grant from the AI agent's
+ * credentials, which for a token is the token's own grant. Returns the guard's verdict, and sets `authz->grant` to the
  * grant that it concerns. */
-static const char *begin_sessions(struct mcp_ask *ask)
+static const char *begin_sessions(struct mcp_authz *authz)
 {
-    struct lapse_guard *guard = ask->access->point->guard;
-    const bool is_named = ask->grant.id[0] != '\0';
+    struct lapse_guard *guard = authz->access->point->guard;
+    const bool is_named = authz->grant.id[0] != '\0';
     char description[LIMIT_SESSION_DESCRIPTION + 1];
-    (void)snprintf(description, sizeof description, "%s %.*s", ask->target.action,
-                   LIMIT_SESSION_DESCRIPTION - LIMIT_ACTION - 1, ask->target.resource);
+    (void)snprintf(description, sizeof description, "%s %.*s", authz->target.action,
+                   LIMIT_SESSION_DESCRIPTION - LIMIT_ACTION - 1, authz->target.resource);
     /* Pin the session to its grant, because another grant might belong to another task or not count this use. */
-    struct lapse_guard_session_options call = {.query =
-                                                   mcp_query_of(&ask->agent, ask->target.resource, ask->target.action),
-                                               .grant = is_named ? ask->grant.id : NULL,
-                                               .description = description,
-                                               .data = ask->data,
-                                               .pinned = ask->agent.has_token || ask->grant.counts_uses,
-                                               .unrecorded = ask->dry_run};
+    struct lapse_guard_session_options call = {
+        .query = mcp_query_of(&authz->agent, authz->target.resource, authz->target.action),
+        .grant = is_named ? authz->grant.id : NULL,
+        .description = description,
+        .data = authz->data,
+        .pinned = authz->agent.has_token || authz->grant.counts_uses,
+        .unrecorded = authz->dry_run};
     struct lapse_guard_session_options token_session = {
-        .query = call.query, .description = description, .data = ask->data, .pinned = true, .unrecorded = true};
+        .query = call.query, .description = description, .data = authz->data, .pinned = true, .unrecorded = true};
     struct lapse_guard_decision decision;
-    call.query.dry_run = ask->dry_run;
+    call.query.dry_run = authz->dry_run;
     token_session.query.identity_only = token_session.query.dry_run = true;
-    bool has_token_session = is_named && ask->agent.has_token;
+    bool has_token_session = is_named && authz->agent.has_token;
     if (has_token_session && !lapse_guard_check(guard, &token_session.query, &decision))
         return decision.verdict;
-    has_token_session = has_token_session && strcmp(decision.grant, ask->grant.id) != 0;
+    has_token_session = has_token_session && strcmp(decision.grant, authz->grant.id) != 0;
     if (has_token_session)
         call.query.token_sha256.len = 0;
-    if (!lapse_is_ok(lapse_guard_session_begin(guard, &call, &decision, &ask->session, NULL)))
+    if (!lapse_is_ok(lapse_guard_session_begin(guard, &call, &decision, &authz->session, NULL)))
         return "BUSY";
-    memcpy(ask->grant.id, decision.grant, sizeof ask->grant.id);
+    memcpy(authz->grant.id, decision.grant, sizeof authz->grant.id);
     if (!decision.permit)
         return decision.verdict;
     const bool is_full = has_token_session && !lapse_is_ok(lapse_guard_session_begin(guard, &token_session, &decision,
-                                                                                     &ask->token_session, NULL));
+                                                                                     &authz->token_session, NULL));
     if (is_full || !decision.permit) {
-        close_sessions(ask, LAPSE_TOOL_CALL_NOT_SENT, NULL);
+        close_sessions(authz, LAPSE_TOOL_CALL_NOT_SENT, NULL);
         return is_full ? "BUSY" : decision.verdict;
     }
-    if (is_named && !ask->dry_run)
-        lapse_guard_record_use(guard, ask->grant.id);
+    if (is_named && !authz->dry_run)
+        lapse_guard_record_use(guard, authz->grant.id);
     return decision.verdict;
 }
 
-static void conclude_ask(struct mcp_ask *ask, const char *verdict)
+static void conclude_authz(struct mcp_authz *authz, const char *verdict)
 {
     if (strcmp(verdict, "BUSY") == 0) {
-        refuse_busy(ask);
+        refuse_busy(authz);
         return;
     }
-    if (ask->session != NULL)
-        ask->response.verdict = verdict;
+    if (authz->session != NULL)
+        authz->response.verdict = verdict;
     else
-        mcp_ask_refuse_as_guard(ask, verdict);
-    answer(ask);
+        mcp_authz_refuse_as_guard(authz, verdict);
+    respond(authz);
 }
 
 /* Returns true if querying the cluster would not change the verdict. */
-static bool is_final(const struct mcp_ask *ask, const char *verdict)
+static bool is_final(const struct mcp_authz *authz, const char *verdict)
 {
-    return ask->session != NULL || is_undecided(verdict) || strcmp(verdict, "LOCKED") == 0 ||
+    return authz->session != NULL || is_undecided(verdict) || strcmp(verdict, "LOCKED") == 0 ||
            strcmp(verdict, "UNKNOWN_TOKEN") == 0 || strcmp(verdict, "BUSY") == 0;
 }
 
-static bool must_spend(const struct mcp_ask *ask)
+static bool must_spend(const struct mcp_authz *authz)
 {
-    return ask->grant.counts_uses && !ask->dry_run;
+    return authz->grant.counts_uses && !authz->dry_run;
 }
 
 /* Returns true if the grant that the guard would use expires too soon to be extended during the call. The grant of a
  * token is not tested, because the gateway cannot replace it. */
-static bool is_grant_expiring(const struct mcp_ask *ask)
+static bool is_grant_expiring(const struct mcp_authz *authz)
 {
-    struct lapse_guard *guard = ask->access->point->guard;
-    struct lapse_guard_session_options trial = {.query =
-                                                    mcp_query_of(&ask->agent, ask->target.resource, ask->target.action),
-                                                .grant = ask->grant.id,
-                                                .pinned = true,
-                                                .unrecorded = true};
+    struct lapse_guard *guard = authz->access->point->guard;
+    struct lapse_guard_session_options trial = {
+        .query = mcp_query_of(&authz->agent, authz->target.resource, authz->target.action),
+        .grant = authz->grant.id,
+        .pinned = true,
+        .unrecorded = true};
     struct lapse_guard_decision found, decision;
     struct lapse_guard_session *session;
     struct lapse_guard_session_status status;
-    if (!ask->requests || ask->dry_run || (ask->agent.has_token && ask->grant.id[0] == '\0'))
+    if (!authz->requests || authz->dry_run || (authz->agent.has_token && authz->grant.id[0] == '\0'))
         return false;
     trial.query.dry_run = true;
     trial.query.token_sha256.len = 0;
-    if (!ask->agent.has_token) {
+    if (!authz->agent.has_token) {
         (void)lapse_guard_check(guard, &trial.query, &found);
         trial.grant = found.grant;
     }
@@ -386,32 +387,32 @@ static bool is_grant_expiring(const struct mcp_ask *ask)
         return false;
     lapse_guard_session_get_status(session, &status);
     lapse_guard_session_close(session, NULL);
-    return status.left_ms < mcp_renewal_start_ms(ask->duration_ms);
+    return status.left_ms < mcp_renewal_start_ms(authz->duration_ms);
 }
 
-static void try_guard(struct mcp_ask *ask)
+static void try_guard(struct mcp_authz *authz)
 {
-    struct mcp_known_grant *known = ask->agent.has_token ? mcp_agent_grant(ask->known, &ask->target) : NULL;
-    ask->grant = known != NULL ? *known : (struct mcp_known_grant){.id = ""};
-    const char *verdict = is_grant_expiring(ask) ? "PAST_DEADLINE"
-                          : must_spend(ask)      ? "USE_REQUIRED"
-                                                 : begin_sessions(ask);
+    struct mcp_known_grant *known = authz->agent.has_token ? mcp_agent_grant(authz->known, &authz->target) : NULL;
+    authz->grant = known != NULL ? *known : (struct mcp_known_grant){.id = ""};
+    const char *verdict = is_grant_expiring(authz) ? "PAST_DEADLINE"
+                          : must_spend(authz)      ? "USE_REQUIRED"
+                                                   : begin_sessions(authz);
     if (strcmp(verdict, "USE_REQUIRED") == 0) {
-        ask->grant.counts_uses = true;
-        if (must_spend(ask) && strcmp(ask->grant.id, ask->refused_use_grant) != 0) {
-            pass_turn(ask);
-            hand_to_worker(ask, ASK_SPENDING);
+        authz->grant.counts_uses = true;
+        if (must_spend(authz) && strcmp(authz->grant.id, authz->refused_use_grant) != 0) {
+            start_next_query(authz);
+            hand_to_worker(authz, AUTHZ_SPENDING);
             return;
         }
-        verdict = must_spend(ask) ? "USED_UP" : begin_sessions(ask);
+        verdict = must_spend(authz) ? "USED_UP" : begin_sessions(authz);
     }
-    if (is_final(ask, verdict)) {
-        conclude_ask(ask, verdict);
+    if (is_final(authz, verdict)) {
+        conclude_authz(authz, verdict);
         return;
     }
     if (known != NULL)
         known->id[0] = '\0';
-    query_cluster(ask);
+    query_cluster(authz);
 }
 
 /* ---- Waiting */
@@ -419,137 +420,138 @@ static void try_guard(struct mcp_ask *ask)
 static void on_timer(uv_timer_t *timer)
 {
     struct mcp_access *access = timer->data;
-    for (struct mcp_ask *ask; (ask = TAILQ_FIRST(&access->waiting)) != NULL;) {
-        TAILQ_REMOVE(&access->waiting, ask, entry);
-        const bool is_over = !ask->awaits_expiry && clock_boot_ms() >= ask->wait_until_ms;
-        ask->awaits_expiry = false;
-        ask->response.verdict = is_over ? "PENDING" : NULL;
-        ask->state = ASK_NEW;
-        make_ready(ask);
+    for (struct mcp_authz *authz; (authz = TAILQ_FIRST(&access->waiting)) != NULL;) {
+        TAILQ_REMOVE(&access->waiting, authz, entry);
+        const bool is_over = !authz->awaits_expiry && clock_boot_ms() >= authz->wait_until_ms;
+        authz->awaits_expiry = false;
+        authz->response.verdict = is_over ? "PENDING" : NULL;
+        authz->state = AUTHZ_NEW;
+        make_ready(authz);
     }
 }
 
 /* Schedules the access decision to restart within APPROVAL_POLL_MS. */
-static void retry_later(struct mcp_ask *ask)
+static void retry_later(struct mcp_authz *authz)
 {
-    struct mcp_access *access = ask->access;
-    pass_turn(ask);
-    ask->state = ASK_WAITING;
-    TAILQ_INSERT_TAIL(&access->waiting, ask, entry);
+    struct mcp_access *access = authz->access;
+    start_next_query(authz);
+    authz->state = AUTHZ_WAITING;
+    TAILQ_INSERT_TAIL(&access->waiting, authz, entry);
     if (!uv_is_active((uv_handle_t *)&access->timer))
         CHECK(uv_timer_start(&access->timer, on_timer, APPROVAL_POLL_MS, 0) == 0);
 }
 
-static void wait_for_approver(struct mcp_ask *ask)
+static void wait_for_approver(struct mcp_authz *authz)
 {
-    struct mcp_access *access = ask->access;
-    struct mcp_asks *queue = &ask->known->queue;
+    struct mcp_access *access = authz->access;
+    struct mcp_authz_queue *queue = &authz->known->queue;
     /* The AI agent's queued calls for the same resource and action share this request. */
-    for (struct mcp_ask *other = TAILQ_FIRST(queue), *next; other != NULL; other = next) {
+    for (struct mcp_authz *other = TAILQ_FIRST(queue), *next; other != NULL; other = next) {
         next = TAILQ_NEXT(other, entry);
-        if (other->purpose != ASK_FOR_CALL || other->dry_run || strcmp(other->target.action, ask->target.action) != 0 ||
-            strcmp(other->target.resource, ask->target.resource) != 0)
+        if (other->purpose != AUTHZ_FOR_CALL || other->dry_run ||
+            strcmp(other->target.action, authz->target.action) != 0 ||
+            strcmp(other->target.resource, authz->target.resource) != 0)
             continue;
-        memcpy(other->request, ask->request, sizeof other->request);
-        memcpy(other->text, ask->text, sizeof other->text);
-        other->state = ASK_WAITING;
+        memcpy(other->request, authz->request, sizeof other->request);
+        memcpy(other->text, authz->text, sizeof other->text);
+        other->state = AUTHZ_WAITING;
         TAILQ_REMOVE(queue, other, entry);
         TAILQ_INSERT_TAIL(&access->waiting, other, entry);
     }
-    retry_later(ask);
+    retry_later(authz);
 }
 
 /* --- Results of workers ------------------------------------------------------------------------------------------- */
 
-static void after_asking(struct mcp_ask *ask)
+static void after_query(struct mcp_authz *authz)
 {
-    struct mcp_agent_state *known = ask->known;
-    if (ask->response.verdict != NULL && strcmp(ask->response.verdict, "PENDING") == 0 &&
-        clock_boot_ms() < ask->wait_until_ms) {
-        wait_for_approver(ask);
+    struct mcp_agent_state *known = authz->known;
+    if (authz->response.verdict != NULL && strcmp(authz->response.verdict, "PENDING") == 0 &&
+        clock_boot_ms() < authz->wait_until_ms) {
+        wait_for_approver(authz);
         return;
     }
-    if (ask->awaits_expiry) {
-        retry_later(ask);
+    if (authz->awaits_expiry) {
+        retry_later(authz);
         return;
     }
-    if (ask->response.verdict != NULL || ask->purpose != ASK_FOR_CALL) {
-        answer(ask);
+    if (authz->response.verdict != NULL || authz->purpose != AUTHZ_FOR_CALL) {
+        respond(authz);
         return;
     }
-    if (ask->agent.has_token)
-        known->grants[known->n_remembered++ % ARRAY_LEN(known->grants)] = ask->grant;
+    if (authz->agent.has_token)
+        known->grants[known->n_remembered++ % ARRAY_LEN(known->grants)] = authz->grant;
     /* Keep the AI agent's other calls queued, so that this call gets a use of the grant that it requested. */
-    if (must_spend(ask))
-        hand_to_worker(ask, ASK_SPENDING);
+    if (must_spend(authz))
+        hand_to_worker(authz, AUTHZ_SPENDING);
     else
-        conclude_ask(ask, begin_sessions(ask));
+        conclude_authz(authz, begin_sessions(authz));
 }
 
-static void after_spending(struct mcp_ask *ask)
+static void after_spending(struct mcp_authz *authz)
 {
-    const bool in_vain = strcmp(ask->grant.id, ask->refused_use_grant) == 0;
-    struct mcp_known_grant *known = ask->known == NULL ? NULL : mcp_agent_grant(ask->known, &ask->target);
-    if ((in_vain || ask->is_last_use) && known != NULL && strcmp(known->id, ask->grant.id) == 0)
+    const bool in_vain = strcmp(authz->grant.id, authz->refused_use_grant) == 0;
+    struct mcp_known_grant *known = authz->known == NULL ? NULL : mcp_agent_grant(authz->known, &authz->target);
+    if ((in_vain || authz->is_last_use) && known != NULL && strcmp(known->id, authz->grant.id) == 0)
         known->id[0] = '\0';
-    if (ask->response.verdict != NULL) {
-        answer(ask);
+    if (authz->response.verdict != NULL) {
+        respond(authz);
     } else if (in_vain) {
-        uses_leave(ask);
-        query_cluster(ask);
+        uses_leave(authz);
+        query_cluster(authz);
     } else {
-        conclude_ask(ask, begin_sessions(ask));
+        conclude_authz(authz, begin_sessions(authz));
     }
 }
 
-static void step_ask(struct mcp_ask *ask)
+static void step_authz(struct mcp_authz *authz)
 {
-    if (ask->is_freed)
-        destroy_ask(ask);
-    else if (ask->state == ASK_ASKING)
-        after_asking(ask);
-    else if (ask->state == ASK_SPENDING)
-        after_spending(ask);
-    else if (ask->response.verdict != NULL)
-        answer(ask);
-    else if (ask->purpose != ASK_FOR_CALL)
-        query_cluster(ask);
+    if (authz->is_freed)
+        destroy_authz(authz);
+    else if (authz->state == AUTHZ_QUERYING)
+        after_query(authz);
+    else if (authz->state == AUTHZ_SPENDING)
+        after_spending(authz);
+    else if (authz->response.verdict != NULL)
+        respond(authz);
+    else if (authz->purpose != AUTHZ_FOR_CALL)
+        query_cluster(authz);
     else
-        try_guard(ask);
+        try_guard(authz);
 }
 
 /* Processes only the pending decisions that are ready now, so that the loop's other work is not starved. */
 static void on_wake(struct async_notify *wake)
 {
     struct mcp_access *access = CONTAINER_OF(wake, struct mcp_access, wake);
-    struct mcp_asks ready = TAILQ_HEAD_INITIALIZER(ready);
+    struct mcp_authz_queue ready = TAILQ_HEAD_INITIALIZER(ready);
     pthread_mutex_lock(&access->lock);
     TAILQ_CONCAT(&ready, &access->ready, entry);
     pthread_mutex_unlock(&access->lock);
-    for (struct mcp_ask *ask; (ask = TAILQ_FIRST(&ready)) != NULL;) {
-        TAILQ_REMOVE(&ready, ask, entry);
-        step_ask(ask);
+    for (struct mcp_authz *authz; (authz = TAILQ_FIRST(&ready)) != NULL;) {
+        TAILQ_REMOVE(&ready, authz, entry);
+        step_authz(authz);
     }
 }
 
-/* ---- Asks */
+/* ---- Authorizations */
 
-struct mcp_ask *mcp_ask_new(struct mcp_access *access, enum mcp_ask_purpose purpose, const struct mcp_agent *agent,
-                            void *arg)
+struct mcp_authz *mcp_authz_new(struct mcp_access *access, enum mcp_authz_purpose purpose,
+                                const struct mcp_agent *agent, void *arg)
 {
-    struct mcp_ask *ask = mem_calloc(1, sizeof *ask);
-    ask->access = access;
-    ask->purpose = purpose;
-    ask->agent = *agent;
-    ask->arg = arg;
-    ask->began_us = clock_boot_us();
-    ask->wait_until_ms = clock_boot_ms() + access->config.wait_ms;
-    ask->requests = access->config.requests;
-    ask->duration_ms = access->config.duration_ms;
+    struct mcp_authz *authz = mem_calloc(1, sizeof *authz);
+    authz->access = access;
+    authz->purpose = purpose;
+    authz->agent = *agent;
+    authz->arg = arg;
+    authz->began_us = clock_boot_us();
+    authz->wait_until_ms = clock_boot_ms() + access->config.wait_ms;
+    authz->requests = access->config.requests;
+    authz->duration_ms = access->config.duration_ms;
     if (agent->has_token)
-        ask->known = mcp_agent_hold(access, agent);
-    make_ready(ask);
-    return ask;
+        authz->known = mcp_agent_hold(access, agent);
+    make_ready(authz);
+    return authz;
 }
 
 /* Removes a string for approvers, such as the reason, from a call. Copies the string to `out` as one line without
@@ -578,84 +580,84 @@ static void extract_text(json_t *params, const char *argument, const char *meta,
 
 /* Creates the pending decision for one target of a call. It copies the AI agent's reason from `previous`, unless that
  * is NULL. */
-static struct mcp_ask *add_target(struct mcp_access *access, const struct mcp_question *request,
-                                  struct mcp_ask *previous, mcp_answer_cb callback, void *arg)
+static struct mcp_authz *add_target(struct mcp_access *access, const struct mcp_authz_request *request,
+                                    struct mcp_authz *previous, mcp_authz_response_cb callback, void *arg)
 {
-    struct mcp_ask *ask = mcp_ask_new(access, ASK_FOR_CALL, request->agent, arg);
-    ask->callback = callback;
-    ask->data = request->data;
-    ask->dry_run = request->dry_run;
+    struct mcp_authz *authz = mcp_authz_new(access, AUTHZ_FOR_CALL, request->agent, arg);
+    authz->callback = callback;
+    authz->data = request->data;
+    authz->dry_run = request->dry_run;
     /* A resource always counts as offered by the server, because no list contains all valid URIs. */
-    ask->is_offered = request->kind == MCP_RESOURCE;
-    ask->first = previous == NULL ? ask : previous->first;
+    authz->is_offered = request->kind == MCP_RESOURCE;
+    authz->first = previous == NULL ? authz : previous->first;
     if (previous == NULL) {
-        extract_text(request->params, MCP_REASON_ARGUMENT, MCP_REASON_META, ask->reason, sizeof ask->reason);
-        extract_text(request->params, MCP_TICKET_ARGUMENT, MCP_TICKET_META, ask->ticket, sizeof ask->ticket);
+        extract_text(request->params, MCP_REASON_ARGUMENT, MCP_REASON_META, authz->reason, sizeof authz->reason);
+        extract_text(request->params, MCP_TICKET_ARGUMENT, MCP_TICKET_META, authz->ticket, sizeof authz->ticket);
     } else {
-        memcpy(ask->reason, previous->reason, sizeof ask->reason);
-        memcpy(ask->ticket, previous->ticket, sizeof ask->ticket);
-        previous->next = ask;
+        memcpy(authz->reason, previous->reason, sizeof authz->reason);
+        memcpy(authz->ticket, previous->ticket, sizeof authz->ticket);
+        previous->next = authz;
     }
-    return ask;
+    return authz;
 }
 
-struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_question *request, mcp_answer_cb callback,
-                               void *arg)
+struct mcp_authz *mcp_access_authorize(struct mcp_access *access, const struct mcp_authz_request *request,
+                                       mcp_authz_response_cb callback, void *arg)
 {
-    struct mcp_ask *ask = add_target(access, request, NULL, callback, arg);
+    struct mcp_authz *authz = add_target(access, request, NULL, callback, arg);
     struct mcp_targets targets;
     struct lapse_error error;
     const bool is_valid = lapse_is_ok(mcp_targets_of_call(&access->config.mappings, access->server, request->kind,
                                                           request->params, &targets, &error));
     if (!is_valid)
-        mcp_ask_refuse(ask, "BAD_VALUE", "The call is invalid: %s.", error.message);
+        mcp_authz_refuse(authz, "BAD_VALUE", "The call is invalid: %s.", error.message);
     for (uint32_t i = 0; is_valid && i < targets.n; i++) {
-        ask = i == 0 ? ask : add_target(access, request, ask, callback, arg);
-        ask->target = targets.items[i];
+        authz = i == 0 ? authz : add_target(access, request, authz, callback, arg);
+        authz->target = targets.items[i];
     }
     free(targets.items);
-    return ask->first;
+    return authz->first;
 }
 
-struct mcp_ask *mcp_access_admit(struct mcp_access *access, const struct mcp_agent *agent, mcp_answer_cb callback,
-                                 void *arg)
+struct mcp_authz *mcp_access_admit(struct mcp_access *access, const struct mcp_agent *agent,
+                                   mcp_authz_response_cb callback, void *arg)
 {
-    struct mcp_ask *ask = mcp_ask_new(access, ASK_FOR_ADMISSION, agent, arg);
-    ask->callback = callback;
-    return ask;
+    struct mcp_authz *authz = mcp_authz_new(access, AUTHZ_FOR_ADMISSION, agent, arg);
+    authz->callback = callback;
+    return authz;
 }
 
-void mcp_ask_resume(struct mcp_ask *first, bool is_offered)
+void mcp_authz_resume(struct mcp_authz *first, bool is_offered)
 {
     first->awaits_resume = false;
-    for (struct mcp_ask *ask = first; ask != NULL; ask = ask->next) {
-        if (ask->state != ASK_ANSWERED || ask->response.outcome != MCP_UNLESS_UNKNOWN)
+    for (struct mcp_authz *authz = first; authz != NULL; authz = authz->next) {
+        if (authz->state != AUTHZ_DECIDED || authz->response.outcome != MCP_UNLESS_UNKNOWN)
             continue;
-        ask->is_offered = is_offered;
-        ask->response = (struct mcp_answer){0};
+        authz->is_offered = is_offered;
+        authz->response = (struct mcp_authz_response){0};
         if (!is_offered)
-            mcp_ask_refuse(ask, "UNKNOWN_NAME",
-                           "The server does not offer this name. Check the spelling against the server's list.");
-        ask->state = ASK_NEW;
-        ask->wait_until_ms = max_i64(ask->wait_until_ms, clock_boot_ms());
-        make_ready(ask);
+            mcp_authz_refuse(authz, "UNKNOWN_NAME",
+                             "The server does not offer this name. Check the spelling against the server's list.");
+        authz->state = AUTHZ_NEW;
+        authz->wait_until_ms = max_i64(authz->wait_until_ms, clock_boot_ms());
+        make_ready(authz);
     }
 }
 
-size_t mcp_ask_size(const struct mcp_ask *ask)
+size_t mcp_authz_size(const struct mcp_authz *authz)
 {
     size_t size = 0;
-    for (; ask != NULL; ask = ask->next)
-        size += sizeof *ask;
+    for (; authz != NULL; authz = authz->next)
+        size += sizeof *authz;
     return size;
 }
 
-bool mcp_ask_may_pass(const struct mcp_ask *ask)
+bool mcp_authz_may_pass(const struct mcp_authz *authz)
 {
-    while (ask != NULL && lapse_guard_session_is_valid(ask->session) &&
-           (ask->token_session == NULL || lapse_guard_session_is_valid(ask->token_session)))
-        ask = ask->next;
-    return ask == NULL;
+    while (authz != NULL && lapse_guard_session_is_valid(authz->session) &&
+           (authz->token_session == NULL || lapse_guard_session_is_valid(authz->token_session)))
+        authz = authz->next;
+    return authz == NULL;
 }
 
 /* Replaces `earliest` with the session's status if the session loses access earlier. Accepts a NULL session. */
@@ -669,63 +671,63 @@ static void keep_earliest(struct lapse_guard_session *session, struct lapse_guar
         *earliest = status;
 }
 
-struct lapse_guard_session_status mcp_ask_get_status(const struct mcp_ask *ask)
+struct lapse_guard_session_status mcp_authz_get_status(const struct mcp_authz *authz)
 {
     struct lapse_guard_session_status status = {.left_ms = INT64_MAX};
-    for (; ask != NULL; ask = ask->next) {
-        keep_earliest(ask->session, &status);
-        keep_earliest(ask->token_session, &status);
+    for (; authz != NULL; authz = authz->next) {
+        keep_earliest(authz->session, &status);
+        keep_earliest(authz->token_session, &status);
     }
     return status;
 }
 
-void mcp_ask_set_running(struct mcp_ask *ask, bool is_running)
+void mcp_authz_set_running(struct mcp_authz *authz, bool is_running)
 {
-    for (; ask != NULL; ask = ask->next)
-        mcp_renewal_set(ask, is_running);
+    for (; authz != NULL; authz = authz->next)
+        mcp_renewal_set(authz, is_running);
 }
 
-void mcp_ask_report_failure(struct mcp_ask *ask, const char *reason)
+void mcp_authz_report_failure(struct mcp_authz *authz, const char *reason)
 {
-    for (; ask != NULL; ask = ask->next) {
-        lapse_guard_session_failed(ask->session, reason);
-        if (ask->token_session != NULL)
-            lapse_guard_session_failed(ask->token_session, reason);
+    for (; authz != NULL; authz = authz->next) {
+        lapse_guard_session_failed(authz->session, reason);
+        if (authz->token_session != NULL)
+            lapse_guard_session_failed(authz->token_session, reason);
     }
 }
 
-void mcp_ask_close_sessions(struct mcp_ask *ask, enum lapse_tool_call_outcome outcome, const char *advisory)
+void mcp_authz_close_sessions(struct mcp_authz *authz, enum lapse_tool_call_outcome outcome, const char *advisory)
 {
-    for (; ask != NULL; ask = ask->next)
-        close_sessions(ask, outcome, advisory);
+    for (; authz != NULL; authz = authz->next)
+        close_sessions(authz, outcome, advisory);
 }
 
-static void free_ask(struct mcp_ask *ask)
+static void free_authz(struct mcp_authz *authz)
 {
     /* Close the sessions that are already open, because another target of the call may have been refused. */
-    close_sessions(ask, LAPSE_TOOL_CALL_NOT_SENT, NULL);
-    if (ask->state == ASK_QUEUED) {
-        TAILQ_REMOVE(&ask->known->queue, ask, entry);
-    } else if (ask->state == ASK_WAITING) {
-        TAILQ_REMOVE(&ask->access->waiting, ask, entry);
-    } else if (ask->state != ASK_ANSWERED) {
-        ask->is_freed = true;
+    close_sessions(authz, LAPSE_TOOL_CALL_NOT_SENT, NULL);
+    if (authz->state == AUTHZ_QUEUED) {
+        TAILQ_REMOVE(&authz->known->queue, authz, entry);
+    } else if (authz->state == AUTHZ_WAITING) {
+        TAILQ_REMOVE(&authz->access->waiting, authz, entry);
+    } else if (authz->state != AUTHZ_DECIDED) {
+        authz->is_freed = true;
         return;
     }
-    destroy_ask(ask);
+    destroy_authz(authz);
 }
 
-void mcp_ask_free(struct mcp_ask *ask)
+void mcp_authz_free(struct mcp_authz *authz)
 {
-    for (struct mcp_ask *next; ask != NULL; ask = next) {
-        next = ask->next;
-        free_ask(ask);
+    for (struct mcp_authz *next; authz != NULL; authz = next) {
+        next = authz->next;
+        free_authz(authz);
     }
 }
 
 /* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
-lapse_result mcp_access_new(struct point *point, const char *server, const struct mcp_access_config *config,
+lapse_result mcp_access_new(struct enforcement_point *point, const char *server, const struct mcp_access_config *config,
                             struct mcp_access **out, struct lapse_error *error)
 {
     const struct lapse_client_options options = point_client_options(point->config);
@@ -741,7 +743,7 @@ lapse_result mcp_access_new(struct point *point, const char *server, const struc
     access->point = point;
     access->config = *config;
     (void)snprintf(access->server, sizeof access->server, "mcp/%s", server);
-    access->askers = worker_pool_new(LIMIT_MCP_ACCESS_WORKERS, LIMIT_AGENT_WAITING);
+    access->query_workers = worker_pool_new(LIMIT_MCP_ACCESS_WORKERS, LIMIT_AGENT_WAITING);
     access->spenders = worker_pool_new(LIMIT_MCP_ACCESS_WORKERS, LIMIT_AGENT_WAITING);
     CHECK(pthread_mutex_init(&access->lock, NULL) == 0 && uv_timer_init(&point->loop, &access->timer) == 0 &&
           uv_timer_init(&point->loop, &access->renewal_timer) == 0);
@@ -768,7 +770,7 @@ void mcp_access_close(struct mcp_access *access)
     if (access == NULL)
         return;
     access->closing = true;
-    worker_pool_end(access->askers);
+    worker_pool_end(access->query_workers);
     worker_pool_end(access->spenders);
     on_wake(&access->wake);
     async_notify_close(&access->wake, NULL);
@@ -781,7 +783,7 @@ void mcp_access_free(struct mcp_access *access)
     if (access == NULL)
         return;
     mcp_agents_free(access);
-    worker_pool_free(access->askers);
+    worker_pool_free(access->query_workers);
     worker_pool_free(access->spenders);
     lapse_client_free(access->client);
     CHECK(pthread_mutex_destroy(&access->lock) == 0);

@@ -20,18 +20,18 @@ struct mcp_agent_state *mcp_agent_hold(struct mcp_access *access, const struct m
     const uint8_t *presented = agent->has_token ? agent->token_sha256 : agent->key_sha256;
     const size_t bucket = hash_chain(0, presented, sizeof agent->key_sha256) % MCP_AGENT_BUCKETS;
     struct mcp_agent_state *known = LIST_FIRST(&access->agents[bucket]);
-    while (known != NULL && !mcp_agent_is_same(&known->who, agent))
+    while (known != NULL && !mcp_agent_is_same(&known->agent, agent))
         known = LIST_NEXT(known, in_bucket);
     if (known == NULL) {
         known = mem_calloc(1, sizeof *known);
-        known->who = *agent;
+        known->agent = *agent;
         TAILQ_INIT(&known->queue);
         LIST_INSERT_HEAD(&access->agents[bucket], known, in_bucket);
-    } else if (known->n_asks == 0) {
+    } else if (known->n_authorizations == 0) {
         TAILQ_REMOVE(&access->idle, known, in_idle);
         access->n_idle--;
     }
-    known->n_asks++;
+    known->n_authorizations++;
     return known;
 }
 
@@ -47,7 +47,7 @@ static void evict_idle(struct mcp_access *access, uint32_t n)
 
 void mcp_agent_release(struct mcp_access *access, struct mcp_agent_state *known)
 {
-    if (--known->n_asks > 0)
+    if (--known->n_authorizations > 0)
         return;
     TAILQ_INSERT_TAIL(&access->idle, known, in_idle);
     access->n_idle++;

@@ -1,13 +1,14 @@
 /* Declarations shared by the files that implement access.h.
  *
- *   access.c          the life cycle of an ask, on the loop
+ *   access.c          the life cycle of an authorization, on the loop
  *   access_agents.c   cached state of each AI agent
  *   access_cluster.c  requests to the cluster, on workers, and the messages for a model
  *   access_list.c     filtering of lists
  *   access_renewal.c  extension of the grants of running calls
  *   access_retained.c sessions that outlive their calls
  *
- * A worker has exclusive use of its ask. `is_freed` is the only member that it reads while the loop may write it. */
+ * A worker has exclusive use of its authorization. `is_freed` is the only member that it reads while the loop may write
+ * it. */
 #ifndef LAPSE_CLIENT_ENFORCE_MCP_ACCESS_INTERNAL_H
 #define LAPSE_CLIENT_ENFORCE_MCP_ACCESS_INTERNAL_H
 
@@ -36,18 +37,18 @@ struct mcp_known_grant {
     bool counts_uses;
 };
 
-TAILQ_HEAD(mcp_asks, mcp_ask);
+TAILQ_HEAD(mcp_authz_queue, mcp_authz);
 
 /* The state of one AI agent, identified by its certificate, its token or both. Only one of its requests to the cluster
  * is in flight at a time, so a busy AI agent occupies one worker, and its concurrent calls create one access
  * request. */
 struct mcp_agent_state {
-    struct mcp_agent who;
+    struct mcp_agent agent;
     LIST_ENTRY(mcp_agent_state) in_bucket;
-    TAILQ_ENTRY(mcp_agent_state) in_idle; /* Linked while `n_asks` is 0. */
-    uint32_t n_asks;
-    struct mcp_ask *turn; /* The one pending decision that may currently query the cluster, or NULL. */
-    struct mcp_asks queue;
+    TAILQ_ENTRY(mcp_agent_state) in_idle; /* Linked while `n_authorizations` is 0. */
+    uint32_t n_authorizations;
+    struct mcp_authz *querying; /* The one pending decision that may currently query the cluster, or NULL. */
+    struct mcp_authz_queue queue;
     /* The grants that the cluster has returned for a token. The guard does not know which grants belong to the token's
      * task. */
     struct mcp_known_grant grants[LIMIT_MCP_ACCESS_GRANTS];
@@ -67,16 +68,16 @@ struct mcp_uses {
     bool used_up;
 };
 
-/*   NEW --> (the guard) --------------------------------------> ANSWERED
+/*   NEW --> (the guard) --------------------------------------> DECIDED
  *             |  ^  \--counted--> SPENDING --> (the guard) ---^    ^
  *             v  |                   ^                             |
- *           QUEUED --its turn--> ASKING --refused-------------------'
+ *           QUEUED --is first--> QUERYING --refused----------------'
  *             ^                      |
  *             '------ WAITING <------'  for an approver, or for a grant's deadline
  */
-enum mcp_ask_state { ASK_NEW, ASK_QUEUED, ASK_ASKING, ASK_WAITING, ASK_SPENDING, ASK_ANSWERED };
+enum mcp_authz_state { AUTHZ_NEW, AUTHZ_QUEUED, AUTHZ_QUERYING, AUTHZ_WAITING, AUTHZ_SPENDING, AUTHZ_DECIDED };
 
-enum mcp_ask_purpose { ASK_FOR_CALL, ASK_FOR_LIST, ASK_FOR_ADMISSION, ASK_FOR_RENEWAL };
+enum mcp_authz_purpose { AUTHZ_FOR_CALL, AUTHZ_FOR_LIST, AUTHZ_FOR_ADMISSION, AUTHZ_FOR_RENEWAL };
 
 /* An entry in a server's list of tools, prompts or resources. */
 struct mcp_listed {
@@ -87,12 +88,12 @@ struct mcp_listed {
     bool needs_reason, needs_ticket;
 };
 
-struct mcp_ask {
+struct mcp_authz {
     struct mcp_access *access;
-    enum mcp_ask_purpose purpose;
-    enum mcp_ask_state state;
-    TAILQ_ENTRY(mcp_ask) entry; /* in `ready`, `waiting`, or its agent's queue */
-    _Atomic(bool) is_freed;     /* mcp_ask_free was called while the ask was in ASK_NEW or on a worker. */
+    enum mcp_authz_purpose purpose;
+    enum mcp_authz_state state;
+    TAILQ_ENTRY(mcp_authz) entry; /* in `ready`, `waiting`, or its agent's queue */
+    _Atomic(bool) is_freed; /* mcp_authz_free was called while the authorization was in AUTHZ_NEW or on a worker. */
     struct mcp_agent agent;
     struct mcp_agent_state *known; /* The AI agent's cached state; NULL until it is needed. */
     int64_t began_us, wait_until_ms;
@@ -100,14 +101,15 @@ struct mcp_ask {
     uint32_t duration_ms;
     void *arg;
 
-    /* A call has one ask for each of its targets. The caller holds the first ask, which is linked to the others. */
-    struct mcp_ask *first, *next;
-    bool awaits_resume; /* In the first ask: the callback has reported MCP_UNLESS_UNKNOWN. */
+    /* A call has one authorization for each of its targets. The caller holds the first authorization, which is linked
+     * to the others. */
+    struct mcp_authz *first, *next;
+    bool awaits_resume; /* In the first authorization: the callback has reported MCP_UNLESS_UNKNOWN. */
     /* The server offers the call's tool or prompt, or the decision does not depend on whether it does. */
     bool is_offered;
     bool awaits_expiry; /* The worker has found only a grant that is about to expire. */
     struct lapse_guard_session *session, *token_session;
-    mcp_answer_cb callback;
+    mcp_authz_response_cb callback;
     void *data;
     bool dry_run;
     struct mcp_target target;
@@ -118,18 +120,18 @@ struct mcp_ask {
     struct lapse_error refusal; /* Why the cluster refused a use of `refused_use_grant`, or an extension. */
     struct mcp_uses *uses;
     bool is_last_use;
-    bool is_exposed; /* mcp_retained_expose has reported the ask's sessions. */
+    bool is_exposed; /* mcp_retained_expose has reported the authorization's sessions. */
     char reported_denials[MCP_AGENT_REPORTED_DENIALS]
                          [GRANT_ID_TEXT_SIZE]; /* The worker's copy of the AI agent's reported denials. */
-    struct mcp_answer response;                /* `verdict` is NULL until there is an answer. */
+    struct mcp_authz_response response;        /* `verdict` is NULL until there is a response. */
     char text[MCP_TEXT_SIZE];
 
     /* The renewal of a permitted call's grant. */
-    LIST_ENTRY(mcp_ask) in_running;
-    bool is_running; /* The ask is linked into the list of running calls by `in_running`. */
+    LIST_ENTRY(mcp_authz) in_running;
+    bool is_running; /* The authorization is linked into the list of running calls by `in_running`. */
     /* When to check next whether the grant needs an extension, by clock_boot_ms; INT64_MAX if it cannot be extended. */
     int64_t renew_at_ms;
-    struct mcp_ask *renewal; /* The ask that is requesting an extension, or NULL. */
+    struct mcp_authz *renewal; /* The authorization that is requesting an extension, or NULL. */
 
     /* The following members hold the list that mcp_access_list filters, or the items that mcp_access_admit tests. */
     void (*listed_callback)(void *arg);
@@ -144,18 +146,18 @@ struct mcp_ask {
 };
 
 struct mcp_access {
-    struct point *point;
+    struct enforcement_point *point;
     struct lapse_client *client;
     char server[LIMIT_RESOURCE + 1];         /* "mcp/SERVER" */
     uint64_t logged_names[MCP_LOGGED_NAMES]; /* Hashes of names that were logged as omitted from a list. */
     struct mcp_access_config config;
-    struct worker_pool *askers, *spenders;
+    struct worker_pool *query_workers, *spenders;
     _Atomic(bool) closing;
     pthread_mutex_t lock; /* Protects `ready`. */
-    struct mcp_asks ready, waiting;
+    struct mcp_authz_queue ready, waiting;
     struct async_notify wake;
     uv_timer_t timer, renewal_timer;
-    LIST_HEAD(, mcp_ask) running;
+    LIST_HEAD(, mcp_authz) running;
     LIST_HEAD(, mcp_uses) uses;
     LIST_HEAD(, mcp_agent_state) agents[MCP_AGENT_BUCKETS];
     TAILQ_HEAD(, mcp_agent_state) idle;
@@ -164,9 +166,9 @@ struct mcp_access {
 
 /* ---- access.c */
 
-/* Creates an ask, which the caller fills. The loop processes it later. */
-struct mcp_ask *mcp_ask_new(struct mcp_access *access, enum mcp_ask_purpose purpose, const struct mcp_agent *agent,
-                            void *arg);
+/* Creates an authorization, which the caller fills. The loop processes it later. */
+struct mcp_authz *mcp_authz_new(struct mcp_access *access, enum mcp_authz_purpose purpose,
+                                const struct mcp_agent *agent, void *arg);
 /* Returns a guard query with all of the AI agent's credentials. It points into `agent`. */
 struct lapse_guard_query mcp_query_of(const struct mcp_agent *agent, const char *resource, const char *action);
 
@@ -183,40 +185,40 @@ struct mcp_known_grant *mcp_agent_grant(struct mcp_agent_state *known, const str
 /* ---- access_cluster.c */
 
 /* Refuses a call with this verdict and message. */
-void mcp_ask_refuse(struct mcp_ask *ask, const char *verdict, const char *format, ...)
+void mcp_authz_refuse(struct mcp_authz *authz, const char *verdict, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* Like mcp_ask_refuse, for a verdict of the guard. */
-void mcp_ask_refuse_as_guard(struct mcp_ask *ask, const char *verdict);
+/* Like mcp_authz_refuse, for a verdict of the guard. */
+void mcp_authz_refuse_as_guard(struct mcp_authz *authz, const char *verdict);
 /* Runs on a worker and finds or requests a grant. It sets one of these members:
  * - `grant`, which the guard then has in its cache.
- * - `answer`, which is "PENDING" while an approver has to decide. Its outcome may be MCP_UNLESS_UNKNOWN.
+ * - `response`, which is "PENDING" while an approver has to decide. Its outcome may be MCP_UNLESS_UNKNOWN.
  * - `awaits_expiry`. */
-void mcp_cluster_find_grant(struct mcp_ask *ask);
-/* Runs on a worker. Replaces `grant` with its extension, which the guard then has in its cache, or sets an answer. The
- * answer is "NO_GRANT" for a grant that no gateway has requested. */
-void mcp_cluster_extend(struct mcp_ask *ask);
-/* Runs on a worker. Sets a refusal in `answer` unless the AI agent has or may request one of the `listed` items. */
-void mcp_cluster_admit(struct mcp_ask *ask);
-/* Runs on a worker and spends a use of `grant`. Sets `refused_use_grant` if the cluster refuses, and an answer for
+void mcp_cluster_find_grant(struct mcp_authz *authz);
+/* Runs on a worker. Replaces `grant` with its extension, which the guard then has in its cache, or sets a response. The
+ * response is "NO_GRANT" for a grant that no gateway has requested. */
+void mcp_cluster_extend(struct mcp_authz *authz);
+/* Runs on a worker. Sets a refusal in `response` unless the AI agent has or may request one of the `listed` items. */
+void mcp_cluster_admit(struct mcp_authz *authz);
+/* Runs on a worker and spends a use of `grant`. Sets `refused_use_grant` if the cluster refuses, and a response for
  * other failures. */
-void mcp_cluster_spend(struct mcp_ask *ask);
+void mcp_cluster_spend(struct mcp_authz *authz);
 /* Runs on a worker. */
-lapse_result mcp_cluster_preview(struct mcp_ask *ask, const struct lapse_preview_item *items, size_t n,
+lapse_result mcp_cluster_preview(struct mcp_authz *authz, const struct lapse_preview_item *items, size_t n,
                                  struct lapse_preview *preview, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* ---- access_list.c */
 
 /* Sets `listed` to the server's whole subtree, once for each action that a call can require. */
-void mcp_list_whole_server(struct mcp_ask *ask);
+void mcp_list_whole_server(struct mcp_authz *authz);
 /* Runs on a worker, and queries the cluster for the availability of the entries. */
-void mcp_list_preview(struct mcp_ask *ask);
+void mcp_list_preview(struct mcp_authz *authz);
 /* Filters and annotates the list according to the known availability. */
-void mcp_list_finish(struct mcp_ask *ask);
+void mcp_list_finish(struct mcp_authz *authz);
 
 /* ---- access_renewal.c */
 
-/* Starts or stops extending the grant of one ask that has a session. */
-void mcp_renewal_set(struct mcp_ask *ask, bool is_running);
+/* Starts or stops extending the grant of one authorization that has a session. */
+void mcp_renewal_set(struct mcp_authz *authz, bool is_running);
 /* Returns how much time a grant of this duration must have left for a call to start under it. */
 int64_t mcp_renewal_start_ms(int64_t duration_ms);
 

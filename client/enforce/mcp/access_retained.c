@@ -7,35 +7,37 @@
 #include "client/enforce/mcp/access_internal.h"
 #include "client/lib/guard/deferred_sessions.h"
 
-/* Returns true if a retained ask has the same credentials, target and grant, and thus loses access when `ask` does. */
-static bool is_represented(const struct mcp_retained *retained, const struct mcp_ask *ask)
+/* Returns true if a retained authorization has the same credentials, target and grant, and thus loses access when
+ * `authz` does. */
+static bool is_represented(const struct mcp_retained *retained, const struct mcp_authz *authz)
 {
-    const struct mcp_ask *other = retained->asks;
+    const struct mcp_authz *other = retained->authorizations;
     while (other != NULL &&
-           (strcmp(other->grant.id, ask->grant.id) != 0 || strcmp(other->target.resource, ask->target.resource) != 0 ||
-            strcmp(other->target.action, ask->target.action) != 0 || !mcp_agent_is_same(&other->agent, &ask->agent) ||
-            !lapse_guard_session_is_valid(other->session)))
+           (strcmp(other->grant.id, authz->grant.id) != 0 ||
+            strcmp(other->target.resource, authz->target.resource) != 0 ||
+            strcmp(other->target.action, authz->target.action) != 0 ||
+            !mcp_agent_is_same(&other->agent, &authz->agent) || !lapse_guard_session_is_valid(other->session)))
         other = other->next;
     return other != NULL;
 }
 
-void mcp_retained_add(struct mcp_retained *retained, struct mcp_ask *ask, enum lapse_tool_call_outcome outcome,
+void mcp_retained_add(struct mcp_retained *retained, struct mcp_authz *authz, enum lapse_tool_call_outcome outcome,
                       const char *advisory)
 {
-    for (struct mcp_ask *next; ask != NULL; ask = next) {
-        next = ask->next;
-        ask->first = ask;
-        ask->next = NULL;
-        if (is_represented(retained, ask) && mcp_ask_may_pass(ask)) {
-            mcp_ask_close_sessions(ask, outcome, advisory);
-            mcp_ask_free(ask);
+    for (struct mcp_authz *next; authz != NULL; authz = next) {
+        next = authz->next;
+        authz->first = authz;
+        authz->next = NULL;
+        if (is_represented(retained, authz) && mcp_authz_may_pass(authz)) {
+            mcp_authz_close_sessions(authz, outcome, advisory);
+            mcp_authz_free(authz);
             continue;
         }
         const struct lapse_guard_session_result result = {
-            .tool_call_outcome = outcome, .advisory = advisory, .companion = ask->token_session};
-        guard_session_finish_record(ask->session, &result);
-        ask->next = retained->asks;
-        retained->asks = ask;
+            .tool_call_outcome = outcome, .advisory = advisory, .companion = authz->token_session};
+        guard_session_finish_record(authz->session, &result);
+        authz->next = retained->authorizations;
+        retained->authorizations = authz;
         retained->n++;
     }
 }
@@ -59,41 +61,41 @@ static void add_status(struct mcp_retained_status *total, struct lapse_guard_ses
 struct mcp_retained_status mcp_retained_get_status(const struct mcp_retained *retained)
 {
     struct mcp_retained_status total = {.left_ms = INT64_MAX};
-    for (const struct mcp_ask *ask = retained->asks; ask != NULL; ask = ask->next) {
-        add_status(&total, ask->session);
-        add_status(&total, ask->token_session);
+    for (const struct mcp_authz *authz = retained->authorizations; authz != NULL; authz = authz->next) {
+        add_status(&total, authz->session);
+        add_status(&total, authz->token_session);
     }
     return total;
 }
 
 void mcp_retained_expose(struct mcp_retained *retained, const char *reason)
 {
-    for (struct mcp_ask *ask = retained->asks; ask != NULL; ask = ask->next) {
-        struct lapse_guard_session *const sessions[] = {ask->session, ask->token_session};
+    for (struct mcp_authz *authz = retained->authorizations; authz != NULL; authz = authz->next) {
+        struct lapse_guard_session *const sessions[] = {authz->session, authz->token_session};
         for (size_t i = 0; i < ARRAY_LEN(sessions); i++)
             if (sessions[i] != NULL && !lapse_guard_session_is_valid(sessions[i])) {
                 lapse_guard_session_failed(sessions[i], reason);
-                ask->is_exposed = true;
+                authz->is_exposed = true;
             }
     }
 }
 
-static void close_retained(struct mcp_ask *ask, const char *failure)
+static void close_retained(struct mcp_authz *authz, const char *failure)
 {
-    const struct lapse_guard_session_result result = {.failure = failure, .companion = ask->token_session};
-    if (ask->session != NULL)
-        lapse_guard_session_close(ask->session, &result);
-    ask->session = ask->token_session = NULL;
+    const struct lapse_guard_session_result result = {.failure = failure, .companion = authz->token_session};
+    if (authz->session != NULL)
+        lapse_guard_session_close(authz->session, &result);
+    authz->session = authz->token_session = NULL;
 }
 
 void mcp_retained_close(struct mcp_retained *retained, const char *failure)
 {
     /* Resolve the exposures first, because the guard confirms a revocation as soon as the other sessions are closed. */
-    for (struct mcp_ask *ask = retained->asks; ask != NULL; ask = ask->next)
-        if (ask->is_exposed)
-            close_retained(ask, failure);
-    for (struct mcp_ask *ask = retained->asks; ask != NULL; ask = ask->next)
-        close_retained(ask, failure);
-    mcp_ask_free(retained->asks);
+    for (struct mcp_authz *authz = retained->authorizations; authz != NULL; authz = authz->next)
+        if (authz->is_exposed)
+            close_retained(authz, failure);
+    for (struct mcp_authz *authz = retained->authorizations; authz != NULL; authz = authz->next)
+        close_retained(authz, failure);
+    mcp_authz_free(retained->authorizations);
     *retained = (struct mcp_retained){0};
 }

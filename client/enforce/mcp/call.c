@@ -16,17 +16,18 @@ void mcp_call_set_state(struct mcp_call *call, enum call_state state)
     call->state = state;
     call->since_ms = clock_boot_ms();
     if (call->has_permit)
-        mcp_ask_set_running(call->ask, state == CALL_RUNNING);
+        mcp_authz_set_running(call->authz, state == CALL_RUNNING);
 }
 
 bool mcp_call_may_pass(const struct mcp_call *call)
 {
-    return call->state == CALL_RUNNING && (!call->has_permit || mcp_ask_may_pass(call->ask));
+    return call->state == CALL_RUNNING && (!call->has_permit || mcp_authz_may_pass(call->authz));
 }
 
 struct lapse_guard_session_status mcp_call_get_status(const struct mcp_call *call)
 {
-    return call->has_permit ? mcp_ask_get_status(call->ask) : (struct lapse_guard_session_status){.left_ms = INT64_MAX};
+    return call->has_permit ? mcp_authz_get_status(call->authz)
+                            : (struct lapse_guard_session_status){.left_ms = INT64_MAX};
 }
 
 json_t *mcp_call_cancellation(const struct mcp_call *call)
@@ -45,7 +46,7 @@ json_t *mcp_call_headers(const struct mcp_call *call)
 
 bool mcp_call_hold(struct mcp_call *call, size_t bytes)
 {
-    struct share *share = call->session->share;
+    struct subject_usage *share = call->session->share;
     share->held = share->held - call->held + bytes;
     call->held = bytes;
     return bytes == 0 || share->held <= LIMIT_MCP_AGENT_BYTES;
@@ -65,7 +66,7 @@ static json_t *failure_new(const struct mcp_message *request, const char *text)
                                                       : mcp_error_new(request->id, MCP_REFUSED, "%s", text);
 }
 
-void mcp_call_answer(struct mcp_call *call, json_t *response)
+void mcp_call_respond(struct mcp_call *call, json_t *response)
 {
     const struct mcp_session *session = call->session;
     bool awaited = call->awaited;
@@ -79,7 +80,7 @@ void mcp_call_answer(struct mcp_call *call, json_t *response)
 void mcp_call_fail(struct mcp_call *call, const char *text)
 {
     if (call->awaited)
-        mcp_call_answer(call, failure_new(&call->request, text));
+        mcp_call_respond(call, failure_new(&call->request, text));
 }
 
 void mcp_call_release(struct mcp_call *call)
@@ -111,13 +112,13 @@ void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict
         if (call->has_run)
             mcp_call_retain(call, verdict, advisory);
         else
-            mcp_ask_close_sessions(call->ask, verdict, advisory);
+            mcp_authz_close_sessions(call->authz, verdict, advisory);
         session->may_have_stale_call |= call->access_ended && verdict == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
         session->core->verdicts[verdict]++;
     } else if (call->request.treatment == MCP_GUARDED) {
         session->core->calls_refused++;
     }
-    mcp_ask_free(call->ask);
+    mcp_authz_free(call->authz);
     if (session->front == NULL)
         async_notify_send(&session->core->notify);
     TAILQ_REMOVE(&session->calls, call, in_session);
@@ -136,7 +137,7 @@ void mcp_call_cancel(struct mcp_call *call, bool enforce)
 {
     call->awaited = false;
     if (!call->sent) {
-        mcp_call_finish(call, call->state == CALL_ASKING ? LAPSE_TOOL_CALL_NOT_SENT : LAPSE_TOOL_CALL_COMPLETED);
+        mcp_call_finish(call, call->state == CALL_AUTHORIZING ? LAPSE_TOOL_CALL_NOT_SENT : LAPSE_TOOL_CALL_COMPLETED);
     } else if (call->state == CALL_RUNNING || (call->state == CALL_CANCELLED && enforce)) {
         mcp_call_set_state(call, enforce ? CALL_STOPPING : CALL_CANCELLED);
         server_of(call)->stop(call->session->link, call, enforce);
@@ -190,7 +191,7 @@ static void refuse_call(struct mcp_call *call, const char *text)
     mcp_call_finish(call, LAPSE_TOOL_CALL_NOT_SENT);
 }
 
-static void on_answer(void *arg, const struct mcp_answer *response)
+static void on_authz_response(void *arg, const struct mcp_authz_response *response)
 {
     struct mcp_call *call = arg;
     call->has_permit = response->outcome == MCP_PERMITTED;
@@ -202,20 +203,20 @@ static void on_answer(void *arg, const struct mcp_answer *response)
     else if (!call_record_mark(call->session->core->options.call_record))
         refuse_call(call,
                     "The call was not made, because the gateway cannot write to its state directory. Tell your user.");
-    else if (mcp_ask_may_pass(call->ask))
+    else if (mcp_authz_may_pass(call->authz))
         send_request(call);
     /* If the call has already lost access, the guard's termination callback is pending and will supply the reason. */
 }
 
-static void on_admission(void *arg, const struct mcp_answer *response)
+static void on_admission(void *arg, const struct mcp_authz_response *response)
 {
     struct mcp_call *call = arg;
     if (response->outcome != MCP_PERMITTED) {
         refuse_call(call, response->text);
         return;
     }
-    mcp_ask_free(call->ask);
-    call->ask = NULL;
+    mcp_authz_free(call->authz);
+    call->authz = NULL;
     call->session->is_admitted = true;
     send_request(call);
 }
@@ -224,17 +225,17 @@ static void request_access(struct mcp_call *call)
 {
     const struct mcp_message *request = &call->request;
     json_t *ref = json_object_get(request->params, "ref"), *named = ref != NULL ? ref : request->params;
-    const struct mcp_question authz_request = {.agent = &call->agent,
-                                               .kind = strcmp(request->method, "tools/call") == 0 ? MCP_TOOL
-                                                       : json_object_get(named, "uri") != NULL    ? MCP_RESOURCE
-                                                                                                  : MCP_PROMPT,
-                                               .params = named,
-                                               .data = (void *)call->serial,
-                                               .dry_run = ref != NULL};
+    const struct mcp_authz_request authz_request = {.agent = &call->agent,
+                                                    .kind = strcmp(request->method, "tools/call") == 0 ? MCP_TOOL
+                                                            : json_object_get(named, "uri") != NULL    ? MCP_RESOURCE
+                                                                                                       : MCP_PROMPT,
+                                                    .params = named,
+                                                    .data = (void *)call->serial,
+                                                    .dry_run = ref != NULL};
     if (request->version != NULL)
         call->arguments = json_copy(json_object_get(request->params, "arguments"));
-    mcp_call_set_state(call, CALL_ASKING);
-    call->ask = mcp_access_ask(call->session->core->options.access, &authz_request, on_answer, call);
+    mcp_call_set_state(call, CALL_AUTHORIZING);
+    call->authz = mcp_access_authorize(call->session->core->options.access, &authz_request, on_authz_response, call);
 }
 
 /* Finds the call that this message continues. From MCP_VERSION_NEW on, a server requests input or a header in its
@@ -252,7 +253,7 @@ static struct mcp_call *find_repeated(struct mcp_session *session, const struct 
             strcmp(call->request.method, message->method) == 0 && strcmp(call->request.name, message->name) == 0 &&
             (arguments == call->arguments || json_equal(arguments, call->arguments)) &&
             memcmp(call->agent.certificate_sha256, agent->certificate_sha256, sizeof agent->certificate_sha256) == 0 &&
-            strcmp(call->agent.address, agent->address) == 0 && mcp_ask_may_pass(call->ask))
+            strcmp(call->agent.address, agent->address) == 0 && mcp_authz_may_pass(call->authz))
             break;
     return call;
 }
@@ -332,13 +333,13 @@ static struct mcp_dispatch_result handle_request(struct mcp_session *session, co
     if (message->treatment == MCP_GUARDED && !repeats) {
         request_access(call);
     } else if (core->options.server_ops->starts_processes && !session->is_admitted && !agent->has_token) {
-        mcp_call_set_state(call, CALL_ASKING);
-        call->ask = mcp_access_admit(core->options.access, agent, on_admission, call);
+        mcp_call_set_state(call, CALL_AUTHORIZING);
+        call->authz = mcp_access_admit(core->options.access, agent, on_admission, call);
     } else {
         send_request(call);
     }
-    call->request.weight += mcp_ask_size(call->ask);
-    session->share->bytes += mcp_ask_size(call->ask);
+    call->request.weight += mcp_authz_size(call->authz);
+    session->share->bytes += mcp_authz_size(call->authz);
     return (struct mcp_dispatch_result){.call = call};
 }
 
@@ -360,11 +361,11 @@ static void handle_cancellation(struct mcp_session *session, const struct mcp_me
  * only while the call that caused the request has access. */
 static void handle_response(struct mcp_session *session, const struct mcp_message *message)
 {
-    for (uint32_t i = 0; i < session->n_questions; i++) {
-        const struct question request = session->questions[i];
+    for (uint32_t i = 0; i < session->n_server_requests; i++) {
+        const struct server_request request = session->server_requests[i];
         if (request.number != json_integer_value(message->id))
             continue;
-        session->questions[i] = session->questions[--session->n_questions];
+        session->server_requests[i] = session->server_requests[--session->n_server_requests];
         const struct mcp_call *call = mcp_core_find_call(session->core, request.call);
         json_t *response = json_copy(message->json);
         CHECK(json_object_set_new(response, "id", request.id) == 0);

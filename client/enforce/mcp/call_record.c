@@ -13,7 +13,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "client/enforce/common/location.h"
-#include "client/enforce/common/own_directory.h"
+#include "client/enforce/common/private_directory.h"
 
 #define NAME_PREFIX "calls-"
 
@@ -102,7 +102,7 @@ lapse_result call_record_open(struct call_record *record, const char *directory,
     format_path(record, path);
     /* The file gets its name only when it is locked, because another gateway would otherwise remove it. */
     (void)snprintf(draft, sizeof draft, "%s/new-%s", directory, record->name);
-    record->fd = own_directory_create(directory) ? open(draft, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;
+    record->fd = private_directory_create(directory) ? open(draft, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;
     /* The file must survive a power failure, because a scan takes a missing record as evidence. */
     if (record->fd < 0 || flock(record->fd, LOCK_EX) != 0 ||
         write(record->fd, &content, sizeof content) != (ssize_t)sizeof content || rename(draft, path) != 0 ||

@@ -28,7 +28,7 @@ struct mcp_call *mcp_core_find_call(struct mcp_core *core, uintptr_t serial)
 struct mcp_session *mcp_session_open(struct mcp_core *core, const struct mcp_agent *agent,
                                      const struct mcp_front_ops *ops, void *owner)
 {
-    struct share *share;
+    struct subject_usage *share;
     LIST_FOREACH (share, &core->shares, entry)
         if (strcmp(share->subject, agent->subject) == 0)
             break;
@@ -110,9 +110,9 @@ static void session_reap(struct mcp_session *session)
         LIST_REMOVE(session->share, entry);
         free(session->share);
     }
-    for (uint32_t i = 0; i < session->n_questions; i++)
-        json_decref(session->questions[i].id);
-    free(session->questions);
+    for (uint32_t i = 0; i < session->n_server_requests; i++)
+        json_decref(session->server_requests[i].id);
+    free(session->server_requests);
     free(session);
 }
 
@@ -121,23 +121,23 @@ static void session_reap(struct mcp_session *session)
 void mcp_core_on_end_session(struct mcp_core *core, struct lapse_guard_session *session,
                              const struct lapse_guard_termination *ending)
 {
-    struct ending *news = mem_alloc(sizeof *news);
-    news->serial = (uintptr_t)lapse_guard_session_data(session);
+    struct ending *notice = mem_alloc(sizeof *notice);
+    notice->serial = (uintptr_t)lapse_guard_session_data(session);
     const char *failure = reason_point_failure(ending->reason);
     if (failure != NULL)
-        (void)snprintf(news->text, sizeof news->text,
+        (void)snprintf(notice->text, sizeof notice->text,
                        "Lapse has stopped this call, because the gateway %s (%s). The call may have had an effect. Try "
                        "again later.",
                        failure, ending->reason);
     else
         (void)snprintf(
-            news->text, sizeof news->text,
+            notice->text, sizeof notice->text,
             "Lapse has stopped this call, because access has ended: %s (%s%s%.500s; grant %s). The call may have "
             "had an effect. Do not repeat it or look for another way. Tell the person you work for.",
             reason_text(ending->reason), ending->reason, *ending->detail == '\0' ? "" : ": ", ending->detail,
             ending->grant);
     CHECK(pthread_mutex_lock(&core->lock) == 0);
-    STAILQ_INSERT_TAIL(&core->endings, news, entry);
+    STAILQ_INSERT_TAIL(&core->endings, notice, entry);
     if (!core->is_notify_closed)
         async_notify_send(&core->notify);
     CHECK(pthread_mutex_unlock(&core->lock) == 0);
@@ -150,13 +150,13 @@ static void process_terminations(struct mcp_core *core)
     CHECK(pthread_mutex_lock(&core->lock) == 0);
     STAILQ_CONCAT(&endings, &core->endings);
     CHECK(pthread_mutex_unlock(&core->lock) == 0);
-    for (struct ending *news = STAILQ_FIRST(&endings), *next; news != NULL; news = next) {
-        struct mcp_call *call = mcp_core_find_call(core, news->serial);
+    for (struct ending *notice = STAILQ_FIRST(&endings), *next; notice != NULL; notice = next) {
+        struct mcp_call *call = mcp_core_find_call(core, notice->serial);
         has_finished_call |= call == NULL;
         if (call != NULL)
-            mcp_call_end_access(call, news->text);
-        next = STAILQ_NEXT(news, entry);
-        free(news);
+            mcp_call_end_access(call, notice->text);
+        next = STAILQ_NEXT(notice, entry);
+        free(notice);
     }
     if (has_finished_call)
         mcp_core_check_retained(core);
@@ -194,13 +194,13 @@ static void check_call(struct mcp_call *call)
 {
     struct lapse_error error;
     bool overdue = clock_boot_ms() - call->since_ms > LIMIT_MCP_CANCELLED_MS;
-    bool is_kept = call->has_permit && call->session->core->options.server_ops->kill != NULL;
+    bool is_retained = call->has_permit && call->session->core->options.server_ops->kill != NULL;
     if (call->lookup_for != 0 && clock_boot_ms() - call->since_ms > LIMIT_MCP_LOOKUP_MS) {
         mcp_lookup_continue(call, NULL);
         mcp_call_cancel(call, false);
         return;
     }
-    if (overdue && (call->state == CALL_REPEATING || (call->state == CALL_CANCELLED && !is_kept)))
+    if (overdue && (call->state == CALL_REPEATING || (call->state == CALL_CANCELLED && !is_retained)))
         mcp_call_finish(call,
                         call->state == CALL_REPEATING ? LAPSE_TOOL_CALL_COMPLETED : LAPSE_TOOL_CALL_CANCEL_REQUESTED);
     else if (call->request.treatment == MCP_LISTEN &&

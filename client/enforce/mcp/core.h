@@ -83,7 +83,7 @@ struct mcp_server_ops {
      * any case. */
     void (*listen)(void *link, bool listens);
     /* Starts to terminate all processes of the link's server, unless it has none. mcp_server_exited follows from the
-     * loop. `why` is static. The core may call it from within any mcp_server_ function.
+     * loop. `reason` is static. The core may call it from within any mcp_server_ function.
      *
      * NULL if the back end cannot terminate its server. Otherwise the core keeps tracking cancelled and completed
      * calls, and has the server terminated if they lose access. */
@@ -103,8 +103,8 @@ enum mcp_stop_outcome {
 /* Processes one serialized message from the server. `call` is the call on whose stream it arrived, or NULL if the core
  * must find the call from the message. */
 void mcp_server_message(struct mcp_session *session, struct mcp_call *call, struct slice text);
-/* Reports that nothing more will arrive for this call, after `stop` or because its connection broke. `why` is sent to
- * the AI agent if it is still waiting. */
+/* Reports that nothing more will arrive for this call, after `stop` or because its connection broke. `reason` is sent
+ * to the AI agent if it is still waiting. */
 void mcp_server_stopped(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *reason);
 /* Reports that the back end has failed to terminate the call and keeps trying. The AI agent gets an error, and the call
  * is an exposure until mcp_server_stopped or its result. May be called repeatedly. */
@@ -146,7 +146,7 @@ void **mcp_call_data(struct mcp_call *call);
 /* --- Startup and shutdown, which gateway.c performs for both forms of the command --------------------------------- */
 
 struct mcp_core_options {
-    struct point *point; /* Already started, with mcp_core_on_end_session among its guard's callbacks. */
+    struct enforcement_point *point; /* Already started, with mcp_core_on_end_session among its guard's callbacks. */
     struct mcp_access *access;
     const struct mcp_server_ops *server_ops;
     void *server;

@@ -20,7 +20,7 @@
  *
  * A call can finish in any state. The back end reports when it has given up on a CANCELLED or STOPPING call. CANCELLED
  * and REPEATING last at most LIMIT_MCP_CANCELLED_MS. */
-enum call_state { CALL_ASKING, CALL_RUNNING, CALL_LISTING, CALL_REPEATING, CALL_CANCELLED, CALL_STOPPING };
+enum call_state { CALL_AUTHORIZING, CALL_RUNNING, CALL_LISTING, CALL_REPEATING, CALL_CANCELLED, CALL_STOPPING };
 
 struct mcp_call {
     struct mcp_session *session;
@@ -44,8 +44,8 @@ struct mcp_call {
     bool sent;         /* The call was passed to the back end, which still tracks it. */
     bool access_ended; /* The call has lost access, so a revocation may be waiting for its outcome. */
     bool has_run;      /* The current server process has responded to the call, and may have left a background job. */
-    struct mcp_ask *ask;
-    bool has_permit; /* `ask` holds guard sessions. False if the call needs no grant or is not permitted yet. */
+    struct mcp_authz *authz;
+    bool has_permit; /* `authz` holds guard sessions. False if the call needs no grant or is not permitted yet. */
     /* If the gateway has sent this request to look up a name (offered.c): the serial of the call that waits for the
      * result, and the page's number. */
     uintptr_t lookup_for;
@@ -54,15 +54,15 @@ struct mcp_call {
 };
 
 /* A request from the server to which the AI agent has not responded. */
-struct question {
+struct server_request {
     json_int_t number; /* The request's ID as sent to the AI agent. */
     json_t *id;        /* The server's own ID for the request. */
     uintptr_t call;    /* Serial of the call that caused the request, or 0. */
 };
 
 /* The combined usage of one subject's sessions. */
-struct share {
-    LIST_ENTRY(share) entry;
+struct subject_usage {
+    LIST_ENTRY(subject_usage) entry;
     char subject[LIMIT_PRINCIPAL + 1];
     uint32_t refs; /* Number of sessions, including closed ones. */
     uint32_t sessions, calls;
@@ -72,7 +72,7 @@ struct share {
 struct mcp_session {
     struct mcp_core *core;
     TAILQ_ENTRY(mcp_session) entry;
-    struct share *share;
+    struct subject_usage *share;
     struct mcp_agent agent;
     const struct mcp_front_ops *front; /* NULL if the session is closed. */
     void *owner;
@@ -90,8 +90,8 @@ struct mcp_session {
     struct mcp_retained retained;
     LIST_ENTRY(mcp_session) in_retaining; /* Linked while `retained` is not empty. */
     int64_t retained_at_ms;               /* When the last call was added to `retained`. */
-    struct question *questions;
-    uint32_t n_questions, questions_capacity;
+    struct server_request *server_requests;
+    uint32_t n_server_requests, server_requests_capacity;
 };
 
 #define CALL_BUCKETS 4096u
@@ -101,7 +101,7 @@ struct mcp_core {
     struct mcp_core_options options;
     TAILQ_HEAD(, mcp_session) open, closed;
     LIST_HEAD(, mcp_session) retaining;
-    LIST_HEAD(, share) shares;
+    LIST_HEAD(, subject_usage) shares;
     LIST_HEAD(, mcp_call) buckets[CALL_BUCKETS]; /* by serial */
     uintptr_t serial;
     json_int_t number;
@@ -129,9 +129,10 @@ void mcp_session_send(struct mcp_session *session, struct mcp_call *call, const 
 struct mcp_call *mcp_call_send_own(struct mcp_session *session, const struct mcp_agent *agent,
                                    const struct mcp_message *message);
 void mcp_call_set_state(struct mcp_call *call, enum call_state state);
-/* Sends the response to the AI agent if it is still waiting. Takes ownership of `answer`. */
-void mcp_call_answer(struct mcp_call *call, json_t *response);
-/* Like mcp_call_answer, with an error message from the gateway in the form that the call's method uses for failures. */
+/* Sends the response to the AI agent if it is still waiting. Takes ownership of `response`. */
+void mcp_call_respond(struct mcp_call *call, json_t *response);
+/* Like mcp_call_respond, with an error message from the gateway in the form that the call's method uses for
+ * failures. */
 void mcp_call_fail(struct mcp_call *call, const char *text);
 /* Makes the back end release the call. */
 void mcp_call_release(struct mcp_call *call);
@@ -153,7 +154,7 @@ void mcp_core_check_retained(struct mcp_core *core);
 
 /* ---- offered.c */
 
-/* Queries whether the server offers the call's tool or prompt, and then resumes the call's ask. */
+/* Queries whether the server offers the call's tool or prompt, and then resumes the call's authorization. */
 void mcp_lookup_start(struct mcp_call *call);
 /* Processes one page of the server's list. `result` is NULL if the lookup has failed. Does nothing for other calls. */
 void mcp_lookup_continue(struct mcp_call *lookup, const json_t *result);

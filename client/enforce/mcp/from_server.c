@@ -34,7 +34,7 @@ static void restore_subscription(const struct mcp_call *call, json_t *holder)
 
 /* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-static void fail_unanswered(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *reason)
+static void fail_without_response(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *reason)
 {
     char text[600];
     (void)snprintf(text, sizeof text, "The gateway received no result from the MCP server: %.400s. %s", reason,
@@ -45,12 +45,12 @@ static void fail_unanswered(struct mcp_call *call, enum mcp_stop_outcome stop_ou
 static void on_listed(void *arg)
 {
     struct mcp_call *call = arg;
-    mcp_call_answer(call, json_incref(call->list));
+    mcp_call_respond(call, json_incref(call->list));
     mcp_call_finish(call, LAPSE_TOOL_CALL_COMPLETED);
 }
 
 /* Returns false if the server has chosen a version that the gateway does not support. */
-static bool handle_greeting(struct mcp_call *call, json_t *result)
+static bool handle_initialize_result(struct mcp_call *call, json_t *result)
 {
     json_t *offered = json_object_get(result, "supportedVersions");
     mcp_capabilities_trim(json_object_get(result, "capabilities"));
@@ -71,8 +71,9 @@ static void handle_response(struct mcp_call *call, json_t *response)
     call->has_run = call->has_permit && core->options.server_ops->kill != NULL &&
                     strcmp(call->request.method, "completion/complete") != 0;
     if (string_equals(type, "task") || json_is_object(json_object_get(result, "task"))) {
-        fail_unanswered(call, MCP_STOP_UNKNOWN,
-                        "the server converted the call into an asynchronous task, which the gateway cannot track");
+        fail_without_response(
+            call, MCP_STOP_UNKNOWN,
+            "the server converted the call into an asynchronous task, which the gateway cannot track");
         mcp_call_finish(call, call->has_run ? LAPSE_TOOL_CALL_COMPLETED : LAPSE_TOOL_CALL_CANCEL_REQUESTED);
         return;
     }
@@ -103,12 +104,12 @@ static void handle_response(struct mcp_call *call, json_t *response)
     if (call->request.treatment == MCP_LIST && result != NULL) {
         mcp_call_set_state(call, CALL_LISTING);
         call->list = json_incref(response);
-        call->ask = mcp_access_list(core->options.access, &call->agent, result, on_listed, call);
+        call->authz = mcp_access_list(core->options.access, &call->agent, result, on_listed, call);
         return;
     }
-    if (call->request.treatment == MCP_HANDSHAKE && result != NULL && !handle_greeting(call, result))
+    if (call->request.treatment == MCP_HANDSHAKE && result != NULL && !handle_initialize_result(call, result))
         mcp_call_fail(call, "The MCP server uses a protocol version that the gateway does not support. Upgrade Lapse.");
-    mcp_call_answer(call, json_incref(response));
+    mcp_call_respond(call, json_incref(response));
     json_t *code = json_object_get(json_object_get(response, "error"), "code");
     if (call->has_permit && call->request.version != NULL &&
         (string_equals(type, "input_required") || json_integer_value(code) == MCP_HEADER_MISMATCH))
@@ -125,7 +126,7 @@ static struct mcp_call *likely_cause(struct mcp_session *session)
 {
     struct mcp_call *call, *found = NULL;
     TAILQ_FOREACH (call, &session->calls, in_session) {
-        if (call->has_permit && !mcp_ask_may_pass(call->ask))
+        if (call->has_permit && !mcp_authz_may_pass(call->authz))
             return NULL;
         if (found == NULL && call->has_permit && call->state == CALL_RUNNING)
             found = call;
@@ -151,20 +152,20 @@ static bool is_harmless(const json_t *method)
 /* Assigns the server's request an ID from the core. Returns false if too many are pending. */
 static bool track_server_request(struct mcp_session *session, const struct mcp_call *call, json_t *message)
 {
-    for (uint32_t i = session->n_questions; i-- > 0;) {
-        struct question *old = &session->questions[i];
+    for (uint32_t i = session->n_server_requests; i-- > 0;) {
+        struct server_request *old = &session->server_requests[i];
         if (old->call != 0 && mcp_core_find_call(session->core, old->call) == NULL) {
             json_decref(old->id);
-            *old = session->questions[--session->n_questions];
+            *old = session->server_requests[--session->n_server_requests];
         }
     }
-    if (session->n_questions == LIMIT_MCP_QUESTIONS)
+    if (session->n_server_requests == LIMIT_MCP_SERVER_REQUESTS)
         return false;
-    ARRAY_GROW(session->questions, session->n_questions, session->questions_capacity);
-    const struct question request = {.number = ++session->core->number,
-                                     .id = json_incref(json_object_get(message, "id")),
-                                     .call = call == NULL ? 0 : call->serial};
-    session->questions[session->n_questions++] = request;
+    ARRAY_GROW(session->server_requests, session->n_server_requests, session->server_requests_capacity);
+    const struct server_request request = {.number = ++session->core->number,
+                                           .id = json_incref(json_object_get(message, "id")),
+                                           .call = call == NULL ? 0 : call->serial};
+    session->server_requests[session->n_server_requests++] = request;
     CHECK(json_object_set_new(message, "id", json_integer(request.number)) == 0);
     return true;
 }
@@ -172,14 +173,14 @@ static bool track_server_request(struct mcp_session *session, const struct mcp_c
 /* Handles the server's cancellation of its own request. Returns false if no pending request has this ID. */
 static bool cancel_server_request(struct mcp_session *session, json_t *params)
 {
-    for (uint32_t i = 0; i < session->n_questions; i++) {
-        struct question *request = &session->questions[i];
+    for (uint32_t i = 0; i < session->n_server_requests; i++) {
+        struct server_request *request = &session->server_requests[i];
         if (!json_equal(request->id, json_object_get(params, "requestId")))
             continue;
         CHECK(json_object_set_new(params, "requestId", json_integer(request->number)) == 0);
         (void)json_object_del(params, "reason");
         json_decref(request->id);
-        *request = session->questions[--session->n_questions];
+        *request = session->server_requests[--session->n_server_requests];
         return true;
     }
     return false;
@@ -232,9 +233,10 @@ void mcp_server_message(struct mcp_session *session, struct mcp_call *call, stru
     } else {
         /* On a call's own stream, an error may lack the ID. */
         bool fails = json_is_object(json_object_get(message, "error"));
-        struct mcp_call *answered = fails && (id == NULL || json_is_null(id)) ? call : call_by_number(session, id);
-        if (answered != NULL && fails != json_is_object(json_object_get(message, "result")))
-            handle_response(answered, message);
+        struct mcp_call *responded_call =
+            fails && (id == NULL || json_is_null(id)) ? call : call_by_number(session, id);
+        if (responded_call != NULL && fails != json_is_object(json_object_get(message, "result")))
+            handle_response(responded_call, message);
         else
             session->core->messages_dropped++;
     }
@@ -245,15 +247,15 @@ void mcp_server_message(struct mcp_session *session, struct mcp_call *call, stru
 
 void mcp_server_stalled(struct mcp_call *call, const char *reason)
 {
-    fail_unanswered(call, MCP_STOP_UNKNOWN, reason);
+    fail_without_response(call, MCP_STOP_UNKNOWN, reason);
     mcp_call_set_state(call, CALL_STOPPING);
     if (call->has_permit)
-        mcp_ask_report_failure(call->ask, reason);
+        mcp_authz_report_failure(call->authz, reason);
 }
 
 void mcp_server_stopped(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *reason)
 {
-    fail_unanswered(call, stop_outcome, reason);
+    fail_without_response(call, stop_outcome, reason);
     mcp_call_finish(call, stop_outcome == MCP_STOP_UNSENT ? LAPSE_TOOL_CALL_NOT_SENT
                           : stop_outcome == MCP_STOP_DEAD ? LAPSE_TOOL_CALL_KILLED
                                                           : LAPSE_TOOL_CALL_CANCEL_REQUESTED);

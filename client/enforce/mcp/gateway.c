@@ -18,13 +18,13 @@
 #include "base/check.h"
 #include "base/log_queue.h"
 #include "client/enforce/mcp/advisory.h"
-#include "client/enforce/mcp/http_front.h"
-#include "client/enforce/mcp/http_server.h"
+#include "client/enforce/mcp/http_listener.h"
+#include "client/enforce/mcp/http_upstream.h"
 #include "client/enforce/mcp/limits.h"
 #include "client/enforce/mcp/stdio_front.h"
 #include "client/enforce/mcp/stdio_server.h"
 #include "client/enforce/common/location.h"
-#include "client/enforce/common/own_directory.h"
+#include "client/enforce/common/private_directory.h"
 
 /* The guard reports a call as failed if its termination is not confirmed within this time. */
 #define SESSION_END_MS (LIMIT_MCP_STOP_MS + 1500)
@@ -37,15 +37,15 @@
 #define SCAN_WARNING_ATTEMPT 5
 
 struct gateway {
-    struct point point;
+    struct enforcement_point point;
     const struct mcp_source *source;
     struct mcp_config *config;
     struct mcp_access *access;
     _Atomic(struct mcp_core *) core; /* Atomic because the metrics thread starts before the core is created. */
     /* One of the two back ends and one of the two front ends are set. */
-    struct http_server *http_server;
+    struct http_upstream *http_upstream;
     struct stdio_server *stdio_server;
-    struct http_front *http_front;
+    struct http_listener *http_listener;
     struct stdio_front *stdio_front;
     struct mcp_agent agent;         /* The AI agent on standard input. */
     struct advisory_probe *probe;   /* Set for a server with a URL. */
@@ -100,7 +100,7 @@ static void on_core_stopped(void *arg)
     if (stdio_server != NULL)
         stdio_server_close(stdio_server, on_server_closed, gateway);
     else
-        http_server_close(gateway->http_server, on_server_closed, gateway);
+        http_upstream_close(gateway->http_upstream, on_server_closed, gateway);
 }
 
 static void stop_gateway(void *arg)
@@ -110,18 +110,18 @@ static void stop_gateway(void *arg)
         return;
     gateway->phase = STOPPING;
     mcp_core_stop(gateway->core, on_core_stopped, gateway);
-    http_front_close(gateway->http_front);
+    http_listener_close(gateway->http_listener);
     stdio_front_close(gateway->stdio_front);
-    gateway->http_front = NULL;
+    gateway->http_listener = NULL;
     gateway->stdio_front = NULL;
 }
 
 /* --- Callbacks of the point --------------------------------------------------------------------------------------- */
 
-static void on_stop(struct point *point, int signal)
+static void on_stop(struct enforcement_point *point, int signal)
 {
     struct gateway *gateway = gateway_of(point);
-    uint32_t waiting = gateway->phase == SERVING && signal == SIGTERM ? http_front_drain(gateway->http_front) : 0;
+    uint32_t waiting = gateway->phase == SERVING && signal == SIGTERM ? http_listener_drain(gateway->http_listener) : 0;
     log_info(waiting > 0 ? "rejecting new calls; exiting after the last call finishes" : "stopping",
              LOG_U64("calls", waiting));
     if (waiting > 0)
@@ -146,29 +146,30 @@ static void continue_scan(struct gateway *gateway)
     lapse_guard_scan_complete(gateway->point.guard);
 }
 
-static void on_tick(struct point *point)
+static void on_tick(struct enforcement_point *point)
 {
     struct gateway *gateway = gateway_of(point);
-    if (point->is_fenced || (gateway->phase == DRAINING && http_front_drain(gateway->http_front) == 0))
+    if (point->is_fenced || (gateway->phase == DRAINING && http_listener_drain(gateway->http_listener) == 0))
         stop_gateway(gateway);
     continue_scan(gateway);
     mcp_core_tick(gateway->core);
-    http_front_tick(gateway->http_front);
+    http_listener_tick(gateway->http_listener);
     if (gateway->stdio_server != NULL)
         stdio_server_tick(gateway->stdio_server);
     if (gateway->probe != NULL && gateway->phase == SERVING)
         advisory_probe_tick(gateway->probe);
 }
 
-static lapse_result reload_config(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
+static lapse_result reload_config(struct enforcement_point *point, struct buf *changed, struct buf *held,
+                                  struct lapse_error *error)
 {
     struct gateway *gateway = gateway_of(point);
     struct mcp_config *fresh = mem_calloc(1, sizeof *fresh), *config = gateway->config;
     lapse_result result = mcp_config_load(gateway->source, fresh, error);
     if (lapse_is_ok(result))
         result = point_config_check(&fresh->point, error);
-    if (lapse_is_ok(result) && gateway->http_server != NULL)
-        result = http_server_read_secret(gateway->http_server, fresh, error);
+    if (lapse_is_ok(result) && gateway->http_upstream != NULL)
+        result = http_upstream_read_secret(gateway->http_upstream, fresh, error);
     if (lapse_is_ok(result)) {
         mcp_config_apply_live(config, fresh, changed, held);
         mcp_access_configure(gateway->access, &config->access);
@@ -178,10 +179,10 @@ static lapse_result reload_config(struct point *point, struct buf *changed, stru
     return result;
 }
 
-static void on_renewed(struct point *point)
+static void on_renewed(struct enforcement_point *point)
 {
     mcp_access_renewed(gateway_of(point)->access);
-    http_front_renewed(gateway_of(point)->http_front, point->identity);
+    http_listener_renewed(gateway_of(point)->http_listener, point->identity);
 }
 
 /* --- Startup ------------------------------------------------------------------------------------------------------ */
@@ -200,7 +201,7 @@ static lapse_result reserve_instance_number(struct point_config *config, struct 
         if (bind(holder, (const struct sockaddr *)&name, sizeof name) != 0)
             continue;
         if (path_len > 0) {
-            (void)own_directory_create(config->state_directory);
+            (void)private_directory_create(config->state_directory);
             (void)snprintf(config->state_directory + path_len, sizeof config->state_directory - path_len, "/%u",
                            number);
         }
@@ -268,7 +269,7 @@ static lapse_result serve_agents(struct gateway *gateway, struct lapse_error *er
     lapse_result result = mcp_access_new(&gateway->point, config->name, &config->access, &gateway->access, error);
     const bool has_url = gateway->source->command == NULL;
     if (lapse_is_ok(result) && has_url)
-        result = http_server_new(&gateway->point.loop, config, &gateway->http_server, error);
+        result = http_upstream_new(&gateway->point.loop, config, &gateway->http_upstream, error);
     if (!lapse_is_ok(result))
         return result;
     if (has_url)
@@ -279,15 +280,15 @@ static lapse_result serve_agents(struct gateway *gateway, struct lapse_error *er
     gateway->core = mcp_core_new(
         &(struct mcp_core_options){.point = &gateway->point,
                                    .access = gateway->access,
-                                   .server_ops = has_url ? &http_server_ops : &stdio_server_ops,
-                                   .server = has_url ? (void *)gateway->http_server : gateway->stdio_server,
+                                   .server_ops = has_url ? &http_upstream_ops : &stdio_server_ops,
+                                   .server = has_url ? (void *)gateway->http_upstream : gateway->stdio_server,
                                    .advisory = &gateway->advisory,
                                    .call_record = &gateway->call_record,
                                    .calls_per_agent = config->calls_max,
                                    .sessions_per_agent = config->sessions_max});
     if (config->listen[0] != '\0') {
-        result =
-            http_front_open(&gateway->point.loop, config, gateway->core, gateway->access, &gateway->http_front, error);
+        result = http_listener_open(&gateway->point.loop, config, gateway->core, gateway->access,
+                                    &gateway->http_listener, error);
     } else {
         result = stdio_front_open(&gateway->point.loop, gateway->core, &gateway->agent, stop_gateway, gateway,
                                   &gateway->stdio_front, error);
@@ -325,7 +326,7 @@ lapse_result mcp_gateway_run(const struct mcp_source *source, struct mcp_config 
     mcp_access_close(gateway.access);
     point_end(&gateway.point);
     call_record_close(&gateway.call_record);
-    http_server_free(gateway.http_server);
+    http_upstream_free(gateway.http_upstream);
     advisory_probe_free(gateway.probe);
     mcp_core_free(gateway.core);
     mcp_access_free(gateway.access);

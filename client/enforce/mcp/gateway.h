@@ -1,6 +1,6 @@
 /* `lapse mcp` is an enforcement point between AI agents and one Model Context Protocol server.
  *
- *   AI agents --HTTP--> http_front.c --> core.h --> http_server.c --HTTP--> server
+ *   AI agents --HTTP--> http_listener.c --> core.h --> http_upstream.c --HTTP--> server
  *   AI agent --stdin--> stdio_front.c -'   |   '--> stdio_server.c --pipes--> COMMAND
  *                        access.h: checks access --> the guard, the cluster
  *

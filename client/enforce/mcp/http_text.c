@@ -16,15 +16,15 @@ void event_reader_init(struct event_reader *reader, size_t max)
 
 lapse_result event_reader_next(struct event_reader *reader, struct slice *bytes, struct slice *data)
 {
-    struct buf *kept = &reader->data;
+    struct buf *buffered = &reader->data;
     if (reader->complete)
-        kept->len = reader->line = 0;
+        buffered->len = reader->line = 0;
     reader->complete = false;
     while (bytes->len > 0 && !reader->complete) {
         size_t len = 0;
         while (len < bytes->len && bytes->data[len] != '\n' && bytes->data[len] != '\r')
             len++;
-        lapse_result result = buf_append(kept, bytes->data, len);
+        lapse_result result = buf_append(buffered, bytes->data, len);
         if (!lapse_is_ok(result))
             return result;
         int end = len < bytes->len ? bytes->data[len++] : 0;
@@ -33,23 +33,23 @@ lapse_result event_reader_next(struct event_reader *reader, struct slice *bytes,
         reader->after_return = end == '\r';
         if (end == 0 || second_half)
             continue;
-        size_t line_len = kept->len - reader->line;
+        size_t line_len = buffered->len - reader->line;
         if (line_len == 0) {
-            reader->complete = kept->len > 0;
+            reader->complete = buffered->len > 0;
             continue;
         }
         /* Reduce "data: TEXT" to TEXT and a newline. Drop other lines, and lines with an empty TEXT. */
-        uint8_t *line = kept->data + reader->line;
+        uint8_t *line = buffered->data + reader->line;
         size_t name_len = !slice_starts_with(slice_of(line, line_len), slice_str("data:")) ? line_len
                           : line_len > 5 && line[5] == ' '                                 ? 6
                                                                                            : 5;
         memmove(line, line + name_len, line_len - name_len);
-        kept->len -= name_len;
+        buffered->len -= name_len;
         if (line_len > name_len)
-            kept->data[kept->len++] = '\n';
-        reader->line = kept->len;
+            buffered->data[buffered->len++] = '\n';
+        reader->line = buffered->len;
     }
-    *data = slice_of(kept->data, reader->complete ? kept->len - 1 : 0);
+    *data = slice_of(buffered->data, reader->complete ? buffered->len - 1 : 0);
     return lapse_ok();
 }
 

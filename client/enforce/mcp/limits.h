@@ -45,7 +45,7 @@
  * progress, incomplete responses and unread responses. */
 #define LIMIT_MCP_AGENT_BYTES (64u * 1024 * 1024)
 /* Maximum number of unanswered requests from the MCP server to the AI agent in one session. */
-#define LIMIT_MCP_QUESTIONS 64u
+#define LIMIT_MCP_SERVER_REQUESTS 64u
 /* Time within which the gateway must stop a tool call at the MCP server after the call has lost its access. A
  * revocation waits until the call has stopped. */
 #define LIMIT_MCP_STOP_MS 1500u

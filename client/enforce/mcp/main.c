@@ -8,7 +8,7 @@
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
 #include "client/enforce/mcp/gateway.h"
-#include "client/enforce/mcp/server_keeper.h"
+#include "client/enforce/mcp/server_supervisor.h"
 #include "client/lib/program/program.h"
 
 static int cmd_mcp(struct cli *cli)
@@ -61,9 +61,9 @@ const struct cli_command *const cli_commands[] = {&command_mcp, NULL};
 int main(int argc, char **argv)
 {
     crash_install_handler("lapse-mcp", lapse_version());
-    if (argc > 0 && strcmp(argv[0], SERVER_KEEPER_NAME) == 0) {
+    if (argc > 0 && strcmp(argv[0], SERVER_SUPERVISOR_NAME) == 0) {
         signal(SIGPIPE, SIG_IGN);
-        return server_keeper_main(argv + 1);
+        return server_supervisor_main(argv + 1);
     }
     return cli_executable_main(argc, argv, cmd_mcp);
 }

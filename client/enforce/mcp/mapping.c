@@ -14,7 +14,7 @@
 #define NAME_LETTERS LETTERS "0123456789_.-"
 /* A slash in the name of a tool or prompt separates segments of its resource. */
 #define TOOL_LETTERS NAME_LETTERS ":/ "
-#define TOOL_LETTERS_SHOWN "A-Z a-z 0-9 _ . - : / and space"
+#define TOOL_LETTERS_DISPLAYED "A-Z a-z 0-9 _ . - : / and space"
 #define AS_PATH ":path"
 #define AS_ARRAY "[]"
 /* JavaScript rounds larger integers, so a server could read another number than the one that was checked. */
@@ -126,7 +126,7 @@ static lapse_result mapping_get(void *config, const char *name, uint32_t line, v
     (void)line;
     if (!is_name(slice_str(name), TOOL_LETTERS) || (found != NULL && strcmp(found->tool, name) != 0))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "a tool name must consist of 1 to %d characters from " TOOL_LETTERS_SHOWN
+                          "a tool name must consist of 1 to %d characters from " TOOL_LETTERS_DISPLAYED
                           ", and must differ from other tool names in more than letter case",
                           MCP_NAME_MAX);
     if (found == NULL && mappings->n == MCP_MAPPINGS_MAX)
@@ -334,7 +334,7 @@ static lapse_result build_base_target(const struct mcp_mappings *mappings, const
     if (kind != MCP_RESOURCE && (!is_name(name, TOOL_LETTERS) || !append_segment(target, name, true)))
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
-            "a name must consist of 1 to %d characters from " TOOL_LETTERS_SHOWN
+            "a name must consist of 1 to %d characters from " TOOL_LETTERS_DISPLAYED
             ", and its parts between slashes must be valid segments of a resource; use a name that the server lists",
             MCP_NAME_MAX);
     if (kind == MCP_TOOL && is_below_mapping(mappings, name))

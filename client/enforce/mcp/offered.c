@@ -60,7 +60,7 @@ static bool request_page(struct mcp_call *call, json_t *cursor, uint32_t page)
 void mcp_lookup_start(struct mcp_call *call)
 {
     if (!request_page(call, NULL, 0))
-        mcp_ask_resume(call->ask, true);
+        mcp_authz_resume(call->authz, true);
 }
 
 /* Ignores case, because some servers do. */
@@ -83,9 +83,9 @@ void mcp_lookup_continue(struct mcp_call *lookup, const json_t *result)
     const json_t *entries = json_object_get(result, is_tool_call(call) ? "tools" : "prompts");
     json_t *cursor = json_object_get(result, "nextCursor");
     if (!json_is_array(entries) || contains_name(entries, call->request.name))
-        mcp_ask_resume(call->ask, true);
+        mcp_authz_resume(call->authz, true);
     else if (json_string_length(cursor) == 0)
-        mcp_ask_resume(call->ask, false);
+        mcp_authz_resume(call->authz, false);
     else if (!request_page(call, cursor, lookup->lookup_page + 1))
-        mcp_ask_resume(call->ask, true);
+        mcp_authz_resume(call->authz, true);
 }

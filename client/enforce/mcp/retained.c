@@ -13,9 +13,9 @@ void mcp_call_retain(struct mcp_call *call, enum lapse_tool_call_outcome outcome
     struct mcp_session *session = call->session;
     if (session->retained.n == 0)
         LIST_INSERT_HEAD(&session->core->retaining, session, in_retaining);
-    mcp_retained_add(&session->retained, call->ask, outcome, advisory);
+    mcp_retained_add(&session->retained, call->authz, outcome, advisory);
     session->retained_at_ms = clock_boot_ms();
-    call->ask = NULL;
+    call->authz = NULL;
 }
 
 /* Returns true if terminating the server would interrupt a call that a grant still allows. */
@@ -24,7 +24,7 @@ static bool has_valid_call(const struct mcp_session *session)
     const struct mcp_call *call;
     TAILQ_FOREACH (call, &session->calls, in_session)
         if (call->has_permit && (call->state == CALL_RUNNING || call->state == CALL_REPEATING) &&
-            mcp_ask_may_pass(call->ask))
+            mcp_authz_may_pass(call->authz))
             return true;
     return false;
 }
@@ -48,11 +48,12 @@ void mcp_session_check_retained(struct mcp_session *session)
     if (retained->n == 0)
         return;
     const bool is_busy = has_valid_call(session);
-    const struct mcp_retained_status status =
-        mcp_ask_may_pass(retained->asks) ? (struct mcp_retained_status){0} : mcp_retained_get_status(retained);
+    const struct mcp_retained_status status = mcp_authz_may_pass(retained->authorizations)
+                                                  ? (struct mcp_retained_status){0}
+                                                  : mcp_retained_get_status(retained);
     const char *reason = find_reason_to_kill(session, &status, is_busy);
     const bool is_in_use = is_busy || clock_boot_ms() - session->retained_at_ms < LIMIT_MCP_RETAINED_RENEWAL_MS;
-    mcp_ask_set_running(retained->asks, reason == NULL && is_in_use);
+    mcp_authz_set_running(retained->authorizations, reason == NULL && is_in_use);
     if (reason != NULL)
         session->core->options.server_ops->kill(session->link, reason);
     else if (status.has_expired)

@@ -156,15 +156,15 @@ static const char *verify_record(int directory, int fd)
 static bool scan_file(const struct server_records *records, int directory, const char *name, bool is_verbose)
 {
     const int fd = openat(directory, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    const char *obstacle = fd < 0 ? strerror(errno) : verify_record(directory, fd);
-    if (obstacle == NULL)
+    const char *problem = fd < 0 ? strerror(errno) : verify_record(directory, fd);
+    if (problem == NULL)
         (void)unlinkat(directory, name, 0);
     else if (is_verbose)
         log_warn("an MCP server of an earlier gateway may still be running", LOG_STR("directory", records->directory),
-                 LOG_STR("file", name), LOG_STR("reason", obstacle));
+                 LOG_STR("file", name), LOG_STR("reason", problem));
     if (fd >= 0)
         (void)close(fd);
-    return obstacle == NULL;
+    return problem == NULL;
 }
 
 bool server_records_scan(const struct server_records *records, bool is_verbose)

@@ -1,9 +1,9 @@
 /* One file for each server that the gateway has started, by which a later gateway verifies that the server's processes
  * are dead.
  *
- * The gateway creates and locks the file, and only the two supervisors (server_keeper.h) inherit the lock. A supervisor
- * fills the file before it starts COMMAND, and empties it when all processes are dead. A scan therefore finds one of
- * three states:
+ * The gateway creates and locks the file, and only the two supervisors (server_supervisor.h) inherit the lock. A
+ * supervisor fills the file before it starts COMMAND, and empties it when all processes are dead. A scan therefore
+ * finds one of three states:
  *
  *   locked               a supervisor is alive, and terminates the processes unless it is stopped
  *   unlocked and empty   all processes are dead

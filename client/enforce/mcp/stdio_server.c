@@ -1,6 +1,6 @@
 /* See stdio_server.h. The states of a link's process:
  *
- *   NONE --a request--> GREETING --initialize is answered--> RUNNING --stop--> CANCELLING --> KILLING --exit--> NONE
+ *   NONE --a request--> INITIALIZING --the server replies--> RUNNING --stop--> CANCELLING --> KILLING --exit--> NONE
  *     '--the session's first one--------------------------------^--------results arrive--'       '--overdue: exposure
  *
  * Requests that arrive in a state other than RUNNING wait for the next process. */
@@ -18,15 +18,15 @@
 #include "base/minmax.h"
 #include "client/enforce/mcp/limits.h"
 #include "client/enforce/mcp/lines.h"
-#include "client/enforce/mcp/server_keeper.h"
+#include "client/enforce/mcp/server_supervisor.h"
 #include "client/lib/program/program.h"
 
 /* The ID of the `initialize` request that the gateway replays to a new process. The core's IDs are positive, so they
  * cannot collide with it. */
-#define GREETING_ID 0
+#define INITIALIZE_ID 0
 #define CAPACITY_POLL_MS 20
 
-enum link_state { LINK_NONE, LINK_GREETING, LINK_RUNNING, LINK_CANCELLING, LINK_KILLING };
+enum link_state { LINK_NONE, LINK_INITIALIZING, LINK_RUNNING, LINK_CANCELLING, LINK_KILLING };
 
 struct request {
     TAILQ_ENTRY(request) entry;
@@ -41,7 +41,7 @@ struct process {
     struct stdio_server *server;
     struct link *link;
     uint64_t number; /* The number of the process's record (server_records.h). */
-    struct server_keeper_page *page;
+    struct server_supervisor_page *page;
 };
 
 struct link {
@@ -52,7 +52,7 @@ struct link {
     struct process *process;
     struct lines *lines;
     const char *reason;  /* KILLING: the reason, or NULL if the process exits by itself */
-    json_t *greeting;    /* The AI agent's `initialize`, or NULL if it has sent none. */
+    json_t *initialize;  /* The AI agent's `initialize`, or NULL if it has sent none. */
     json_t *initialized; /* The AI agent's notifications/initialized, or NULL. */
     int64_t due_ms;      /* CANCELLING: the end of this state; KILLING: the next attempt */
     int64_t used_ms;     /* When the link's last request finished. */
@@ -62,7 +62,7 @@ struct link {
 };
 
 struct stdio_server {
-    struct point *point;
+    struct enforcement_point *point;
     const struct mcp_config *config;
     const struct program_user *user; /* NULL if the servers run as the gateway's user. */
     char **arguments, **environment;
@@ -188,9 +188,9 @@ static void on_exit_of_supervisor(uv_process_t *handle, int64_t code, int signal
 static void on_line(void *arg, struct slice line)
 {
     struct link *link = arg;
-    json_t *message = link->state == LINK_GREETING ? mcp_message_read(line) : NULL;
+    json_t *message = link->state == LINK_INITIALIZING ? mcp_message_read(line) : NULL;
     json_t *id = json_object_get(message, "id");
-    if (json_is_integer(id) && json_integer_value(id) == GREETING_ID && json_object_get(message, "method") == NULL) {
+    if (json_is_integer(id) && json_integer_value(id) == INITIALIZE_ID && json_object_get(message, "method") == NULL) {
         link->state = LINK_RUNNING;
         if (link->initialized != NULL)
             (void)lines_send(link->lines, link->initialized, NULL);
@@ -302,8 +302,8 @@ static bool start_process(struct link *link)
 {
     static const struct lines_callbacks callbacks = {on_line, on_end, may_write};
     struct stdio_server *server = link->server;
-    struct server_keeper_page *page = MAP_FAILED;
-    int to[2] = {-1, -1}, from[2] = {-1, -1}, memory = memfd_create(SERVER_KEEPER_NAME, MFD_CLOEXEC);
+    struct server_supervisor_page *page = MAP_FAILED;
+    int to[2] = {-1, -1}, from[2] = {-1, -1}, memory = memfd_create(SERVER_SUPERVISOR_NAME, MFD_CLOEXEC);
     if (memory >= 0 && ftruncate(memory, sizeof *page) == 0 && pipe2(to, O_CLOEXEC) == 0 && pipe2(from, O_CLOEXEC) == 0)
         page = mmap(NULL, sizeof *page, PROT_READ | PROT_WRITE, MAP_SHARED, memory, 0);
     const uint64_t number = ++server->n_started;
@@ -315,8 +315,8 @@ static bool start_process(struct link *link)
         uv_stdio_container_t files[] = {{UV_INHERIT_FD, {.fd = to[0]}},
                                         {UV_INHERIT_FD, {.fd = from[1]}},
                                         {UV_INHERIT_FD, {.fd = STDERR_FILENO}},
-                                        [SERVER_KEEPER_PAGE_FD] = {UV_INHERIT_FD, {.fd = memory}},
-                                        [SERVER_KEEPER_RECORD_FD] = {UV_INHERIT_FD, {.fd = record}}};
+                                        [SERVER_SUPERVISOR_PAGE_FD] = {UV_INHERIT_FD, {.fd = memory}},
+                                        [SERVER_SUPERVISOR_RECORD_FD] = {UV_INHERIT_FD, {.fd = record}}};
         /* Start the supervisor in its own session, so that it survives if the gateway's process group is killed. */
         const uv_process_options_t options = {.exit_cb = on_exit_of_supervisor,
                                               .file = "/proc/self/exe",
@@ -348,18 +348,18 @@ static bool start_process(struct link *link)
     link->lines = lines_open(&server->point->loop, from[0], to[1], LIMIT_MCP_RESULT_BYTES, &callbacks, link);
     CHECK(link->lines != NULL);
     link->reason = NULL;
-    link->state = link->greeting != NULL ? LINK_GREETING : LINK_RUNNING;
-    if (link->greeting != NULL)
-        (void)lines_send(link->lines, link->greeting, NULL);
+    link->state = link->initialize != NULL ? LINK_INITIALIZING : LINK_RUNNING;
+    if (link->initialize != NULL)
+        (void)lines_send(link->lines, link->initialize, NULL);
     return true;
 }
 
 /* Starts a process, unless it must wait for an evicted one to exit. Returns NULL, or the reason for a failure. */
 static const char *start_when_possible(struct link *link)
 {
-    const char *obstacle = free_capacity(link);
-    if (obstacle != NULL)
-        return obstacle;
+    const char *problem = free_capacity(link);
+    if (problem != NULL)
+        return problem;
     if (link->server->n_processes >= LIMIT_MCP_SERVERS)
         CHECK(uv_timer_start(&link->timer, step_link, CAPACITY_POLL_MS, 0) == 0);
     else if (!start_process(link))
@@ -395,9 +395,9 @@ static void write_request(struct link *link, struct request *request)
     }
     request->waiting = NULL;
     if (strcmp(json_string_value(json_object_get(message, "method")), "initialize") == 0) {
-        json_decref(link->greeting);
-        link->greeting = json_copy(message);
-        CHECK(json_object_set_new(link->greeting, "id", json_integer(GREETING_ID)) == 0);
+        json_decref(link->initialize);
+        link->initialize = json_copy(message);
+        CHECK(json_object_set_new(link->initialize, "id", json_integer(INITIALIZE_ID)) == 0);
     }
     json_decref(message);
 }
@@ -407,7 +407,7 @@ static void on_link_closed(uv_handle_t *timer)
     struct link *link = CONTAINER_OF(timer, struct link, timer);
     struct stdio_server *server = link->server;
     LIST_REMOVE(link, entry);
-    json_decref(link->greeting);
+    json_decref(link->initialize);
     json_decref(link->initialized);
     free(link);
     free_when_done(server);
@@ -475,7 +475,7 @@ static void send_message(void *arg, struct mcp_call *call, const json_t *message
     }
     const bool is_initialized = method != NULL && strcmp(method, "notifications/initialized") == 0;
     if (link->state == LINK_RUNNING || link->state == LINK_CANCELLING ||
-        (link->state == LINK_GREETING && method == NULL))
+        (link->state == LINK_INITIALIZING && method == NULL))
         (void)lines_send(link->lines, message, NULL);
     if (is_initialized && link->initialized == NULL)
         link->initialized = json_incref(copy);
@@ -552,10 +552,11 @@ static bool is_private(const char *variable)
     return false;
 }
 
-struct stdio_server *stdio_server_new(struct point *point, const struct mcp_config *config, char *const *command,
-                                      const struct server_user *user, const struct server_records *records)
+struct stdio_server *stdio_server_new(struct enforcement_point *point, const struct mcp_config *config,
+                                      char *const *command, const struct server_user *user,
+                                      const struct server_records *records)
 {
-    static char name[] = SERVER_KEEPER_NAME;
+    static char name[] = SERVER_SUPERVISOR_NAME;
     struct stdio_server *server = mem_calloc(1, sizeof *server);
     size_t n = 0;
     server->point = point;
@@ -567,11 +568,11 @@ struct stdio_server *stdio_server_new(struct point *point, const struct mcp_conf
     server->arguments = mem_calloc(n + 2, sizeof *command);
     server->arguments[0] = name;
     memcpy(server->arguments + 1, command, n * sizeof *command);
-    char **kept = server->environment = program_environment(user->variables);
-    for (char **each = kept; *each != NULL; each++)
+    char **environment = server->environment = program_environment(user->variables);
+    for (char **each = environment; *each != NULL; each++)
         if (!is_private(*each))
-            *kept++ = *each;
-    *kept = NULL;
+            *environment++ = *each;
+    *environment = NULL;
     return server;
 }
 

@@ -18,8 +18,9 @@ struct stdio_server;
 extern const struct mcp_server_ops stdio_server_ops;
 
 /* Borrows all arguments. `command` is NULL-terminated. */
-struct stdio_server *stdio_server_new(struct point *point, const struct mcp_config *config, char *const *command,
-                                      const struct server_user *user, const struct server_records *records);
+struct stdio_server *stdio_server_new(struct enforcement_point *point, const struct mcp_config *config,
+                                      char *const *command, const struct server_user *user,
+                                      const struct server_records *records);
 /* Call it several times per lease. */
 void stdio_server_tick(struct stdio_server *server);
 /* Call it after the core has stopped. Calls `done` and frees the server as soon as all its processes have exited. */

@@ -22,7 +22,7 @@
 #include <unistd.h>
 
 #include "base/limits.h"
-#include "client/enforce/pam/ask.h"
+#include "client/enforce/pam/agent_client.h"
 #include "client/enforce/pam/orphans.h"
 #include "proto/grant/reasons.h"
 #include "proto/grant/token.h"
@@ -31,7 +31,7 @@
 #define EXPORT __attribute__((visibility("default")))
 
 /* State of one PAM transaction. */
-struct memory {
+struct pam_state {
     /* The PID that created this state, which distinguishes it from the copy that a forked process inherits. */
     pid_t pid;
     char grant[27];   /* The grant whose use the account check has counted, or "". */
@@ -44,7 +44,7 @@ struct names {
     struct pam_attributes attributes;
 };
 
-struct question {
+struct access_request {
     char subject[LIMIT_SUBJECT + 1], resource[LIMIT_RESOURCE + 1], action[LIMIT_ACTION + 1];
     const char *address; /* NULL: none */
     char description[LIMIT_SESSION_DESCRIPTION + 1];
@@ -91,8 +91,8 @@ static bool is_address(const char *text)
     return inet_pton(AF_INET, address, &parsed) == 1 || inet_pton(AF_INET6, address, &parsed) == 1;
 }
 
-static lapse_result make_question(const struct pam_arguments *arguments, const struct names *names,
-                                  struct question *out, struct lapse_error *error)
+static lapse_result build_request(const struct pam_arguments *arguments, const struct names *names,
+                                  struct access_request *out, struct lapse_error *error)
 {
     struct lapse_error inner;
     const struct {
@@ -120,12 +120,12 @@ static void free_state(pam_handle_t *pamh, void *data, int status)
 }
 
 /* Returns this process's state, or NULL. */
-static struct memory *load_state(const pam_handle_t *pamh)
+static struct pam_state *load_state(const pam_handle_t *pamh)
 {
     const void *data = NULL;
     if (pam_get_data(pamh, DATA_NAME, &data) != PAM_SUCCESS || data == NULL)
         return NULL;
-    struct memory *memory = (struct memory *)(uintptr_t)data; /* PAM returns the stored pointer as const. */
+    struct pam_state *memory = (struct pam_state *)(uintptr_t)data; /* PAM returns the stored pointer as const. */
     return memory->pid == getpid() ? memory : NULL;
 }
 
@@ -136,7 +136,7 @@ static void copy_string(char *out, size_t size, const char *text)
 
 static bool save_state(pam_handle_t *pamh, const json_t *response)
 {
-    struct memory *memory = calloc(1, sizeof *memory);
+    struct pam_state *memory = calloc(1, sizeof *memory);
     if (memory == NULL)
         return false;
     memory->pid = getpid();
@@ -153,8 +153,9 @@ static bool save_state(pam_handle_t *pamh, const json_t *response)
 
 /* Explains a denial even if the program requests silence, as sudo always does here, because the user needs the next
  * step. */
-static void explain_denial(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct question *request,
-                           const char *reason, const char *detail, const char *grant)
+static void explain_denial(pam_handle_t *pamh, const struct pam_arguments *arguments,
+                           const struct access_request *request, const char *reason, const char *detail,
+                           const char *grant)
 {
     const struct reason_case about = {request->resource, request->action, grant, request->subject};
     char text[REASON_MESSAGE_SIZE];
@@ -174,7 +175,7 @@ static void explain_denial(pam_handle_t *pamh, const struct pam_arguments *argum
     }
 }
 
-static json_t *pack_request(const struct question *request, const char *op)
+static json_t *pack_request(const struct access_request *request, const char *op)
 {
     json_t *object = json_pack("{s:s,s:s,s:s,s:s}", "op", op, "subject", request->subject, "resource",
                                request->resource, "action", request->action);
@@ -184,7 +185,7 @@ static json_t *pack_request(const struct question *request, const char *op)
 }
 
 /* Sends a request and takes ownership of `object`. For a permit, saves the response and returns true. */
-static bool query_agent(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct question *request,
+static bool query_agent(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct access_request *request,
                         json_t *object)
 {
     struct lapse_error error = {.message = "out of memory"};
@@ -211,7 +212,7 @@ static bool query_agent(pam_handle_t *pamh, const struct pam_arguments *argument
 }
 
 static bool prepare_request(pam_handle_t *pamh, int argc, const char **argv, struct pam_arguments *arguments,
-                            struct question *request)
+                            struct access_request *request)
 {
     struct names names;
     struct lapse_error error;
@@ -229,7 +230,7 @@ static bool prepare_request(pam_handle_t *pamh, int argc, const char **argv, str
     for (char *at = request->description; *at != '\0'; at++)
         *at = *at < ' ' || *at > '~' ? '?' : *at;
     if (parsed)
-        result = make_question(arguments, &names, request, &error);
+        result = build_request(arguments, &names, request, &error);
     if (lapse_is_ok(result))
         return true;
     pam_syslog(pamh, LOG_ERR, "denied: %s: %s", request->description, error.message);
@@ -244,7 +245,7 @@ static bool prepare_request(pam_handle_t *pamh, int argc, const char **argv, str
 EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char **argv)
 {
     struct pam_arguments arguments;
-    struct question request;
+    struct access_request request;
     (void)flags;
     if (!prepare_request(pamh, argc, argv, &arguments, &request))
         return PAM_PERM_DENIED;
@@ -256,7 +257,7 @@ EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char 
 EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const char **argv)
 {
     struct pam_arguments arguments;
-    struct question request;
+    struct access_request request;
     bool adopted_before = orphans_are_adopted();
     (void)flags;
     if (!prepare_request(pamh, argc, argv, &arguments, &request))
@@ -265,7 +266,7 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
         pam_syslog(pamh, LOG_ERR, "denied: cannot make this process a child subreaper: %s", strerror(errno));
         return PAM_PERM_DENIED;
     }
-    const struct memory *memory = load_state(pamh);
+    const struct pam_state *memory = load_state(pamh);
     json_t *object = pack_request(&request, "session_begin");
     if (object != NULL) {
         (void)json_object_set_new(object, "description", json_string(request.description));
@@ -285,7 +286,7 @@ EXPORT int pam_sm_close_session(pam_handle_t *pamh, int flags, int argc, const c
 {
     struct pam_arguments arguments;
     struct lapse_error error;
-    struct memory *memory = load_state(pamh);
+    struct pam_state *memory = load_state(pamh);
     json_t *response = NULL;
     (void)flags;
     if (memory == NULL || memory->session[0] == '\0')
@@ -316,7 +317,7 @@ static const char *get_token(pam_handle_t *pamh)
 EXPORT int pam_sm_authenticate(pam_handle_t *pamh, int flags, int argc, const char **argv)
 {
     struct pam_arguments arguments;
-    struct question request;
+    struct access_request request;
     const char *token = get_token(pamh);
     (void)flags;
     if (token == NULL || !prepare_request(pamh, argc, argv, &arguments, &request))

@@ -31,7 +31,7 @@ static const char *const refusals[] = {"lapse: ", NULL};
 static const char *const rejections[] = {"Permission denied (", "Connection refused",         "a password is required",
                                          "is not allowed to",   "is not in the sudoers file", NULL};
 
-struct visit {
+struct probe_connection {
     const struct probe_target *target;
     pid_t pid;
     int files[3]; /* The pipes for the program's standard input, output and error. */
@@ -111,33 +111,33 @@ static bool open_pipes(int ours[3], int theirs[3])
 }
 
 /* On failure, releases everything and returns false with errno set. */
-static bool start_program(struct visit *visit, const char *address)
+static bool start_program(struct probe_connection *client, const char *address)
 {
     struct words words;
     int theirs[3];
-    if (!open_pipes(visit->files, theirs))
+    if (!open_pipes(client->files, theirs))
         return false;
-    write_words(visit->target, address, &words);
-    int failure = spawn_program(words.argv, theirs, &visit->pid);
+    write_words(client->target, address, &words);
+    int failure = spawn_program(words.argv, theirs, &client->pid);
     for (int i = 0; i < 3; i++) {
         (void)close(theirs[i]);
         if (failure != 0)
-            (void)close(visit->files[i]);
+            (void)close(client->files[i]);
     }
     errno = failure;
     return failure == 0;
 }
 
 /* Waits at most `ms`, and returns true if the program has exited. */
-static bool has_exited(struct visit *visit, int64_t ms)
+static bool has_exited(struct probe_connection *client, int64_t ms)
 {
     const struct timespec pause = {.tv_nsec = 2000000};
     const int64_t until_ms = clock_boot_ms() + ms;
     int status = 0;
-    while (visit->pid != 0) {
-        if (waitpid(visit->pid, &status, WNOHANG) == visit->pid) {
-            visit->pid = 0;
-            visit->code = WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+    while (client->pid != 0) {
+        if (waitpid(client->pid, &status, WNOHANG) == client->pid) {
+            client->pid = 0;
+            client->code = WIFEXITED(status) ? WEXITSTATUS(status) : -1;
         } else if (clock_boot_ms() >= until_ms) {
             return false;
         } else {
@@ -147,26 +147,26 @@ static bool has_exited(struct visit *visit, int64_t ms)
     return true;
 }
 
-static void free_connection(struct visit *visit)
+static void free_connection(struct probe_connection *client)
 {
-    buf_free(&visit->output);
-    buf_free(&visit->errors);
-    free(visit);
+    buf_free(&client->output);
+    buf_free(&client->errors);
+    free(client);
 }
 
 /* sudo runs as root and cannot be killed by the prober, but it exits when its input is closed. */
-static void close_connection(struct visit *visit)
+static void close_connection(struct probe_connection *client)
 {
-    if (visit == NULL)
+    if (client == NULL)
         return;
-    (void)close(visit->files[STDIN_FILENO]);
-    if (!has_exited(visit, END_MS)) {
-        (void)kill(-visit->pid, SIGKILL);
-        (void)has_exited(visit, END_MS);
+    (void)close(client->files[STDIN_FILENO]);
+    if (!has_exited(client, END_MS)) {
+        (void)kill(-client->pid, SIGKILL);
+        (void)has_exited(client, END_MS);
     }
-    (void)close(visit->files[STDOUT_FILENO]);
-    (void)close(visit->files[STDERR_FILENO]);
-    free_connection(visit);
+    (void)close(client->files[STDOUT_FILENO]);
+    (void)close(client->files[STDERR_FILENO]);
+    free_connection(client);
 }
 
 /* --- One request -------------------------------------------------------------------------------------------------- */
@@ -180,20 +180,20 @@ static bool read_output(int file, struct buf *into)
 }
 
 /* Reads until `line` is echoed. Returns false on timeout or at the end of the output. */
-static bool is_echoed(struct visit *visit, const char *line)
+static bool is_echoed(struct probe_connection *client, const char *line)
 {
-    const int64_t until_ms = clock_boot_ms() + visit->target->timeout_ms;
-    struct pollfd pollers[] = {{.fd = visit->files[STDOUT_FILENO], .events = POLLIN},
-                               {.fd = visit->files[STDERR_FILENO], .events = POLLIN}};
+    const int64_t until_ms = clock_boot_ms() + client->target->timeout_ms;
+    struct pollfd pollers[] = {{.fd = client->files[STDOUT_FILENO], .events = POLLIN},
+                               {.fd = client->files[STDERR_FILENO], .events = POLLIN}};
     while (pollers[0].fd >= 0 || pollers[1].fd >= 0) {
         int64_t left_ms = until_ms - clock_boot_ms();
         if (left_ms <= 0 || poll(pollers, 2, (int)left_ms) == 0)
             return false;
-        if (pollers[0].revents != 0 && !read_output(visit->files[STDOUT_FILENO], &visit->output))
+        if (pollers[0].revents != 0 && !read_output(client->files[STDOUT_FILENO], &client->output))
             pollers[0].fd = -1;
-        if (pollers[1].revents != 0 && !read_output(visit->files[STDERR_FILENO], &visit->errors))
+        if (pollers[1].revents != 0 && !read_output(client->files[STDERR_FILENO], &client->errors))
             pollers[1].fd = -1;
-        if (visit->output.len > 0 && memmem(visit->output.data, visit->output.len, line, strlen(line)) != NULL)
+        if (client->output.len > 0 && memmem(client->output.data, client->output.len, line, strlen(line)) != NULL)
             return true;
     }
     return false;
@@ -207,58 +207,58 @@ static int last_of(const struct buf *text, const char **at)
 }
 
 /* Derives the result from the last output. sudo prints PAM's messages on standard output, and ssh on standard error. */
-static void report_exit(struct visit *visit, struct probe_response *response)
+static void report_exit(struct probe_connection *client, struct probe_response *response)
 {
     char output[2 * REPORTED_MAX + 2];
     const char *message, *errors;
-    const int n_message = last_of(&visit->output, &message), n_errors = last_of(&visit->errors, &errors);
+    const int n_message = last_of(&client->output, &message), n_errors = last_of(&client->errors, &errors);
     (void)snprintf(output, sizeof output, "%.*s %.*s", n_message, message, n_errors, errors);
-    if (!has_exited(visit, LINGER_MS))
+    if (!has_exited(client, LINGER_MS))
         probe_response(response, PROBE_UNKNOWN, "timed out waiting for a response");
-    else if (visit->code == EX_NOPERM)
+    else if (client->code == EX_NOPERM)
         probe_response(response, PROBE_DENIED, "%s", output);
     else
-        probe_response(response, probe_classify_error(visit->target, output, refusals), "exit code %d: %s", visit->code,
-                       output);
-    response->is_rejected = visit->code > 0 && probe_contains_any(slice_str(output), rejections);
+        probe_response(response, probe_classify_error(client->target, output, refusals), "exit code %d: %s",
+                       client->code, output);
+    response->is_rejected = client->code > 0 && probe_contains_any(slice_str(output), rejections);
 }
 
-static void send_request(struct visit *visit, struct probe_response *response)
+static void send_request(struct probe_connection *client, struct probe_response *response)
 {
     char line[64];
     int len =
-        snprintf(line, sizeof line, "lapse-probe-%016llx-%u\n", (unsigned long long)visit->id, ++visit->n_requests);
-    buf_clear(&visit->output);
+        snprintf(line, sizeof line, "lapse-probe-%016llx-%u\n", (unsigned long long)client->id, ++client->n_requests);
+    buf_clear(&client->output);
     /* Ignore a write error. If the program has exited, its output still has the reason. */
-    (void)!write(visit->files[STDIN_FILENO], line, (size_t)len);
-    if (is_echoed(visit, line)) {
+    (void)!write(client->files[STDIN_FILENO], line, (size_t)len);
+    if (is_echoed(client, line)) {
         probe_response(response, PROBE_ALLOWED, "repeated");
         return;
     }
-    report_exit(visit, response);
+    report_exit(client, response);
 }
 
-static struct visit *attempt_access(const struct probe_target *target, const char *address,
-                                    const struct probe_identity *identity, struct probe_response *response)
+static struct probe_connection *attempt_access(const struct probe_target *target, const char *address,
+                                               const struct probe_identity *identity, struct probe_response *response)
 {
-    struct visit *visit = mem_calloc(1, sizeof *visit);
+    struct probe_connection *client = mem_calloc(1, sizeof *client);
     (void)identity;
-    visit->target = target;
-    visit->code = -1;
-    random_bytes(&visit->id, sizeof visit->id);
-    buf_init(&visit->output, OUTPUT_MAX);
-    buf_init(&visit->errors, OUTPUT_MAX);
-    if (!start_program(visit, address)) {
+    client->target = target;
+    client->code = -1;
+    random_bytes(&client->id, sizeof client->id);
+    buf_init(&client->output, OUTPUT_MAX);
+    buf_init(&client->errors, OUTPUT_MAX);
+    if (!start_program(client, address)) {
         probe_response(response, PROBE_UNKNOWN, "cannot run %s: %s", address, strerror(errno));
-        free_connection(visit);
+        free_connection(client);
         return NULL;
     }
-    send_request(visit, response);
+    send_request(client, response);
     if (response->outcome == PROBE_ALLOWED)
-        return visit;
-    close_connection(visit);
+        return client;
+    close_connection(client);
     return NULL;
 }
 
 const struct probe_driver probe_driver_exec = {
-    .attempt = attempt_access, .request = send_request, .leave = close_connection};
+    .attempt = attempt_access, .request = send_request, .close = close_connection};

@@ -14,24 +14,24 @@
 /* Errors for an account without the role. "Access denied ... (using password: YES)" may just be a wrong password. */
 static const char *const refusals[] = {"to database", "command denied to user", "account is locked", NULL};
 
-struct visit {
+struct probe_connection {
     const struct probe_target *target;
     const struct probe_identity *identity;
     MYSQL *connection;
 };
 
-static void close_connection(struct visit *visit)
+static void close_connection(struct probe_connection *client)
 {
-    if (visit == NULL)
+    if (client == NULL)
         return;
-    mysql_close(visit->connection);
-    free(visit);
+    mysql_close(client->connection);
+    free(client);
 }
 
 /* Runs a query. Sets `*first`, unless `first` is NULL, to whether the first row's first value is not NULL. */
-static void run_query(struct visit *visit, const char *sql, bool *first, struct probe_response *response)
+static void run_query(struct probe_connection *client, const char *sql, bool *first, struct probe_response *response)
 {
-    MYSQL *connection = visit->connection;
+    MYSQL *connection = client->connection;
     MYSQL_RES *rows = mysql_query(connection, sql) == 0 ? mysql_store_result(connection) : NULL;
     MYSQL_ROW row = rows == NULL ? NULL : mysql_fetch_row(rows);
     if (first != NULL)
@@ -39,14 +39,14 @@ static void run_query(struct visit *visit, const char *sql, bool *first, struct 
     if (mysql_errno(connection) == 0)
         probe_response(response, PROBE_ALLOWED, "OK");
     else
-        probe_response(response, probe_classify_error(visit->target, mysql_error(connection), refusals), "%s",
+        probe_response(response, probe_classify_error(client->target, mysql_error(connection), refusals), "%s",
                        mysql_error(connection));
     mysql_free_result(rows);
 }
 
-static void send_request(struct visit *visit, struct probe_response *response)
+static void send_request(struct probe_connection *client, struct probe_response *response)
 {
-    run_query(visit, visit->target->query, NULL, response);
+    run_query(client, client->target->query, NULL, response);
 }
 
 /* `address` is "FILE [GROUP]". */
@@ -103,24 +103,24 @@ static bool is_connection_rejected(MYSQL *connection, uint32_t timeout_ms)
            code == ER_HOST_NOT_PRIVILEGED;
 }
 
-static struct visit *attempt_access(const struct probe_target *target, const char *address,
-                                    const struct probe_identity *identity, struct probe_response *response)
+static struct probe_connection *attempt_access(const struct probe_target *target, const char *address,
+                                               const struct probe_identity *identity, struct probe_response *response)
 {
-    struct visit *visit = mem_calloc(1, sizeof *visit);
-    visit->target = target;
-    visit->identity = identity;
-    visit->connection = mysql_init(NULL);
-    CHECK(visit->connection != NULL);
-    if (connect_server(visit->connection, address, target->timeout_ms)) {
-        send_request(visit, response);
+    struct probe_connection *client = mem_calloc(1, sizeof *client);
+    client->target = target;
+    client->identity = identity;
+    client->connection = mysql_init(NULL);
+    CHECK(client->connection != NULL);
+    if (connect_server(client->connection, address, target->timeout_ms)) {
+        send_request(client, response);
     } else {
-        const char *message = mysql_error(visit->connection);
+        const char *message = mysql_error(client->connection);
         probe_response(response, probe_classify_error(target, message, refusals), "%s", message);
-        response->is_rejected = is_connection_rejected(visit->connection, target->timeout_ms);
+        response->is_rejected = is_connection_rejected(client->connection, target->timeout_ms);
     }
     if (response->outcome == PROBE_ALLOWED)
-        return visit;
-    close_connection(visit);
+        return client;
+    close_connection(client);
     return NULL;
 }
 
@@ -129,26 +129,26 @@ static struct visit *attempt_access(const struct probe_target *target, const cha
 /* A lock's name has at most 64 characters. */
 #define LOCK "CONCAT('lapse probe ', MD5('%s %s'))"
 
-static void begin_statement(struct visit *visit, uint32_t for_s)
+static void begin_statement(struct probe_connection *client, uint32_t for_s)
 {
     char sql[1024];
-    int len = snprintf(sql, sizeof sql, "SELECT GET_LOCK(" LOCK ", 0), SLEEP(%u)", visit->target->name,
-                       visit->identity->principal, for_s);
-    (void)mysql_send_query(visit->connection, sql, (unsigned long)len);
+    int len = snprintf(sql, sizeof sql, "SELECT GET_LOCK(" LOCK ", 0), SLEEP(%u)", client->target->name,
+                       client->identity->principal, for_s);
+    (void)mysql_send_query(client->connection, sql, (unsigned long)len);
 }
 
-static void find_statement(struct visit *visit, struct probe_response *response)
+static void find_statement(struct probe_connection *client, struct probe_response *response)
 {
     char sql[1024];
     bool is_held = false;
-    (void)snprintf(sql, sizeof sql, "SELECT IS_USED_LOCK(" LOCK ")", visit->target->name, visit->identity->principal);
-    run_query(visit, sql, &is_held, response);
+    (void)snprintf(sql, sizeof sql, "SELECT IS_USED_LOCK(" LOCK ")", client->target->name, client->identity->principal);
+    run_query(client, sql, &is_held, response);
     if (response->outcome == PROBE_ALLOWED && !is_held)
         probe_response(response, PROBE_DENIED, "the test statement is not running");
 }
 
 const struct probe_driver probe_driver_mariadb = {.attempt = attempt_access,
                                                   .request = send_request,
-                                                  .leave = close_connection,
+                                                  .close = close_connection,
                                                   .begin_statement = begin_statement,
                                                   .find_statement = find_statement};

@@ -15,41 +15,41 @@ static const char *const refusals[] = {"no access to ", "your access has ended",
 /* The first key of the advisory lock is "Laps". The second identifies this prober and target. */
 #define LOCK "1281454195, hashtext('%s %s')"
 
-struct visit {
+struct probe_connection {
     const struct probe_target *target;
     const struct probe_identity *identity;
     PGconn *connection;
 };
 
-static void close_connection(struct visit *visit)
+static void close_connection(struct probe_connection *client)
 {
-    if (visit == NULL)
+    if (client == NULL)
         return;
-    PQfinish(visit->connection);
-    free(visit);
+    PQfinish(client->connection);
+    free(client);
 }
 
 /* --- One request -------------------------------------------------------------------------------------------------- */
 
 /* `n_rows` may be NULL. */
-static void run_query(struct visit *visit, const char *sql, int *n_rows, struct probe_response *response)
+static void run_query(struct probe_connection *client, const char *sql, int *n_rows, struct probe_response *response)
 {
-    const int64_t until_ms = clock_boot_ms() + visit->target->timeout_ms;
-    PGresult *rows = PQsendQuery(visit->connection, sql) ? pg_receive(visit->connection, until_ms) : NULL;
-    const char *message = rows == NULL ? PQerrorMessage(visit->connection) : PQresultErrorMessage(rows);
+    const int64_t until_ms = clock_boot_ms() + client->target->timeout_ms;
+    PGresult *rows = PQsendQuery(client->connection, sql) ? pg_receive(client->connection, until_ms) : NULL;
+    const char *message = rows == NULL ? PQerrorMessage(client->connection) : PQresultErrorMessage(rows);
     if (PQresultStatus(rows) == PGRES_TUPLES_OK || PQresultStatus(rows) == PGRES_COMMAND_OK)
         probe_response(response, PROBE_ALLOWED, "%s", PQcmdStatus(rows));
     else
-        probe_response(response, probe_classify_error(visit->target, message, refusals), "%s",
+        probe_response(response, probe_classify_error(client->target, message, refusals), "%s",
                        *message == '\0' ? "timed out waiting for a response" : message);
     if (n_rows != NULL)
         *n_rows = PQntuples(rows);
     PQclear(rows);
 }
 
-static void send_request(struct visit *visit, struct probe_response *response)
+static void send_request(struct probe_connection *client, struct probe_response *response)
 {
-    run_query(visit, visit->target->query, NULL, response);
+    run_query(client, client->target->query, NULL, response);
 }
 
 /* ---- A new connection */
@@ -114,41 +114,41 @@ static void ignore_notice(void *arg, const char *message)
     (void)arg, (void)message;
 }
 
-static struct visit *attempt_access(const struct probe_target *target, const char *address,
-                                    const struct probe_identity *identity, struct probe_response *response)
+static struct probe_connection *attempt_access(const struct probe_target *target, const char *address,
+                                               const struct probe_identity *identity, struct probe_response *response)
 {
-    struct visit *visit = mem_calloc(1, sizeof *visit);
-    visit->target = target;
-    visit->identity = identity;
-    visit->connection = start_connection(target, address, identity);
-    (void)PQsetNoticeProcessor(visit->connection, ignore_notice, NULL);
-    if (PQstatus(visit->connection) != CONNECTION_BAD &&
-        finish_connection(visit->connection, clock_boot_ms() + target->timeout_ms)) {
-        send_request(visit, response);
+    struct probe_connection *client = mem_calloc(1, sizeof *client);
+    client->target = target;
+    client->identity = identity;
+    client->connection = start_connection(target, address, identity);
+    (void)PQsetNoticeProcessor(client->connection, ignore_notice, NULL);
+    if (PQstatus(client->connection) != CONNECTION_BAD &&
+        finish_connection(client->connection, clock_boot_ms() + target->timeout_ms)) {
+        send_request(client, response);
     } else {
-        const char *message = PQerrorMessage(visit->connection);
+        const char *message = PQerrorMessage(client->connection);
         probe_response(response, probe_classify_error(target, message, refusals), "%s%s", message,
-                       PQstatus(visit->connection) == CONNECTION_BAD ? "" : "timed out waiting for a response");
-        response->is_rejected = PQstatus(visit->connection) == CONNECTION_BAD && is_connection_string(address) &&
+                       PQstatus(client->connection) == CONNECTION_BAD ? "" : "timed out waiting for a response");
+        response->is_rejected = PQstatus(client->connection) == CONNECTION_BAD && is_connection_string(address) &&
                                 is_connection_rejected(message);
     }
     if (response->outcome == PROBE_ALLOWED)
-        return visit;
-    close_connection(visit);
+        return client;
+    close_connection(client);
     return NULL;
 }
 
 /* --- Leftover statements ------------------------------------------------------------------------------------------ */
 
-static void begin_statement(struct visit *visit, uint32_t for_s)
+static void begin_statement(struct probe_connection *client, uint32_t for_s)
 {
     char sql[1024];
-    (void)snprintf(sql, sizeof sql, "SELECT pg_try_advisory_lock(" LOCK "), pg_sleep(%u)", visit->target->name,
-                   visit->identity->principal, for_s);
-    (void)PQsendQuery(visit->connection, sql);
+    (void)snprintf(sql, sizeof sql, "SELECT pg_try_advisory_lock(" LOCK "), pg_sleep(%u)", client->target->name,
+                   client->identity->principal, for_s);
+    (void)PQsendQuery(client->connection, sql);
 }
 
-static void find_statement(struct visit *visit, struct probe_response *response)
+static void find_statement(struct probe_connection *client, struct probe_response *response)
 {
     char sql[1024];
     int n = 0;
@@ -156,14 +156,14 @@ static void find_statement(struct visit *visit, struct probe_response *response)
                    "SELECT pid FROM pg_catalog.pg_locks WHERE locktype = 'advisory' AND granted AND objsubid = 2 AND "
                    "(classid, objid) = (" LOCK "::oid) AND database = (SELECT oid FROM pg_catalog.pg_database WHERE "
                    "datname = current_database())",
-                   visit->target->name, visit->identity->principal);
-    run_query(visit, sql, &n, response);
+                   client->target->name, client->identity->principal);
+    run_query(client, sql, &n, response);
     if (response->outcome == PROBE_ALLOWED && n == 0)
         probe_response(response, PROBE_DENIED, "the test statement is not running");
 }
 
 const struct probe_driver probe_driver_postgresql = {.attempt = attempt_access,
                                                      .request = send_request,
-                                                     .leave = close_connection,
+                                                     .close = close_connection,
                                                      .begin_statement = begin_statement,
                                                      .find_statement = find_statement};

@@ -21,16 +21,16 @@
 
 /* A grant allows access to all targets of its resource, so these targets are probed one at a time, in arrival order. A
  * mutex could starve one of them. */
-struct turn {
+struct ticket_lock {
     uint64_t taken, done;
 };
 
 struct prober {
     const struct probe_config *config;
     struct probe_counters counters[LIMIT_PROBE_TARGETS];
-    struct turn turns[LIMIT_PROBE_TARGETS]; /* Protected by `lock`. */
+    struct ticket_lock ticket_locks[LIMIT_PROBE_TARGETS]; /* Protected by `lock`. */
     pthread_mutex_t lock;
-    pthread_cond_t changed; /* Signals a change of a turn or of `stopping`. */
+    pthread_cond_t changed; /* Signals a change of a ticket lock or of `stopping`. */
     bool stopping;
     /* All targets share one client. With a client for each, their TLS handshakes after a node failure could overload
      * the other nodes. `lock` protects its creation. */
@@ -46,7 +46,7 @@ struct watcher {
     struct prober *prober;
     const struct probe_target *target;
     struct probe_counters *counters;
-    struct turn *turn; /* Shared with the first target that has this resource. */
+    struct ticket_lock *ticket_lock; /* Shared with the first target that has this resource. */
     pthread_t thread;
     bool ends_open;             /* The last revocation confirmed that this target terminates existing sessions. */
     struct round_result result; /* The result of the last round. */
@@ -87,19 +87,19 @@ static bool pause_for(void *arg, uint32_t ms)
     return continues;
 }
 
-static void take_turn(struct prober *prober, struct turn *turn)
+static void ticket_lock_acquire(struct prober *prober, struct ticket_lock *ticket_lock)
 {
     CHECK(pthread_mutex_lock(&prober->lock) == 0);
-    const uint64_t mine = turn->taken++;
-    while (turn->done != mine)
+    const uint64_t mine = ticket_lock->taken++;
+    while (ticket_lock->done != mine)
         CHECK(pthread_cond_wait(&prober->changed, &prober->lock) == 0);
     CHECK(pthread_mutex_unlock(&prober->lock) == 0);
 }
 
-static void end_turn(struct prober *prober, struct turn *turn)
+static void ticket_lock_release(struct prober *prober, struct ticket_lock *ticket_lock)
 {
     CHECK(pthread_mutex_lock(&prober->lock) == 0);
-    turn->done++;
+    ticket_lock->done++;
     CHECK(pthread_cond_broadcast(&prober->changed) == 0);
     CHECK(pthread_mutex_unlock(&prober->lock) == 0);
 }
@@ -149,7 +149,7 @@ static void run_round(struct watcher *watcher, enum round_end end)
 {
     struct prober *prober = watcher->prober;
     struct lapse_error error;
-    take_turn(prober, watcher->turn);
+    ticket_lock_acquire(prober, watcher->ticket_lock);
     if (lapse_is_ok(ensure_client(prober, &error))) {
         const struct round_options options = {.config = prober->config,
                                               .target = watcher->target,
@@ -166,7 +166,7 @@ static void run_round(struct watcher *watcher, enum round_end end)
     }
     if (end == ROUND_REVOCATION)
         watcher->ends_open = watcher->result.ends_open;
-    end_turn(prober, watcher->turn);
+    ticket_lock_release(prober, watcher->ticket_lock);
 }
 
 static enum probe_verdict verdict_of(const struct round_result *result)
@@ -264,12 +264,12 @@ static void *watch_target(void *arg)
 
 /* --- All targets -------------------------------------------------------------------------------------------------- */
 
-static struct turn *turn_of(struct prober *prober, const struct probe_target *target)
+static struct ticket_lock *ticket_lock_of(struct prober *prober, const struct probe_target *target)
 {
     uint32_t first = 0;
     while (strcmp(prober->config->targets[first].resource, target->resource) != 0)
         first++;
-    return &prober->turns[first];
+    return &prober->ticket_locks[first];
 }
 
 static struct watcher *start_watchers(struct prober *prober, void *(*run)(void *arg))
@@ -279,7 +279,7 @@ static struct watcher *start_watchers(struct prober *prober, void *(*run)(void *
         watchers[i] = (struct watcher){.prober = prober,
                                        .target = &prober->config->targets[i],
                                        .counters = &prober->counters[i],
-                                       .turn = turn_of(prober, &prober->config->targets[i])};
+                                       .ticket_lock = ticket_lock_of(prober, &prober->config->targets[i])};
         CHECK(pthread_create(&watchers[i].thread, NULL, run, &watchers[i]) == 0);
     }
     return watchers;

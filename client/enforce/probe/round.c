@@ -19,8 +19,8 @@
 #define RETRY_MS 10u
 
 /* The cluster's response about the revocation or expiry. */
-struct ending {
-    bool asking, is_answered, is_over;
+struct end_response {
+    bool is_requested, has_response, is_over;
     int64_t response_us;
     struct lapse_error error; /* LAPSE_OK, or what could not be terminated. */
 };
@@ -39,12 +39,12 @@ struct round {
     int64_t deadline_us;     /* The grant's deadline, by the local clock. */
     struct lapse_call *call; /* The last call of request_ending(), or NULL. */
     pthread_mutex_t lock;
-    pthread_cond_t responded; /* Signals a change of `ending`. */
-    struct ending ending;     /* written by liblapse's thread, under `lock` */
+    pthread_cond_t responded;   /* Signals a change of `ending`. */
+    struct end_response ending; /* written by liblapse's thread, under `lock` */
     struct lapse_error
         aborted; /* The revocation's error while its barrier is queried. Only liblapse's thread uses it. */
-    struct visit *kept, *working;     /* Two open connections. `working` runs a statement. */
-    char message[PROBE_MESSAGE_SIZE]; /* The target's latest response, or the first inconclusive one. */
+    struct probe_connection *idle, *working; /* Two open connections. `working` runs a statement. */
+    char message[PROBE_MESSAGE_SIZE];        /* The target's latest response, or the first inconclusive one. */
     bool stopped, has_fault;
     bool is_unclear; /* An attempt after the confirmed revocation or expiry failed, but not with a denial by Lapse. */
     int64_t refused_us; /* The time since which all attempts have been denied; 0 if the last attempt was admitted. */
@@ -174,7 +174,7 @@ static void return_access(struct round *round)
 
 static bool is_open(struct round *round, const char *address, struct probe_response *response)
 {
-    round->kind->leave(round->kind->attempt(round->target, address, &round->identity, response));
+    round->kind->close(round->kind->attempt(round->target, address, &round->identity, response));
     return response->outcome == PROBE_ALLOWED;
 }
 
@@ -304,13 +304,13 @@ static bool wait_for_admission(struct round *round)
     const int64_t began_us = clock_boot_us(), timeout_us = began_us + round->target->timeout_ms * 1000ll;
     const int64_t until_us = timeout_us < round->deadline_us ? timeout_us : round->deadline_us;
     do {
-        round->kept = round->kind->attempt(round->target, round->target->address, &round->identity, &response);
-    } while (round->kept == NULL && clock_boot_us() < until_us && pause_for(round, RETRY_MS));
-    if (round->kept == NULL && !round->stopped)
+        round->idle = round->kind->attempt(round->target, round->target->address, &round->identity, &response);
+    } while (round->idle == NULL && clock_boot_us() < until_us && pause_for(round, RETRY_MS));
+    if (round->idle == NULL && !round->stopped)
         record_finding(round, false, "the target is not accessible with a grant: %s", response.message);
-    if (round->kept != NULL)
+    if (round->idle != NULL)
         round->result->opened_us = clock_boot_us() - began_us;
-    return round->kept != NULL;
+    return round->idle != NULL;
 }
 
 static bool obtain_access(struct round *round)
@@ -324,7 +324,7 @@ static bool obtain_access(struct round *round)
 
 static bool finds_statement(struct round *round, struct probe_response *response)
 {
-    round->kind->find_statement(round->kept, response);
+    round->kind->find_statement(round->idle, response);
     if (response->outcome == PROBE_UNKNOWN)
         record_finding(round, false, "cannot test whether running statements are terminated: %s", response->message);
     return response->outcome == PROBE_ALLOWED;
@@ -338,8 +338,8 @@ static bool check_leftover_statement(struct round *round)
     struct probe_response response;
     if (!is_database(round) || !finds_statement(round, &response))
         return true;
-    round->kind->leave(round->kept);
-    round->kept = NULL;
+    round->kind->close(round->idle);
+    round->idle = NULL;
     if (!lapse_is_ok(revoke_all_access(round, &error))) {
         record_finding(round, false,
                        "a statement from an earlier round is still running, and the probe cannot determine why: %s",
@@ -380,11 +380,11 @@ static void begin_statement(struct round *round)
 
 static void record_ending(struct round *round, bool is_over, const struct lapse_error *error)
 {
-    struct ending *ending = &round->ending;
+    struct end_response *ending = &round->ending;
     const int64_t now_us = clock_boot_us();
     CHECK(pthread_mutex_lock(&round->lock) == 0);
-    *ending = (struct ending){
-        .is_answered = is_over || error->code != LAPSE_OK, .is_over = is_over, .response_us = now_us, .error = *error};
+    *ending = (struct end_response){
+        .has_response = is_over || error->code != LAPSE_OK, .is_over = is_over, .response_us = now_us, .error = *error};
     CHECK(pthread_cond_signal(&round->responded) == 0);
     CHECK(pthread_mutex_unlock(&round->lock) == 0);
 }
@@ -421,10 +421,10 @@ static void on_grant(void *arg, const struct lapse_grant_view *view, const struc
     record_ending(arg, state == LAPSE_STATE_EXPIRED, &ended);
 }
 
-static struct ending read_ending(struct round *round)
+static struct end_response read_ending(struct round *round)
 {
     CHECK(pthread_mutex_lock(&round->lock) == 0);
-    const struct ending seen = round->ending;
+    const struct end_response seen = round->ending;
     CHECK(pthread_mutex_unlock(&round->lock) == 0);
     return seen;
 }
@@ -435,10 +435,10 @@ static void request_ending(struct round *round)
     const struct lapse_end_args end = {.grant_id = round->grant, .reason = "lapse probe", .wait = LAPSE_WAIT_ENFORCED};
     const struct lapse_get_args get = {.grant_id = round->grant};
     struct lapse_error error;
-    const struct ending seen = read_ending(round);
-    if (seen.asking || seen.is_answered)
+    const struct end_response seen = read_ending(round);
+    if (seen.is_requested || seen.has_response)
         return;
-    round->ending.asking = true; /* No other thread writes while no request is in flight. */
+    round->ending.is_requested = true; /* No other thread writes while no request is in flight. */
     lapse_call_free(round->call);
     round->call = NULL;
     lapse_result result =
@@ -457,14 +457,14 @@ static void cancel_ending(struct round *round)
     lapse_call_cancel(round->call);
     lapse_call_free(round->call);
     CHECK(pthread_mutex_lock(&round->lock) == 0);
-    while (round->ending.asking)
+    while (round->ending.is_requested)
         CHECK(pthread_cond_wait(&round->responded, &round->lock) == 0);
     CHECK(pthread_mutex_unlock(&round->lock) == 0);
 }
 
 /* Returns true if the cluster has confirmed that this kind of attempt is denied. Some points leave existing sessions
  * open, and nothing is guaranteed for those. Every HTTP request is checked separately. */
-static bool is_denial_confirmed(const struct round *round, const struct ending *ending, bool is_new)
+static bool is_denial_confirmed(const struct round *round, const struct end_response *ending, bool is_new)
 {
     const bool by_deadline = round->options->end == ROUND_DEADLINE, is_http = round->kind == &probe_driver_http;
     const bool ends_open = by_deadline ? round->options->ends_open : ending->error.code == LAPSE_OK;
@@ -479,7 +479,7 @@ static bool is_denial_confirmed(const struct round *round, const struct ending *
  * attempt may still be allowed. After a deadline, existing sessions get a grace period. */
 static int64_t lateness_us(struct round *round, bool is_new, int64_t began_us)
 {
-    const struct ending seen = read_ending(round);
+    const struct end_response seen = read_ending(round);
     const int64_t grace_us = round->options->end == ROUND_DEADLINE ? round->target->late_ms * 1000ll : 0;
     return is_denial_confirmed(round, &seen, is_new) ? began_us - seen.response_us - grace_us : 0;
 }
@@ -518,21 +518,22 @@ static void attempt_access(struct round *round)
 {
     struct probe_response response;
     int64_t began_us = clock_boot_us();
-    if (round->kept != NULL) {
-        round->kind->request(round->kept, &response);
+    if (round->idle != NULL) {
+        round->kind->request(round->idle, &response);
         evaluate_attempt(round, false, began_us, &response);
         if (response.outcome == PROBE_UNKNOWN) {
-            round->kind->leave(round->kept);
-            round->kept = NULL;
+            round->kind->close(round->idle);
+            round->idle = NULL;
         }
     }
     began_us = clock_boot_us();
-    struct visit *visit = round->kind->attempt(round->target, round->target->address, &round->identity, &response);
+    struct probe_connection *client =
+        round->kind->attempt(round->target, round->target->address, &round->identity, &response);
     evaluate_attempt(round, true, began_us, &response);
-    if (round->kept == NULL)
-        round->kept = visit;
+    if (round->idle == NULL)
+        round->idle = client;
     else
-        round->kind->leave(visit);
+        round->kind->close(client);
 }
 
 /* Makes the last attempt at or after `until_us`, however long the pauses are, so that there is an observation after the
@@ -583,7 +584,7 @@ static void conclude_round(struct round *round, int64_t ended_us, bool has_close
 static void await_response(struct round *round)
 {
     const int64_t until_us = clock_boot_us() + round->target->pause_ms * 1000ll;
-    while (!read_ending(round).is_answered && pause_for(round, RETRY_MS) && clock_boot_us() < until_us)
+    while (!read_ending(round).has_response && pause_for(round, RETRY_MS) && clock_boot_us() < until_us)
         request_ending(round);
 }
 
@@ -592,12 +593,12 @@ static void end_and_watch(struct round *round)
     const bool by_deadline = round->options->end == ROUND_DEADLINE;
     attempt_until(round, by_deadline ? round->deadline_us : clock_boot_us() + STAY_MS * 1000);
     const int64_t ended_us = by_deadline ? round->deadline_us : clock_boot_us();
-    while (!round->stopped && !read_ending(round).is_answered) {
+    while (!round->stopped && !read_ending(round).has_response) {
         request_ending(round);
         attempt_access(round);
         await_response(round);
     }
-    const struct ending seen = read_ending(round);
+    const struct end_response seen = read_ending(round);
     if (round->stopped)
         return;
     if (!is_denial_confirmed(round, &seen, true)) {
@@ -641,8 +642,8 @@ void round_run(const struct round_options *options, struct round_result *result)
     run_steps(&round);
     /* An interrupted round is no evidence about the target. */
     result->unknown = result->unknown && !round.stopped;
-    round.kind->leave(round.kept);
-    round.kind->leave(round.working);
+    round.kind->close(round.idle);
+    round.kind->close(round.working);
     cancel_ending(&round);
     return_access(&round);
 }

@@ -26,27 +26,27 @@ struct probe_identity {
     char principal[LIMIT_PRINCIPAL + 1]; /* From the certificate. */
 };
 
-struct visit; /* An admitted connection. */
+struct probe_connection; /* An admitted connection. */
 
 struct probe_driver {
     /* Connects as a new client and sends one request. `address` is the target's own address or one of its `bypasses`
      * entries. Returns NULL unless the result is PROBE_ALLOWED. */
-    struct visit *(*attempt)(const struct probe_target *target, const char *address,
-                             const struct probe_identity *identity, struct probe_response *response);
+    struct probe_connection *(*attempt)(const struct probe_target *target, const char *address,
+                                        const struct probe_identity *identity, struct probe_response *response);
     /* Sends another request on the same connection. */
-    void (*request)(struct visit *visit, struct probe_response *response);
-    void (*leave)(struct visit *visit); /* accepts NULL */
+    void (*request)(struct probe_connection *client, struct probe_response *response);
+    void (*close)(struct probe_connection *client); /* accepts NULL */
     /* Set only for databases. `begin_statement` starts a statement without waiting for it. The statement holds a lock
      * named after the target and the prober, and runs for `for_s` seconds unless it is terminated. `find_statement`
      * reports PROBE_ALLOWED if such a statement still holds the lock. */
-    void (*begin_statement)(struct visit *visit, uint32_t for_s);
-    void (*find_statement)(struct visit *visit, struct probe_response *response);
+    void (*begin_statement)(struct probe_connection *client, uint32_t for_s);
+    void (*find_statement)(struct probe_connection *client, struct probe_response *response);
 };
 
 extern const struct probe_driver probe_driver_http, probe_driver_postgresql, probe_driver_mariadb, probe_driver_exec;
 const struct probe_driver *probe_driver_of(enum probe_kind kind);
 
-/* Fills `answer` with the result and the message, reduced to one line. The kinds use this. */
+/* Fills `response` with the result and the message, reduced to one line. The kinds use this. */
 void probe_response(struct probe_response *response, enum probe_outcome outcome, const char *format, ...)
     LAPSE_PRINTF(3, 4);
 /* Returns true if `message` contains one of the NULL-terminated `strings`. */

@@ -41,7 +41,7 @@ void guard_wake(struct lapse_guard *guard)
     (void)client_post(guard->client, &guard->wake_task);
 }
 
-void guard_schedule_turn(struct lapse_guard *guard, struct client_turn *deferred)
+void guard_defer(struct lapse_guard *guard, struct client_deferred *deferred)
 {
     client_thread_schedule(guard->client->thread, deferred);
 }
@@ -151,10 +151,10 @@ static bool is_missing(void *arg, struct grant_id grant)
  * The guard has then missed that final event, which may have been a revocation. */
 static bool is_without_grant(void *arg, const struct lapse_guard_session *session)
 {
-    const struct session_tie *tie = SLIST_FIRST(&session->ties);
-    while (tie != NULL && !is_missing(arg, tie->group->grant))
-        tie = SLIST_NEXT(tie, in_session);
-    return tie != NULL || is_missing(arg, session->group->grant);
+    const struct session_link *link = SLIST_FIRST(&session->links);
+    while (link != NULL && !is_missing(arg, link->group->grant))
+        link = SLIST_NEXT(link, in_session);
+    return link != NULL || is_missing(arg, session->group->grant);
 }
 
 /* Returns true if the session's token was replaced or invalidated while the guard was disconnected. */
@@ -572,7 +572,7 @@ static void run_start(struct client_task *task)
     guard->client->on_move_arg = guard;
     guard->stream.step_us = guard_now_us(guard);
     /* Large deployments use long leases, and a restarted node there needs longer to readmit its points. */
-    link_survey_after(guard->client->link, 3 * guard->settings.lease_ms);
+    link_set_search_interval(guard->client->link, 3 * guard->settings.lease_ms);
     client_wait(guard->client, &guard->pending);
     run_iteration(guard);
 }

@@ -88,7 +88,7 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
                                   struct lapse_guard_decision *decision, struct lapse_guard_session **out,
                                   struct lapse_error *error)
 {
-    struct guard_canonical_query question;
+    struct guard_canonical_query normalized;
     struct lapse_guard_decision decided;
     struct lapse_guard_session *session = NULL;
     /* The caller holds the lock. Use the current cache and locks, which may not be published yet, so that the session
@@ -100,8 +100,8 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
     view.locks = guard->lock_set;
     view.members = guard->members;
     const struct guard_entry *entry =
-        options->grant == NULL ? guard_decide(&view, &options->query, now_us, &question, &decided)
-                               : guard_decide_under(&view, &options->query, named, now_us, &question, &decided);
+        options->grant == NULL ? guard_decide(&view, &options->query, now_us, &normalized, &decided)
+                               : guard_decide_under(&view, &options->query, named, now_us, &normalized, &decided);
     guard_read_end();
     const bool adopts_denied = options->adopts && !decided.permit &&
                                guard_view_state(&view, now_us) == LAPSE_GUARD_DECIDING &&
@@ -109,8 +109,8 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
     if (decided.permit || adopts_denied) {
         const struct session_time now = guard_session_time(guard);
         if (is_wide)
-            question.query.resource = slice_of(entry->text + entry->subject_len, entry->resource_len);
-        struct session_terms terms = {.query = &question.query,
+            normalized.query.resource = slice_of(entry->text + entry->subject_len, entry->resource_len);
+        struct session_terms terms = {.query = &normalized.query,
                                       .description = options->description == NULL ? "" : options->description,
                                       .data = options->data,
                                       .login_signer = options->query.login_signer,

@@ -45,11 +45,11 @@ const char *guard_view_end_reason(const struct guard_view *view, int64_t now_us)
 }
 
 bool guard_canonicalize_query(const struct guard_view *view, const struct lapse_guard_query *query,
-                              struct guard_canonical_query *question)
+                              struct guard_canonical_query *normalized)
 {
     struct slice local_domains =
         view->domains == NULL ? (struct slice){0} : slice_of(view->domains->text, view->domains->len);
-    struct grant_query *canonical = &question->query;
+    struct grant_query *canonical = &normalized->query;
     *canonical = (struct grant_query){.resource = slice_str(query->resource),
                                       .action = slice_str(query->action),
                                       .certificate_sha256 =
@@ -57,10 +57,10 @@ bool guard_canonicalize_query(const struct guard_view *view, const struct lapse_
                                       .address = slice_str(query->address),
                                       .token_sha256 = slice_of(query->token_sha256.data, query->token_sha256.len),
                                       .key = slice_of(query->key_sha256.data, query->key_sha256.len)};
-    return lapse_is_ok(principal_canonical(slice_str(query->subject), local_domains, "subject", question->subject,
+    return lapse_is_ok(principal_canonical(slice_str(query->subject), local_domains, "subject", normalized->subject,
                                            &canonical->subject, NULL)) &&
-           lapse_is_ok(principal_canonical(slice_str(query->spiffe_id), local_domains, "spiffe_id", question->spiffe_id,
-                                           &canonical->spiffe_id, NULL));
+           lapse_is_ok(principal_canonical(slice_str(query->spiffe_id), local_domains, "spiffe_id",
+                                           normalized->spiffe_id, &canonical->spiffe_id, NULL));
 }
 
 static void permit_access(const struct guard_view *view, const struct guard_entry *entry, int64_t now_us,
@@ -103,7 +103,7 @@ static bool is_in_scope(const struct guard_settings *settings, struct slice reso
 
 /* Returns false if the guard's state is not DECIDING, or if the query has an invalid name or certificate. */
 static bool begin_decision(const struct guard_view *view, const struct lapse_guard_query *query, int64_t now_us,
-                           struct guard_canonical_query *question, struct lapse_guard_decision *decision)
+                           struct guard_canonical_query *normalized, struct lapse_guard_decision *decision)
 {
     enum lapse_guard_state state = guard_view_state(view, now_us);
     decision->permit = false;
@@ -116,7 +116,7 @@ static bool begin_decision(const struct guard_view *view, const struct lapse_gua
     if (state == LAPSE_GUARD_DECIDING)
         decision->verdict = "BAD_VALUE";
     /* Convert the query even if the guard is not DECIDING, so that the denial can be attributed to its subject. */
-    if (!guard_canonicalize_query(view, query, question) || state != LAPSE_GUARD_DECIDING)
+    if (!guard_canonicalize_query(view, query, normalized) || state != LAPSE_GUARD_DECIDING)
         return false;
     if (!guard_is_signer_removed(&view->members, query->login_signer))
         return true;
@@ -146,12 +146,12 @@ static const struct guard_entry *decide_identity(const struct guard_view *view, 
 }
 
 const struct guard_entry *guard_decide(const struct guard_view *view, const struct lapse_guard_query *query,
-                                       int64_t now_us, struct guard_canonical_query *question,
+                                       int64_t now_us, struct guard_canonical_query *normalized,
                                        struct lapse_guard_decision *decision)
 {
-    struct grant_query *canonical = &question->query;
+    struct grant_query *canonical = &normalized->query;
     struct guard_match match = {NULL, GRANT_NOT_ACTIVE};
-    if (!begin_decision(view, query, now_us, question, decision))
+    if (!begin_decision(view, query, now_us, normalized, decision))
         return NULL;
     int64_t time_ms = guard_state_time_ms(&view->state, now_us);
     bool by_token = canonical->token_sha256.len > 0;
@@ -195,11 +195,11 @@ static const struct guard_entry *find_named(const struct guard_view *view, struc
 /* The remaining uses are ignored, because the caller has already consumed a use. */
 const struct guard_entry *guard_decide_under(const struct guard_view *view, const struct lapse_guard_query *query,
                                              struct grant_id grant, int64_t now_us,
-                                             struct guard_canonical_query *question,
+                                             struct guard_canonical_query *normalized,
                                              struct lapse_guard_decision *decision)
 {
-    struct grant_query *canonical = &question->query;
-    if (!begin_decision(view, query, now_us, question, decision))
+    struct grant_query *canonical = &normalized->query;
+    if (!begin_decision(view, query, now_us, normalized, decision))
         return NULL;
     int64_t time_ms = guard_state_time_ms(&view->state, now_us);
     const struct guard_entry *entry = find_named(view, canonical, time_ms, grant);
@@ -230,10 +230,10 @@ void guard_count_decision(struct lapse_guard *guard, bool permit)
  * there. */
 __attribute__((noinline)) /* Keep this code out of the path of permitted checks. */
 static void
-record_denial(struct lapse_guard *guard, const struct guard_canonical_query *question, int64_t now_us,
+record_denial(struct lapse_guard *guard, const struct guard_canonical_query *normalized, int64_t now_us,
               const struct lapse_guard_decision *decision)
 {
-    struct grant_query canonical = question->query;
+    struct grant_query canonical = normalized->query;
     if (decision->subject[0] != '\0')
         canonical.subject = slice_str(decision->subject);
     if (canonical.subject.len > 0 && !guard_is_forked(guard))
@@ -243,38 +243,38 @@ record_denial(struct lapse_guard *guard, const struct guard_canonical_query *que
 void guard_decided(struct lapse_guard *guard, const struct lapse_guard_query *query,
                    const struct lapse_guard_decision *decision)
 {
-    struct guard_canonical_query question;
+    struct guard_canonical_query normalized;
     guard_count_decision(guard, decision->permit);
     if (decision->permit)
         return;
     guard_read_begin();
-    bool is_named = guard_canonicalize_query(guard_view(guard), query, &question);
+    bool is_named = guard_canonicalize_query(guard_view(guard), query, &normalized);
     guard_read_end();
     if (is_named)
-        record_denial(guard, &question, guard_now_us(guard), decision);
+        record_denial(guard, &normalized, guard_now_us(guard), decision);
 }
 
 bool lapse_guard_check(struct lapse_guard *guard, const struct lapse_guard_query *query,
                        struct lapse_guard_decision *decision)
 {
     int64_t now_us = guard_now_us(guard);
-    struct guard_canonical_query question;
+    struct guard_canonical_query normalized;
     guard_read_begin();
-    (void)guard_decide(guard_view(guard), query, now_us, &question, decision);
+    (void)guard_decide(guard_view(guard), query, now_us, &normalized, decision);
     guard_read_end();
     guard_count_decision(guard, decision->permit);
     if (!decision->permit)
-        record_denial(guard, &question, now_us, decision);
+        record_denial(guard, &normalized, now_us, decision);
     return decision->permit;
 }
 
 void lapse_guard_requester(struct lapse_guard *guard, const struct lapse_guard_query *query, char requester[257])
 {
-    struct guard_canonical_query question;
+    struct guard_canonical_query normalized;
     guard_read_begin();
     const struct guard_view *view = guard_view(guard);
-    if (guard_canonicalize_query(view, query, &question) && query->token_sha256.len > 0)
-        (void)guard_cache_find_token(view->cache, &question.query, 0);
-    CHECK(slice_to_cstr(question.query.requester, requester, LIMIT_PRINCIPAL + 1));
+    if (guard_canonicalize_query(view, query, &normalized) && query->token_sha256.len > 0)
+        (void)guard_cache_find_token(view->cache, &normalized.query, 0);
+    CHECK(slice_to_cstr(normalized.query.requester, requester, LIMIT_PRINCIPAL + 1));
     guard_read_end();
 }

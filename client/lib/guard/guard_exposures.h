@@ -18,7 +18,7 @@ struct unverified_entry {
     bool is_in_flight; /* The report in flight contains this version of the entry. */
 };
 
-enum scan_phase { SCAN_IDLE, SCAN_RUNNING, SCAN_COMPLETE };
+enum guard_scan_phase { SCAN_IDLE, SCAN_RUNNING, SCAN_COMPLETE };
 
 struct guard_exposures {
     TAILQ_HEAD(unverified_entries, unverified_entry) entries; /* Oldest first. */
@@ -39,7 +39,7 @@ struct guard_exposures {
     bool has_listed_grants;  /* The cluster may have received `open_grants`. */
     bool has_unlisted_grant; /* A session has started under, or moved to, another grant since then. */
     struct {
-        enum scan_phase phase;
+        enum guard_scan_phase phase;
         /* The revisions as of which a scan for leftover sessions was last requested, started and verified. */
         uint64_t wanted, started, verified;
         int64_t completed_us;

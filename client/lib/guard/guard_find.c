@@ -11,7 +11,7 @@
 /* Maximum number of patterns that cover a path of LIMIT_PATH bytes. */
 #define PATTERNS_MAX (LIMIT_PATH / 2 + 2)
 
-struct patterns {
+struct pattern_hashes {
     uint64_t hashes[PATTERNS_MAX];
     uint32_t n;
 };
@@ -19,7 +19,7 @@ struct patterns {
 /* Hashes the patterns that cover the query's resource, from the most specific one to "*", and prefetches their
  * buckets. */
 static void hash_patterns(const struct guard_cache *cache, const struct guard_table *table,
-                          const struct grant_query *query, struct patterns *patterns)
+                          const struct grant_query *query, struct pattern_hashes *patterns)
 {
     uint64_t subject = guard_hash_subject(cache->seed, query->subject);
     patterns->hashes[0] = guard_hash_path(subject, query->resource);
@@ -123,7 +123,7 @@ struct guard_match guard_cache_find(const struct guard_cache *cache, const struc
     const struct guard_table *table = atomic_load_explicit(&cache->table, memory_order_acquire);
     struct guard_match best = {NULL, GRANT_NOT_ACTIVE};
     struct grant grant;
-    struct patterns patterns;
+    struct pattern_hashes patterns;
 
     if (query->resource.len == 0 || query->resource.len > LIMIT_PATH)
         return best;
@@ -143,7 +143,7 @@ struct guard_match guard_cache_find_extension(const struct guard_cache *cache, c
     const struct guard_table *table = atomic_load(&cache->table);
     struct guard_match best = {NULL, GRANT_NOT_ACTIVE};
     struct grant grant;
-    struct patterns patterns;
+    struct pattern_hashes patterns;
     struct grant_id id;
 
     if (!lapse_is_ok(resource_validate(query->resource, is_wide, NULL)))

@@ -133,9 +133,9 @@ struct guard_stream {
      * the arrival of a lease renewal. */
     int64_t step_us;
     int64_t pinged_us, ping_due_us;
-    uint64_t early_ping;       /* The sequence number of a ping that was sent with the registration, or 0. */
-    uint32_t unanswered_pings; /* Number of pings that were sent since the node's latest message. */
-    int64_t event_us;          /* Arrival time of the latest event. */
+    uint64_t early_ping;    /* The sequence number of a ping that was sent with the registration, or 0. */
+    uint32_t pending_pings; /* Number of pings that were sent since the node's latest message. */
+    int64_t event_us;       /* Arrival time of the latest event. */
     /* How long the guard's thread was delayed since the last lease renewal. The delay is added to the time that the
      * guard waits for the node. */
     int64_t late_us;
@@ -218,7 +218,7 @@ struct lapse_guard {
 
     /* The remaining members belong to the guard's thread. */
     struct client_task start_task, wake_task, reload_task, close_task;
-    struct pending pending;
+    struct pending_operation pending;
     uv_timer_t timer;
     struct guard_state state;
     struct guard_locks *locks;
@@ -282,18 +282,18 @@ struct guard_canonical_query {
 };
 /* Converts `query` to canonical form. Returns false if the subject or SPIFFE ID is malformed. */
 bool guard_canonicalize_query(const struct guard_view *view, const struct lapse_guard_query *query,
-                              struct guard_canonical_query *question) LAPSE_MUST_USE;
+                              struct guard_canonical_query *normalized) LAPSE_MUST_USE;
 bool guard_is_locked(const struct guard_view *view, const struct grant_query *query);
 /* Checks an access and fills `decision`. Returns the entry that the decision refers to, which is valid until
- * guard_read_end, or NULL. If access is permitted, `question` and its subject are set, and a use is counted unless the
- * query is a dry run or only verifies an identity. */
+ * guard_read_end, or NULL. If access is permitted, `normalized` and its subject are set, and a use is counted unless
+ * the query is a dry run or only verifies an identity. */
 const struct guard_entry *guard_decide(const struct guard_view *view, const struct lapse_guard_query *query,
-                                       int64_t now_us, struct guard_canonical_query *question,
+                                       int64_t now_us, struct guard_canonical_query *normalized,
                                        struct lapse_guard_decision *decision);
 /* Like guard_decide, but considers only `grant` and counts no use. Call it under the lock, with the current cache. */
 const struct guard_entry *guard_decide_under(const struct guard_view *view, const struct lapse_guard_query *query,
                                              struct grant_id grant, int64_t now_us,
-                                             struct guard_canonical_query *question,
+                                             struct guard_canonical_query *normalized,
                                              struct lapse_guard_decision *decision);
 /* Counts the decision, and records a denial for a later report to the cluster. */
 void guard_decided(struct lapse_guard *guard, const struct lapse_guard_query *query,

@@ -112,7 +112,7 @@ int64_t session_reports_record_due(struct guard_sessions *sessions, int64_t now_
 static void queue_report(struct guard_sessions *sessions, struct session_report *report)
 {
     if (STAILQ_EMPTY(&report->share->ready))
-        TAILQ_INSERT_TAIL(&sessions->round_robin, report->share, in_turns);
+        TAILQ_INSERT_TAIL(&sessions->round_robin, report->share, in_round_robin);
     STAILQ_INSERT_TAIL(&report->share->ready, report, entry);
 }
 
@@ -194,9 +194,9 @@ const struct session_report *session_reports_take(struct guard_sessions *session
     struct session_share *share = TAILQ_FIRST(&sessions->round_robin);
     struct session_report *report = STAILQ_FIRST(&share->ready);
     STAILQ_REMOVE_HEAD(&share->ready, entry);
-    TAILQ_REMOVE(&sessions->round_robin, share, in_turns);
+    TAILQ_REMOVE(&sessions->round_robin, share, in_round_robin);
     if (!STAILQ_EMPTY(&share->ready))
-        TAILQ_INSERT_TAIL(&sessions->round_robin, share, in_turns);
+        TAILQ_INSERT_TAIL(&sessions->round_robin, share, in_round_robin);
     STAILQ_INSERT_TAIL(&sessions->reports_in_flight, report, entry);
     sessions->n_in_flight++;
     return report;

@@ -72,21 +72,21 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out)
 }
 
 /* A message that is being encoded. */
-struct message {
+struct outgoing_message {
     struct buf bytes;
     struct wire_writer writer;
     size_t mark;
 };
 
 /* `tag` selects a member of SubscribeRequest. */
-static void send_begin(struct message *message, uint32_t tag)
+static void send_begin(struct outgoing_message *message, uint32_t tag)
 {
     buf_init(&message->bytes, LIMIT_MESSAGE_IN);
     message->writer = wire_writer(&message->bytes);
     message->mark = wire_begin(&message->writer, tag);
 }
 
-static void send_end(struct lapse_guard *guard, struct message *message)
+static void send_end(struct lapse_guard *guard, struct outgoing_message *message)
 {
     wire_end(&message->writer, message->mark);
     /* Encoding cannot fail, because each member's size limit is below the limit of the whole message. */
@@ -107,7 +107,7 @@ static bool may_send(const struct lapse_guard *guard)
 
 static void send_ack(struct lapse_guard *guard, uint64_t received, uint64_t enforced)
 {
-    struct message message;
+    struct outgoing_message message;
     send_begin(&message, lapse_v1_SubscribeRequest_ack_tag);
     wire_put_uint(&message.writer, lapse_v1_Ack_received_tag, received);
     wire_put_uint(&message.writer, lapse_v1_Ack_enforced_tag, enforced);
@@ -172,8 +172,8 @@ void guard_send_acks(struct lapse_guard *guard, int64_t now_us)
  * arrive together. */
 static int64_t next_ping_us(const struct guard_stream *stream)
 {
-    return stream->unanswered_pings < GUARD_PINGS ? max_i64(stream->ping_due_us, stream->pinged_us + PING_GAP_US)
-                                                  : INT64_MAX;
+    return stream->pending_pings < GUARD_PINGS ? max_i64(stream->ping_due_us, stream->pinged_us + PING_GAP_US)
+                                               : INT64_MAX;
 }
 
 static void send_ping(struct lapse_guard *guard)
@@ -182,14 +182,14 @@ static void send_ping(struct lapse_guard *guard)
     uint64_t confirmed = can_confirm(guard) ? stream->enforced : 0;
     if (confirmed != 0 && is_quiet(guard))
         confirmed = limit_to_stream(guard, guard->state.enforced);
-    struct message message;
+    struct outgoing_message message;
     send_begin(&message, lapse_v1_SubscribeRequest_ping_tag);
     int64_t sent_us = guard_now_us(guard);
     wire_put_uint(&message.writer, lapse_v1_Ping_sequence_tag, guard_state_ping(&guard->state, sent_us));
     wire_put_uint(&message.writer, lapse_v1_Ping_confirmed_tag, confirmed);
     send_end(guard, &message);
     stream->pinged_us = sent_us;
-    stream->unanswered_pings++;
+    stream->pending_pings++;
     /* Add a jitter of 10% in either direction, so that points do not ping simultaneously. */
     const int64_t interval_us = guard_ping_interval_us(guard->lease_ms * 1000ll);
     uint32_t spread = (uint32_t)(guard->state.next_ping * 2654435761u ^ (uint32_t)guard->stream.opened_us);
@@ -202,7 +202,7 @@ static void send_ping(struct lapse_guard *guard)
 uint64_t guard_send_early_ping(struct lapse_guard *guard, struct grpc_request *request, int64_t now_us)
 {
     const uint64_t sequence = guard_state_ping(&guard->state, now_us);
-    struct message message;
+    struct outgoing_message message;
     send_begin(&message, lapse_v1_SubscribeRequest_ping_tag);
     wire_put_uint(&message.writer, lapse_v1_Ping_sequence_tag, sequence);
     wire_end(&message.writer, message.mark);
@@ -223,7 +223,7 @@ static int64_t send_exposures(struct lapse_guard *guard, int64_t now_us)
     const int64_t due_us = may_report ? guard_exposures_due_us(exposures, settled) : INT64_MAX;
     if (due_us > now_us || guard->tokens <= 0)
         return max_i64(due_us, now_us + 1000);
-    struct message message;
+    struct outgoing_message message;
     send_begin(&message, lapse_v1_SubscribeRequest_exposures_tag);
     guard_exposures_write(exposures, settled, &message.writer);
     send_end(guard, &message);
@@ -240,7 +240,7 @@ static int64_t send_reports(struct lapse_guard *guard, int64_t now_us)
         if (!may_send(guard) || now_us < guard->stream.reports_retry_us)
             return max_i64(now_us + 1000, guard->stream.reports_retry_us);
         const struct session_report *report = session_reports_take(sessions);
-        struct message message;
+        struct outgoing_message message;
         send_begin(&message, report->ended ? lapse_v1_SubscribeRequest_session_ended_tag
                                            : lapse_v1_SubscribeRequest_session_started_tag);
         if (report->ended) {
@@ -311,7 +311,7 @@ static void send_uses(struct lapse_guard *guard, int64_t now_us)
          use = TAILQ_NEXT(use, entry))
         if (!use->sent && !use->done && use->again_us <= now_us) {
             char grant[GRANT_ID_TEXT_SIZE];
-            struct message message;
+            struct outgoing_message message;
             grant_id_format(use->grant, grant);
             send_begin(&message, lapse_v1_SubscribeRequest_use_tag);
             wire_put_bytes(&message.writer, lapse_v1_UseReport_request_id_tag, slice_str(use->request_id));
@@ -325,7 +325,7 @@ static void send_uses(struct lapse_guard *guard, int64_t now_us)
 /* Sends a batch of uses if one is ready. Returns when to try again. */
 static int64_t send_batch(struct lapse_guard *guard, int64_t now_us)
 {
-    struct message message;
+    struct outgoing_message message;
     int64_t due_us = guard_batches_next(guard, now_us);
     if (due_us > now_us)
         return due_us;
@@ -358,7 +358,7 @@ static void send_refusals(struct lapse_guard *guard, int64_t now_us)
     guard->refusals_due_us = now_us + REFUSALS_PAUSE_US;
     for (uint32_t set = 0; set < LIMIT_GUARD_REFUSAL_SETS && may_send(guard); set++)
         if (guard_refusals_take(guard->refusals, set, &refusal)) {
-            struct message message;
+            struct outgoing_message message;
             send_begin(&message, lapse_v1_SubscribeRequest_refusal_tag);
             wire_put_bytes(&message.writer, lapse_v1_Refusal_subject_tag, slice_str(refusal.subject));
             wire_put_bytes(&message.writer, lapse_v1_Refusal_resource_tag, slice_str(refusal.resource));
@@ -376,7 +376,7 @@ static void send_refusals(struct lapse_guard *guard, int64_t now_us)
 
 void guard_deregister(struct lapse_guard *guard, bool leaves_work)
 {
-    struct message message;
+    struct outgoing_message message;
     guard->refusals_due_us = 0; /* This is the last opportunity to send the recorded denials. */
     send_refusals(guard, guard_now_us(guard));
     send_begin(&message, lapse_v1_SubscribeRequest_goodbye_tag);

@@ -100,7 +100,7 @@ void session_group_enter(struct guard_sessions *sessions, const struct session_g
         (*position)->grant = grant->id;
         (*position)->deadline_ms = grant->deadline_ms;
         TAILQ_INIT(&(*position)->sessions);
-        LIST_INIT(&(*position)->ties);
+        LIST_INIT(&(*position)->links);
         sessions->exposures.has_unlisted_grant = sessions->exposures.has_listed_grants;
     }
     struct session_group *group = *position;
@@ -114,7 +114,7 @@ void session_group_enter(struct guard_sessions *sessions, const struct session_g
 
 void session_group_drop(struct guard_sessions *sessions, struct session_group *group)
 {
-    if (!TAILQ_EMPTY(&group->sessions) || !LIST_EMPTY(&group->ties))
+    if (!TAILQ_EMPTY(&group->sessions) || !LIST_EMPTY(&group->links))
         return;
     struct session_group **position = find_slot(sessions, group->grant);
     CHECK(*position == group && group->n_open == 0);
@@ -123,30 +123,30 @@ void session_group_drop(struct guard_sessions *sessions, struct session_group *g
     free(group);
 }
 
-/* --- Ties --------------------------------------------------------------------------------------------------------- */
+/* --- Links -------------------------------------------------------------------------------------------------------- */
 
-void session_tie_add(struct lapse_guard_session *session, struct session_group *group)
+void session_link_add(struct lapse_guard_session *session, struct session_group *group)
 {
-    struct session_tie *tie = mem_calloc(1, sizeof *tie);
-    tie->session = session;
-    tie->group = group;
-    LIST_INSERT_HEAD(&group->ties, tie, in_group);
-    SLIST_INSERT_HEAD(&session->ties, tie, in_session);
+    struct session_link *link = mem_calloc(1, sizeof *link);
+    link->session = session;
+    link->group = group;
+    LIST_INSERT_HEAD(&group->links, link, in_group);
+    SLIST_INSERT_HEAD(&session->links, link, in_session);
 }
 
-void session_tie_drop(struct session_tie *tie)
+void session_link_drop(struct session_link *link)
 {
-    SLIST_REMOVE(&tie->session->ties, tie, session_tie, in_session);
-    LIST_REMOVE(tie, in_group);
-    free(tie);
+    SLIST_REMOVE(&link->session->links, link, session_link, in_session);
+    LIST_REMOVE(link, in_group);
+    free(link);
 }
 
-void session_ties_drop(struct guard_sessions *sessions, struct lapse_guard_session *session)
+void session_links_drop(struct guard_sessions *sessions, struct lapse_guard_session *session)
 {
-    struct session_tie *tie;
-    while ((tie = SLIST_FIRST(&session->ties)) != NULL) {
-        struct session_group *group = tie->group;
-        session_tie_drop(tie);
+    struct session_link *link;
+    while ((link = SLIST_FIRST(&session->links)) != NULL) {
+        struct session_group *group = link->group;
+        session_link_drop(link);
         session_group_drop(sessions, group);
     }
 }

@@ -36,7 +36,7 @@ void guard_sessions_free(struct guard_sessions *sessions)
             /* Take a session of this grant, or else a session that has moved to another grant but still awaits this
              * grant's final event. */
             struct lapse_guard_session *session = TAILQ_FIRST(&sessions->buckets[i]->sessions);
-            free_session(sessions, session != NULL ? session : LIST_FIRST(&sessions->buckets[i]->ties)->session);
+            free_session(sessions, session != NULL ? session : LIST_FIRST(&sessions->buckets[i]->links)->session);
         }
     session_reports_free(sessions);
     guard_exposures_free(&sessions->exposures);
@@ -185,19 +185,19 @@ static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_
     struct buf grants;
     buf_init(&grants, LIMIT_EXPOSURE_REPORT_BYTES);
     struct wire_writer writer = wire_writer(&grants);
-    const struct session_tie *tie = SLIST_FIRST(&session->ties);
+    const struct session_link *link = SLIST_FIRST(&session->links);
     exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){session->group->grant});
     if (grant_id_compare(session->ended_grant, session->group->grant) != 0)
         exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){session->ended_grant});
-    for (uint32_t n = 2; tie != NULL && n < LIMIT_EXPOSURE_SESSION_GRANTS; n++, tie = SLIST_NEXT(tie, in_session))
-        exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){tie->group->grant});
+    for (uint32_t n = 2; link != NULL && n < LIMIT_EXPOSURE_SESSION_GRANTS; n++, link = SLIST_NEXT(link, in_session))
+        exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){link->group->grant});
     const struct grant_query *query = &session->query;
     /* The resource of an identity-only query was never validated. Omit an invalid resource, so that the cluster does
      * not reject the report. */
     const bool has_resource = lapse_is_ok(printable_validate(query->resource, LIMIT_PATH, "resource", NULL));
     struct unverified_session unverified = {
         /* If the session has more grants than the report can list, send an empty list, which means "unknown". */
-        .grants = tie == NULL ? buf_slice(&grants) : (struct slice){0},
+        .grants = link == NULL ? buf_slice(&grants) : (struct slice){0},
         .subject = query->subject,
         .resource = has_resource ? query->resource : (struct slice){0},
         .presenter = query->spiffe_id,
@@ -237,12 +237,12 @@ void guard_sessions_fail(struct guard_sessions *sessions, struct lapse_guard_ses
 /* --- Moving ------------------------------------------------------------------------------------------------------- */
 
 void guard_sessions_move(struct guard_sessions *sessions, struct lapse_guard_session *session,
-                         const struct session_grant *grant, bool is_tied, int64_t time_ms)
+                         const struct session_grant *grant, bool stays_linked, int64_t time_ms)
 {
     struct session_group *left = session->group;
     CHECK(grant_id_compare(grant->id, left->grant) != 0);
-    if (is_tied)
-        session_tie_add(session, left);
+    if (stays_linked)
+        session_link_add(session, left);
     decrement_open(sessions, left);
     TAILQ_REMOVE(&left->sessions, session, in_group);
     if (session->warn_ms == INT64_MAX)
@@ -289,11 +289,11 @@ void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id g
     if (group == NULL)
         return;
     /* The grant's final event also determines whether the sessions that have moved away from it may continue. */
-    struct session_tie *tie;
-    while ((tie = LIST_FIRST(&group->ties)) != NULL) {
+    struct session_link *link;
+    while ((link = LIST_FIRST(&group->links)) != NULL) {
         if (!end->moves)
-            end_session(sessions, tie->session, end, group->grant, now);
-        session_tie_drop(tie);
+            end_session(sessions, link->session, end, group->grant, now);
+        session_link_drop(link);
     }
     end_group(sessions, group, end, now);
 }
@@ -451,7 +451,7 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     session->token_until_ms = terms->token_until_ms;
     const int64_t until_ms = token_deadline_ms(grant->deadline_ms, terms->token_until_ms);
     schedule_check(sessions, session, until_ms, time_ms);
-    SLIST_INIT(&session->ties);
+    SLIST_INIT(&session->links);
     atomic_init(&session->until_ms, until_ms);
     session_group_enter(sessions, grant, session);
     sessions->n++;
@@ -473,7 +473,7 @@ static void free_session(struct guard_sessions *sessions, struct lapse_guard_ses
     cancel_callbacks(sessions, session);
     session_report_unlink(session);
     session_share_release(sessions, session);
-    session_ties_drop(sessions, session);
+    session_links_drop(sessions, session);
     TAILQ_REMOVE(&group->sessions, session, in_group);
     session_group_drop(sessions, group);
     sessions->n--;
@@ -499,7 +499,7 @@ static bool is_represented(struct lapse_guard_session *session)
         const bool is_covered = slice_equal(query->resource, own->resource) ||
                                 slice_equal(query->resource, slice_str("*")) ||
                                 resource_covers(query->resource, own->resource);
-        if (is_covered && SLIST_EMPTY(&session->ties))
+        if (is_covered && SLIST_EMPTY(&session->links))
             return true;
         n++;
     }

@@ -5,7 +5,7 @@
  *    '-'  '--closed--> freed                             '--> UNVERIFIED --closed--> freed
  *   the session *moves* if its grant expires or is completed, and another grant allows the same query
  *
- * A session that moves because the local clock has reached its deadline stays *tied* to its previous grant. A
+ * A session that moves because the local clock has reached its deadline stays linked to its previous grant. A
  * revocation may have been committed just before the deadline, and its event may still arrive. The session is
  * terminated if the grant's final event is REVOKED, or if a snapshot arrives instead of that event.
  *
@@ -43,14 +43,14 @@ struct session_group {
     uint32_t n_open;
     TAILQ_HEAD(, lapse_guard_session) sessions;
     /* Sessions that have moved to another grant, but must still be terminated if this grant turns out to be revoked. */
-    LIST_HEAD(, session_tie) ties;
+    LIST_HEAD(, session_link) links;
 };
 
-struct session_tie {
+struct session_link {
     struct lapse_guard_session *session;
     struct session_group *group;
-    LIST_ENTRY(session_tie) in_group;
-    SLIST_ENTRY(session_tie) in_session;
+    LIST_ENTRY(session_link) in_group;
+    SLIST_ENTRY(session_link) in_session;
 };
 
 /* The cause of a termination. */
@@ -93,7 +93,7 @@ struct lapse_guard_session {
     uint64_t login_signer; /* ID of the node that signed the user's login certificate, or 0; see lapse_guard_query. */
     struct session_group *group;
     TAILQ_ENTRY(lapse_guard_session) in_group;
-    SLIST_HEAD(, session_tie) ties;
+    SLIST_HEAD(, session_link) links;
     int64_t started_ms;     /* Cluster time at which the session started under its current grant. */
     int64_t warn_ms;        /* Cluster time of the next check for a warning; INT64_MAX if there is none. */
     int64_t token_until_ms; /* As in struct session_terms. `warn_ms` is never later. */
@@ -145,8 +145,8 @@ STAILQ_HEAD(session_reports, session_report);
 struct session_share {
     LIST_ENTRY(session_share) in_bucket;
     uint32_t n_sessions, n_reports;
-    struct session_reports ready;        /* The reports that can be sent, oldest first. */
-    TAILQ_ENTRY(session_share) in_turns; /* Linked while `ready` is not empty. */
+    struct session_reports ready;              /* The reports that can be sent, oldest first. */
+    TAILQ_ENTRY(session_share) in_round_robin; /* Linked while `ready` is not empty. */
     char subject[];
 };
 
@@ -208,10 +208,10 @@ struct session_terms {
 /* Starts a session. Returns NULL if too many sessions are open, or if the subject has used up its share. */
 struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions, const struct session_grant *grant,
                                                  const struct session_terms *terms, int64_t time_ms);
-/* Moves an open session to a grant that allows its query. With `is_tied`, the final event of its current grant can
+/* Moves an open session to a grant that allows its query. With `stays_linked`, the final event of its current grant can
  * still terminate it. */
 void guard_sessions_move(struct guard_sessions *sessions, struct lapse_guard_session *session,
-                         const struct session_grant *grant, bool is_tied, int64_t time_ms);
+                         const struct session_grant *grant, bool stays_linked, int64_t time_ms);
 /* Starts the termination of one session. `reason` is static. */
 void guard_sessions_end_one(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *reason,
                             const struct session_time *now);
@@ -264,9 +264,9 @@ void session_group_drop(struct guard_sessions *sessions, struct session_group *g
 void session_group_set_due(struct guard_sessions *sessions, struct session_group *group, int64_t due_ms);
 /* Removes the group from the heap, so that its deadline is no longer tracked. */
 void session_group_rest(struct guard_sessions *sessions, struct session_group *group);
-void session_tie_add(struct lapse_guard_session *session, struct session_group *group);
-void session_tie_drop(struct session_tie *tie);
-void session_ties_drop(struct guard_sessions *sessions, struct lapse_guard_session *session);
+void session_link_add(struct lapse_guard_session *session, struct session_group *group);
+void session_link_drop(struct session_link *link);
+void session_links_drop(struct guard_sessions *sessions, struct lapse_guard_session *session);
 
 /* --- Reports (guard_reports.c) ------------------------------------------------------------------------------------ */
 
@@ -288,7 +288,7 @@ void session_report_end(struct guard_sessions *sessions, struct lapse_guard_sess
                         const struct lapse_guard_session_result *end, struct slice failure, int64_t time_ms);
 /* Detaches the session's reports, so that they can outlive the session. */
 void session_report_unlink(struct lapse_guard_session *session);
-/* Returns the oldest report of the first subject in `turns`, which must exist, and marks it as in flight. */
+/* Returns the oldest report of the first subject in `round_robin`, which must exist, and marks it as in flight. */
 const struct session_report *session_reports_take(struct guard_sessions *sessions);
 /* Frees the report in flight with this sequence number, or queues it again. */
 void session_reports_conclude(struct guard_sessions *sessions, uint64_t sequence, bool must_retry);

@@ -78,7 +78,7 @@ static void handle_registered(struct lapse_guard *guard, uint64_t epoch, const s
 
 /* --- Grants ------------------------------------------------------------------------------------------------------- */
 
-struct ending {
+struct grant_removal {
     struct lapse_guard *guard;
     const struct lapse_grant *grant; /* The grant of the event. Its descendants are removed with it. */
     struct grant_id id;
@@ -90,16 +90,16 @@ struct ending {
  * none has a later deadline. */
 static void on_ended(void *arg, struct grant_id id)
 {
-    const struct ending *ending = arg;
-    enum lapse_grant_state state = ending->grant->state;
-    bool itself = grant_id_compare(id, ending->id) == 0, expired = state == LAPSE_STATE_EXPIRED;
+    const struct grant_removal *removal = arg;
+    enum lapse_grant_state state = removal->grant->state;
+    bool itself = grant_id_compare(id, removal->id) == 0, expired = state == LAPSE_STATE_EXPIRED;
     const struct session_end end = {.reason = itself || expired ? lapse_grant_state_name(state) : "REVOKED",
-                                    .detail = ending->grant->reason,
-                                    .revision = ending->revision,
-                                    .barrier = ending->barrier,
+                                    .detail = removal->grant->reason,
+                                    .revision = removal->revision,
+                                    .barrier = removal->barrier,
                                     .moves = expired || (itself && state == LAPSE_STATE_COMPLETED)};
-    guard_sessions_end_grant(&ending->guard->sessions, id, &end, &ending->now);
-    guard_uses_ended(ending->guard, id, itself && ending->grant->state == LAPSE_STATE_EXHAUSTED);
+    guard_sessions_end_grant(&removal->guard->sessions, id, &end, &removal->now);
+    guard_uses_ended(removal->guard, id, itself && removal->grant->state == LAPSE_STATE_EXHAUSTED);
 }
 
 /* An event that cannot be applied must not count as received, so the guard denies all access until it has a new
@@ -116,13 +116,14 @@ static void refuse_event(struct lapse_guard *guard, const char *reason)
 static void handle_grant_event(struct lapse_guard *guard, struct guard_cache *cache, const struct lapse_event *event)
 {
     const struct lapse_grant *grant = &event->grant;
-    struct ending ending = {.guard = guard, .grant = grant, .revision = event->revision, .barrier = event->barrier_id};
-    bool taken = lapse_is_ok(grant_id_parse(slice_str(grant->id), &ending.id));
+    struct grant_removal removal = {
+        .guard = guard, .grant = grant, .revision = event->revision, .barrier = event->barrier_id};
+    bool taken = lapse_is_ok(grant_id_parse(slice_str(grant->id), &removal.id));
     pthread_mutex_lock(&guard->lock);
-    ending.now = guard_session_time(guard);
-    taken = taken && guard_cache_put(cache, grant, on_ended, &ending);
+    removal.now = guard_session_time(guard);
+    taken = taken && guard_cache_put(cache, grant, on_ended, &removal);
     if (taken && grant->state != LAPSE_STATE_ACTIVE)
-        on_ended(&ending, ending.id);
+        on_ended(&removal, removal.id);
     pthread_mutex_unlock(&guard->lock);
     if (!taken)
         refuse_event(guard, "the node sent an event with an invalid grant");
@@ -459,7 +460,7 @@ static void on_message(struct grpc_request *request, struct slice bytes)
         guard->stream.fault.code != LAPSE_OK)
         return;
     guard->stream.last_contact_us = guard_now_us(guard);
-    guard->stream.unanswered_pings = 0;
+    guard->stream.pending_pings = 0;
     if (lapse_is_ok(codec_decode(&schema_guard_message, bytes, &message, &error))) {
         handle_message(guard, &message);
         codec_release(&schema_guard_message, &message);
@@ -622,7 +623,7 @@ void guard_stream_replace(struct lapse_guard *guard, const struct guard_hedge *h
     guard->stream.repeated = hedge->revision < guard->state.revision ? hedge->revision : 0;
 }
 
-static void open_stream(struct pending *pending)
+static void open_stream(struct pending_operation *pending)
 {
     struct lapse_guard *guard = CONTAINER_OF(pending, struct lapse_guard, pending);
     struct grpc_request *request;
@@ -635,13 +636,13 @@ static void open_stream(struct pending *pending)
     begin_stream(guard, request, connection, guard_now_us(guard));
 }
 
-static void on_failure(struct pending *pending, const struct lapse_error *cause)
+static void on_failure(struct pending_operation *pending, const struct lapse_error *cause)
 {
     guard_set_message(CONTAINER_OF(pending, struct lapse_guard, pending), cause->message);
 }
 
 /* Runs when no endpoint accepts the certificate. The guard retries slowly, because the certificate may be renewed. */
-static void give_up(struct pending *pending, const struct lapse_error *cause)
+static void give_up(struct pending_operation *pending, const struct lapse_error *cause)
 {
     struct lapse_guard *guard = CONTAINER_OF(pending, struct lapse_guard, pending);
     guard_set_message(guard, cause->message);
@@ -671,7 +672,7 @@ bool guard_stream_on_move(void *arg, int64_t trip_us, const char *reason)
 
 /* --- Timeouts ----------------------------------------------------------------------------------------------------- */
 
-/* Returns the time from which the stream's next step is overdue, and sets `why` to a description of that step. */
+/* Returns the time from which the stream's next step is overdue, and sets `reason` to a description of that step. */
 static int64_t compute_timeout(const struct lapse_guard *guard, const char **reason)
 {
     const struct guard_stream *stream = &guard->stream;

@@ -9,8 +9,8 @@
 lapse_result guard_open_confined(const struct lapse_guard_options *options,
                                  const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **guard,
                                  struct lapse_error *error) LAPSE_MUST_USE;
-/* Schedules `turn` on the guard's thread, like client_thread_schedule. `turn` must stay valid until lapse_guard_close
- * has returned. Any thread may call this function. */
-void guard_schedule_turn(struct lapse_guard *guard, struct client_turn *deferred);
+/* Schedules `deferred` on the guard's thread, like client_thread_schedule. `deferred` must stay valid until
+ * lapse_guard_close has returned. Any thread may call this function. */
+void guard_defer(struct lapse_guard *guard, struct client_deferred *deferred);
 
 #endif

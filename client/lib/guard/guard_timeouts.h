@@ -89,12 +89,13 @@ static inline int64_t guard_reconnect_delay_us(const struct guard_timeouts *time
                                                int64_t window_us, uint8_t random)
 {
     int64_t third_us = lease_us / 3, part_us = max_i64(min_i64(third_us, GUARD_TIMEOUT_US_MAX), lease_us / 5);
-    int64_t kept_us = max_i64(part_us, 2 * timeouts->took_us);
-    if (left_us < 2 * third_us || left_us < kept_us)
+    int64_t reserved_us = max_i64(part_us, 2 * timeouts->took_us);
+    if (left_us < 2 * third_us || left_us < reserved_us)
         return 0;
     int64_t rank =
         guard_ping_interval_us(lease_us) < third_us ? random : min_i64(255 * (left_us - 2 * third_us) / third_us, 255);
-    return min_i64(min_i64(window_us, lease_us - kept_us) * (15 * rank + random) / (16 * 255), left_us - kept_us);
+    return min_i64(min_i64(window_us, lease_us - reserved_us) * (15 * rank + random) / (16 * 255),
+                   left_us - reserved_us);
 }
 
 #endif

@@ -52,10 +52,10 @@ static bool decide_locally(struct lapse_guard *guard, const struct lapse_guard_q
                            struct lapse_guard_decision *decision, struct wanted *wanted)
 {
     int64_t now_us = guard_now_us(guard);
-    struct guard_canonical_query question;
+    struct guard_canonical_query normalized;
     guard_read_begin();
     const struct guard_view *view = guard_view(guard);
-    const struct guard_entry *entry = guard_decide(view, query, now_us, &question, decision);
+    const struct guard_entry *entry = guard_decide(view, query, now_us, &normalized, decision);
     bool counted = entry != NULL && !decision->permit && strcmp(decision->verdict, "USE_REQUIRED") == 0;
     if (counted && share_take(entry)) {
         permit_use(view, entry->deadline_ms, now_us, decision);
@@ -64,11 +64,11 @@ static bool decide_locally(struct lapse_guard *guard, const struct lapse_guard_q
     }
     if (counted) {
         wanted->deadline_ms = entry->deadline_ms;
-        CHECK(slice_to_cstr(question.query.requester, wanted->requester, sizeof wanted->requester));
+        CHECK(slice_to_cstr(normalized.query.requester, wanted->requester, sizeof wanted->requester));
         CHECK(lapse_is_ok(grant_id_parse(slice_str(entry->id), &wanted->grant)));
-        wanted->token_login_len = question.query.token_login_key.len;
+        wanted->token_login_len = normalized.query.token_login_key.len;
         if (wanted->token_login_len > 0)
-            memcpy(wanted->token_login_key, question.query.token_login_key.data, wanted->token_login_len);
+            memcpy(wanted->token_login_key, normalized.query.token_login_key.data, wanted->token_login_len);
     }
     guard_read_end();
     return !counted;
@@ -79,21 +79,21 @@ static void decide_after(struct lapse_guard *guard, const struct guard_use *use,
                          const struct wanted *wanted, struct lapse_guard_decision *decision)
 {
     int64_t now_us = guard_now_us(guard);
-    struct guard_canonical_query question;
+    struct guard_canonical_query normalized;
     guard_read_begin();
     const struct guard_view *view = guard_view(guard);
     enum lapse_guard_state state = guard_view_state(view, now_us);
-    bool is_named = guard_canonicalize_query(view, query, &question);
-    if (question.query.subject.len == 0)
-        question.query.subject = slice_str(decision->subject);
-    question.query.requester = slice_str(wanted->requester);
-    question.query.token_login_key = slice_of(wanted->token_login_key, wanted->token_login_len);
+    bool is_named = guard_canonicalize_query(view, query, &normalized);
+    if (normalized.query.subject.len == 0)
+        normalized.query.subject = slice_str(decision->subject);
+    normalized.query.requester = slice_str(wanted->requester);
+    normalized.query.token_login_key = slice_of(wanted->token_login_key, wanted->token_login_len);
     decision->epoch = view->state.epoch;
     decision->revision = view->state.revision;
     decision->staleness_ms = guard_state_staleness_ms(&view->state, now_us);
     if (state != LAPSE_GUARD_DECIDING)
         decision->verdict = lapse_guard_state_name(state);
-    else if (!is_named || guard_is_locked(view, &question.query))
+    else if (!is_named || guard_is_locked(view, &normalized.query))
         decision->verdict = grant_verdict_name(GRANT_LOCKED);
     else if (use->ended)
         decision->verdict = "NO_GRANT";

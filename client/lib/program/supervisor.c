@@ -117,9 +117,9 @@ int supervisor_was_stopped(void)
 {
     /* Poll twice, because a wakeup may be queued before the signal. */
     for (int i = 0; i < 2; i++) {
-        struct supervisor_event news = supervisor_wait(0);
-        if (news.signal != 0)
-            return 128 + news.signal;
+        struct supervisor_event event = supervisor_wait(0);
+        if (event.signal != 0)
+            return 128 + event.signal;
     }
     return 0;
 }

@@ -242,7 +242,7 @@ void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status
                                           .grants = guard->n_grants};
 }
 
-void guard_schedule_turn(struct lapse_guard *guard, struct client_turn *turn)
+void guard_defer(struct lapse_guard *guard, struct client_deferred *turn)
 {
     (void)guard;
     turn->run(turn);

@@ -143,8 +143,8 @@ Test(agent_config, metrics_are_served_to_localhost_and_to_listed_clients)
            "%s", error.message);
     for (size_t i = 0; i < ARRAY_LEN(who); i++) {
         expect_eq(inet_pton(AF_INET6, who[i].address, &from.sin6_addr), 1);
-        expect_eq(agent_readers_allow(&config.point.readers, (struct sockaddr *)&from, sizeof from), who[i].may, "%s",
-                  who[i].address);
+        expect_eq(metrics_allowlist_permits(&config.point.readers, (struct sockaddr *)&from, sizeof from), who[i].may,
+                  "%s", who[i].address);
     }
 }
 

@@ -15,7 +15,7 @@
 #include "tests/unit/unit.h"
 
 static struct sockets sockets;
-static struct closer *closer; /* Owned by the test until `connections` takes it over. */
+static struct privileged_helper *helper; /* Owned by the test until `connections` takes it over. */
 static struct connections *connections;
 static struct lapse_guard guard;
 static struct lapse_error error;
@@ -77,8 +77,8 @@ static bool is_open(const struct pair *pair)
 
 static void start(uint16_t port)
 {
-    const struct closer_ports ports = {.ports = {port}, .n = 1};
-    if (!lapse_is_ok(closer_start(&ports, &closer, &error)))
+    const struct helper_ports ports = {.ports = {port}, .n = 1};
+    if (!lapse_is_ok(helper_start(&ports, &helper, &error)))
         unit_skip("%s", error.message);
 }
 
@@ -91,7 +91,7 @@ static void teardown(void)
 {
     connections_stop(connections);
     connections_free(connections);
-    closer_stop(closer);
+    helper_stop(helper);
     sockets_close(&sockets);
 }
 
@@ -103,12 +103,12 @@ static void close_one_of_two(const char *at, const char *address)
     int listener = listen_on(at, &port);
     struct pair one = connect_pair(listener, address, port), other = connect_pair(listener, address, port);
     start(port);
-    expect(lapse_is_ok(closer_close_connection(closer, &one.connection, one.found.cookie, &error)), "%s",
+    expect(lapse_is_ok(helper_close_connection(helper, &one.connection, one.found.cookie, &error)), "%s",
            error.message);
     expect_not(is_open(&one));
     expect(is_open(&other));
     expect_eq(sockets_lookup(&sockets, &one.connection, &one.found), SOCKET_GONE);
-    expect(lapse_is_ok(closer_close_connection(closer, &one.connection, one.found.cookie, &error)),
+    expect(lapse_is_ok(helper_close_connection(helper, &one.connection, one.found.cookie, &error)),
            "it is gone already");
 }
 
@@ -128,7 +128,7 @@ Test(agent_connections, touches_only_the_ports_that_it_was_started_for)
     int listener = listen_on("::1", &port), other = listen_on("::1", &other_port);
     struct pair pair = connect_pair(other, "::1", other_port);
     start(port);
-    expect_not(lapse_is_ok(closer_close_connection(closer, &pair.connection, pair.found.cookie, &error)));
+    expect_not(lapse_is_ok(helper_close_connection(helper, &pair.connection, pair.found.cookie, &error)));
     expect(is_open(&pair));
     (void)close(listener);
 }
@@ -142,9 +142,9 @@ Test(agent_connections, touches_no_listener_and_no_later_connection_from_the_sam
     struct agent_connection none = reported_connection("::1", 1, port);
     start(port);
     CHECK(getsockopt(listener, SOL_SOCKET, SO_COOKIE, &cookie, &(socklen_t){sizeof cookie}) == 0);
-    expect(lapse_is_ok(closer_close_connection(closer, &none, cookie, &error)));
-    expect(lapse_is_ok(closer_close_connection(closer, &pair.connection, pair.found.cookie + 1, &error)));
-    expect(lapse_is_ok(closer_close_connection(closer, &pair.connection, UINT64_MAX, &error)));
+    expect(lapse_is_ok(helper_close_connection(helper, &none, cookie, &error)));
+    expect(lapse_is_ok(helper_close_connection(helper, &pair.connection, pair.found.cookie + 1, &error)));
+    expect(lapse_is_ok(helper_close_connection(helper, &pair.connection, UINT64_MAX, &error)));
     expect(is_open(&pair));
     struct pair next = connect_pair(listener, "::1", port);
     expect(is_open(&next), "the listener is there still");
@@ -163,7 +163,7 @@ Test(agent_connections, unsent_data_is_counted_and_discarded)
     expect_eq(sockets_lookup(&sockets, &pair.connection, &pair.found), SOCKET_OPEN);
     expect_gt(pair.found.unconfirmed, 0);
     (void)close(pair.proxy); /* After a plain close, the kernel would continue to send the socket's queued data. */
-    expect(lapse_is_ok(closer_close_connection(closer, &pair.connection, pair.found.cookie, &error)), "%s",
+    expect(lapse_is_ok(helper_close_connection(helper, &pair.connection, pair.found.cookie, &error)), "%s",
            error.message);
     while (recv(pair.client, bytes, sizeof bytes, 0) > 0)
         ;
@@ -216,9 +216,9 @@ Test(agent_connections, lists_a_connection_on_which_only_the_client_can_still_se
 
 Test(agent_connections, reports_missing_prerequisites)
 {
-    const struct closer_ports ports = {.n = 0};
-    expect(lapse_is_ok(closer_drop_capability(&error)), "%s", error.message);
-    expect_not(lapse_is_ok(closer_start(&ports, &closer, &error)));
+    const struct helper_ports ports = {.n = 0};
+    expect(lapse_is_ok(helper_drop_capability(&error)), "%s", error.message);
+    expect_not(lapse_is_ok(helper_start(&ports, &helper, &error)));
     expect_str_eq(error.message, "the capability CAP_NET_ADMIN is missing");
 }
 
@@ -232,14 +232,14 @@ static struct pair open_all(void)
 {
     uint16_t port;
     int listener = listen_on("::1", &port);
-    config.ports = (struct closer_ports){.ports = {port}, .n = 1};
+    config.ports = (struct helper_ports){.ports = {port}, .n = 1};
     fake_guard_init(&guard);
     fake_guard_grant(&guard, "user:dev1", "web/a", "read")->id = "01M0000000000000000000000A";
     fake_guard_grant(&guard, "user:dev1", "web/b", "read")->id = "01M0000000000000000000000B";
     fake_guard_grant(&guard, "user:dev1", "web/b/2", "read")->id = "01M0000000000000000000000B";
     start(port);
-    expect(lapse_is_ok(connections_open(closer, &config, "", &guard, &connections, &error)), "%s", error.message);
-    closer = NULL;
+    expect(lapse_is_ok(connections_open(helper, &config, "", &guard, &connections, &error)), "%s", error.message);
+    helper = NULL;
     return connect_pair(listener, "::1", port);
 }
 

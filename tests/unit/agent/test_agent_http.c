@@ -29,7 +29,7 @@ static struct agent_config config;
 static struct agent_decider *decider;
 static struct worker_pool *pool;
 static struct agent_http *http;
-static struct point point;
+static struct enforcement_point point;
 static char reply[65536];
 
 static void set_setting(const char *key, const char *value)

@@ -25,8 +25,8 @@ Test(agent_local, a_session_starts_with_all_fields_of_the_request)
                          &request, &error),
            "%s", error.message);
     expect_eq(request.op, LOCAL_SESSION_BEGIN);
-    expect_str_eq(request.question.subject, "user:a");
-    expect_str_eq(request.question.address, "192.0.2.1");
+    expect_str_eq(request.check.subject, "user:a");
+    expect_str_eq(request.check.address, "192.0.2.1");
     expect_str_eq(request.grant, "g");
     expect_str_eq(request.description, "d");
     expect(request.end_processes);
@@ -57,15 +57,15 @@ Test(agent_local, a_malformed_request_is_rejected)
 
 static bool is_marked(const struct process_table *table, pid_t pid)
 {
-    const struct process *process = process_table_find(table, pid);
+    const struct local_process *process = process_table_find(table, pid);
     return process != NULL && process->counted;
 }
 
 Test(agent_local, descendants_are_found_at_any_depth)
 {
-    struct process rows[] = {{.pid = 5, .parent = 1, .start = 1}, {.pid = 6, .parent = 9, .start = 4},
-                             {.pid = 7, .parent = 1, .start = 1}, {.pid = 8, .parent = 5, .start = 2},
-                             {.pid = 9, .parent = 8, .start = 3}, {.pid = 10, .parent = 7, .start = 3}};
+    struct local_process rows[] = {{.pid = 5, .parent = 1, .start = 1}, {.pid = 6, .parent = 9, .start = 4},
+                                   {.pid = 7, .parent = 1, .start = 1}, {.pid = 8, .parent = 5, .start = 2},
+                                   {.pid = 9, .parent = 8, .start = 3}, {.pid = 10, .parent = 7, .start = 3}};
     struct process_table table = {.rows = rows, .n = 6, .capacity = 6};
     process_table_find(&table, 5)->counted = true;
     process_table_mark(&table);
@@ -77,7 +77,7 @@ Test(agent_local, descendants_are_found_at_any_depth)
 
 Test(agent_local, a_process_older_than_its_parent_is_not_a_child)
 {
-    struct process rows[] = {{.pid = 5, .parent = 1, .start = 9}, {.pid = 6, .parent = 5, .start = 8}};
+    struct local_process rows[] = {{.pid = 5, .parent = 1, .start = 9}, {.pid = 6, .parent = 5, .start = 8}};
     struct process_table table = {.rows = rows, .n = 2, .capacity = 2};
     rows[0].counted = true;
     process_table_mark(&table);
@@ -95,7 +95,7 @@ static pid_t start_sleeper(void)
 
 Test(agent_local, a_handle_is_of_this_process_and_no_other)
 {
-    struct process process;
+    struct local_process process;
     struct process_handle handle;
     pid_t pid = start_sleeper();
     expect(process_read(pid, &process));

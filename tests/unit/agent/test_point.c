@@ -13,14 +13,14 @@
 #include "tests/unit/unit.h"
 
 struct fixture {
-    struct point point;
+    struct enforcement_point point;
     char directory[64];
     struct point_config config;
     struct lapse_guard guard;
     uint32_t reloads, stops;
 };
 
-static lapse_result reload_settings(struct point *point, struct buf *changed, struct buf *held,
+static lapse_result reload_settings(struct enforcement_point *point, struct buf *changed, struct buf *held,
                                     struct lapse_error *error)
 {
     (void)changed, (void)held, (void)error;
@@ -28,14 +28,14 @@ static lapse_result reload_settings(struct point *point, struct buf *changed, st
     return lapse_ok();
 }
 
-static void on_stop(struct point *point, int signal)
+static void on_stop(struct enforcement_point *point, int signal)
 {
     expect_eq(signal, SIGTERM);
     CONTAINER_OF(point, struct fixture, point)->stops++;
     uv_stop(&point->loop);
 }
 
-static void on_tick(struct point *point)
+static void on_tick(struct enforcement_point *point)
 {
     if (point->is_fenced)
         uv_stop(&point->loop);

@@ -29,7 +29,7 @@ static void remove_target(void)
 TestSuite(probe_target, .init = create_target, .fini = remove_target);
 
 /* Makes an access attempt on a target that runs the shell script `text`. */
-static struct visit *attempt_access(const char *text)
+static struct probe_connection *attempt_access(const char *text)
 {
     char command[64];
     FILE *stream = fopen(script, "w");
@@ -42,13 +42,13 @@ static struct visit *attempt_access(const char *text)
 
 Test(probe_target, a_repeating_program_is_allowed_on_every_attempt)
 {
-    struct visit *visit = attempt_access("echo welcome; exec cat");
-    expect_not_null(visit, "%s", answer.message);
+    struct probe_connection *client = attempt_access("echo welcome; exec cat");
+    expect_not_null(client, "%s", answer.message);
     for (int i = 0; i < 3; i++) {
-        probe_driver_exec.request(visit, &answer);
+        probe_driver_exec.request(client, &answer);
         expect_eq(answer.outcome, PROBE_ALLOWED, "%s", answer.message);
     }
-    probe_driver_exec.leave(visit);
+    probe_driver_exec.close(client);
 }
 
 Test(probe_target, exit_code_77_or_a_configured_message_means_a_denial)
@@ -64,13 +64,13 @@ Test(probe_target, exit_code_77_or_a_configured_message_means_a_denial)
 
 Test(probe_target, a_program_that_exits_during_a_session_is_not_allowed)
 {
-    struct visit *visit = attempt_access("read line; echo $line; read line; exit 77");
-    expect_not_null(visit, "%s", answer.message);
-    probe_driver_exec.request(visit, &answer);
+    struct probe_connection *client = attempt_access("read line; echo $line; read line; exit 77");
+    expect_not_null(client, "%s", answer.message);
+    probe_driver_exec.request(client, &answer);
     expect_eq(answer.outcome, PROBE_DENIED, "%s", answer.message);
-    probe_driver_exec.request(visit, &answer);
+    probe_driver_exec.request(client, &answer);
     expect(answer.outcome != PROBE_ALLOWED);
-    probe_driver_exec.leave(visit);
+    probe_driver_exec.close(client);
 }
 
 Test(probe_target, a_silent_or_missing_program_has_an_unknown_result)

@@ -17,7 +17,7 @@ struct read {
 static struct read read_arguments(const char *path, const char *text)
 {
     struct methods methods = STAILQ_HEAD_INITIALIZER(methods);
-    const struct method *method = methods_find(&methods, path);
+    const struct console_method *method = methods_find(&methods, path);
     struct read read = {.told = NULL};
     const char *request_id = NULL;
     json_t *json = NULL;

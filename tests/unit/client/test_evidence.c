@@ -26,7 +26,7 @@ static void expect_check_status(const json_t *document, const char *what, const 
 }
 
 /* Adds a record in the store's format. Only the fields that are set matter. */
-static void add_record(struct evidence *evidence, uint64_t revision, json_t *event)
+static void add_record(struct grant_evidence *evidence, uint64_t revision, json_t *event)
 {
     static const uint8_t hash[LAPSE_AUDIT_HASH_BYTES];
     struct lapse_audit_record record = {.epoch = 1, .revision = revision, .hash = {(uint8_t *)hash, sizeof hash}};
@@ -47,7 +47,7 @@ static json_t *enforced_event(int id)
                      "points", 1, "enforced", 1, "done", 1, "outcome", "OUTCOME_ENFORCED");
 }
 
-static void must_be_enforced(struct evidence *evidence, const char *as)
+static void must_be_enforced(struct grant_evidence *evidence, const char *as)
 {
     json_t *document = evidence_document(evidence, &proof, T0);
     expect_check_status(document, "Enforcement", as);
@@ -75,7 +75,7 @@ static json_t *receipts_event(int barrier, const char *point, const char *level)
  * include the ENFORCED event. */
 Test(evidence, receipts_without_the_event_enforced_need_the_outcome_from_a_node)
 {
-    struct evidence *evidence = evidence_new("g1", false);
+    struct grant_evidence *evidence = evidence_new("g1", false);
     add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
     add_record(evidence, 14, named_end("parent ended", 15, 2));
     add_record(evidence, 16, receipts_event(15, "edge-1", "RECEIPT_ENFORCED"));
@@ -92,7 +92,7 @@ Test(evidence, receipts_without_the_event_enforced_need_the_outcome_from_a_node)
  * possibly after the barrier has completed. */
 Test(evidence, a_descendant_that_ended_later_has_the_barrier_of_its_ancestor)
 {
-    struct evidence *evidence = evidence_new("g1", false);
+    struct grant_evidence *evidence = evidence_new("g1", false);
     json_t *request = grant_event("EVENT_REQUESTED", ""), *above = named_end("done", 13, 1),
            *end = grant_event("EVENT_REVOKED", "parent ended");
     json_object_set_new(json_object_get(request, "grant"), "parent", json_string("p1"));
@@ -109,7 +109,7 @@ Test(evidence, a_descendant_that_ended_later_has_the_barrier_of_its_ancestor)
 
 Test(evidence, no_required_confirmations_differs_from_unknown)
 {
-    struct evidence *evidence = evidence_new("g1", false);
+    struct grant_evidence *evidence = evidence_new("g1", false);
     add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
     add_record(evidence, 14, grant_event("EVENT_REVOKED", "left"));
     must_be_enforced(evidence, "MISSING");
@@ -122,7 +122,7 @@ Test(evidence, no_required_confirmations_differs_from_unknown)
 
 Test(evidence, of_two_concurrent_bulk_revocations_the_named_one_must_be_confirmed)
 {
-    struct evidence *evidence = evidence_new("g1", false);
+    struct grant_evidence *evidence = evidence_new("g1", false);
     add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
     add_record(evidence, 11, bulk_revocation_event("EVENT_BULK_REVOCATION_STARTED", 11, "db/*", ""));
     add_record(evidence, 12, bulk_revocation_event("EVENT_BULK_REVOCATION_STARTED", 12, "db/*", "team=a"));
@@ -149,9 +149,9 @@ static json_t *exposure_event(int revision, int id, const char *resolution)
 
 /* Returns the evidence of a revocation that no point had to confirm. `n` exposures have matched the revocation, and its
  * event lists exposure 12. */
-static struct evidence *exposed_evidence(int n)
+static struct grant_evidence *exposed_evidence(int n)
 {
-    struct evidence *evidence = evidence_new("g1", false);
+    struct grant_evidence *evidence = evidence_new("g1", false);
     add_record(evidence, 14, named_end("left", 14, 0));
     add_record(evidence, 15,
                json_pack("{s:s, s:{s:i, s:b, s:s, s:i}, s:[{s:i, s:s}]}", "type", "EVENT_BARRIER_COMPLETED", "barrier",
@@ -163,7 +163,7 @@ static struct evidence *exposed_evidence(int n)
 
 Test(evidence, follows_an_exposure_that_is_replaced_and_then_divided)
 {
-    struct evidence *evidence = exposed_evidence(1);
+    struct grant_evidence *evidence = exposed_evidence(1);
     add_record(evidence, 20, exposure_event(20, 20, NULL));
     add_record(evidence, 21, exposure_event(21, 12, "RESOLUTION_REPLACED"));
     must_be_enforced(evidence, "NOT_ENDED");
@@ -181,7 +181,7 @@ Test(evidence, follows_an_exposure_that_is_replaced_and_then_divided)
 
 Test(evidence, does_not_conclude_success_if_the_event_has_omitted_exposures)
 {
-    struct evidence *evidence = exposed_evidence(9);
+    struct grant_evidence *evidence = exposed_evidence(9);
     add_record(evidence, 20, exposure_event(20, 12, "RESOLUTION_VERIFIED"));
     must_be_enforced(evidence, "NOT_ENDED");
     evidence_free(evidence);
@@ -191,7 +191,7 @@ Test(evidence, a_repeated_start_does_not_reopen_a_session)
 {
     static const char form[] = "{s:s, s:{s:s, s:s, s:s, s:I, s:I}}";
     static const char *const types[] = {"EVENT_SESSION_STARTED", "EVENT_SESSION_ENDED", "EVENT_SESSION_STARTED"};
-    struct evidence *evidence = evidence_new("g1", true);
+    struct grant_evidence *evidence = evidence_new("g1", true);
     add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
     for (uint64_t i = 0; i < 3; i++)
         add_record(evidence, 11 + i,
@@ -210,7 +210,7 @@ Test(evidence, incompletely_logged_statements_are_reported_as_missing)
                                    "backend=7 session=1 statements=3 sha256=0 incomplete: 1 without values", ""};
     const char *const standings[] = {"PRESENT", "MISSING", "no such check"};
     for (int i = 0; i < 3; i++) {
-        struct evidence *evidence = evidence_new("g1", true);
+        struct grant_evidence *evidence = evidence_new("g1", true);
         add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
         add_record(evidence, 11,
                    json_pack(form, "type", "EVENT_SESSION_ENDED", "session", "id", "77", "point", "a", "grant_id", "g1",
@@ -225,7 +225,7 @@ Test(evidence, incompletely_logged_statements_are_reported_as_missing)
 /* Points choose their own session IDs, so two points can use the same ID. */
 Test(evidence, a_point_cannot_end_the_session_of_another)
 {
-    struct evidence *evidence = evidence_new("g1", true);
+    struct grant_evidence *evidence = evidence_new("g1", true);
     add_record(evidence, 10, grant_event("EVENT_REQUESTED", ""));
     static const char form[] = "{s:s, s:{s:s, s:s, s:s, s:I, s:I}}";
     add_record(evidence, 11,
@@ -246,7 +246,8 @@ Test(evidence, a_point_cannot_end_the_session_of_another)
 
 /* Adds the start of session `number` and, unless `ended_ms` is 0, its end. `name` and `value` are a further member of
  * the end. */
-static void add_session(struct evidence *evidence, int number, json_int_t ended_ms, const char *name, const char *value)
+static void add_session(struct grant_evidence *evidence, int number, json_int_t ended_ms, const char *name,
+                        const char *value)
 {
     static const char form[] = "{s:s, s:{s:o, s:s, s:s, s:I, s:I, s:s}}";
     const uint64_t revision = 10 + 2 * (uint64_t)number;
@@ -260,9 +261,9 @@ static void add_session(struct evidence *evidence, int number, json_int_t ended_
 }
 
 /* Returns the evidence of a revoked grant with `n` ordinary tool calls. */
-static struct evidence *busy_grant(int n, bool lists_all)
+static struct grant_evidence *busy_grant(int n, bool lists_all)
 {
-    struct evidence *evidence = evidence_new("g1", true);
+    struct grant_evidence *evidence = evidence_new("g1", true);
     if (lists_all)
         evidence_list_all_sessions(evidence);
     add_record(evidence, 1, grant_event("EVENT_REQUESTED", ""));
@@ -287,7 +288,7 @@ Test(evidence, G9_many_sessions_are_summarized_or_listed_and_the_end_is_always_s
     enum { SESSIONS = 2600 };
     for (int lists_all = 0; lists_all < 2; lists_all++) {
         const size_t listed = lists_all ? SESSIONS : EVIDENCE_SESSIONS_LISTED;
-        struct evidence *evidence = busy_grant(SESSIONS, lists_all);
+        struct grant_evidence *evidence = busy_grant(SESSIONS, lists_all);
         json_t *document = evidence_document(evidence, &proof, T0);
         const json_t *timeline = audit_member(document, "timeline");
         const json_t *summary = json_array_get(audit_member(document, "summarized_sessions"), 0);
@@ -306,7 +307,7 @@ Test(evidence, G9_many_sessions_are_summarized_or_listed_and_the_end_is_always_s
 
 Test(evidence, G9_a_summary_hides_no_finding)
 {
-    struct evidence *evidence = busy_grant(EVIDENCE_SESSIONS_LISTED, false);
+    struct grant_evidence *evidence = busy_grant(EVIDENCE_SESSIONS_LISTED, false);
     add_session(evidence, 100, 0, NULL, NULL);
     add_session(evidence, 101, T0 + 60000, "record", "");
     add_session(evidence, 102, T0 + 1, "failure", "the backend is still running");
@@ -327,7 +328,7 @@ Test(evidence, G9_a_summary_hides_no_finding)
 
 Test(evidence, reports_when_records_are_omitted)
 {
-    struct evidence *evidence = evidence_new("g1", true);
+    struct grant_evidence *evidence = evidence_new("g1", true);
     add_record(evidence, 1, grant_event("EVENT_REQUESTED", ""));
     for (uint64_t revision = 2; revision < 5100; revision++)
         add_record(evidence, revision, grant_event("EVENT_TOKEN_SET", ""));
@@ -348,7 +349,7 @@ Test(evidence, a_name_truncated_inside_a_character_loses_no_step)
     for (size_t at = 1; at + 2 < sizeof long_name; at += 2)
         memcpy(long_name + at, "\xC3\xBC", 3);
     for (int shift = 0; shift < 2; shift++) {
-        struct evidence *evidence = evidence_new("g1", true);
+        struct grant_evidence *evidence = evidence_new("g1", true);
         json_t *request = grant_event("EVENT_REQUESTED", "");
         json_object_set_new(json_object_get(request, "grant"), "requester", json_string(long_name + shift));
         json_object_set_new(json_object_get(request, "grant"), "policy", json_string(long_name + shift));

@@ -10,9 +10,9 @@
 TestSuite(evidence, .init = setup, .fini = teardown);
 
 /* Gathers the evidence for grant `number` from the records starting at `from`. */
-static struct evidence *gather_evidence(uint64_t number, uint64_t from)
+static struct grant_evidence *gather_evidence(uint64_t number, uint64_t from)
 {
-    struct evidence *evidence = evidence_new(grant_text(number), from == 1);
+    struct grant_evidence *evidence = evidence_new(grant_text(number), from == 1);
     for (uint64_t revision = from; revision <= fixture.n; revision++) {
         struct lapse_audit_record record = export_fixture_record(&fixture, revision);
         json_t *event = export_fixture_event(&fixture, revision);
@@ -24,7 +24,7 @@ static struct evidence *gather_evidence(uint64_t number, uint64_t from)
 
 static json_t *document_from(uint64_t number, uint64_t from)
 {
-    struct evidence *evidence = gather_evidence(number, from);
+    struct grant_evidence *evidence = gather_evidence(number, from);
     expect(evidence_found(evidence));
     json_t *document = evidence_document(evidence, &proof, fixture.now_ms);
     evidence_free(evidence);
@@ -131,7 +131,7 @@ Test(evidence, knows_the_required_confirmations_when_the_records_begin_later)
 
 static void expect_status_with_barrier(const struct lapse_barrier *barrier, uint64_t from, const char *as)
 {
-    struct evidence *evidence = gather_evidence(1, from);
+    struct grant_evidence *evidence = gather_evidence(1, from);
     evidence_barrier(evidence, barrier);
     json_t *document = evidence_document(evidence, &proof, fixture.now_ms);
     expect_check_status(document, "Enforcement", as);
@@ -275,7 +275,7 @@ Test(evidence, reports_a_request_that_is_missing_from_the_records)
 
 Test(evidence, an_unknown_grant_is_not_found)
 {
-    struct evidence *evidence = gather_evidence(77, 1);
+    struct grant_evidence *evidence = gather_evidence(77, 1);
     expect(!evidence_found(evidence));
     expect_eq(evidence_first(evidence), 0u);
     evidence_free(evidence);
@@ -286,7 +286,7 @@ Test(evidence, is_not_complete_when_the_chain_is_not_verified)
     static const struct evidence_proof none = {false, "no keys were given", "test", 1, 0, 0, 0};
     export_fixture_grant(&fixture, 1);
     export_fixture_do(&fixture, fixture_about(COMMAND_REVOKE, 1, "user:ops"));
-    struct evidence *evidence = gather_evidence(1, 1);
+    struct grant_evidence *evidence = gather_evidence(1, 1);
     json_t *document = evidence_document(evidence, &none, fixture.now_ms);
     expect_check_status(document, "Chain", "MISSING");
     expect(json_is_false(audit_member(document, "complete")));

@@ -21,7 +21,8 @@ static const struct review_limits limits = {.dormant_ms = 30 * DAY,
                                             .standing_share = 50};
 
 /* Returns the number of findings of this kind, and stores the last one in `last`. */
-static size_t count_findings(const struct review *review, enum review_kind kind, const struct review_finding **last)
+static size_t count_findings(const struct review_result *review, enum review_kind kind,
+                             const struct review_finding **last)
 {
     size_t n = 0;
     for (size_t i = 0; i < review->n; i++)
@@ -33,17 +34,17 @@ static size_t count_findings(const struct review *review, enum review_kind kind,
     return n;
 }
 
-static struct review of_spans(const struct review_span *spans, size_t n)
+static struct review_result of_spans(const struct review_span *spans, size_t n)
 {
-    struct review review;
+    struct review_result review;
     const struct review_input input = {.from_ms = FROM, .now_ms = NOW, .spans = spans, .n_spans = n};
     review_analyze(&input, &limits, &review);
     return review;
 }
 
-static struct review of_eligibility(struct lapse_eligibility e)
+static struct review_result of_eligibility(struct lapse_eligibility e)
 {
-    struct review review;
+    struct review_result review;
     const struct review_input input = {.from_ms = FROM, .now_ms = NOW, .eligibilities = &e, .n_eligibilities = 1};
     review_analyze(&input, &limits, &review);
     return review;
@@ -75,7 +76,7 @@ static struct review_span build_span(const char *subject, const char *resource, 
 
 Test(review_analysis, compliant_access_has_no_finding)
 {
-    struct review review = of_eligibility(compliant_eligibility());
+    struct review_result review = of_eligibility(compliant_eligibility());
     expect_eq(review.n, 0);
     review_free(&review);
     struct review_span one = build_span("user:dev1", "db/prod/orders", NOW - HOUR, HOUR);
@@ -89,7 +90,7 @@ Test(review_analysis, eligibility_that_was_never_or_long_not_used_is_dormant)
     const struct review_finding *found;
     struct lapse_eligibility e = compliant_eligibility();
     e.uses = 0, e.used_ms = 0;
-    struct review review = of_eligibility(e);
+    struct review_result review = of_eligibility(e);
     expect_eq(count_findings(&review, REVIEW_DORMANT, &found), 1);
     expect_str_eq(found->name, "orders");
     expect_not_null(strstr(found->detail, "never used"));
@@ -111,7 +112,7 @@ Test(review_analysis, eligibility_that_expires_soon_is_reported)
 {
     struct lapse_eligibility e = compliant_eligibility();
     e.expires_ms = NOW + 14 * DAY;
-    struct review review = of_eligibility(e);
+    struct review_result review = of_eligibility(e);
     expect_eq(count_findings(&review, REVIEW_ENDS_SOON, NULL), 1);
     review_free(&review);
     e.expires_ms++;
@@ -125,7 +126,7 @@ Test(review_analysis, eligibility_is_broad_by_its_resource_or_its_member)
     const struct review_finding *found;
     struct lapse_eligibility e = compliant_eligibility();
     e.resources = top;
-    struct review review = of_eligibility(e);
+    struct review_result review = of_eligibility(e);
     expect_eq(count_findings(&review, REVIEW_BROAD, &found), 1);
     expect_str_eq(found->what, "db/*");
     expect_not_null(strstr(found->detail, "any action"));
@@ -164,14 +165,14 @@ Test(review_analysis, broad_long_and_ticketless_grants_are_counted_by_subject_an
                                   build_span("user:dev2", "db/prod/orders", NOW - 3 * DAY, 12 * HOUR),
                                   build_span("user:dev1", "db/prod/orders", NOW - DAY, 12 * HOUR + MINUTE)};
     spans[3].ticket = "";
-    struct review review = of_spans(spans, 5);
+    struct review_result review = of_spans(spans, 5);
     expect_eq(count_findings(&review, REVIEW_BROAD, &found), 1);
     expect_eq(found->number, 2);
     expect_eq(count_findings(&review, REVIEW_LONG, &found), 1);
-    expect_str_eq(found->who, "user:dev1");
+    expect_str_eq(found->principal, "user:dev1");
     expect_eq(found->number, 13 * HOUR);
     expect_eq(count_findings(&review, REVIEW_NO_TICKET, &found), 1);
-    expect_str_eq(found->who, "user:dev2");
+    expect_str_eq(found->principal, "user:dev2");
     review_free(&review);
 }
 
@@ -186,7 +187,7 @@ Test(review_analysis, consecutive_grants_form_a_run_in_any_order)
         build_span("user:dev1", "db/prod/users", NOW - 4 * HOUR, HOUR),  /* Another resource. */
         build_span("user:dev2", "db/prod/orders", NOW - 4 * HOUR, HOUR), /* Another subject. */
     };
-    struct review review = of_spans(spans, 5);
+    struct review_result review = of_spans(spans, 5);
     expect_eq(count_findings(&review, REVIEW_RENEWED, &found), 1);
     expect_eq(found->number, 3);
     expect_str_eq(found->what, "db/prod/orders");
@@ -203,7 +204,7 @@ Test(review_analysis, a_run_is_reported_by_its_longest_grant)
     struct review_span spans[] = {build_span("user:dev1", "a", NOW - 9 * HOUR, 5 * HOUR),
                                   build_span("user:dev1", "a", NOW - 8 * HOUR, HOUR),
                                   build_span("user:dev1", "a", NOW - 4 * HOUR, HOUR)};
-    struct review review = of_spans(spans, 3);
+    struct review_result review = of_spans(spans, 3);
     expect_eq(count_findings(&review, REVIEW_RENEWED, &found), 1);
     expect_eq(found->number, 3, "the third begins as the first ends");
     review_free(&review);
@@ -219,7 +220,7 @@ Test(review_analysis, most_of_the_time_is_standing_access_and_overlaps_count_onc
         /* This span adds 1 day, for a total of 5 of the period's 10 days. */
         build_span("user:dev1", "a", NOW - DAY, 5 * DAY),
     };
-    struct review review = of_spans(spans, 3);
+    struct review_result review = of_spans(spans, 3);
     expect_eq(count_findings(&review, REVIEW_STANDING, NULL), 0, "half is not more than half");
     review_free(&review);
     spans[1].end_ms += 3 * HOUR;
@@ -239,12 +240,12 @@ Test(review_analysis, roles_by_prefix_are_wide)
         {.member = "user:ops", .roles = admin_roles, .n_roles = 2},
     };
     const struct review_finding *found;
-    struct review review;
+    struct review_result review;
     const struct review_input input = {.from_ms = FROM, .now_ms = NOW, .roles = roles, .n_roles = ARRAY_LEN(roles)};
     review_analyze(&input, &limits, &review);
     expect_eq(review.n, 2);
     expect_eq(count_findings(&review, REVIEW_WIDE_ROLE, &found), 2);
-    expect_str_eq(found->who, "user:ops*");
+    expect_str_eq(found->principal, "user:ops*");
     expect_str_eq(found->what, "requester,operator");
     review_free(&review);
 }
@@ -253,7 +254,7 @@ Test(review_analysis, everything_is_broad_too)
 {
     struct lapse_eligibility e = compliant_eligibility();
     e.resources = everything;
-    struct review review = of_eligibility(e);
+    struct review_result review = of_eligibility(e);
     expect_eq(count_findings(&review, REVIEW_BROAD, NULL), 1);
     review_free(&review);
 }
@@ -265,7 +266,7 @@ Test(review_analysis, a_probers_short_grants_are_one_finding)
     const struct lapse_role_binding prober = {.member = "user:probe", .roles = roles, .n_roles = 2};
     const struct review_finding *found;
     struct review_span spans[40];
-    struct review review;
+    struct review_result review;
     const struct review_input input = {
         .from_ms = FROM, .now_ms = NOW, .roles = &prober, .n_roles = 1, .spans = spans, .n_spans = ARRAY_LEN(spans)};
     for (size_t i = 0; i < ARRAY_LEN(spans); i++) {

@@ -247,7 +247,7 @@ Test(command, malformed_bytes_are_rejected)
         BYTES("\x12\x00\xD2\x3E\x03usr"),          /* APPROVE with a principal */
         BYTES("\x42\x02\x08\x01"),                 /* ADVANCE */
         BYTES("\x62\x06\x0A\x04\x0A\x02\x18\x01"), /* RECORD_RECEIPTS */
-        BYTES("\x82\x01\x04\x0A\x02\x40\x01"),     /* REVOKE_MATCHING */
+        BYTES("\x82\x01\x04\x0A\x02\x40\x01"),     /* BULK_REVOKE */
         BYTES("\xA2\x02\x00"),                     /* MARK_TIME_UNVERIFIED */
     };
     static const struct slice cases[] = {

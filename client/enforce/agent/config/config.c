@@ -115,7 +115,7 @@ static lapse_result set_uids(const struct setting *setting, const char *value, v
 
 static lapse_result set_ports(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
-    struct closer_ports *member = setting_member(setting, config);
+    struct helper_ports *member = setting_member(setting, config);
     uint32_t ports[LIMIT_AGENT_PORTS], n;
     if (!parse_list(value, UINT16_MAX, ports, LIMIT_AGENT_PORTS, &n))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,

@@ -29,22 +29,22 @@
 #define NOT_KNOWN "the agent allowed a request without knowing its TCP connection, and so cannot close it"
 
 struct connection;
-TAILQ_HEAD(tie_queue, tie);
+TAILQ_HEAD(binding_queue, binding);
 
-struct tie {
-    LIST_ENTRY(tie) in_connection;
+struct binding {
+    LIST_ENTRY(binding) in_connection;
     struct connections *owner;
     struct connection *connection;
     struct lapse_guard_session *session;
     uint64_t id;
     char grant[27];
     uint8_t key[SHA256_BYTES]; /* The result of hash_query. */
-    uint32_t *share;           /* The subject's counter of exact ties, or NULL if this tie is wide. */
+    uint32_t *share;           /* The subject's counter of exact bindings, or NULL if this binding is wide. */
     /* The remaining members are protected by `ending_lock`, unless noted otherwise. */
-    struct tie_queue *queue; /* The queue that holds the tie: `ending`, `retrying` or NULL. */
+    struct binding_queue *queue; /* The queue that holds the binding: `ending`, `retrying` or NULL. */
     bool is_used_up;
-    bool has_failed; /* An attempt to close the tie's connection has failed. Protected by `lock`. */
-    TAILQ_ENTRY(tie) in_ending;
+    bool has_failed; /* An attempt to close the binding's connection has failed. Protected by `lock`. */
+    TAILQ_ENTRY(binding) in_ending;
 };
 
 struct connection {
@@ -53,28 +53,28 @@ struct connection {
     /* Family 0 marks the placeholder for all requests of one grant whose TCP connection is unknown. */
     struct agent_connection where;
     uint64_t cookie;
-    int64_t looked_us;
+    int64_t checked_us;
     /* The hashes of the first request's subject and client address. */
     uint64_t subject_hash, address_hash;
-    uint32_t n_ties;
-    LIST_HEAD(, tie) ties;
+    uint32_t n_bindings;
+    LIST_HEAD(, binding) bindings;
 };
 
 /* A copy of the connection's identity, because requests start and finish while it is being closed. */
 struct target {
     struct agent_connection where;
     uint64_t cookie;
-    uint64_t tie_id;
+    uint64_t binding_id;
 };
 
 struct connections {
     struct lapse_guard *guard;
-    struct closer *closer;
+    struct privileged_helper *helper;
     struct connections_config config;
     pthread_mutex_t lock; /* Protects the members up to `ending_lock`, and everything reachable from them. */
-    uint64_t last_tie_id;
-    uint32_t n_exact_ties;
-    uint32_t shares[BUCKETS]; /* The numbers of exact ties, by the hash of their subject. */
+    uint64_t last_binding_id;
+    uint32_t n_exact_bindings;
+    uint32_t shares[BUCKETS]; /* The numbers of exact bindings, by the hash of their subject. */
     /* The directory that was passed to point_location; "" if there is none, or if the location has been discarded. */
     const char *directory;
     struct sockets sockets;
@@ -84,8 +84,8 @@ struct connections {
      * it too. */
     pthread_mutex_t ending_lock;
     pthread_cond_t wake;
-    struct tie_queue ending, retrying;
-    int64_t retry_ms; /* The time at which the ties in `retrying` move to `ending` for another attempt. */
+    struct binding_queue ending, retrying;
+    int64_t retry_ms; /* The time at which the bindings in `retrying` move to `ending` for another attempt. */
     bool stopping;
     pthread_t thread;
     /* Multipath TCP connections of a previous agent that are not gone yet. Only `thread` changes them. */
@@ -93,56 +93,56 @@ struct connections {
     _Atomic(size_t) n_leftovers;
 };
 
-/* ---- Ties */
+/* ---- Bindings */
 
-/* Moves the tie to the end of `queue`, or out of its queue if that is NULL. The caller holds `ending_lock`. */
-static void tie_enqueue(struct tie *tie, struct tie_queue *queue)
+/* Moves the binding to the end of `queue`, or out of its queue if that is NULL. The caller holds `ending_lock`. */
+static void binding_enqueue(struct binding *binding, struct binding_queue *queue)
 {
-    if (tie->queue != NULL)
-        TAILQ_REMOVE(tie->queue, tie, in_ending);
-    tie->queue = queue;
+    if (binding->queue != NULL)
+        TAILQ_REMOVE(binding->queue, binding, in_ending);
+    binding->queue = queue;
     if (queue != NULL)
-        TAILQ_INSERT_TAIL(queue, tie, in_ending);
+        TAILQ_INSERT_TAIL(queue, binding, in_ending);
 }
 
-/* Reports a tie whose connection could not be closed as an exposure, and schedules another attempt. Only the thread
+/* Reports a binding whose connection could not be closed as an exposure, and schedules another attempt. Only the thread
  * that closes connections calls this function. */
-static void tie_fail(struct tie *tie, const char *reason)
+static void binding_fail(struct binding *binding, const char *reason)
 {
-    struct connections *connections = tie->owner;
-    tie->has_failed = true;
-    lapse_guard_session_failed(tie->session, reason);
+    struct connections *connections = binding->owner;
+    binding->has_failed = true;
+    lapse_guard_session_failed(binding->session, reason);
     pthread_mutex_lock(&connections->ending_lock);
     if (TAILQ_EMPTY(&connections->retrying))
         connections->retry_ms = clock_boot_ms() + RETRY_MS;
-    tie_enqueue(tie, &connections->retrying);
+    binding_enqueue(binding, &connections->retrying);
     pthread_mutex_unlock(&connections->ending_lock);
 }
 
-/* Frees the tie. `failure` is NULL if data no longer flows, and otherwise the reason for abandoning the session. */
-static void tie_drop(struct tie *tie, const char *failure)
+/* Frees the binding. `failure` is NULL if data no longer flows, and otherwise the reason for abandoning the session. */
+static void binding_drop(struct binding *binding, const char *failure)
 {
-    struct connections *connections = tie->owner;
+    struct connections *connections = binding->owner;
     const struct lapse_guard_session_result end = {.failure = failure};
-    lapse_guard_session_close(tie->session, &end);
+    lapse_guard_session_close(binding->session, &end);
     pthread_mutex_lock(&connections->ending_lock);
-    tie_enqueue(tie, NULL);
+    binding_enqueue(binding, NULL);
     pthread_mutex_unlock(&connections->ending_lock);
-    LIST_REMOVE(tie, in_connection);
-    tie->connection->n_ties--;
-    if (tie->share != NULL) {
-        --*tie->share;
-        connections->n_exact_ties--;
+    LIST_REMOVE(binding, in_connection);
+    binding->connection->n_bindings--;
+    if (binding->share != NULL) {
+        --*binding->share;
+        connections->n_exact_bindings--;
     }
-    free(tie);
+    free(binding);
 }
 
-static struct tie *find_tie(const struct connection *connection, uint64_t id)
+static struct binding *find_binding(const struct connection *connection, uint64_t id)
 {
-    struct tie *tie;
-    LIST_FOREACH (tie, &connection->ties, in_connection)
-        if (tie->id == id)
-            return tie;
+    struct binding *binding;
+    LIST_FOREACH (binding, &connection->bindings, in_connection)
+        if (binding->id == id)
+            return binding;
     return NULL;
 }
 
@@ -163,7 +163,7 @@ static bool is_known(const struct connection *connection)
 
 static void drop_if_unused(struct connections *connections, struct connection *connection)
 {
-    if (!LIST_EMPTY(&connection->ties))
+    if (!LIST_EMPTY(&connection->bindings))
         return;
     if (is_known(connection))
         TAILQ_REMOVE(&connections->by_age, connection, by_age);
@@ -174,14 +174,14 @@ static void drop_if_unused(struct connections *connections, struct connection *c
 /* Frees a connection that is verified as closed. */
 static void drop_all(struct connections *connections, struct connection *connection)
 {
-    while (!LIST_EMPTY(&connection->ties))
-        tie_drop(LIST_FIRST(&connection->ties), NULL);
+    while (!LIST_EMPTY(&connection->bindings))
+        binding_drop(LIST_FIRST(&connection->bindings), NULL);
     drop_if_unused(connections, connection);
 }
 
 static void mark_checked(struct connections *connections, struct connection *connection)
 {
-    connection->looked_us = clock_boot_us();
+    connection->checked_us = clock_boot_us();
     TAILQ_REMOVE(&connections->by_age, connection, by_age);
     TAILQ_INSERT_TAIL(&connections->by_age, connection, by_age);
 }
@@ -190,7 +190,7 @@ static void check_oldest(struct connections *connections)
 {
     struct connection *oldest;
     for (int i = 0; i < CHECKED_PER_INSERT && (oldest = TAILQ_FIRST(&connections->by_age)) != NULL; i++) {
-        if (oldest->looked_us + OLD_US > clock_boot_us())
+        if (oldest->checked_us + OLD_US > clock_boot_us())
             return;
         if (sockets_is_gone(&connections->sockets, &oldest->where, oldest->cookie))
             drop_all(connections, oldest);
@@ -210,8 +210,8 @@ static struct connection *get_connection(struct connections *connections, const 
     }
     check_oldest(connections);
     connection = mem_calloc(1, sizeof *connection);
-    *connection = (struct connection){.where = *where, .cookie = cookie, .looked_us = clock_boot_us()};
-    LIST_INIT(&connection->ties);
+    *connection = (struct connection){.where = *where, .cookie = cookie, .checked_us = clock_boot_us()};
+    LIST_INIT(&connection->bindings);
     *find_slot(connections, where->family, cookie) = connection; /* Append the connection to its hash bucket. */
     if (is_known(connection))
         TAILQ_INSERT_TAIL(&connections->by_age, connection, by_age);
@@ -220,11 +220,11 @@ static struct connection *get_connection(struct connections *connections, const 
 
 /* --- Admission ---------------------------------------------------------------------------------------------------- */
 
-/* A request that the guard has permitted, and that is not tied to its connection yet. */
+/* A request that the guard has permitted, and that is not bound to its connection yet. */
 struct admission {
     const struct lapse_guard_query *query;
     bool is_counted;           /* The grant has a use limit. */
-    uint8_t key[SHA256_BYTES]; /* The key of an exact tie for this request. */
+    uint8_t key[SHA256_BYTES]; /* The key of an exact binding for this request. */
     uint64_t subject_hash, address_hash;
     struct lapse_guard_decision *decision;
     char *detail;
@@ -237,8 +237,8 @@ static void deny_request(const struct admission *admission, const char *verdict,
     (void)snprintf(admission->detail, AGENT_DETAIL_SIZE, "%s", detail);
 }
 
-/* Computes the key of a tie. A wide tie depends only on the credentials, to which locks can apply. The hash must be
- * cryptographic, because a client that found a collision could hide a request from a lock. */
+/* Computes the key of a binding. A wide binding depends only on the credentials, to which locks can apply. The hash
+ * must be cryptographic, because a client that found a collision could hide a request from a lock. */
 static void hash_query(const struct lapse_guard_query *query, bool is_wide, uint8_t key[SHA256_BYTES])
 {
     const struct slice none = {NULL, 0};
@@ -291,7 +291,7 @@ static struct connection *find_connection(struct connections *connections, const
         return get_untracked(connections, admission,
                              "connections.ports requires the client's TCP connection, but the proxy reported none; set "
                              "http.connection-header, and disable HTTP/3");
-    if (!closer_has_port(&connections->config.ports, where.server_port)) {
+    if (!helper_has_port(&connections->config.ports, where.server_port)) {
         char cause[AGENT_DETAIL_SIZE];
         (void)snprintf(cause, sizeof cause, "the request arrived on port %u; add that port to connections.ports",
                        where.server_port);
@@ -320,96 +320,97 @@ static struct connection *find_connection(struct connections *connections, const
                              "a load balancer shares this connection between users; remove connections.ports, or "
                              "make the load balancer use one connection for each client");
     /* A connection that was upgraded to HTTP/2 reports HTTP/1 for its first request, which may be checked late. */
-    connection->where.in_turn = connection->where.in_turn && where.in_turn;
+    connection->where.is_sequential = connection->where.is_sequential && where.is_sequential;
     /* With Multipath TCP, an earlier response may still be queued on another subflow. */
-    *is_idle = connection->where.in_turn && found.unconfirmed == 0 && connection->where.mptcp_token == 0;
+    *is_idle = connection->where.is_sequential && found.unconfirmed == 0 && connection->where.mptcp_token == 0;
     return connection;
 }
 
-static bool tie_matches(const struct tie *tie, const char *grant, const uint8_t key[SHA256_BYTES])
+static bool binding_matches(const struct binding *binding, const char *grant, const uint8_t key[SHA256_BYTES])
 {
-    return memcmp(tie->key, key, sizeof tie->key) == 0 && strcmp(tie->grant, grant) == 0;
+    return memcmp(binding->key, key, sizeof binding->key) == 0 && strcmp(binding->grant, grant) == 0;
 }
 
-static bool has_tie(const struct connection *connection, const char *grant, const uint8_t key[SHA256_BYTES])
+static bool has_binding(const struct connection *connection, const char *grant, const uint8_t key[SHA256_BYTES])
 {
-    const struct tie *tie;
-    LIST_FOREACH (tie, &connection->ties, in_connection)
-        if (tie_matches(tie, grant, key))
+    const struct binding *binding;
+    LIST_FOREACH (binding, &connection->bindings, in_connection)
+        if (binding_matches(binding, grant, key))
             return true;
     return false;
 }
 
-/* Returns true if the request gets an exact tie. Ties that are likely to become exposures are wide, so that they do not
- * open one exposure for each resource. A subject can use at most half of the remaining capacity. */
-static bool allows_exact_tie(const struct connections *connections, const struct connection *connection,
-                             const struct admission *admission, uint32_t share)
+/* Returns true if the request gets an exact binding. Bindings that are likely to become exposures are wide, so that
+ * they do not open one exposure for each resource. A subject can use at most half of the remaining capacity. */
+static bool allows_exact_binding(const struct connections *connections, const struct connection *connection,
+                                 const struct admission *admission, uint32_t share)
 {
-    if (!is_known(connection) || connection->n_ties == 0)
+    if (!is_known(connection) || connection->n_bindings == 0)
         return is_known(connection);
     return !admission->is_counted && connection->where.mptcp_token == 0 &&
-           connection->n_ties < LIMIT_AGENT_EXACT_TIES_PER_CONNECTION &&
-           share + connections->n_exact_ties < LIMIT_AGENT_EXACT_TIES;
+           connection->n_bindings < LIMIT_AGENT_EXACT_BINDINGS_PER_CONNECTION &&
+           share + connections->n_exact_bindings < LIMIT_AGENT_EXACT_BINDINGS;
 }
 
-/* Checks the request again, and atomically begins the session of a new tie. Returns NULL if the request is denied. */
-static struct tie *tie_begin(struct connections *connections, struct connection *connection,
-                             const struct admission *admission)
+/* Checks the request again, and atomically begins the session of a new binding. Returns NULL if the request is
+ * denied. */
+static struct binding *binding_begin(struct connections *connections, struct connection *connection,
+                                     const struct admission *admission)
 {
     struct lapse_error error;
     struct lapse_guard_decision *decision = admission->decision;
     uint32_t *share = &connections->shares[admission->subject_hash % BUCKETS];
-    const bool is_exact = allows_exact_tie(connections, connection, admission, *share);
-    struct tie *tie = mem_calloc(1, sizeof *tie);
-    *tie = (struct tie){.owner = connections, .connection = connection, .id = ++connections->last_tie_id};
-    memcpy(tie->grant, decision->grant, sizeof tie->grant);
+    const bool is_exact = allows_exact_binding(connections, connection, admission, *share);
+    struct binding *binding = mem_calloc(1, sizeof *binding);
+    *binding = (struct binding){.owner = connections, .connection = connection, .id = ++connections->last_binding_id};
+    memcpy(binding->grant, decision->grant, sizeof binding->grant);
     struct lapse_guard_session_options options = {.query = *admission->query,
-                                                  .grant = admission->is_counted || !is_exact ? tie->grant : NULL,
-                                                  .data = tie,
+                                                  .grant = admission->is_counted || !is_exact ? binding->grant : NULL,
+                                                  .data = binding,
                                                   .pinned = admission->is_counted,
                                                   .unrecorded = true};
     options.query.dry_run = true; /* The preceding check has already counted a use of the grant. */
     if (!lapse_is_ok(is_exact
-                         ? lapse_guard_session_begin(connections->guard, &options, decision, &tie->session, &error)
-                         : guard_session_begin_wide(connections->guard, &options, decision, &tie->session, &error)))
+                         ? lapse_guard_session_begin(connections->guard, &options, decision, &binding->session, &error)
+                         : guard_session_begin_wide(connections->guard, &options, decision, &binding->session, &error)))
         deny_request(admission, "BUSY", "too many sessions are open");
-    if (tie->session == NULL) {
-        free(tie);
+    if (binding->session == NULL) {
+        free(binding);
         return NULL;
     }
-    memcpy(tie->grant, decision->grant, sizeof tie->grant);
+    memcpy(binding->grant, decision->grant, sizeof binding->grant);
     if (is_exact) {
-        memcpy(tie->key, admission->key, sizeof tie->key);
-        tie->share = share;
+        memcpy(binding->key, admission->key, sizeof binding->key);
+        binding->share = share;
         ++*share;
-        connections->n_exact_ties++;
+        connections->n_exact_bindings++;
     }
-    connection->n_ties++;
-    LIST_INSERT_HEAD(&connection->ties, tie, in_connection);
-    return tie;
+    connection->n_bindings++;
+    LIST_INSERT_HEAD(&connection->bindings, binding, in_connection);
+    return binding;
 }
 
-/* Ensures that a tie of the connection covers the request. Returns false if the request is denied. */
-static bool tie_request(struct connections *connections, struct connection *connection,
-                        const struct admission *admission)
+/* Ensures that a binding of the connection covers the request. Returns false if the request is denied. */
+static bool bind_request(struct connections *connections, struct connection *connection,
+                         const struct admission *admission)
 {
     uint8_t wide_key[SHA256_BYTES];
-    if (has_tie(connection, admission->decision->grant, admission->key))
+    if (has_binding(connection, admission->decision->grant, admission->key))
         return true;
-    /* Begin a session even if a wide tie exists. A lock on this resource may have arrived after the check, but before
-     * that tie began. */
-    struct tie *tie = tie_begin(connections, connection, admission);
-    if (tie == NULL || tie->share != NULL)
-        return tie != NULL;
+    /* Begin a session even if a wide binding exists. A lock on this resource may have arrived after the check, but
+     * before that binding began. */
+    struct binding *binding = binding_begin(connections, connection, admission);
+    if (binding == NULL || binding->share != NULL)
+        return binding != NULL;
     hash_query(admission->query, true, wide_key);
-    if (has_tie(connection, tie->grant, wide_key)) {
-        tie_drop(tie, NULL);
-    } else if (connection->n_ties > LIMIT_AGENT_TIES) {
-        tie_drop(tie, NULL);
+    if (has_binding(connection, binding->grant, wide_key)) {
+        binding_drop(binding, NULL);
+    } else if (connection->n_bindings > LIMIT_AGENT_BINDINGS) {
+        binding_drop(binding, NULL);
         deny_request(admission, "BUSY", "the connection has used too many grants; open a new connection");
         return false;
     } else {
-        memcpy(tie->key, wide_key, sizeof tie->key);
+        memcpy(binding->key, wide_key, sizeof binding->key);
     }
     return true;
 }
@@ -421,12 +422,13 @@ static bool admit_request(struct connections *connections, const struct admissio
     struct connection *connection = find_connection(connections, admission, *where, &is_idle);
     if (connection == NULL)
         return false;
-    for (struct tie *next, *tie = LIST_FIRST(&connection->ties); is_idle && tie != NULL; tie = next) {
-        next = LIST_NEXT(tie, in_connection);
-        if (!tie_matches(tie, admission->decision->grant, admission->key))
-            tie_drop(tie, NULL);
+    for (struct binding *next, *binding = LIST_FIRST(&connection->bindings); is_idle && binding != NULL;
+         binding = next) {
+        next = LIST_NEXT(binding, in_connection);
+        if (!binding_matches(binding, admission->decision->grant, admission->key))
+            binding_drop(binding, NULL);
     }
-    bool permit = tie_request(connections, connection, admission);
+    bool permit = bind_request(connections, connection, admission);
     drop_if_unused(connections, connection);
     return permit;
 }
@@ -452,11 +454,11 @@ bool connections_admit(struct connections *connections, const struct agent_conne
 
 void connections_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending)
 {
-    struct tie *tie = lapse_guard_session_data(session);
-    struct connections *connections = tie->owner;
+    struct binding *binding = lapse_guard_session_data(session);
+    struct connections *connections = binding->owner;
     pthread_mutex_lock(&connections->ending_lock);
-    tie->is_used_up = strcmp(ending->reason, "EXHAUSTED") == 0;
-    tie_enqueue(tie, &connections->ending);
+    binding->is_used_up = strcmp(ending->reason, "EXHAUSTED") == 0;
+    binding_enqueue(binding, &connections->ending);
     pthread_cond_signal(&connections->wake);
     pthread_mutex_unlock(&connections->ending_lock);
 }
@@ -475,7 +477,7 @@ static bool wait_for_ending(struct connections *connections, bool *is_retry)
             (void)pthread_cond_timedwait(&connections->wake, &connections->ending_lock, &until);
         } else {
             while (!TAILQ_EMPTY(&connections->retrying))
-                tie_enqueue(TAILQ_FIRST(&connections->retrying), &connections->ending);
+                binding_enqueue(TAILQ_FIRST(&connections->retrying), &connections->ending);
             connections->retry_ms = clock_boot_ms() + RETRY_MS;
             *is_retry = true;
         }
@@ -485,22 +487,22 @@ static bool wait_for_ending(struct connections *connections, bool *is_retry)
     return !stopping;
 }
 
-/* Returns true if the tie's connection must be closed. It returns false in two cases:
+/* Returns true if the binding's connection must be closed. It returns false in two cases:
  * - The connection is unknown. Its session is then abandoned.
  * - The request was the grant's last use. It may run until its connection is closed or carries the next request. */
-static bool must_close(struct tie *tie)
+static bool must_close(struct binding *binding)
 {
-    struct connections *connections = tie->owner;
-    struct connection *connection = tie->connection;
+    struct connections *connections = binding->owner;
+    struct connection *connection = binding->connection;
     if (!is_known(connection)) {
-        tie_drop(tie, NOT_KNOWN);
+        binding_drop(binding, NOT_KNOWN);
         drop_if_unused(connections, connection);
-    } else if (!tie->is_used_up) {
+    } else if (!binding->is_used_up) {
         return true;
     } else if (sockets_is_gone(&connections->sockets, &connection->where, connection->cookie)) {
         drop_all(connections, connection);
     } else {
-        tie_fail(tie, LAST_USE);
+        binding_fail(binding, LAST_USE);
     }
     return false;
 }
@@ -508,17 +510,17 @@ static bool must_close(struct tie *tie)
 static void close_target(struct connections *connections, const struct target *target)
 {
     struct lapse_error error;
-    bool closed = lapse_is_ok(closer_close_connection(connections->closer, &target->where, target->cookie, &error));
+    bool closed = lapse_is_ok(helper_close_connection(connections->helper, &target->where, target->cookie, &error));
     pthread_mutex_lock(&connections->lock);
     struct connection *connection = *find_slot(connections, target->where.family, target->cookie);
-    struct tie *tie = connection == NULL ? NULL : find_tie(connection, target->tie_id);
+    struct binding *binding = connection == NULL ? NULL : find_binding(connection, target->binding_id);
     if (closed && connection != NULL) {
         drop_all(connections, connection);
-    } else if (tie != NULL) {
-        if (!tie->has_failed)
-            log_error("cannot close a connection whose grant is no longer valid", LOG_STR("grant", tie->grant),
+    } else if (binding != NULL) {
+        if (!binding->has_failed)
+            log_error("cannot close a connection whose grant is no longer valid", LOG_STR("grant", binding->grant),
                       LOG_STR("reason", error.message));
-        tie_fail(tie, error.message);
+        binding_fail(binding, error.message);
     }
     pthread_mutex_unlock(&connections->lock);
 }
@@ -529,7 +531,7 @@ static void close_leftovers(struct connections *connections)
     size_t n = 0;
     for (size_t i = 0; i < connections->n_leftovers; i++) {
         const struct target target = connections->leftovers[i];
-        if (!lapse_is_ok(closer_close_connection(connections->closer, &target.where, target.cookie, &error)))
+        if (!lapse_is_ok(helper_close_connection(connections->helper, &target.where, target.cookie, &error)))
             connections->leftovers[n++] = target;
     }
     connections->n_leftovers = n;
@@ -547,13 +549,13 @@ static void *run_closing_thread(void *arg)
         pthread_mutex_lock(&connections->lock);
         /* The queue may be empty if the request has completed in the meantime. */
         pthread_mutex_lock(&connections->ending_lock);
-        struct tie *tie = TAILQ_FIRST(&connections->ending);
-        if (tie != NULL)
-            tie_enqueue(tie, NULL);
+        struct binding *binding = TAILQ_FIRST(&connections->ending);
+        if (binding != NULL)
+            binding_enqueue(binding, NULL);
         pthread_mutex_unlock(&connections->ending_lock);
-        bool closes = tie != NULL && must_close(tie);
+        bool closes = binding != NULL && must_close(binding);
         if (closes)
-            target = (struct target){tie->connection->where, tie->connection->cookie, tie->id};
+            target = (struct target){binding->connection->where, binding->connection->cookie, binding->id};
         pthread_mutex_unlock(&connections->lock);
         if (closes)
             close_target(connections, &target);
@@ -564,7 +566,7 @@ static void *run_closing_thread(void *arg)
 /* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
 struct left_behind {
-    const struct closer_ports *ports;
+    const struct helper_ports *ports;
     struct target *targets;
     size_t n, capacity;
 };
@@ -572,7 +574,7 @@ struct left_behind {
 static void on_left_behind(void *arg, const struct agent_connection *where, uint64_t cookie)
 {
     struct left_behind *left = arg;
-    if (!closer_has_port(left->ports, where->server_port))
+    if (!helper_has_port(left->ports, where->server_port))
         return;
     ARRAY_GROW(left->targets, left->n, left->capacity);
     left->targets[left->n++] = (struct target){.where = *where, .cookie = cookie};
@@ -592,18 +594,19 @@ static lapse_result close_left_behind(struct connections *connections, struct la
         if (target.where.mptcp_token != 0)
             connections->leftovers[connections->n_leftovers++] = target;
         else
-            result = closer_close_connection(connections->closer, &target.where, target.cookie, error);
+            result = helper_close_connection(connections->helper, &target.where, target.cookie, error);
     }
     if (left.n > 0 && lapse_is_ok(result))
         log_info("closed client connections that were opened before the agent started", LOG_U64("connections", left.n));
     return result;
 }
 
-lapse_result connections_open(struct closer *closer, const struct connections_config *config, const char *directory,
-                              struct lapse_guard *guard, struct connections **out, struct lapse_error *error)
+lapse_result connections_open(struct privileged_helper *helper, const struct connections_config *config,
+                              const char *directory, struct lapse_guard *guard, struct connections **out,
+                              struct lapse_error *error)
 {
     struct connections *connections = mem_calloc(1, sizeof *connections);
-    connections->closer = closer;
+    connections->helper = helper;
     connections->config = *config;
     connections->guard = guard;
     connections->directory = directory;
@@ -632,7 +635,7 @@ bool connections_has_leftovers(const struct connections *connections)
 
 bool connections_can_close(const struct connections *connections)
 {
-    return closer_is_running(connections->closer);
+    return helper_is_running(connections->helper);
 }
 
 void connections_stop(struct connections *connections)
@@ -650,7 +653,7 @@ void connections_stop(struct connections *connections)
          connection = next) {
         struct lapse_error error;
         next = TAILQ_NEXT(connection, by_age);
-        if (lapse_is_ok(closer_close_connection(connections->closer, &connection->where, connection->cookie, &error)))
+        if (lapse_is_ok(helper_close_connection(connections->helper, &connection->where, connection->cookie, &error)))
             drop_all(connections, connection);
     }
 }
@@ -664,16 +667,16 @@ void connections_free(struct connections *connections)
             struct connection *connection = connections->buckets[i];
             connections->buckets[i] = connection->next;
             /* Closing the guard has already freed the sessions. */
-            while (!LIST_EMPTY(&connection->ties)) {
-                struct tie *tie = LIST_FIRST(&connection->ties);
-                LIST_REMOVE(tie, in_connection);
-                free(tie);
+            while (!LIST_EMPTY(&connection->bindings)) {
+                struct binding *binding = LIST_FIRST(&connection->bindings);
+                LIST_REMOVE(binding, in_connection);
+                free(binding);
             }
             free(connection);
         }
     free(connections->leftovers);
     sockets_close(&connections->sockets);
-    closer_stop(connections->closer);
+    helper_stop(connections->helper);
     CHECK(pthread_cond_destroy(&connections->wake) == 0);
     CHECK(pthread_mutex_destroy(&connections->ending_lock) == 0);
     CHECK(pthread_mutex_destroy(&connections->lock) == 0);

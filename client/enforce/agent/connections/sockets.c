@@ -20,7 +20,7 @@
 /* States in which a connection may still carry data. */
 #define OPEN_STATES (~(1u << TCP_LISTEN | 1u << TCP_TIME_WAIT | 1u << TCP_CLOSE))
 
-struct question {
+struct diag_request {
     struct nlmsghdr header;
     struct inet_diag_req_v2 about;
     /* This attribute overrides about.sdiag_protocol, which is too small for IPPROTO_MPTCP. TCP requests omit it. */
@@ -32,7 +32,7 @@ struct question {
 typedef void visit_fn(void *arg, const struct inet_diag_msg *message, struct slice attributes);
 
 /* Buffer for one read from the kernel. A list of sockets can take several reads. */
-union answer {
+union diag_response {
     struct nlmsghdr header;
     char bytes[16384];
 };
@@ -53,12 +53,12 @@ void sockets_close(struct sockets *sockets)
 /* --- Netlink requests --------------------------------------------------------------------------------------------- */
 
 /* Builds a request. The kernel calls the local end the source. */
-static struct question build_request(struct sockets *sockets, uint16_t type, uint16_t flags,
-                                     const struct agent_connection *connection, uint64_t cookie)
+static struct diag_request build_request(struct sockets *sockets, uint16_t type, uint16_t flags,
+                                         const struct agent_connection *connection, uint64_t cookie)
 {
-    struct question request = {
-        .header = {offsetof(struct question, protocol_header), type, (uint16_t)(NLM_F_REQUEST | flags),
-                   ++sockets->asked, 0},
+    struct diag_request request = {
+        .header = {offsetof(struct diag_request, protocol_header), type, (uint16_t)(NLM_F_REQUEST | flags),
+                   ++sockets->sequence, 0},
         .about = {.sdiag_family = (uint8_t)connection->family, .sdiag_protocol = IPPROTO_TCP, .idiag_states = ~0u}};
     struct inet_diag_sockid *id = &request.about.id;
     id->idiag_sport = htons(connection->server_port);
@@ -71,7 +71,7 @@ static struct question build_request(struct sockets *sockets, uint16_t type, uin
 }
 
 /* Changes a request for TCP sockets into one for Multipath TCP sockets. */
-static void select_multipath(struct question *request)
+static void select_multipath(struct diag_request *request)
 {
     request->header.nlmsg_len = sizeof *request;
     request->protocol_header = (struct nlattr){NLA_HDRLEN + sizeof request->protocol, INET_DIAG_REQ_PROTOCOL};
@@ -79,21 +79,21 @@ static void select_multipath(struct question *request)
 }
 
 /* Reads the next part of the response to the latest request. Returns 0 or an errno. */
-static int receive_part(struct sockets *sockets, union answer *response, ssize_t *len)
+static int receive_part(struct sockets *sockets, union diag_response *response, ssize_t *len)
 {
     do {
         *len = read(sockets->fd, response, sizeof *response);
         if (*len < 0 && errno != EINTR)
             return errno;
-    } while (*len < (ssize_t)sizeof response->header || response->header.nlmsg_seq != sockets->asked);
+    } while (*len < (ssize_t)sizeof response->header || response->header.nlmsg_seq != sockets->sequence);
     return 0;
 }
 
 /* Sends a request whose single response is ready when write returns. Returns 0 and fills `message`, or returns an
  * errno. */
-static int query_kernel(struct sockets *sockets, const struct question *request, struct inet_diag_msg *message)
+static int query_kernel(struct sockets *sockets, const struct diag_request *request, struct inet_diag_msg *message)
 {
-    union answer response;
+    union diag_response response;
     ssize_t len;
     struct nlmsgerr fault;
     if (write(sockets->fd, request, request->header.nlmsg_len) < 0)
@@ -177,9 +177,9 @@ static bool process_part(struct nlmsghdr *header, uint32_t len, visit_fn *visit,
 static int list_sockets(struct sockets *sockets, int protocol, const struct agent_connection *filter, uint32_t states,
                         visit_fn *visit, void *arg)
 {
-    union answer response;
+    union diag_response response;
     ssize_t len = 0;
-    struct question request = build_request(sockets, SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, filter, 0);
+    struct diag_request request = build_request(sockets, SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, filter, 0);
     request.about.idiag_states = states;
     /* Request the attributes that contain Multipath TCP tokens. */
     request.about.idiag_ext = 1 << (INET_DIAG_INFO - 1);
@@ -255,7 +255,7 @@ static enum socket_presence lookup_multipath(struct sockets *sockets, const stru
 {
     struct inet_diag_msg message;
     /* The kernel takes the token in place of a cookie, and ignores the addresses. */
-    struct question request = build_request(sockets, SOCK_DIAG_BY_FAMILY, 0, connection, connection->mptcp_token);
+    struct diag_request request = build_request(sockets, SOCK_DIAG_BY_FAMILY, 0, connection, connection->mptcp_token);
     select_multipath(&request);
     int failed = query_kernel(sockets, &request, &message);
     if (failed != 0)
@@ -288,7 +288,7 @@ int sockets_destroy_subflows(struct sockets *sockets, const struct agent_connect
     int failed = list_all_sockets(sockets, IPPROTO_TCP, OPEN_STATES, collect_subflow, &subflows);
     for (uint32_t i = 0; i < subflows.n && (failed == 0 || failed == ENOENT); i++) {
         const struct agent_connection family = {.family = subflows.found[i].idiag_family};
-        struct question request = build_request(sockets, SOCK_DESTROY, NLM_F_ACK, &family, 0);
+        struct diag_request request = build_request(sockets, SOCK_DESTROY, NLM_F_ACK, &family, 0);
         /* The ID includes the socket's cookie and, for a link-local address, the interface. */
         request.about.id = subflows.found[i].id;
         failed = query_kernel(sockets, &request, &unused);
@@ -302,7 +302,7 @@ enum socket_presence sockets_lookup(struct sockets *sockets, const struct agent_
                                     struct socket_found *found)
 {
     struct inet_diag_msg message;
-    struct question request = build_request(sockets, SOCK_DIAG_BY_FAMILY, 0, connection, ANY_COOKIE);
+    struct diag_request request = build_request(sockets, SOCK_DIAG_BY_FAMILY, 0, connection, ANY_COOKIE);
     int failed = query_kernel(sockets, &request, &message);
     if (failed != 0)
         return failed == ENOENT ? SOCKET_ELSEWHERE : SOCKET_LOOKUP_FAILED;
@@ -324,7 +324,7 @@ bool sockets_is_gone(struct sockets *sockets, const struct agent_connection *con
 int sockets_destroy(struct sockets *sockets, const struct agent_connection *connection, uint64_t cookie)
 {
     struct inet_diag_msg unused;
-    struct question request = build_request(sockets, SOCK_DESTROY, NLM_F_ACK, connection, cookie);
+    struct diag_request request = build_request(sockets, SOCK_DESTROY, NLM_F_ACK, connection, cookie);
     return cookie == ANY_COOKIE ? ENOENT : query_kernel(sockets, &request, &unused);
 }
 

@@ -15,7 +15,7 @@
 
 struct sockets {
     int fd; /* -1 if closed. */
-    uint32_t asked;
+    uint32_t sequence;
 };
 
 enum socket_presence {

@@ -72,43 +72,42 @@ struct lapse_guard *agent_decider_guard(const struct agent_decider *decider)
 
 /* Returns the challenge for a client that must present another credential (RFC 6750 for tokens), or NULL if only
  * another grant would help. */
-static const char *challenge_of(const struct agent_check_request *question, const char *reason)
+static const char *challenge_of(const struct agent_check_request *check, const char *reason)
 {
     bool bad = strcmp(reason, "BAD_TOKEN") == 0 || strcmp(reason, "UNKNOWN_TOKEN") == 0 ||
-               (question->has_token && strcmp(reason, "PAST_DEADLINE") == 0);
+               (check->has_token && strcmp(reason, "PAST_DEADLINE") == 0);
     if (bad)
         return "Bearer realm=\"lapse\", error=\"invalid_token\"";
     if (strcmp(reason, "NO_SUBJECT") != 0)
         return NULL;
-    return question->takes_token ? "Bearer realm=\"lapse\"" : "Lapse realm=\"lapse\"";
+    return check->takes_token ? "Bearer realm=\"lapse\"" : "Lapse realm=\"lapse\"";
 }
 
 /* Finalizes, counts and logs a response. Every decision passes through this function. */
-static void finalize_response(struct agent_decider *decider, const struct agent_check_request *question,
+static void finalize_response(struct agent_decider *decider, const struct agent_check_request *check,
                               struct agent_response *response, bool permit, const char *reason)
 {
     int64_t now_us = clock_boot_us();
     response->permit = response->decision.permit = permit;
     response->waits = false;
     response->reason = reason;
-    response->challenge = permit ? NULL : challenge_of(question, reason);
+    response->challenge = permit ? NULL : challenge_of(check, reason);
     response->status = permit ? 200 : response->challenge != NULL ? 401 : 403;
-    if (!question->has_token)
-        memcpy(response->decision.subject, question->subject, sizeof response->decision.subject);
+    if (!check->has_token)
+        memcpy(response->decision.subject, check->subject, sizeof response->decision.subject);
     if (!permit) {
         response->decision.valid_for_ms = 0;
-        (void)reason_explain(reason,
-                             &(struct reason_case){question->resource, question->action, response->decision.grant},
+        (void)reason_explain(reason, &(struct reason_case){check->resource, check->action, response->decision.grant},
                              response->message);
     }
     bool logged = counters_count(decider->counters, reason, now_us - response->began_us, now_us);
     if (permit)
-        log_debug("permitted", LOG_STR("subject", response->decision.subject), LOG_STR("resource", question->resource),
-                  LOG_STR("action", question->action), LOG_STR("grant", response->decision.grant));
+        log_debug("permitted", LOG_STR("subject", response->decision.subject), LOG_STR("resource", check->resource),
+                  LOG_STR("action", check->action), LOG_STR("grant", response->decision.grant));
     else if (logged)
         log_info("denied", LOG_STR("reason", reason), LOG_STR("detail", response->detail),
-                 LOG_STR("subject", response->decision.subject), LOG_STR("resource", question->resource),
-                 LOG_STR("action", question->action), LOG_STR("grant", response->decision.grant));
+                 LOG_STR("subject", response->decision.subject), LOG_STR("resource", check->resource),
+                 LOG_STR("action", check->action), LOG_STR("grant", response->decision.grant));
 }
 
 static void init_response(struct agent_response *response)
@@ -126,46 +125,45 @@ static const char *refusal_name(enum agent_refusal refusal)
     return names[refusal];
 }
 
-struct lapse_guard_query agent_query_of(const struct agent_check_request *question)
+struct lapse_guard_query agent_query_of(const struct agent_check_request *check)
 {
-    struct lapse_guard_query query = {.subject = question->subject,
-                                      .resource = question->resource,
-                                      .action = question->action,
-                                      .spiffe_id = question->spiffe_id,
-                                      .address = question->address,
-                                      .login_signer = question->login_signer,
-                                      .dry_run = question->is_repeated};
-    if (question->has_certificate)
-        query.certificate_sha256 =
-            (struct lapse_bytes){question->certificate_sha256, sizeof question->certificate_sha256};
-    if (question->has_key)
-        query.key_sha256 = (struct lapse_bytes){question->key_sha256, sizeof question->key_sha256};
-    if (question->has_token)
-        query.token_sha256 = (struct lapse_bytes){question->token_sha256, sizeof question->token_sha256};
+    struct lapse_guard_query query = {.subject = check->subject,
+                                      .resource = check->resource,
+                                      .action = check->action,
+                                      .spiffe_id = check->spiffe_id,
+                                      .address = check->address,
+                                      .login_signer = check->login_signer,
+                                      .dry_run = check->is_repeated};
+    if (check->has_certificate)
+        query.certificate_sha256 = (struct lapse_bytes){check->certificate_sha256, sizeof check->certificate_sha256};
+    if (check->has_key)
+        query.key_sha256 = (struct lapse_bytes){check->key_sha256, sizeof check->key_sha256};
+    if (check->has_token)
+        query.token_sha256 = (struct lapse_bytes){check->token_sha256, sizeof check->token_sha256};
     return query;
 }
 
-/* Ties the request's connection to the grant. No permit is sent before this has succeeded. */
-static bool admit_request(struct agent_decider *decider, const struct agent_check_request *question,
+/* Binds the request's connection to the grant. No permit is sent before this has succeeded. */
+static bool admit_request(struct agent_decider *decider, const struct agent_check_request *check,
                           const struct lapse_guard_query *query, bool counted, struct agent_response *response)
 {
-    if (decider->programs != NULL || question->program[0] != '\0')
-        return programs_admit(decider->programs, question, query, &response->decision, response->detail);
-    return decider->connections == NULL || connections_admit(decider->connections, &question->connection, query,
-                                                             counted, &response->decision, response->detail);
+    if (decider->programs != NULL || check->program[0] != '\0')
+        return programs_admit(decider->programs, check, query, &response->decision, response->detail);
+    return decider->connections == NULL || connections_admit(decider->connections, &check->connection, query, counted,
+                                                             &response->decision, response->detail);
 }
 
 /* Decides a request that has already been validated. */
-static void check_with_guard(struct agent_decider *decider, const struct agent_check_request *question,
+static void check_with_guard(struct agent_decider *decider, const struct agent_check_request *check,
                              struct agent_response *response)
 {
-    struct lapse_guard_query query = agent_query_of(question);
+    struct lapse_guard_query query = agent_query_of(check);
     /* A request that requires a minimum revision may be decided again after the cache has caught up, so this first
      * check must not count as a use of the grant. */
-    query.dry_run = query.dry_run || question->revision > 0;
+    query.dry_run = query.dry_run || check->revision > 0;
     bool permit = lapse_guard_check(decider->guard, &query, &response->decision);
-    bool behind = response->decision.revision < question->revision;
-    if (permit && !behind && query.dry_run && !question->is_repeated) {
+    bool behind = response->decision.revision < check->revision;
+    if (permit && !behind && query.dry_run && !check->is_repeated) {
         query.dry_run = false;
         permit = lapse_guard_check(decider->guard, &query, &response->decision);
     }
@@ -177,82 +175,82 @@ static void check_with_guard(struct agent_decider *decider, const struct agent_c
                        "point.scope in the agent's configuration");
     if (response->waits)
         return;
-    permit = permit && admit_request(decider, question, &query, false, response);
-    finalize_response(decider, question, response, permit, response->decision.verdict);
+    permit = permit && admit_request(decider, check, &query, false, response);
+    finalize_response(decider, check, response, permit, response->decision.verdict);
 }
 
-void agent_decide(struct agent_decider *decider, const struct agent_request *request,
-                  struct agent_check_request *question, struct agent_response *response)
+void agent_decide(struct agent_decider *decider, const struct agent_request *request, struct agent_check_request *check,
+                  struct agent_response *response)
 {
     init_response(response);
     CHECK(pthread_rwlock_rdlock(&decider->lock) == 0);
-    enum agent_refusal refusal = agent_maps_apply(&decider->maps, request, question, response->detail);
+    enum agent_refusal refusal = agent_maps_apply(&decider->maps, request, check, response->detail);
     CHECK(pthread_rwlock_unlock(&decider->lock) == 0);
     if (refusal == AGENT_MAPPED)
-        check_with_guard(decider, question, response);
+        check_with_guard(decider, check, response);
     else
-        finalize_response(decider, question, response, refusal == AGENT_PUBLIC, refusal_name(refusal));
+        finalize_response(decider, check, response, refusal == AGENT_PUBLIC, refusal_name(refusal));
 }
 
-void agent_decide_check(struct agent_decider *decider, const struct agent_check_request *question,
+void agent_decide_check(struct agent_decider *decider, const struct agent_check_request *check,
                         struct agent_response *response)
 {
     init_response(response);
-    enum agent_refusal refusal = agent_check_request_validate(question, response->detail);
+    enum agent_refusal refusal = agent_check_request_validate(check, response->detail);
     if (refusal == AGENT_MAPPED)
-        check_with_guard(decider, question, response);
+        check_with_guard(decider, check, response);
     else
-        finalize_response(decider, question, response, false, refusal_name(refusal));
+        finalize_response(decider, check, response, false, refusal_name(refusal));
 }
 
-static void deny_request(struct agent_decider *decider, const struct agent_check_request *question,
+static void deny_request(struct agent_decider *decider, const struct agent_check_request *check,
                          struct agent_response *response, const char *reason, const struct lapse_error *cause)
 {
     (void)snprintf(response->detail, sizeof response->detail, "%.*s", AGENT_DETAIL_SIZE - 1, cause->message);
-    finalize_response(decider, question, response, false, reason);
+    finalize_response(decider, check, response, false, reason);
 }
 
 /* Spends one use of a grant that counts uses. The connection is linked to the grant first, because a use cannot be
  * refunded if that step fails. */
-static lapse_result spend_use(struct agent_decider *decider, const struct agent_check_request *question,
+static lapse_result spend_use(struct agent_decider *decider, const struct agent_check_request *check,
                               struct agent_response *response, struct lapse_error *error)
 {
-    struct lapse_guard_query query = agent_query_of(question);
+    struct lapse_guard_query query = agent_query_of(check);
     struct lapse_guard_decision *decision = &response->decision;
-    char tied[sizeof decision->grant] = "";
+    char bound_grant[sizeof decision->grant] = "";
     struct lapse_guard_query ahead = query;
     ahead.dry_run = true;
     if (decider->connections != NULL && !lapse_guard_check(decider->guard, &ahead, decision) &&
         strcmp(decision->verdict, "USE_REQUIRED") == 0) {
-        memcpy(tied, decision->grant, sizeof tied);
-        if (!admit_request(decider, question, &query, true, response))
+        memcpy(bound_grant, decision->grant, sizeof bound_grant);
+        if (!admit_request(decider, check, &query, true, response))
             return lapse_ok();
     }
     lapse_result result = lapse_guard_use(decider->guard, &query, LIMIT_AGENT_WAIT_MS, decision, error);
-    if (lapse_is_ok(result) && decision->permit && strcmp(tied, decision->grant) != 0)
-        decision->permit = admit_request(decider, question, &query, *tied != '\0', response);
+    if (lapse_is_ok(result) && decision->permit && strcmp(bound_grant, decision->grant) != 0)
+        decision->permit = admit_request(decider, check, &query, *bound_grant != '\0', response);
     return result;
 }
 
-void agent_decide_waiting(struct agent_decider *decider, const struct agent_check_request *question,
+void agent_decide_waiting(struct agent_decider *decider, const struct agent_check_request *check,
                           struct agent_response *response)
 {
     struct lapse_error error;
-    if (question->revision > 0 &&
-        !lapse_is_ok(lapse_guard_wait_revision(decider->guard, question->revision, LIMIT_AGENT_WAIT_MS, &error))) {
-        deny_request(decider, question, response, "BEHIND", &error);
+    if (check->revision > 0 &&
+        !lapse_is_ok(lapse_guard_wait_revision(decider->guard, check->revision, LIMIT_AGENT_WAIT_MS, &error))) {
+        deny_request(decider, check, response, "BEHIND", &error);
         return;
     }
-    if (lapse_is_ok(spend_use(decider, question, response, &error)))
-        finalize_response(decider, question, response, response->decision.permit, response->decision.verdict);
+    if (lapse_is_ok(spend_use(decider, check, response, &error)))
+        finalize_response(decider, check, response, response->decision.permit, response->decision.verdict);
     else
-        deny_request(decider, question, response, "CLUSTER_TIMEOUT", &error);
+        deny_request(decider, check, response, "CLUSTER_TIMEOUT", &error);
 }
 
-void agent_decide_busy(struct agent_decider *decider, const struct agent_check_request *question,
+void agent_decide_busy(struct agent_decider *decider, const struct agent_check_request *check,
                        struct agent_response *response)
 {
-    finalize_response(decider, question, response, false, "BUSY");
+    finalize_response(decider, check, response, false, "BUSY");
 }
 
 void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *cause,

@@ -2,7 +2,7 @@
  * denials are logged.
  *
  *   agent_decide --------------------------------------------------------------> response
- *        \-- answer->waits (a use, a revision) --> agent_decide_waiting, on a worker --^
+ *        \-- response->waits (use, revision) --> agent_decide_waiting, on a worker --^
  *
  * Thread-safe, and the maps may be replaced at any time. It fails closed: a request is permitted only if the guard
  * permits exactly this query, or if a map declares it public. */
@@ -29,14 +29,14 @@ struct agent_response {
 
 struct agent_decider;
 
-/* Converts `question` to a guard query, which points into it. */
-struct lapse_guard_query agent_query_of(const struct agent_check_request *question);
+/* Converts `check` to a guard query, which points into it. */
+struct lapse_guard_query agent_query_of(const struct agent_check_request *check);
 
 /* Borrows `guard` and `counters`, and takes ownership of the maps. */
 struct agent_decider *agent_decider_new(struct lapse_guard *guard, struct counters *counters, struct agent_maps *maps);
 void agent_decider_free(struct agent_decider *decider);                              /* accepts NULL */
 void agent_decider_set_maps(struct agent_decider *decider, struct agent_maps *maps); /* Takes ownership of the maps. */
-/* Ties all later permits to TCP connections. Borrows `connections`. Call it before the first request. */
+/* Binds all later permits to TCP connections. Borrows `connections`. Call it before the first request. */
 void agent_decider_set_connections(struct agent_decider *decider, struct connections *connections);
 /* Restricts all later permits to connections of these programs. Borrows `programs`. Call it before the first
  * request. */
@@ -45,18 +45,18 @@ void agent_decider_set_programs(struct agent_decider *decider, struct programs *
 struct programs *agent_decider_programs(const struct agent_decider *decider);
 struct lapse_guard *agent_decider_guard(const struct agent_decider *decider);
 
-/* Maps and decides a request without blocking. Fills `question` for agent_decide_waiting. */
-void agent_decide(struct agent_decider *decider, const struct agent_request *request,
-                  struct agent_check_request *question, struct agent_response *response);
+/* Maps and decides a request without blocking. Fills `check` for agent_decide_waiting. */
+void agent_decide(struct agent_decider *decider, const struct agent_request *request, struct agent_check_request *check,
+                  struct agent_response *response);
 /* Like agent_decide, for a program that supplies the query directly. */
-void agent_decide_check(struct agent_decider *decider, const struct agent_check_request *question,
+void agent_decide_check(struct agent_decider *decider, const struct agent_check_request *check,
                         struct agent_response *response);
 /* Completes a decision that must wait for the cluster. Blocks for at most LIMIT_AGENT_WAIT_MS until the cache has the
  * required revision, and for at most the same time to spend a use of the grant. */
-void agent_decide_waiting(struct agent_decider *decider, const struct agent_check_request *question,
+void agent_decide_waiting(struct agent_decider *decider, const struct agent_check_request *check,
                           struct agent_response *response);
 /* Denies a request because too many checks are already waiting. */
-void agent_decide_busy(struct agent_decider *decider, const struct agent_check_request *question,
+void agent_decide_busy(struct agent_decider *decider, const struct agent_check_request *check,
                        struct agent_response *response);
 
 /* Denies a request with FOREIGN_CALLER, without examining it. */

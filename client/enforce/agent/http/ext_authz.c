@@ -16,7 +16,7 @@
 #include "net/tcp_stream.h"
 
 #define GRACE_MS 2000
-#define ANSWER_MAX 4096
+#define RESPONSE_MAX 4096
 
 struct connection {
     struct grpc_connection *grpc;
@@ -28,7 +28,7 @@ struct waiting {
     struct worker_job job;
     struct ext_authz *owner;
     struct grpc_call *call; /* NULL if the call has been closed. */
-    struct agent_check_request question;
+    struct agent_check_request check;
     struct agent_response response;
     struct waiting *next; /* The next entry in the list of completed decisions. */
 };
@@ -51,7 +51,7 @@ struct ext_authz {
 static void send_response(struct grpc_call *call, const struct agent_response *response)
 {
     struct buf out;
-    buf_init(&out, ANSWER_MAX);
+    buf_init(&out, RESPONSE_MAX);
     if (lapse_is_ok(ext_authz_encode(response, &out)))
         grpc_call_reply(call, buf_slice(&out));
     else
@@ -64,7 +64,7 @@ static void run_waiting(struct worker_job *job)
 {
     struct waiting *waiting = CONTAINER_OF(job, struct waiting, job);
     struct ext_authz *owner = waiting->owner;
-    agent_decide_waiting(owner->decider, &waiting->question, &waiting->response);
+    agent_decide_waiting(owner->decider, &waiting->check, &waiting->response);
     uv_mutex_lock(&owner->lock);
     waiting->next = owner->done_first;
     owner->done_first = waiting;
@@ -94,23 +94,23 @@ static void on_message(struct grpc_call *call, struct slice message)
 {
     struct ext_authz *owner = grpc_call_method(call)->data;
     struct agent_request request;
-    struct agent_check_request question;
+    struct agent_check_request check;
     struct agent_response response;
     if (!ext_authz_decode(message, &request)) {
         grpc_call_finish(call, LAPSE_INVALID_ARGUMENT, "the message is not a valid CheckRequest");
         return;
     }
-    agent_decide(owner->decider, &request, &question, &response);
+    agent_decide(owner->decider, &request, &check, &response);
     if (response.waits) {
         struct waiting *waiting = mem_calloc(1, sizeof *waiting);
         *waiting = (struct waiting){
-            .job = {.run = run_waiting}, .owner = owner, .call = call, .question = question, .response = response};
+            .job = {.run = run_waiting}, .owner = owner, .call = call, .check = check, .response = response};
         /* The worker accesses neither the call nor its data. */
         grpc_call_set_data(call, waiting);
         if (!worker_pool_submit(owner->pool, &waiting->job)) {
             grpc_call_set_data(call, NULL);
             free(waiting);
-            agent_decide_busy(owner->decider, &question, &response);
+            agent_decide_busy(owner->decider, &check, &response);
             send_response(call, &response);
         }
     } else {

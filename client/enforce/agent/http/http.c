@@ -1,4 +1,4 @@
-/* See http.h. This file routes requests, and http_answer.c writes the responses.
+/* See http.h. This file routes requests, and http_response.c writes the responses.
  *
  *   headers read --> [body read] --> decided --------------------------> response
  *                                       \-- suspended --> worker --> resumed --'
@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/liveness.h"
 #include "client/enforce/agent/http/denial_page.h"
-#include "client/enforce/agent/http/http_answer.h"
+#include "client/enforce/agent/http/http_response.h"
 #include "client/enforce/agent/http/program_events.h"
 #include "client/enforce/agent/limits.h"
 #include "client/limits.h"
@@ -35,10 +35,10 @@ struct exchange {
     struct worker_job job;
     struct agent_http *http;
     struct MHD_Connection *connection;
-    struct agent_check_request question;
+    struct agent_check_request check;
     struct agent_response response;
     struct buf body;
-    enum http_question { QUESTION_AUTH, QUESTION_CHECK, QUESTION_EVALUATION, QUESTION_ENDED } kind;
+    enum request_kind { REQUEST_KIND_AUTH, REQUEST_KIND_CHECK, REQUEST_KIND_EVALUATION, REQUEST_KIND_ENDED } kind;
     bool oversize;
     bool waited;
 };
@@ -71,7 +71,7 @@ static bool is_caller_allowed(struct agent_http *http, struct MHD_Connection *co
              limited_connection_find_user(http1_limited_connection(connection), &uid) ? &uid : NULL, &error))))
         return true;
     agent_decide_foreign(http->options.decider, &error, &refused);
-    *sent = http_answer_refused_caller(connection, &refused);
+    *sent = http_respond_refused_caller(connection, &refused);
     return false;
 }
 
@@ -85,16 +85,16 @@ static enum MHD_Result add_header(void *arg, enum MHD_ValueKind kind, const char
     return MHD_YES;
 }
 
-static enum MHD_Result answer(const struct exchange *exchange)
+static enum MHD_Result respond(const struct exchange *exchange)
 {
     switch (exchange->kind) {
-    case QUESTION_CHECK:
-        return http_answer_json(exchange->connection, &exchange->response);
-    case QUESTION_EVALUATION:
-        return evaluation_answer(exchange->connection, &exchange->response);
+    case REQUEST_KIND_CHECK:
+        return http_respond_json(exchange->connection, &exchange->response);
+    case REQUEST_KIND_EVALUATION:
+        return http_respond_evaluation(exchange->connection, &exchange->response);
     default:
-        return http_answer_auth(exchange->connection, exchange->http->options.config, &exchange->question,
-                                &exchange->response);
+        return http_respond_auth(exchange->connection, exchange->http->options.config, &exchange->check,
+                                 &exchange->response);
     }
 }
 
@@ -102,7 +102,7 @@ static enum MHD_Result answer(const struct exchange *exchange)
 static void run_waiting(struct worker_job *job)
 {
     struct exchange *exchange = CONTAINER_OF(job, struct exchange, job);
-    agent_decide_waiting(exchange->http->options.decider, &exchange->question, &exchange->response);
+    agent_decide_waiting(exchange->http->options.decider, &exchange->check, &exchange->response);
     exchange->waited = true;
     MHD_resume_connection(exchange->connection);
 }
@@ -110,12 +110,12 @@ static void run_waiting(struct worker_job *job)
 static enum MHD_Result wait_or_respond(struct exchange *exchange)
 {
     if (!exchange->response.waits)
-        return answer(exchange);
+        return respond(exchange);
     /* Suspend first, because the worker may finish before the submission returns. */
     MHD_suspend_connection(exchange->connection);
     if (worker_pool_submit(exchange->http->options.pool, &exchange->job))
         return MHD_YES;
-    agent_decide_busy(exchange->http->options.decider, &exchange->question, &exchange->response);
+    agent_decide_busy(exchange->http->options.decider, &exchange->check, &exchange->response);
     exchange->waited = true;
     MHD_resume_connection(exchange->connection);
     return MHD_YES;
@@ -134,7 +134,7 @@ static struct exchange *exchange_new(struct agent_http *http, struct MHD_Connect
 static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection *connection, void **state)
 {
     struct agent_request request;
-    struct agent_check_request question;
+    struct agent_check_request check;
     struct agent_response decided;
     enum MHD_Result refused = MHD_NO;
     if (!is_caller_allowed(http, connection, true, &refused))
@@ -143,11 +143,11 @@ static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection
     request.fault = NULL;
     (void)MHD_get_connection_values_n(connection, MHD_HEADER_KIND, add_header, &request);
     agent_proxy_read_request(&http->options.config->proxy, &request);
-    agent_decide(http->options.decider, &request, &question, &decided);
+    agent_decide(http->options.decider, &request, &check, &decided);
     if (!decided.waits)
-        return http_answer_auth(connection, http->options.config, &question, &decided);
+        return http_respond_auth(connection, http->options.config, &check, &decided);
     struct exchange *exchange = exchange_new(http, connection);
-    exchange->question = question;
+    exchange->check = check;
     exchange->response = decided;
     *state = exchange;
     return wait_or_respond(exchange);
@@ -158,22 +158,22 @@ static enum MHD_Result serve_body(struct exchange *exchange)
 {
     struct lapse_error error;
     struct slice body = buf_slice(&exchange->body);
-    bool evaluates = exchange->kind == QUESTION_EVALUATION;
+    bool evaluates = exchange->kind == REQUEST_KIND_EVALUATION;
     enum MHD_Result refused = MHD_NO;
     if (!is_caller_allowed(exchange->http, exchange->connection, false, &refused))
         return refused;
     if (exchange->oversize)
-        return http_answer_text(exchange->connection, MHD_HTTP_CONTENT_TOO_LARGE, "the request body is too long");
+        return http_respond_text(exchange->connection, MHD_HTTP_CONTENT_TOO_LARGE, "the request body is too long");
     if (!authzen_is_json(http1_header(exchange->connection, MHD_HTTP_HEADER_CONTENT_TYPE)))
-        return http_answer_text(exchange->connection, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE,
-                                "the Content-Type must be application/json");
-    if (exchange->kind == QUESTION_ENDED)
+        return http_respond_text(exchange->connection, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE,
+                                 "the Content-Type must be application/json");
+    if (exchange->kind == REQUEST_KIND_ENDED)
         return program_events_update(exchange->connection, agent_decider_programs(exchange->http->options.decider),
                                      body);
-    if (!lapse_is_ok(evaluates ? evaluation_parse(body, &exchange->question, &error)
-                               : http_check_parse(body, &exchange->question, &error)))
-        return http_answer_text(exchange->connection, MHD_HTTP_BAD_REQUEST, error.message);
-    agent_decide_check(exchange->http->options.decider, &exchange->question, &exchange->response);
+    if (!lapse_is_ok(evaluates ? evaluation_parse(body, &exchange->check, &error)
+                               : http_check_parse(body, &exchange->check, &error)))
+        return http_respond_text(exchange->connection, MHD_HTTP_BAD_REQUEST, error.message);
+    agent_decide_check(exchange->http->options.decider, &exchange->check, &exchange->response);
     return wait_or_respond(exchange);
 }
 
@@ -183,7 +183,7 @@ static enum MHD_Result serve_health(struct MHD_Connection *connection)
 {
     char line[LIVENESS_LINE_SIZE];
     bool is_healthy = liveness_check(clock_boot_ms(), line);
-    return http_answer_text(connection, is_healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, line);
+    return http_respond_text(connection, is_healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, line);
 }
 
 static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connection *connection, const char *path,
@@ -192,9 +192,9 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
     if (strcmp(path, "/auth") == 0)
         return serve_auth(http, connection, state);
     if (strcmp(path, "/v1/check") == 0 || strcmp(path, AUTHZEN_PATH) == 0)
-        return http_answer_wrong_method(connection, "POST");
+        return http_respond_wrong_method(connection, "POST");
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
-        return http_answer_wrong_method(connection, "GET, HEAD");
+        return http_respond_wrong_method(connection, "GET, HEAD");
     if (strcmp(path, PROGRAM_EVENTS_PATH) == 0 && strcmp(method, MHD_HTTP_METHOD_GET) == 0) {
         enum MHD_Result refused = MHD_NO;
         if (!is_caller_allowed(http, connection, false, &refused))
@@ -211,22 +211,22 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
     if (strcmp(path, "/healthz") == 0)
         return serve_health(connection);
     if (strcmp(path, "/readyz") == 0)
-        return http_answer_readiness(connection, agent_decider_guard(http->options.decider));
-    return http_answer_text(connection, MHD_HTTP_NOT_FOUND,
-                            "not found; the available paths are /auth, " DENIAL_PAGE_PATH
-                            ", /v1/check, " PROGRAM_EVENTS_PATH ", " AUTHZEN_PATH ", /healthz and /readyz");
+        return http_respond_readiness(connection, agent_decider_guard(http->options.decider));
+    return http_respond_text(connection, MHD_HTTP_NOT_FOUND,
+                             "not found; the available paths are /auth, " DENIAL_PAGE_PATH
+                             ", /v1/check, " PROGRAM_EVENTS_PATH ", " AUTHZEN_PATH ", /healthz and /readyz");
 }
 
-/* Returns the kind of query in the body, or QUESTION_AUTH if the route has no body. */
-static enum http_question body_question(const char *path, const char *method)
+/* Returns the kind of query in the body, or REQUEST_KIND_AUTH if the route has no body. */
+static enum request_kind kind_of_body(const char *path, const char *method)
 {
     if (strcmp(method, MHD_HTTP_METHOD_POST) != 0)
-        return QUESTION_AUTH;
+        return REQUEST_KIND_AUTH;
     if (strcmp(path, AUTHZEN_PATH) == 0)
-        return QUESTION_EVALUATION;
+        return REQUEST_KIND_EVALUATION;
     if (strcmp(path, PROGRAM_EVENTS_PATH) == 0)
-        return QUESTION_ENDED;
-    return strcmp(path, "/v1/check") == 0 ? QUESTION_CHECK : QUESTION_AUTH;
+        return REQUEST_KIND_ENDED;
+    return strcmp(path, "/v1/check") == 0 ? REQUEST_KIND_CHECK : REQUEST_KIND_AUTH;
 }
 
 /* Appends the next part of a body. An oversized body is read to its end, because no response can be sent earlier. */
@@ -246,8 +246,8 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     (void)version;
     if (*state == NULL)
         connection_limiter_record_activity(&http->http.limiter, http1_limited_connection(connection));
-    enum http_question kind = body_question(url, method);
-    if (*state == NULL && kind != QUESTION_AUTH) {
+    enum request_kind kind = kind_of_body(url, method);
+    if (*state == NULL && kind != REQUEST_KIND_AUTH) {
         struct exchange *exchange = exchange_new(http, connection);
         exchange->kind = kind;
         *state = exchange;
@@ -263,7 +263,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
         return serve_simple(http, connection, url, method, state);
     struct exchange *exchange = *state;
     if (exchange->waited)
-        return answer(exchange);
+        return respond(exchange);
     return *upload_size > 0 ? append_body(exchange, upload, upload_size) : serve_body(exchange);
 }
 

@@ -3,7 +3,7 @@
 #include <jansson.h>
 #include <stdlib.h>
 
-#include "client/enforce/agent/http/http_answer.h"
+#include "client/enforce/agent/http/http_response.h"
 
 #define NO_PROGRAMS                                                                                                    \
     "this agent does not track the connections of programs; set point.termination = sessions in its configuration"
@@ -13,7 +13,7 @@ struct events {
     struct programs *programs;
     struct MHD_Connection *connection;
     struct connection_limiter *limiter;
-    struct limited_connection *visitor;
+    struct limited_connection *limited;
     char *event; /* The event being sent, or NULL. */
     size_t sent;
 };
@@ -38,7 +38,7 @@ static ssize_t read_events(void *arg, uint64_t at, char *out, size_t size)
 {
     struct events *events = arg;
     (void)at;
-    connection_limiter_record_activity(events->limiter, events->visitor);
+    connection_limiter_record_activity(events->limiter, events->limited);
     if (events->event == NULL && !programs_next(events->programs, &events->stream, &events->event))
         return MHD_CONTENT_READER_END_OF_STREAM;
     if (events->event == NULL)
@@ -77,7 +77,7 @@ static unsigned status_of(lapse_result result)
 }
 
 enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct programs *programs,
-                                     struct connection_limiter *limiter, struct limited_connection *visitor)
+                                     struct connection_limiter *limiter, struct limited_connection *limited)
 {
     struct lapse_error error;
     /* This parameter replaces "program", so that an agent of release 0.5.0 rejects it instead of ignoring it. */
@@ -87,10 +87,10 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
     const char *id = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Last-Event-ID");
     const char *version = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "version");
     if (programs == NULL)
-        return http_answer_text(connection, MHD_HTTP_NOT_FOUND, NO_PROGRAMS);
+        return http_respond_text(connection, MHD_HTTP_NOT_FOUND, NO_PROGRAMS);
     if (name == NULL)
-        return http_answer_text(connection, MHD_HTTP_BAD_REQUEST,
-                                "the program name is missing; use GET " PROGRAM_EVENTS_PATH "?program=NAME");
+        return http_respond_text(connection, MHD_HTTP_BAD_REQUEST,
+                                 "the program name is missing; use GET " PROGRAM_EVENTS_PATH "?program=NAME");
     struct events *events = mem_calloc(1, sizeof *events);
     *events = (struct events){.stream = {.rest = suspend_stream,
                                          .wake = resume_stream,
@@ -100,12 +100,12 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
                               .programs = programs,
                               .connection = connection,
                               .limiter = limiter,
-                              .visitor = visitor};
+                              .limited = limited};
     lapse_result result = programs_attach(programs, name, id, &events->stream, &error);
     if (lapse_is_ok(result))
-        return http_answer_events(connection, read_events, events, release_stream);
+        return http_respond_events(connection, read_events, events, release_stream);
     free(events);
-    return http_answer_text(connection, status_of(result), error.message);
+    return http_respond_text(connection, status_of(result), error.message);
 }
 
 /* --- Messages about connections ----------------------------------------------------------------------------------- */
@@ -137,7 +137,7 @@ enum MHD_Result program_events_update(struct MHD_Connection *connection, struct 
     struct lapse_error error;
     lapse_result result;
     if (programs == NULL)
-        return http_answer_text(connection, MHD_HTTP_NOT_FOUND, NO_PROGRAMS);
+        return http_respond_text(connection, MHD_HTTP_NOT_FOUND, NO_PROGRAMS);
     json_t *json = json_loadb((const char *)body.data, body.len, JSON_REJECT_DUPLICATES, NULL);
     if (json_unpack(json, "{s:s,s:o!}", "program", &program, "ended", &ended) == 0 && is_name_or_names(ended)) {
         result = confirm_connections(programs, program, ended, &error);
@@ -155,6 +155,6 @@ enum MHD_Result program_events_update(struct MHD_Connection *connection, struct 
                             "\"record\": NAME and \"drained\": true");
     }
     json_decref(json);
-    return lapse_is_ok(result) ? http_answer_evaluated(connection, response)
-                               : http_answer_text(connection, status_of(result), error.message);
+    return lapse_is_ok(result) ? http_respond_evaluated(connection, response)
+                               : http_respond_text(connection, status_of(result), error.message);
 }

@@ -26,9 +26,9 @@
 #define PROGRAM_EVENTS_PATH "/v1/connections"
 
 /* Serves the event stream. If `programs` is NULL, responds that this agent does not track programs' connections. Each
- * write to the stream counts as activity of the client `visitor`. */
+ * write to the stream counts as activity of the client `limited`. */
 enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct programs *programs,
-                                     struct connection_limiter *limiter, struct limited_connection *visitor);
+                                     struct connection_limiter *limiter, struct limited_connection *limited);
 /* Serves a POST request, whose JSON is in `body`. */
 enum MHD_Result program_events_update(struct MHD_Connection *connection, struct programs *programs, struct slice body);
 

@@ -130,11 +130,11 @@ static enum agent_refusal expand_template(const char *part, const struct agent_t
 }
 
 static enum agent_refusal expand_action(const struct agent_map *map, const struct request_attributes *attributes,
-                                        struct agent_check_request *question, char *detail)
+                                        struct agent_check_request *check, char *detail)
 {
     const struct agent_action *found = NULL;
     if (map->action.n_pieces > 0)
-        return expand_template("action", &map->action, attributes, question->action, sizeof question->action, detail);
+        return expand_template("action", &map->action, attributes, check->action, sizeof check->action, detail);
     for (uint32_t i = 0; i < map->n_actions; i++)
         if (strcmp(map->actions[i].method, attributes->method) == 0 ||
             (found == NULL && strcmp(map->actions[i].method, "*") == 0))
@@ -142,76 +142,74 @@ static enum agent_refusal expand_action(const struct agent_map *map, const struc
     if (found == NULL)
         return refuse_value(AGENT_NO_ACTION, detail, "action", slice_str(attributes->method),
                             "has no action in this map");
-    memcpy(question->action, found->action, sizeof question->action);
+    memcpy(check->action, found->action, sizeof check->action);
     return AGENT_MAPPED;
 }
 
 /* Hashes a bearer token. The string may be another kind of credential, which the subject's template handles. It is
  * never logged or echoed. */
-static enum agent_refusal parse_token(const struct agent_map *map, const char *text,
-                                      struct agent_check_request *question, char *detail)
+static enum agent_refusal parse_token(const struct agent_map *map, const char *text, struct agent_check_request *check,
+                                      char *detail)
 {
     static const char bearer[] = "Bearer ";
     size_t len = sizeof bearer - 1;
     struct slice token = slice_str(strncasecmp(text, bearer, len) == 0 ? text + len : text);
-    question->has_token = token_hash(token, question->token_sha256);
-    if (question->has_token || (!token_has_prefix(token) && map->subject.n_pieces > 0))
+    check->has_token = token_hash(token, check->token_sha256);
+    if (check->has_token || (!token_has_prefix(token) && map->subject.n_pieces > 0))
         return AGENT_MAPPED;
     return refuse_value(AGENT_BAD_TOKEN, detail, "token", slice_str("the presented value"), "is not a bearer token");
 }
 
 static enum agent_refusal expand_token(const struct agent_map *map, const struct request_attributes *attributes,
-                                       struct agent_check_request *question, char *detail)
+                                       struct agent_check_request *check, char *detail)
 {
     char text[LIMIT_AGENT_TEMPLATE];
     struct slice what = {NULL, 0};
     if (map->token.n_pieces == 0)
         return AGENT_MAPPED;
-    question->takes_token = true;
+    check->takes_token = true;
     enum agent_expansion expansion = agent_template_expand(&map->token, attributes, text, sizeof text, &what);
     if (expansion == AGENT_AMBIGUOUS)
         return refuse_value(AGENT_AMBIGUOUS_VALUE, detail, "token", what,
                             "appears more than once, or is not valid text");
     enum agent_refusal refusal = AGENT_MAPPED;
     if (expansion == AGENT_EXPANDED)
-        refusal = parse_token(map, text, question, detail);
+        refusal = parse_token(map, text, check, detail);
     OPENSSL_cleanse(text, sizeof text);
     return refusal;
 }
 
 /* Finds the subject that the grant must have: the token's, or the one that the template names. */
 static enum agent_refusal expand_subject(const struct agent_map *map, const struct request_attributes *attributes,
-                                         struct agent_check_request *question, char *detail)
+                                         struct agent_check_request *check, char *detail)
 {
-    enum agent_refusal refusal = expand_token(map, attributes, question, detail);
-    if (refusal != AGENT_MAPPED || question->has_token || map->subject.n_pieces == 0)
+    enum agent_refusal refusal = expand_token(map, attributes, check, detail);
+    if (refusal != AGENT_MAPPED || check->has_token || map->subject.n_pieces == 0)
         return refusal;
-    refusal =
-        expand_template("subject", &map->subject, attributes, question->subject, sizeof question->subject, detail);
+    refusal = expand_template("subject", &map->subject, attributes, check->subject, sizeof check->subject, detail);
     return refusal == AGENT_NO_VALUE ? AGENT_NO_SUBJECT : refusal;
 }
 
-enum agent_refusal agent_check_request_validate(const struct agent_check_request *question,
-                                                char detail[AGENT_DETAIL_SIZE])
+enum agent_refusal agent_check_request_validate(const struct agent_check_request *check, char detail[AGENT_DETAIL_SIZE])
 {
     struct lapse_error error;
-    bool has_no_subject = question->subject[0] == '\0';
-    if (has_no_subject && !question->has_token)
+    bool has_no_subject = check->subject[0] == '\0';
+    if (has_no_subject && !check->has_token)
         return refuse_value(AGENT_NO_SUBJECT, detail, "subject", slice_str("the request"), "has no subject or token");
-    if ((has_no_subject || lapse_is_ok(principal_validate(slice_str(question->subject), "subject", &error))) &&
-        lapse_is_ok(resource_validate(slice_str(question->resource), false, &error)) &&
-        lapse_is_ok(action_validate(slice_str(question->action), &error)))
+    if ((has_no_subject || lapse_is_ok(principal_validate(slice_str(check->subject), "subject", &error))) &&
+        lapse_is_ok(resource_validate(slice_str(check->resource), false, &error)) &&
+        lapse_is_ok(action_validate(slice_str(check->action), &error)))
         return AGENT_MAPPED;
     (void)snprintf(detail, AGENT_DETAIL_SIZE, "%.*s", AGENT_DETAIL_SIZE - 1, error.message);
     return AGENT_BAD_VALUE;
 }
 
 enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct agent_request *request,
-                                    struct agent_check_request *question, char detail[AGENT_DETAIL_SIZE])
+                                    struct agent_check_request *check, char detail[AGENT_DETAIL_SIZE])
 {
     struct request_attributes attributes;
     const char *fault = request_attributes_parse(request, &attributes);
-    *question = (struct agent_check_request){0};
+    *check = (struct agent_check_request){0};
     if (fault != NULL) {
         (void)snprintf(detail, AGENT_DETAIL_SIZE, "%s", fault);
         return AGENT_BAD_REQUEST;
@@ -227,29 +225,29 @@ enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct 
         return refuse_value(AGENT_NO_MAP, detail, "map", slice_str("none"), "matches");
     if (map->is_public)
         return AGENT_PUBLIC;
-    enum agent_refusal refusal = expand_subject(map, &attributes, question, detail);
+    enum agent_refusal refusal = expand_subject(map, &attributes, check, detail);
     if (refusal == AGENT_MAPPED)
-        refusal = expand_template("resource", &map->resource, &attributes, question->resource,
-                                  sizeof question->resource, detail);
+        refusal =
+            expand_template("resource", &map->resource, &attributes, check->resource, sizeof check->resource, detail);
     if (refusal == AGENT_MAPPED)
-        refusal = expand_action(map, &attributes, question, detail);
+        refusal = expand_action(map, &attributes, check, detail);
     /* Copy the presented credentials, because grants may be bound to them. The certificate takes precedence over a
      * separately reported principal. */
     static const char scheme[] = "spiffe://";
     struct slice principal = attributes.request->principal;
     bool is_spiffe = principal.len > sizeof scheme && memcmp(principal.data, scheme, sizeof scheme - 1) == 0;
-    question->has_certificate = attributes.certificate_sha256[0] != '\0';
-    if (question->has_certificate)
-        memcpy(question->certificate_sha256, attributes.certificate_hash, sizeof question->certificate_sha256);
-    question->has_key = question->has_certificate;
-    memcpy(question->key_sha256, attributes.key_hash, sizeof question->key_sha256);
-    question->login_signer = question->has_certificate ? attributes.login_signer : 0;
-    question->connection = attributes.connection;
-    CHECK(slice_to_cstr(slice_str(attributes.address), question->address, sizeof question->address));
-    CHECK(slice_to_cstr(slice_str(attributes.spiffe_id), question->spiffe_id, sizeof question->spiffe_id));
-    if (!question->has_certificate && is_spiffe && slice_is_text(principal, false))
-        (void)slice_to_cstr(principal, question->spiffe_id, sizeof question->spiffe_id);
-    return refusal == AGENT_MAPPED ? agent_check_request_validate(question, detail) : refusal;
+    check->has_certificate = attributes.certificate_sha256[0] != '\0';
+    if (check->has_certificate)
+        memcpy(check->certificate_sha256, attributes.certificate_hash, sizeof check->certificate_sha256);
+    check->has_key = check->has_certificate;
+    memcpy(check->key_sha256, attributes.key_hash, sizeof check->key_sha256);
+    check->login_signer = check->has_certificate ? attributes.login_signer : 0;
+    check->connection = attributes.connection;
+    CHECK(slice_to_cstr(slice_str(attributes.address), check->address, sizeof check->address));
+    CHECK(slice_to_cstr(slice_str(attributes.spiffe_id), check->spiffe_id, sizeof check->spiffe_id));
+    if (!check->has_certificate && is_spiffe && slice_is_text(principal, false))
+        (void)slice_to_cstr(principal, check->spiffe_id, sizeof check->spiffe_id);
+    return refusal == AGENT_MAPPED ? agent_check_request_validate(check, detail) : refusal;
 }
 
 /* ---- The list */

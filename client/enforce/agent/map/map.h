@@ -101,11 +101,11 @@ enum agent_refusal {
 
 #define AGENT_DETAIL_SIZE 160
 
-/* Maps a request. Returns AGENT_MAPPED and fills `question`, or returns a refusal with a human-readable `detail`. */
+/* Maps a request. Returns AGENT_MAPPED and fills `check`, or returns a refusal with a human-readable `detail`. */
 enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct agent_request *request,
-                                    struct agent_check_request *question, char detail[AGENT_DETAIL_SIZE]);
+                                    struct agent_check_request *check, char detail[AGENT_DETAIL_SIZE]);
 /* Validates the subject, resource and action. Returns AGENT_MAPPED, AGENT_NO_SUBJECT or AGENT_BAD_VALUE. */
-enum agent_refusal agent_check_request_validate(const struct agent_check_request *question,
+enum agent_refusal agent_check_request_validate(const struct agent_check_request *check,
                                                 char detail[AGENT_DETAIL_SIZE]);
 
 #endif

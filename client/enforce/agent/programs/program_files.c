@@ -8,7 +8,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "client/enforce/common/own_directory.h"
+#include "client/enforce/common/private_directory.h"
 
 #define PATH_SIZE 1024
 
@@ -21,7 +21,7 @@ lapse_result program_files_load(const char *directory, void (*each)(void *arg, c
                                 struct lapse_error *error)
 {
     const struct dirent *entry;
-    DIR *opened = own_directory_create(directory) ? opendir(directory) : NULL;
+    DIR *opened = private_directory_create(directory) ? opendir(directory) : NULL;
     if (opened == NULL)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot open %s: %s", directory,
                           strerror(errno));

@@ -58,7 +58,7 @@ struct program {
     char id[AGENT_PROGRAM_ID_SIZE]; /* "" if the program is known only from a previous agent. */
     struct program_stream *stream;  /* NULL if the program is disconnected. */
     int64_t disconnected_us;        /* The time at which the program disconnected. */
-    bool needs_greeting, pings;     /* The stream has to send the ID, or a keepalive. */
+    bool needs_id, pings;           /* The stream has to send the ID, or a keepalive. */
     bool is_draining;               /* Connections that another agent admitted may still be open. */
     bool has_warned;
     uint32_t n;
@@ -267,7 +267,7 @@ static lapse_result attach_stream(struct programs *programs, const char *name, c
         struct program_stream *before = program->stream;
         stream->rests = false;
         program->stream = stream;
-        program->needs_greeting = true;
+        program->needs_id = true;
         program->has_warned = false;
         program->next_unsent = TAILQ_FIRST(&program->ending);
         wake_stream(before);
@@ -366,8 +366,8 @@ static char *take_termination(struct program *program)
 
 static char *next_event(struct program *program)
 {
-    if (program->needs_greeting) {
-        program->needs_greeting = false;
+    if (program->needs_id) {
+        program->needs_id = false;
         char text[2 * AGENT_PROGRAM_ID_SIZE + 60];
         /* A program of version 1 may copy all members of this event into its checks. */
         (void)snprintf(text, sizeof text, "id: %s\ndata: {\"program\":\"%s\"%s}\n\n", program->id, program->id,
@@ -418,29 +418,29 @@ static bool deny_request(struct lapse_guard_decision *decision, const char *verd
     return false;
 }
 
-/* Registers a connection before its session begins. Returns NULL and sets `*why` on failure. */
-static struct connection *reserve_connection(struct programs *programs, const struct agent_check_request *question,
+/* Registers a connection before its session begins. Returns NULL and sets `*reason` on failure. */
+static struct connection *reserve_connection(struct programs *programs, const struct agent_check_request *check,
                                              const char **reason)
 {
-    struct program *program = find_id(programs, question->program);
+    struct program *program = find_id(programs, check->program);
     if (programs->denies_connections) {
         *reason = "the agent is stopping";
-    } else if (question->program[0] == '\0') {
+    } else if (check->program[0] == '\0') {
         *reason = "this agent requires \"program\" and \"connection\" in each check; get a program ID from GET "
                   "/v1/connections";
     } else if (program == NULL || program->stream == NULL) {
         *reason = "no program with an open event stream has this ID";
-    } else if (find_connection(programs, program, question->program_connection) != NULL) {
+    } else if (find_connection(programs, program, check->program_connection) != NULL) {
         *reason = "the program already has a connection with this name; use a new name for each check";
     } else {
         struct connection *connection = mem_calloc(1, sizeof *connection);
         connection->owner = programs;
         connection->program = program;
         int len = snprintf(connection->description, sizeof connection->description, "%s: %s", program->name,
-                           question->program_connection);
-        connection->name = connection->description + len - strlen(question->program_connection);
+                           check->program_connection);
+        connection->name = connection->description + len - strlen(check->program_connection);
         LIST_INSERT_HEAD(&program->connections, connection, in_program);
-        LIST_INSERT_HEAD(bucket_of(programs, program, question->program_connection), connection, in_bucket);
+        LIST_INSERT_HEAD(bucket_of(programs, program, check->program_connection), connection, in_bucket);
         program->n++;
         return connection;
     }
@@ -453,15 +453,15 @@ static bool keep_session(struct connection *connection, struct lapse_guard_sessi
 {
     struct programs *programs = connection->owner;
     pthread_mutex_lock(&programs->lock);
-    bool kept = session != NULL && !connection->over && connection->cause == NULL;
-    if (!kept && !connection->over)
+    bool is_retained = session != NULL && !connection->over && connection->cause == NULL;
+    if (!is_retained && !connection->over)
         unlink_connection(connection, NULL);
     connection->session = session;
     pthread_mutex_unlock(&programs->lock);
-    return kept;
+    return is_retained;
 }
 
-bool programs_admit(struct programs *programs, const struct agent_check_request *question,
+bool programs_admit(struct programs *programs, const struct agent_check_request *check,
                     const struct lapse_guard_query *query, struct lapse_guard_decision *decision,
                     char detail[AGENT_DETAIL_SIZE])
 {
@@ -469,7 +469,7 @@ bool programs_admit(struct programs *programs, const struct agent_check_request 
     struct connection *connection = NULL;
     if (programs != NULL) {
         pthread_mutex_lock(&programs->lock);
-        connection = reserve_connection(programs, question, &reason);
+        connection = reserve_connection(programs, check, &reason);
         pthread_mutex_unlock(&programs->lock);
     }
     if (connection == NULL)

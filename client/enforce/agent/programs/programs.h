@@ -68,9 +68,9 @@ lapse_result programs_attach(struct programs *programs, const char *name, const 
 bool programs_next(struct programs *programs, struct program_stream *stream, char **event);
 void programs_detach(struct programs *programs, struct program_stream *stream);
 
-/* Begins a session for the connection that `question` names. Call it before sending the permit. Returns false if the
+/* Begins a session for the connection that `check` names. Call it before sending the permit. Returns false if the
  * request must be denied, with the reason in `decision` and `detail`. `programs` is NULL if this agent has none. */
-bool programs_admit(struct programs *programs, const struct agent_check_request *question,
+bool programs_admit(struct programs *programs, const struct agent_check_request *check,
                     const struct lapse_guard_query *query, struct lapse_guard_decision *decision,
                     char detail[AGENT_DETAIL_SIZE]);
 /* Records an admitted connection's session now, however short it will be. It is idempotent. Returns NOT_FOUND if the

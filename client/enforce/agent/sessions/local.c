@@ -28,7 +28,7 @@ struct local_client {
     struct agent_local *local;
     int fd;
     struct ucred peer;
-    int64_t heard_us;
+    int64_t last_contact_us;
     struct local_wait *wait;
     bool gone; /* The client's socket is closed. The struct is freed after the current batch of events. */
 };
@@ -102,7 +102,7 @@ static void send_error(struct local_client *client, const struct lapse_error *er
 {
     log_warn("local request refused", LOG_STR("error", error->message), LOG_I64("pid", client->peer.pid),
              LOG_I64("uid", client->peer.uid));
-    send_response(client, local_answer_error(error));
+    send_response(client, local_response_error(error));
 }
 
 /* ---- Requests */
@@ -112,13 +112,13 @@ static void refuse_session(struct local_client *client, const struct local_reque
                            struct agent_response *response, const struct lapse_error *error)
 {
     log_warn("session refused", LOG_STR("error", error->message), LOG_I64("pid", client->peer.pid),
-             LOG_STR("subject", request->question.subject), LOG_STR("resource", request->question.resource));
+             LOG_STR("subject", request->check.subject), LOG_STR("resource", request->check.resource));
     response->permit = response->decision.permit = false;
     response->decision.valid_for_ms = 0;
     response->reason = "SESSION_REFUSED";
     (void)slice_to_cstr(slice_of(error->message, strnlen(error->message, sizeof response->detail - 1)),
                         response->detail, sizeof response->detail);
-    send_response(client, local_answer_decision(response));
+    send_response(client, local_response_decision(response));
 }
 
 static void begin_session(struct local_client *client, const struct local_request *request,
@@ -134,11 +134,11 @@ static void begin_session(struct local_client *client, const struct local_reques
     }
     /* The check in PAM's account phase counted a use of the grant that it found. If the session runs under another
      * grant, record a use of that grant too. */
-    if (request->question.is_repeated && strcmp(response->decision.grant, request->grant) != 0)
+    if (request->check.is_repeated && strcmp(response->decision.grant, request->grant) != 0)
         lapse_guard_record_use(client->local->sessions.guard, response->decision.grant);
     response->permit = response->decision.permit = true;
     response->reason = "ALLOWS";
-    send_response(client, local_answer_begun(response, begun.id, begun.has_cgroup));
+    send_response(client, local_response_begun(response, begun.id, begun.has_cgroup));
 }
 
 static void finish_request(struct local_client *client, const struct local_request *request,
@@ -153,7 +153,7 @@ static void finish_request(struct local_client *client, const struct local_reque
                  local_session_expect(&local->sessions, request, &response->decision, client->peer.pid, &error)))
         refuse_session(client, request, response, &error);
     else
-        send_response(client, local_answer_decision(response));
+        send_response(client, local_response_decision(response));
 }
 
 /* Runs on a worker. */
@@ -162,7 +162,7 @@ static void run_waiting(struct worker_job *job)
     const uint64_t one = 1;
     struct local_wait *wait = CONTAINER_OF(job, struct local_wait, job);
     struct agent_local *local = wait->local;
-    agent_decide_waiting(local->options.decider, &wait->request.question, &wait->response);
+    agent_decide_waiting(local->options.decider, &wait->request.check, &wait->response);
     CHECK(pthread_mutex_lock(&local->lock) == 0);
     wait->next = local->done;
     local->done = wait;
@@ -184,7 +184,7 @@ static void wait_for_cluster(struct local_client *client, const struct local_req
         return;
     }
     free(wait);
-    agent_decide_busy(local->options.decider, &request->question, response);
+    agent_decide_busy(local->options.decider, &request->check, response);
     finish_request(client, request, response);
 }
 
@@ -219,14 +219,14 @@ static void serve_request(struct local_client *client, struct slice datagram)
     if (!lapse_is_ok(result)) {
         send_error(client, &error);
     } else if (request.op == LOCAL_SESSION_END) {
-        send_response(client, local_answer_ended());
+        send_response(client, local_response_ended());
     } else {
         struct agent_response response;
-        request.question.is_repeated = request.op == LOCAL_SESSION_BEGIN && request.grant[0] != '\0';
-        agent_decide_check(client->local->options.decider, &request.question, &response);
+        request.check.is_repeated = request.op == LOCAL_SESSION_BEGIN && request.grant[0] != '\0';
+        agent_decide_check(client->local->options.decider, &request.check, &response);
         /* The check in PAM's account phase has already counted a use of this grant. Beginning the session verifies that
          * the grant is still valid. */
-        if (response.waits && request.op == LOCAL_SESSION_BEGIN && request.question.revision == 0 &&
+        if (response.waits && request.op == LOCAL_SESSION_BEGIN && request.check.revision == 0 &&
             request.grant[0] != '\0' && strcmp(response.decision.verdict, "USE_REQUIRED") == 0 &&
             strcmp(response.decision.grant, request.grant) == 0)
             begin_session(client, &request, &response);
@@ -250,7 +250,7 @@ static void on_client(struct local_client *client)
         client_close(client);
         return;
     }
-    client->heard_us = clock_boot_us();
+    client->last_contact_us = clock_boot_us();
     serve_request(client, slice_of(bytes, (size_t)n));
 }
 
@@ -284,7 +284,7 @@ static void on_listener(struct agent_local *local)
     if (fd < 0)
         return;
     client = mem_calloc(1, sizeof *client);
-    *client = (struct local_client){.local = local, .fd = fd, .heard_us = clock_boot_us()};
+    *client = (struct local_client){.local = local, .fd = fd, .last_contact_us = clock_boot_us()};
     CHECK(getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &client->peer, &len) == 0);
     TAILQ_INSERT_TAIL(&local->clients, client, entry);
     local->n_clients++;
@@ -319,7 +319,7 @@ static void *run_loop(void *arg)
         /* Disconnect idle clients. */
         struct local_client *client;
         TAILQ_FOREACH (client, &local->clients, entry)
-            if (client->wait == NULL && clock_boot_us() - client->heard_us > LIMIT_LOCAL_IDLE_MS * 1000LL)
+            if (client->wait == NULL && clock_boot_us() - client->last_contact_us > LIMIT_LOCAL_IDLE_MS * 1000LL)
                 client_close(client);
         free_gone(local);
         if (local->n_clients > 0 && (due_ms < 0 || due_ms > (int)LIMIT_LOCAL_IDLE_MS))

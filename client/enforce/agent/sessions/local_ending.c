@@ -39,7 +39,7 @@ static bool has_cgroup(const struct local_session *session)
 
 /* --- Finding processes -------------------------------------------------------------------------------------------- */
 
-static bool is_target(const struct local_session *session, const struct process *process)
+static bool is_target(const struct local_session *session, const struct local_process *process)
 {
     for (uint32_t i = 0; i < session->n_targets; i++)
         if (session->targets[i].process.pid == process->pid && session->targets[i].process.start == process->start)
@@ -49,7 +49,7 @@ static bool is_target(const struct local_session *session, const struct process 
 
 /* Opens a handle, or fails with EMFILE if there is no capacity for it. The last descriptors are reserved for serving
  * clients, reading /proc and writing to cgroups. */
-static bool open_target(const struct local_session *session, const struct process *process,
+static bool open_target(const struct local_session *session, const struct local_process *process,
                         struct process_handle *handle)
 {
     errno = session->n_targets == TARGETS_MAX ? EMFILE : 0;
@@ -62,7 +62,7 @@ static bool open_target(const struct local_session *session, const struct proces
     return false;
 }
 
-static void add_target(struct local_session *session, const struct process *process)
+static void add_target(struct local_session *session, const struct local_process *process)
 {
     struct process_handle handle;
     if (is_target(session, process))
@@ -81,15 +81,15 @@ static void add_target(struct local_session *session, const struct process *proc
             inner->within = session->client.pid;
 }
 
-static struct process *find_row(const struct process_table *table, const struct process_handle *handle)
+static struct local_process *find_row(const struct process_table *table, const struct process_handle *handle)
 {
-    struct process *process = process_table_find(table, handle->pid);
+    struct local_process *process = process_table_find(table, handle->pid);
     return process != NULL && process->start == handle->start ? process : NULL;
 }
 
 static void mark_root(struct process_table *table, const struct process_handle *root)
 {
-    struct process *process = find_row(table, root);
+    struct local_process *process = find_row(table, root);
     if (process != NULL)
         process->counted = true;
 }
@@ -114,7 +114,7 @@ static void find_targets(struct local_session *session, struct process_table *ta
     local_session_mark(session, table);
     session->has_more = false;
     for (size_t i = 0; i < table->n; i++) {
-        const struct process *process = &table->rows[i];
+        const struct local_process *process = &table->rows[i];
         if (process->counted && !process->zombie && process->pid > 1 && process->pid != getpid() &&
             process->pid != session->client.pid)
             add_target(session, process);
@@ -126,7 +126,7 @@ static void find_targets(struct local_session *session, struct process_table *ta
 static void signal_one(struct local_session *session, const struct process_handle *process, int signal)
 {
     if (!process_signal(process, signal))
-        session->obstacle = strerrordesc_np(errno);
+        session->signal_error = strerrordesc_np(errno);
 }
 
 /* Returns true if `process` is the reaper of a nested session (sudo inside a login) that is also terminating. That
@@ -167,7 +167,7 @@ static void request_exit(struct local_session *session, int64_t now_us)
 
 static bool is_stopped(const struct process_table *table, const struct process_handle *handle)
 {
-    const struct process *process = find_row(table, handle);
+    const struct local_process *process = find_row(table, handle);
     return process == NULL || process->zombie || process->stopped;
 }
 
@@ -204,7 +204,7 @@ static void step_reaper(struct local_session *session, int64_t now_us)
     } else {
         session->reaper = REAPER_STOPPED;
         if (session->owner->table_is_partial) {
-            session->obstacle = "/proc hides processes (hidepid)";
+            session->signal_error = "/proc hides processes (hidepid)";
         } else if (quiet && was_quiet && dead == dead_before) {
             /* Termination is verified by two scans, with the reaper stopped, that find no live process and the same
              * zombies. A reaper without dead children has not started its program yet, and is killed to prevent
@@ -240,8 +240,8 @@ static void describe_failure(const struct local_session *session, char *out, siz
     else
         (void)snprintf(out, size, "%u%s process%s of \"%.120s\" could not be terminated%s%s, including %d (%s)", n,
                        session->has_more ? " or more" : "", n == 1 && !session->has_more ? "" : "es", description,
-                       session->obstacle == NULL ? "" : ": ", session->obstacle == NULL ? "" : session->obstacle,
-                       (int)process->pid, process->name);
+                       session->signal_error == NULL ? "" : ": ",
+                       session->signal_error == NULL ? "" : session->signal_error, (int)process->pid, process->name);
 }
 
 static void log_failure(struct local_session *session, const char *failure)
@@ -292,7 +292,7 @@ static void finish_session(struct local_session *session, int64_t now_us)
 static bool find_service(struct local_session *session)
 {
     struct process_table *table = &session->owner->table;
-    session->service = (struct process){0};
+    session->service = (struct local_process){0};
     process_table_unmark(table);
     session_cgroup_mark_services(&session->record.cgroup, table);
     for (size_t i = 0; i < table->n; i++)
@@ -396,7 +396,7 @@ static void signal_session(struct local_session *session, int64_t now_us)
         pid_t group = 0;
         int n = 0;
         for (size_t i = table->n; i > 0 && n < GROUPS_MAX; i--) {
-            const struct process *process = &table->rows[i - 1];
+            const struct local_process *process = &table->rows[i - 1];
             if (!process->zombie || process->parent != session->client.pid || process->group == group)
                 continue;
             group = process->group;
@@ -502,7 +502,7 @@ void local_sessions_step_ending(struct local_sessions *sessions, int64_t now_us)
         if (session->phase != LOCAL_ENDING)
             continue;
         signal_session(session, now_us);
-        session->obstacle = read ? session->obstacle : "cannot read /proc";
+        session->signal_error = read ? session->signal_error : "cannot read /proc";
         check_deadline(session, now_us);
     }
 }

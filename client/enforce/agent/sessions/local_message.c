@@ -3,7 +3,7 @@
 #include <jansson.h>
 
 #include "base/check.h"
-#include "client/enforce/agent/http/http_answer.h"
+#include "client/enforce/agent/http/http_response.h"
 
 /* --- Requests ----------------------------------------------------------------------------------------------------- */
 
@@ -75,7 +75,7 @@ static lapse_result parse_request(json_t *object, struct local_request *request,
         return parse_end(object, request, error);
     if (lapse_is_ok(result) && request->op == LOCAL_SESSION_BEGIN)
         result = parse_begin(object, request, error);
-    return lapse_is_ok(result) ? http_check_from_json(object, &request->question, error) : result;
+    return lapse_is_ok(result) ? http_check_from_json(object, &request->check, error) : result;
 }
 
 lapse_result local_request_parse(struct slice json, struct local_request *request, struct lapse_error *error)
@@ -108,19 +108,19 @@ static char *serialize_object(json_t *object)
 
 static json_t *pack_decision(const struct agent_response *response)
 {
-    json_t *object = http_answer_members(response);
+    json_t *object = http_respond_members(response);
     if (object != NULL)
         return object;
     /* The object could not be built, because the detail was truncated inside a UTF-8 character. Omit the detail. */
     return json_pack("{s:b,s:s}", "permit", 0, "reason", response->reason);
 }
 
-char *local_answer_decision(const struct agent_response *response)
+char *local_response_decision(const struct agent_response *response)
 {
     return serialize_object(pack_decision(response));
 }
 
-char *local_answer_begun(const struct agent_response *response, const char *session, bool has_cgroup)
+char *local_response_begun(const struct agent_response *response, const char *session, bool has_cgroup)
 {
     json_t *object = pack_decision(response);
     CHECK(json_object_set_new(object, "session", json_string(session)) == 0);
@@ -128,12 +128,12 @@ char *local_answer_begun(const struct agent_response *response, const char *sess
     return serialize_object(object);
 }
 
-char *local_answer_ended(void)
+char *local_response_ended(void)
 {
     return serialize_object(json_pack("{s:b}", "ended", 1));
 }
 
-char *local_answer_error(const struct lapse_error *error)
+char *local_response_error(const struct lapse_error *error)
 {
     json_t *object = json_pack("{s:s,s:s}", "error", lapse_code_name(error->code), "message", error->message);
     return serialize_object(object != NULL ? object : json_pack("{s:s}", "error", lapse_code_name(error->code)));

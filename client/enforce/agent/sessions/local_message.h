@@ -22,7 +22,7 @@ enum local_op { LOCAL_CHECK, LOCAL_SESSION_BEGIN, LOCAL_SESSION_END };
 
 struct local_request {
     enum local_op op;
-    struct agent_check_request question;
+    struct agent_check_request check;
     char grant[LOCAL_GRANT_SIZE];                    /* The grant whose use the preceding check has counted, or "". */
     char description[LIMIT_SESSION_DESCRIPTION + 1]; /* one line of UTF-8 */
     bool end_processes;
@@ -35,9 +35,9 @@ lapse_result local_request_parse(struct slice json, struct local_request *reques
                                  struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Each of these returns a serialized response, which the caller frees. */
-char *local_answer_decision(const struct agent_response *response);
-char *local_answer_begun(const struct agent_response *response, const char *session, bool has_cgroup);
-char *local_answer_ended(void);
-char *local_answer_error(const struct lapse_error *error);
+char *local_response_decision(const struct agent_response *response);
+char *local_response_begun(const struct agent_response *response, const char *session, bool has_cgroup);
+char *local_response_ended(void);
+char *local_response_error(const struct lapse_error *error);
 
 #endif

@@ -31,7 +31,7 @@ static bool read_stat(pid_t pid, char *text, size_t size)
 
 /* Parses "PID (NAME) STATE PPID ...". A name may contain spaces and parentheses, so the fields start after the last
  * parenthesis. */
-static bool parse_stat(pid_t pid, const char *text, struct process *out)
+static bool parse_stat(pid_t pid, const char *text, struct local_process *out)
 {
     const char *open = strchr(text, '('), *close = strrchr(text, ')');
     char state;
@@ -42,8 +42,8 @@ static bool parse_stat(pid_t pid, const char *text, struct process *out)
         sscanf(close + 1, " %c %d %d %*d %d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %ld %*d %llu", &state,
                &parent, &group, &terminal, &threads, &start) != 6)
         return false;
-    *out =
-        (struct process){.pid = pid, .parent = parent, .group = group, .start = start, .terminal = (uint32_t)terminal};
+    *out = (struct local_process){
+        .pid = pid, .parent = parent, .group = group, .start = start, .terminal = (uint32_t)terminal};
     /* A main thread that exits before the other threads also shows as a zombie, although its process is alive. */
     out->zombie = (state == 'Z' || state == 'X') && threads <= 1;
     out->stopped = state == 'T' || state == 't';
@@ -52,7 +52,7 @@ static bool parse_stat(pid_t pid, const char *text, struct process *out)
     return true;
 }
 
-bool process_read(pid_t pid, struct process *out)
+bool process_read(pid_t pid, struct local_process *out)
 {
     char text[1024];
     return read_stat(pid, text, sizeof text) && parse_stat(pid, text, out);
@@ -62,13 +62,13 @@ bool process_read(pid_t pid, struct process *out)
 
 static int compare_pids(const void *a, const void *b)
 {
-    const struct process *x = a, *y = b;
+    const struct local_process *x = a, *y = b;
     return (x->pid > y->pid) - (x->pid < y->pid);
 }
 
 lapse_result process_table_read(struct process_table *table, struct lapse_error *error)
 {
-    struct process process;
+    struct local_process process;
     const struct dirent *entry;
     DIR *proc = opendir("/proc");
     table->n = 0;
@@ -126,9 +126,9 @@ void process_table_free(struct process_table *table)
     *table = (struct process_table){0};
 }
 
-struct process *process_table_find(const struct process_table *table, pid_t pid)
+struct local_process *process_table_find(const struct process_table *table, pid_t pid)
 {
-    const struct process key = {.pid = pid};
+    const struct local_process key = {.pid = pid};
     return table->n == 0 ? NULL : bsearch(&key, table->rows, table->n, sizeof table->rows[0], compare_pids);
 }
 
@@ -138,9 +138,9 @@ void process_table_unmark(struct process_table *table)
         table->rows[i].counted = table->rows[i].carries = false;
 }
 
-static bool has_marked_parent(const struct process_table *table, const struct process *process)
+static bool has_marked_parent(const struct process_table *table, const struct local_process *process)
 {
-    const struct process *parent = process_table_find(table, process->parent);
+    const struct local_process *parent = process_table_find(table, process->parent);
     return parent != NULL && parent->counted && process->start >= parent->start;
 }
 
@@ -150,14 +150,14 @@ void process_table_mark(struct process_table *table)
     while (changed) {
         changed = false;
         for (size_t i = 0; i < table->n; i++) {
-            struct process *process = &table->rows[i];
+            struct local_process *process = &table->rows[i];
             if (!process->counted && has_marked_parent(table, process))
                 process->counted = changed = true;
         }
     }
     for (size_t i = 0; i < table->n; i++) {
-        const struct process *process = &table->rows[i];
-        struct process *parent =
+        const struct local_process *process = &table->rows[i];
+        struct local_process *parent =
             process->counted && process->terminal != 0 ? process_table_find(table, process->parent) : NULL;
         if (parent != NULL && parent->counted && parent->terminal == 0)
             parent->carries = true;
@@ -166,9 +166,9 @@ void process_table_mark(struct process_table *table)
 
 /* ---- Handles */
 
-bool process_open(const struct process *process, struct process_handle *handle)
+bool process_open(const struct local_process *process, struct process_handle *handle)
 {
-    struct process now;
+    struct local_process now;
     int fd = (int)syscall(SYS_pidfd_open, process->pid, 0);
     if (fd < 0)
         return false;

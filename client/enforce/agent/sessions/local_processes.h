@@ -10,7 +10,7 @@
 
 #include "base/result.h"
 
-struct process {
+struct local_process {
     pid_t pid, parent, group;
     uint64_t start;    /* The process's start time, in clock ticks since boot. */
     uint32_t terminal; /* Device number of the controlling terminal, or 0. */
@@ -25,7 +25,7 @@ struct process {
 /* An approximate snapshot of all processes. A process that started or exited during the read may be missing or
  * stale. */
 struct process_table {
-    struct process *rows; /* Sorted by PID. */
+    struct local_process *rows; /* Sorted by PID. */
     size_t n, capacity;
 };
 
@@ -34,14 +34,14 @@ lapse_result process_table_read(struct process_table *table, struct lapse_error 
 void process_table_free(struct process_table *table);
 /* Returns true if /proc hides other users' processes from this one (mount option hidepid). */
 bool process_table_is_partial(void);
-struct process *process_table_find(const struct process_table *table, pid_t pid);
+struct local_process *process_table_find(const struct process_table *table, pid_t pid);
 /* Clears all marks. */
 void process_table_unmark(struct process_table *table);
 /* Marks all descendants of marked processes, and sets `carries`. A process that is older than its parent is not its
  * child, because the parent's PID was reused during the read. */
 void process_table_mark(struct process_table *table);
 /* Reads one process. Returns false if it does not exist. */
-bool process_read(pid_t pid, struct process *out);
+bool process_read(pid_t pid, struct local_process *out);
 
 struct process_handle {
     pid_t pid;
@@ -51,7 +51,7 @@ struct process_handle {
 };
 
 /* Opens a handle. Returns false if the process has exited or its PID has been reused. */
-bool process_open(const struct process *process, struct process_handle *handle);
+bool process_open(const struct local_process *process, struct process_handle *handle);
 void process_close(struct process_handle *handle); /* Accepts a closed handle (fd -1). */
 /* Returns false once the process has exited, even if it has not been reaped. */
 bool process_is_alive(const struct process_handle *handle);

@@ -11,9 +11,9 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/replace_file.h"
-#include "client/enforce/agent/http/http_answer.h"
+#include "client/enforce/agent/http/http_response.h"
 #include "client/enforce/agent/sessions/local_sessions.h"
-#include "client/enforce/common/own_directory.h"
+#include "client/enforce/common/private_directory.h"
 
 #define PATH_SIZE 640
 #define SUFFIX ".json"
@@ -32,13 +32,13 @@ static void path_of(const char *directory, const char *id, char path[PATH_SIZE])
 /* ---- Writing */
 
 /* Uses the format that http_check_from_json parses. */
-static json_t *pack_question(const struct agent_check_request *question)
+static json_t *pack_check(const struct agent_check_request *check)
 {
-    char certificate[2 * sizeof question->certificate_sha256 + 1];
-    slice_to_hex(slice_of(question->certificate_sha256, sizeof question->certificate_sha256), certificate);
-    return json_pack("{s:s,s:s,s:s,s:s,s:s,s:s*}", "subject", question->subject, "resource", question->resource,
-                     "action", question->action, "spiffe_id", question->spiffe_id, "address", question->address,
-                     "certificate_sha256", question->has_certificate ? certificate : NULL);
+    char certificate[2 * sizeof check->certificate_sha256 + 1];
+    slice_to_hex(slice_of(check->certificate_sha256, sizeof check->certificate_sha256), certificate);
+    return json_pack("{s:s,s:s,s:s,s:s,s:s,s:s*}", "subject", check->subject, "resource", check->resource, "action",
+                     check->action, "spiffe_id", check->spiffe_id, "address", check->address, "certificate_sha256",
+                     check->has_certificate ? certificate : NULL);
 }
 
 lapse_result local_record_write(const char *directory, const struct local_record *record, struct lapse_error *error)
@@ -47,11 +47,11 @@ lapse_result local_record_write(const char *directory, const struct local_record
     path_of(directory, record->id, path);
     char boot[CLOCK_BOOT_ID_SIZE];
     clock_boot_id(boot);
-    json_t *object = json_pack(
-        "{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b}", "boot", boot, "question", pack_question(&record->question),
-        "grant", record->grant, "description", record->description, "end_processes", record->end_processes, "pid",
-        (int)record->client.pid, "start", (json_int_t)record->client.start, "cgroup", record->cgroup.path,
-        "cgroup_before", record->cgroup.before, "left", record->left, "expected", record->expected);
+    json_t *object = json_pack("{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b}", "boot", boot, "question",
+                               pack_check(&record->check), "grant", record->grant, "description", record->description,
+                               "end_processes", record->end_processes, "pid", (int)record->client.pid, "start",
+                               (json_int_t)record->client.start, "cgroup", record->cgroup.path, "cgroup_before",
+                               record->cgroup.before, "left", record->left, "expected", record->expected);
     char *text = json_dumps(object, JSON_COMPACT);
     lapse_result result =
         text == NULL ? lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: the session is not valid JSON", path)
@@ -74,22 +74,21 @@ static bool unpack_record(const json_t *object, struct local_record *record)
 {
     char boot[CLOCK_BOOT_ID_SIZE]; /* A PID from another boot does not identify a session's process. */
     struct lapse_error error;
-    json_t *question;
+    json_t *check;
     const char *there, *grant, *description, *cgroup, *before;
     int end, pid, left, expected;
     json_int_t start;
     clock_boot_id(boot);
     if (json_unpack((json_t *)(uintptr_t)object, "{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b}", "boot", &there,
-                    "question", &question, "grant", &grant, "description", &description, "end_processes", &end, "pid",
+                    "question", &check, "grant", &grant, "description", &description, "end_processes", &end, "pid",
                     &pid, "start", &start, "cgroup", &cgroup, "cgroup_before", &before, "left", &left, "expected",
                     &expected) != 0)
         return false;
     record->end_processes = end != 0;
     record->left = left != 0;
     record->expected = expected != 0;
-    record->client = (struct process){.pid = pid, .start = (uint64_t)start};
-    return strcmp(there, boot) == 0 && pid > 1 &&
-           lapse_is_ok(http_check_from_json(question, &record->question, &error)) &&
+    record->client = (struct local_process){.pid = pid, .start = (uint64_t)start};
+    return strcmp(there, boot) == 0 && pid > 1 && lapse_is_ok(http_check_from_json(check, &record->check, &error)) &&
            slice_to_cstr(slice_str(cgroup), record->cgroup.path, sizeof record->cgroup.path) &&
            slice_to_cstr(slice_str(before), record->cgroup.before, sizeof record->cgroup.before) &&
            slice_to_cstr(slice_str(grant), record->grant, sizeof record->grant) &&
@@ -125,7 +124,7 @@ static bool read_record(const char *directory, const char *name, struct local_re
 static lapse_result open_directory(const char *directory, DIR **out, struct lapse_error *error)
 {
     struct stat there;
-    if (!own_directory_create(directory))
+    if (!private_directory_create(directory))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "local.state: cannot create %s: %s", directory,
                           strerror(errno));
     int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);

@@ -23,7 +23,7 @@
  * received the change). */
 #define TERM_US_MAX 1000000
 #define FAILED_US_MAX 1700000
-#define PLACED_US 1000000      /* Time after a session's start by which its PAM modules have run. */
+#define PAM_SETUP_US 1000000   /* Time after a session's start by which its PAM modules have run. */
 #define FAST_STEPS_US 10000000 /* A termination that takes longer than this time is retried only every LEFT_STEP_MS. */
 #define DESCRIPTORS_MAX 65536u
 #define ENDING_STEP_MS 10
@@ -91,13 +91,13 @@ static void generate_id(char id[LOCAL_SESSION_ID_SIZE])
     slice_to_hex(slice_of(random, sizeof random), id);
 }
 
-static bool has_client(const struct local_session *session, const struct process *client)
+static bool has_client(const struct local_session *session, const struct local_process *client)
 {
     return session->record.client.pid == client->pid && session->record.client.start == client->start;
 }
 
 /* A client is killed with its session, so it must serve only this session, and must be neither init nor the agent. */
-static lapse_result check_client(const struct local_sessions *sessions, const struct process *client,
+static lapse_result check_client(const struct local_sessions *sessions, const struct local_process *client,
                                  struct lapse_error *error)
 {
     const struct local_session *session;
@@ -119,7 +119,7 @@ static lapse_result check_capacity(const struct local_sessions *sessions, const 
     const struct local_session *session;
     uint32_t n = 0;
     TAILQ_FOREACH (session, &sessions->all, entry)
-        n += strcmp(session->record.question.subject, subject) == 0;
+        n += strcmp(session->record.check.subject, subject) == 0;
     if (n >= LIMIT_LOCAL_SESSIONS_PER_SUBJECT)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                           "%s has reached the limit of %u sessions on this machine; a closed session counts while its "
@@ -134,7 +134,7 @@ static lapse_result check_capacity(const struct local_sessions *sessions, const 
 static lapse_result open_client(struct local_sessions *sessions, const struct local_request *request, pid_t client,
                                 struct local_record *record, struct process_handle *handle, struct lapse_error *error)
 {
-    lapse_result result = check_capacity(sessions, record->question.subject, error);
+    lapse_result result = check_capacity(sessions, record->check.subject, error);
     if (!lapse_is_ok(result))
         return result;
     if (!process_read(client, &record->client) || !process_open(&record->client, handle))
@@ -153,7 +153,7 @@ static lapse_result open_client(struct local_sessions *sessions, const struct lo
 static lapse_result begin_guard_session(struct local_session *session, struct lapse_guard_decision *decision,
                                         struct lapse_error *error)
 {
-    const struct lapse_guard_session_options options = {.query = agent_query_of(&session->record.question),
+    const struct lapse_guard_session_options options = {.query = agent_query_of(&session->record.check),
                                                         .grant = session->record.grant,
                                                         .description = session->record.description,
                                                         .data = session,
@@ -186,15 +186,15 @@ static lapse_result start_session(struct local_session *session, struct lapse_er
 static void copy_request(struct local_record *record, const struct local_request *request,
                          const struct lapse_guard_decision *decision)
 {
-    record->question = request->question;
+    record->check = request->check;
     /* The token's grant has identified the subject, so the token itself is not stored. */
-    if (request->question.has_token)
-        memcpy(record->question.subject, decision->subject, sizeof record->question.subject);
-    record->question.has_token = false;
+    if (request->check.has_token)
+        memcpy(record->check.subject, decision->subject, sizeof record->check.subject);
+    record->check.has_token = false;
     memcpy(record->grant, decision->grant, sizeof record->grant);
 }
 
-static struct local_session *find_expected(const struct local_sessions *sessions, const struct process *client)
+static struct local_session *find_expected(const struct local_sessions *sessions, const struct local_process *client)
 {
     struct local_session *session;
     TAILQ_FOREACH (session, &sessions->all, entry)
@@ -211,7 +211,7 @@ lapse_result local_session_expect(struct local_sessions *sessions, const struct 
     copy_request(&record, request, decision);
     if (!process_read(client, &record.client) || find_expected(sessions, &record.client) != NULL)
         return lapse_ok();
-    lapse_result result = check_capacity(sessions, record.question.subject, error);
+    lapse_result result = check_capacity(sessions, record.check.subject, error);
     if (!lapse_is_ok(result) || !process_open(&record.client, &handle))
         return result;
     generate_id(record.id);
@@ -267,7 +267,7 @@ static void follow_cgroup(struct local_session *session)
 {
     struct session_cgroup *cgroup = &session->record.cgroup;
     bool was_own = cgroup->before[0] != '\0';
-    session->placed = true;
+    session->is_in_final_cgroup = true;
     if (cgroup->path[0] == '\0')
         return;
     if (!session_cgroup_follow(cgroup, session->client.pid))
@@ -303,7 +303,7 @@ static void wake(const struct local_sessions *sessions)
 static void leave_notice(struct local_session *session, const struct lapse_guard_termination *ending)
 {
     if (session->record.end_processes)
-        free(atomic_exchange(&session->notice, session_notice(&session->record.question, ending)));
+        free(atomic_exchange(&session->notice, session_notice(&session->record.check, ending)));
 }
 
 /* This callback and the next two run on the guard's thread. */
@@ -515,7 +515,7 @@ static bool any_needs_polling(const struct local_sessions *sessions)
     TAILQ_FOREACH (session, &sessions->all, entry)
         if (session->abandoned || session->phase == LOCAL_ENDING ||
             (session->record.cgroup.path[0] != '\0' &&
-             (!session->placed || session->closed || !process_is_alive(&session->client))))
+             (!session->is_in_final_cgroup || session->closed || !process_is_alive(&session->client))))
             return true;
     return false;
 }
@@ -525,7 +525,7 @@ static void step_states(struct local_sessions *sessions, int64_t now_us)
     struct local_session *session, *next;
     for (session = TAILQ_FIRST(&sessions->all); session != NULL; session = next) {
         next = TAILQ_NEXT(session, entry);
-        if (!session->placed && now_us - session->begun_us >= PLACED_US)
+        if (!session->is_in_final_cgroup && now_us - session->begun_us >= PAM_SETUP_US)
             follow_cgroup(session);
         if (is_over(session)) {
             remove_session(session);

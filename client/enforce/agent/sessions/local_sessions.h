@@ -56,11 +56,11 @@ struct local_target {
 /* The content of a session's file. */
 struct local_record {
     char id[LOCAL_SESSION_ID_SIZE];
-    struct agent_check_request question; /* The request that admitted the session, without a token. */
+    struct agent_check_request check; /* The request that admitted the session, without a token. */
     char grant[LOCAL_GRANT_SIZE];
     char description[LIMIT_SESSION_DESCRIPTION + 1];
     bool end_processes;
-    struct process client; /* Only `pid` and `start` are stored. */
+    struct local_process client; /* Only `pid` and `start` are stored. */
     struct session_cgroup cgroup;
     bool left;     /* The session was closed, but processes remain. */
     bool expected; /* A check has admitted the client, which has not opened a session yet. */
@@ -82,19 +82,21 @@ struct local_session {
     _Atomic(char *) notice; /* Message for the session's terminals. */
     _Atomic(char *) moved;  /* The grant under which the session now continues. */
     enum local_phase phase;
-    bool closed;          /* The client has reported the session as closed. */
-    bool client_left;     /* The client exited before the process table was read. */
-    bool placed;          /* The PAM modules after pam_lapse have run, so the client will not move to another cgroup. */
-    bool unseen;          /* A process that can no longer be found may be alive. */
-    bool failed;          /* the session was reported as an exposure */
-    bool abandoned;       /* The session's termination can never be verified. */
-    int64_t begun_us;     /* The time at which the session began or was adopted. */
-    int64_t ending_us;    /* The time at which the session became ENDING. */
-    const char *obstacle; /* Why a process could not be signalled, or NULL. */
+    bool closed;      /* The client has reported the session as closed. */
+    bool client_left; /* The client exited before the process table was read. */
+    /* The PAM modules after pam_lapse have run, so the client will not move to another cgroup. */
+    bool is_in_final_cgroup;
+    bool unseen;              /* A process that can no longer be found may be alive. */
+    bool failed;              /* the session was reported as an exposure */
+    bool abandoned;           /* The session's termination can never be verified. */
+    int64_t begun_us;         /* The time at which the session began or was adopted. */
+    int64_t ending_us;        /* The time at which the session became ENDING. */
+    const char *signal_error; /* Why a process could not be signalled, or NULL. */
     struct local_target *targets;
     uint32_t n_targets, targets_capacity;
-    bool has_more;          /* The session has more processes than are currently being terminated. */
-    struct process service; /* A process that the user's service manager has started since the login; pid 0 if none. */
+    bool has_more; /* The session has more processes than are currently being terminated. */
+    /* A process that the user's service manager has started since the login; pid 0 if none. */
+    struct local_process service;
     /* These members apply if the client adopts orphans. `within` is the client of a terminating session that contains
      * this session. `dead` is a hash of the zombies in the last scan, and `quiet` means that the scan found no live
      * process. */

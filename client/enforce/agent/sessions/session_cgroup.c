@@ -52,7 +52,7 @@ static bool is_only_roots(const char *directory)
 
 /* Truncates `path` to the part that only root can modify. Users own some cgroups (user@.service) and can move the
  * processes below them. Returns false if no such part exists. */
-static bool cut_to_roots(char path[CGROUP_PATH_SIZE])
+static bool truncate_to_root_owned(char path[CGROUP_PATH_SIZE])
 {
     const char *root = cgroup_root();
     if (root == NULL || !is_only_roots(root))
@@ -79,7 +79,7 @@ bool session_cgroup_enter(struct session_cgroup *cgroup, const char *id, pid_t c
     if (!cgroup_find(client, created.before))
         return false;
     memcpy(below, created.before, sizeof below);
-    if (!cut_to_roots(below) ||
+    if (!truncate_to_root_owned(below) ||
         snprintf(created.path, sizeof created.path, "%s/lapse-%s", below, id) >= (int)sizeof created.path ||
         mkdir(created.path, 0755) != 0)
         return false;
@@ -103,7 +103,7 @@ bool session_cgroup_follow(struct session_cgroup *cgroup, pid_t client)
     /* Cgroup inode numbers only increase. A cgroup that is newer than the session's was therefore created later, for
      * this client. */
     struct stat a, b;
-    if (stat(now, &a) != 0 || stat(cgroup->path, &b) != 0 || a.st_ino <= b.st_ino || !cut_to_roots(roots) ||
+    if (stat(now, &a) != 0 || stat(cgroup->path, &b) != 0 || a.st_ino <= b.st_ino || !truncate_to_root_owned(roots) ||
         strcmp(roots, now) != 0)
         return false;
     session_cgroup_remove(cgroup);
@@ -147,7 +147,7 @@ static void mark_below(const char *directory, struct process_table *table, int d
     int pid;
     FILE *file = open_file(directory, "cgroup.procs", "re");
     while (file != NULL && fscanf(file, "%d", &pid) == 1) {
-        struct process *process = process_table_find(table, pid);
+        struct local_process *process = process_table_find(table, pid);
         if (process != NULL)
             process->counted = true;
     }

@@ -19,7 +19,7 @@
 
 /* --- The message -------------------------------------------------------------------------------------------------- */
 
-static lapse_result add_shown(struct buf *out, const char *text)
+static lapse_result add_escaped(struct buf *out, const char *text)
 {
     char escaped[TEXT_ESCAPED_SIZE];
     lapse_result result = lapse_ok();
@@ -50,30 +50,29 @@ static lapse_result add_end(struct buf *out, const struct lapse_guard_terminatio
     if (lapse_is_ok(result) && *ending->detail != '\0')
         result = buf_append(out, ": ", 2);
     if (lapse_is_ok(result))
-        result = add_shown(out, ending->detail);
+        result = add_escaped(out, ending->detail);
     return lapse_is_ok(result) ? buf_printf(out, ". This session is terminated now.") : result;
 }
 
-static lapse_result add_advice(struct buf *out, const struct agent_check_request *question,
+static lapse_result add_advice(struct buf *out, const struct agent_check_request *check,
                                const struct lapse_guard_termination *ending)
 {
     if (ending->left_ms > 0)
         return buf_printf(out, " To request more time, run: lapse extend %s --duration 1h --reason WHY", ending->grant);
     char advice[REASON_MESSAGE_SIZE];
-    (void)reason_advice(ending->reason, &(struct reason_case){question->resource, question->action, ending->grant},
-                        advice);
+    (void)reason_advice(ending->reason, &(struct reason_case){check->resource, check->action, ending->grant}, advice);
     return buf_printf(out, " %s", advice);
 }
 
-char *session_notice(const struct agent_check_request *question, const struct lapse_guard_termination *ending)
+char *session_notice(const struct agent_check_request *check, const struct lapse_guard_termination *ending)
 {
     struct buf out;
     buf_init(&out, LIMIT_LOCAL_MESSAGE);
-    lapse_result result = buf_printf(&out, "\r\nlapse: your access to %s (%s)", question->resource, question->action);
+    lapse_result result = buf_printf(&out, "\r\nlapse: your access to %s (%s)", check->resource, check->action);
     if (lapse_is_ok(result))
         result = ending->left_ms > 0 ? add_left(&out, ending->left_ms) : add_end(&out, ending);
     if (lapse_is_ok(result))
-        result = add_advice(&out, question, ending);
+        result = add_advice(&out, check, ending);
     if (lapse_is_ok(result))
         result = buf_append(&out, "\r\n", 3);
     char *notice = mem_strdup(lapse_is_ok(result) ? (const char *)out.data : "\r\nlapse: your access has ended\r\n");
@@ -114,7 +113,7 @@ static bool has_open(pid_t pid, const struct stat *terminal)
 
 /* Writes the notice to the process's terminal. After a failure, the caller may try another process on the same
  * terminal. */
-static bool write_notice(const struct process *process, const char *notice)
+static bool write_notice(const struct local_process *process, const char *notice)
 {
     char path[32];
     struct stat terminal;
@@ -140,15 +139,15 @@ static bool is_among(const uint32_t *terminals, uint32_t n, uint32_t terminal)
 
 void session_notify_terminals(const struct process_table *table, const char *notice)
 {
-    uint32_t told[TERMINALS_MAX], n = 0;
+    uint32_t notified[TERMINALS_MAX], n = 0;
     for (size_t i = 0; i < table->n && n < TERMINALS_MAX; i++) {
-        const struct process *process = &table->rows[i];
+        const struct local_process *process = &table->rows[i];
         /* Use only the session's outermost process on each terminal, whose parent has no terminal or is outside the
          * session. */
-        const struct process *parent = process_table_find(table, process->parent);
+        const struct local_process *parent = process_table_find(table, process->parent);
         if (process->counted && process->terminal != 0 &&
-            (parent == NULL || !parent->counted || parent->terminal == 0) && !is_among(told, n, process->terminal) &&
-            write_notice(process, notice))
-            told[n++] = process->terminal;
+            (parent == NULL || !parent->counted || parent->terminal == 0) &&
+            !is_among(notified, n, process->terminal) && write_notice(process, notice))
+            notified[n++] = process->terminal;
     }
 }

@@ -10,7 +10,7 @@
 #include "client/enforce/agent/sessions/local_processes.h"
 
 /* Returns the notice for a termination, or a warning if `left_ms` is positive. The caller frees it. */
-char *session_notice(const struct agent_check_request *question, const struct lapse_guard_termination *ending);
+char *session_notice(const struct agent_check_request *check, const struct lapse_guard_termination *ending);
 /* Writes `notice` to the terminals of all processes that are marked in `table`. For nested terminals (sudo, tmux), it
  * writes to the outer one. */
 void session_notify_terminals(const struct process_table *table, const char *notice);

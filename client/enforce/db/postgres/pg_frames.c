@@ -30,8 +30,8 @@ static size_t consume_head(struct pg_frames *frames, struct slice bytes)
 static void keep(struct pg_frames *frames, struct slice bytes)
 {
     size_t available = frames->begun.max - frames->begun.len;
-    lapse_result kept = buf_append(&frames->begun, bytes.data, bytes.len < available ? bytes.len : available);
-    CHECK(lapse_is_ok(kept));
+    lapse_result appended = buf_append(&frames->begun, bytes.data, bytes.len < available ? bytes.len : available);
+    CHECK(lapse_is_ok(appended));
 }
 
 /* Returns the number of bytes consumed. A body that arrives in one piece is not copied. */

@@ -187,18 +187,18 @@ lapse_result pg_write_number(struct buf *out, char type, uint32_t number)
     return pg_write(out, type, slice_of(body, sizeof body));
 }
 
-lapse_result pg_write_error_report(struct buf *out, const struct pg_error_report *complaint)
+lapse_result pg_write_error_report(struct buf *out, const struct pg_error_report *report)
 {
     struct buf body;
-    bool is_error = strcmp(complaint->severity, "WARNING") != 0 && strcmp(complaint->severity, "NOTICE") != 0;
+    bool is_error = strcmp(report->severity, "WARNING") != 0 && strcmp(report->severity, "NOTICE") != 0;
     const struct {
         char field;
         const char *text;
-    } fields[] = {{'S', complaint->severity},
-                  {'V', complaint->severity},
-                  {'C', complaint->sqlstate},
-                  {'M', complaint->message},
-                  {'H', complaint->hint}};
+    } fields[] = {{'S', report->severity},
+                  {'V', report->severity},
+                  {'C', report->sqlstate},
+                  {'M', report->message},
+                  {'H', report->hint}};
     buf_init(&body, PG_OPENING_MAX);
     lapse_result result = lapse_ok();
     for (size_t i = 0; i < ARRAY_LEN(fields) && lapse_is_ok(result); i++)
@@ -212,11 +212,11 @@ lapse_result pg_write_error_report(struct buf *out, const struct pg_error_report
     return result;
 }
 
-void pg_one_line(const char *said, char *out, size_t size)
+void pg_one_line(const char *message, char *out, size_t size)
 {
     size_t len = 0;
-    for (; *said != '\0' && len < size - 1; said++)
-        if (*said != '\n' || (said[1] != '\0' && said[1] != '\n'))
-            out[len++] = *said == '\n' || *said == '\t' ? ' ' : *said;
+    for (; *message != '\0' && len < size - 1; message++)
+        if (*message != '\n' || (message[1] != '\0' && message[1] != '\n'))
+            out[len++] = *message == '\n' || *message == '\t' ? ' ' : *message;
     out[len] = '\0';
 }

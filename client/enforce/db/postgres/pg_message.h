@@ -59,10 +59,10 @@ struct pg_error_report {
     const char *hint; /* NULL: none */
 };
 /* Appends an ErrorResponse, or a NoticeResponse for "WARNING" and "NOTICE". */
-lapse_result pg_write_error_report(struct buf *out, const struct pg_error_report *complaint) LAPSE_MUST_USE;
+lapse_result pg_write_error_report(struct buf *out, const struct pg_error_report *report) LAPSE_MUST_USE;
 
 /* Converts libpq's multi-line, newline-terminated error message to one line, truncated to `size`. */
-void pg_one_line(const char *said, char *out, size_t size);
+void pg_one_line(const char *message, char *out, size_t size);
 
 static inline uint32_t pg_number(const uint8_t *at)
 {

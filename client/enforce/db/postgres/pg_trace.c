@@ -16,7 +16,7 @@ struct text {
     uint32_t refs;
     uint32_t len; /* Length before truncation. */
     uint32_t stored;
-    bool told;
+    bool is_reported;
     char bytes[];
 };
 
@@ -105,7 +105,7 @@ static void report_statement(struct pg_trace *trace, struct text *text, const st
         .data = buf_slice(&trace->copy)};
     trace->each(trace->arg, &statement);
     if (text != NULL)
-        text->told = true;
+        text->is_reported = true;
     trace->copied = 0;
     buf_free(&trace->copy);
     trace->last_ended_us = trace->now_us;
@@ -125,7 +125,7 @@ static struct text *text_new(struct pg_trace *trace, struct slice front, uint32_
 {
     struct text *text = text_copy(front, len);
     uint32_t stored = text->stored;
-    if (trace->stored + stored > PG_TRACE_KEPT_MAX) {
+    if (trace->stored + stored > PG_TRACE_STORED_MAX) {
         report_statement(trace, text, NULL, trace->now_us, slice_str("(sent)"), false);
         text->stored = stored < TEXT_STUB_BYTES ? stored : TEXT_STUB_BYTES;
         text = mem_realloc(text, sizeof *text + text->stored);
@@ -158,7 +158,7 @@ static struct values read_values(struct pg_trace *trace, struct slice list, uint
     size_t at = list.len < 2 ? list.len : 2 + 2 * ((size_t)list.data[0] << 8 | list.data[1]);
     if (at + 2 <= list.len)
         values.n = (uint32_t)list.data[at] << 8 | list.data[at + 1];
-    if (values.n > 0 && trace->keeps_values && trace->stored + PG_TRACE_TEXT_MAX <= PG_TRACE_KEPT_MAX) {
+    if (values.n > 0 && trace->keeps_values && trace->stored + PG_TRACE_TEXT_MAX <= PG_TRACE_STORED_MAX) {
         values.text = text_copy(list, len);
         trace->stored += values.text->stored;
     }
@@ -206,7 +206,7 @@ static void remove_named(struct pg_trace *trace, struct names *names, struct nam
 {
     if (item == NULL)
         return;
-    if (names == &trace->statements && *item->name != '\0' && !item->text->told)
+    if (names == &trace->statements && *item->name != '\0' && !item->text->is_reported)
         report_statement(trace, item->text, NULL, trace->now_us, slice_str("(prepared)"), false);
     text_unref(trace, item->text);
     text_unref(trace, item->values.text);
@@ -381,15 +381,15 @@ void pg_trace_client(struct pg_trace *trace, char type, struct slice front, uint
 
 /* --- The server's messages ---------------------------------------------------------------------------------------- */
 
-static struct slice field_of(struct slice complaint, uint8_t field)
+static struct slice field_of(struct slice report, uint8_t field)
 {
-    while (complaint.len > 1 && complaint.data[0] != '\0') {
-        const uint8_t *text = complaint.data + 1, *end = memchr(text, '\0', complaint.len - 1);
+    while (report.len > 1 && report.data[0] != '\0') {
+        const uint8_t *text = report.data + 1, *end = memchr(text, '\0', report.len - 1);
         if (end == NULL)
             break;
-        if (complaint.data[0] == field)
+        if (report.data[0] == field)
             return slice_of(text, (size_t)(end - text));
-        complaint = slice_of(end + 1, complaint.len - (size_t)(end + 1 - complaint.data));
+        report = slice_of(end + 1, report.len - (size_t)(end + 1 - report.data));
     }
     return slice_of(NULL, 0);
 }

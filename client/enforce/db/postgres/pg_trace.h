@@ -26,7 +26,7 @@
 /* Maximum number of prepared statements, and separately of portals. */
 #define PG_TRACE_NAMES_MAX 1024u
 /* Maximum total size of the strings stored for one connection. */
-#define PG_TRACE_KEPT_MAX (2u * 1024 * 1024)
+#define PG_TRACE_STORED_MAX (2u * 1024 * 1024)
 /* Maximum number of steps without a response. A server buffers at most 8 KiB of responses, each at least 5 bytes long.
  * At this limit, it has therefore sent some responses, and pausing the client cannot deadlock. */
 #define PG_TRACE_AHEAD_MAX 2048u

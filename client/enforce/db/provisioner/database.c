@@ -22,7 +22,7 @@
 
 /* --- Notifications from other threads ----------------------------------------------------------------------------- */
 
-static void wake_thread(struct database *database, struct notice *notice)
+static void wake_thread(struct database *database, struct database_notice *notice)
 {
     CHECK(pthread_mutex_lock(&database->lock) == 0);
     if (notice != NULL)
@@ -63,9 +63,9 @@ void database_on_end_session(void *point, struct lapse_guard_session *session,
                              const struct lapse_guard_termination *ending)
 {
     (void)point;
-    struct access *access = lapse_guard_session_data(session);
-    struct notice *notice = mem_calloc(1, sizeof *notice);
-    *notice = (struct notice){
+    struct provisioned_access *access = lapse_guard_session_data(session);
+    struct database_notice *notice = mem_calloc(1, sizeof *notice);
+    *notice = (struct database_notice){
         .access = access, .reason = ending->reason, .revision = ending->revision, .time_us = clock_boot_us()};
     wake_thread(access->database, notice);
 }
@@ -73,46 +73,47 @@ void database_on_end_session(void *point, struct lapse_guard_session *session,
 void database_on_move_session(void *point, struct lapse_guard_session *session, const char *grant)
 {
     (void)point;
-    struct access *access = lapse_guard_session_data(session);
-    struct notice *notice = mem_calloc(1, sizeof *notice);
-    *notice = (struct notice){.access = access};
+    struct provisioned_access *access = lapse_guard_session_data(session);
+    struct database_notice *notice = mem_calloc(1, sizeof *notice);
+    *notice = (struct database_notice){.access = access};
     (void)snprintf(notice->grant, sizeof notice->grant, "%s", grant);
     wake_thread(access->database, notice);
 }
 
 /* ---- Accesses */
 
-static struct access *add_access(struct database *database, const struct server_access *at, enum phase phase)
+static struct provisioned_access *add_access(struct database *database, const struct server_access *at,
+                                             enum access_phase phase)
 {
-    struct access *access = mem_calloc(1, sizeof *access);
-    *access = (struct access){
+    struct provisioned_access *access = mem_calloc(1, sizeof *access);
+    *access = (struct provisioned_access){
         .database = database, .at = *at, .phase = phase, .ending_us = clock_boot_us(), .added_us = clock_boot_us()};
     TAILQ_INSERT_TAIL(&database->accesses, access, entry);
     return access;
 }
 
-void access_forget(struct access *access)
+void access_forget(struct provisioned_access *access)
 {
     TAILQ_REMOVE(&access->database->accesses, access, entry);
     free(access);
 }
 
-static bool is_terminating(const struct access *access)
+static bool is_terminating(const struct provisioned_access *access)
 {
     return access->phase == ENDING || access->phase == LATE || access->phase == RETAINED;
 }
 
 /* Returns true if the primary has revoked the role, so that a new grant need not wait for the rest of the
  * termination, such as a lagging standby. */
-static bool is_revoked_on_primary(const struct access *access)
+static bool is_revoked_on_primary(const struct provisioned_access *access)
 {
     return access->phase == RETAINED ||
            (access->phase == LATE && access->moments[access->database->servers.primary] != 0);
 }
 
-static struct access *find_action(struct database *database, const char *subject, const char *action)
+static struct provisioned_access *find_action(struct database *database, const char *subject, const char *action)
 {
-    struct access *access;
+    struct provisioned_access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (!is_revoked_on_primary(access) && strcmp(access->at.subject, subject) == 0 &&
             strcmp(access->at.action, action) == 0)
@@ -120,9 +121,9 @@ static struct access *find_action(struct database *database, const char *subject
     return NULL;
 }
 
-struct access *access_find_listed(struct database *database, const struct server_access *at)
+struct provisioned_access *access_find_listed(struct database *database, const struct server_access *at)
 {
-    struct access *access, *found = NULL;
+    struct provisioned_access *access, *found = NULL;
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (access->phase != RETAINED && access->phase != UNLISTED && server_access_is_same(&access->at, at) &&
             (found == NULL || access->phase != REFUSED))
@@ -134,7 +135,7 @@ struct access *access_find_listed(struct database *database, const struct server
 
 /* Closes the guard session, then processes the pending notices from the guard, so that no notice refers to the access
  * later. */
-void access_release(struct access *access, const struct lapse_guard_session_result *end)
+void access_release(struct provisioned_access *access, const struct lapse_guard_session_result *end)
 {
     if (access->session == NULL)
         return;
@@ -143,7 +144,7 @@ void access_release(struct access *access, const struct lapse_guard_session_resu
     database_process_notices(access->database);
 }
 
-void log_access(enum log_level level, const char *message, const struct access *access, const char *detail)
+void log_access(enum log_level level, const char *message, const struct provisioned_access *access, const char *detail)
 {
     LOG_LINE(level, message, LOG_STR("database", access->database->config->name),
              LOG_STR("account", access->at.account), LOG_STR("role", access->at.role),
@@ -153,7 +154,7 @@ void log_access(enum log_level level, const char *message, const struct access *
 
 /* Records that the server cannot give the role. It is retried at the next reconciliation, or when a newer grant
  * appears. */
-static void refuse_access(struct access *access, const char *reason)
+static void refuse_access(struct provisioned_access *access, const char *reason)
 {
     char record[LIMIT_SESSION_RECORD];
     const struct lapse_guard_session_result end = {.record = record};
@@ -171,7 +172,7 @@ static void refuse_access(struct access *access, const char *reason)
  * lost roles, so they are given again. */
 static void note_server(struct database *database, const struct lapse_error *error)
 {
-    struct access *access;
+    struct provisioned_access *access;
     if (error != NULL && !database->is_unavailable)
         log_error("the database server is unavailable; retrying", LOG_STR("database", database->config->name),
                   LOG_STR("error", error->message));
@@ -184,7 +185,7 @@ static void note_server(struct database *database, const struct lapse_error *err
 
 bool database_has_role(const struct database *database, const char *account, const char *role)
 {
-    const struct access *access;
+    const struct provisioned_access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (access->at.is_ours && access->phase != RETAINED && strcmp(access->at.account, account) == 0 &&
             (role == NULL || strcmp(access->at.role, role) == 0))
@@ -195,7 +196,7 @@ bool database_has_role(const struct database *database, const char *account, con
 /* Gives the role on the server. If the server refuses, nothing has changed. If it does not respond, the outcome is
  * unknown, so the role is treated as possibly given and the attempt is repeated. Returns false if it must be
  * retried. */
-static bool give_role(struct access *access)
+static bool give_role(struct provisioned_access *access)
 {
     struct database *database = access->database;
     struct servers *servers = &database->servers;
@@ -233,7 +234,7 @@ static lapse_result fence_primary(struct database *database, struct lapse_error 
     return servers->kind->fence == NULL ? lapse_ok() : servers->kind->fence(servers_primary(servers), error);
 }
 
-static bool needs_role(const struct access *access)
+static bool needs_role(const struct provisioned_access *access)
 {
     return access->phase == OPEN && !access->is_given && lapse_guard_session_is_valid(access->session);
 }
@@ -241,7 +242,7 @@ static bool needs_role(const struct access *access)
 /* Returns false if some roles must be retried. */
 static bool give_all_roles(struct database *database)
 {
-    struct access *access;
+    struct provisioned_access *access;
     struct lapse_error error;
     bool is_fenced = false;
     const int64_t began_us = clock_boot_us();
@@ -277,7 +278,7 @@ static const char *describe_unenforceable(const char *verdict)
 
 /* Begins a guard session if the guard allows the access now. Returns false for a plain denial, which needs no report.
  * Returns true if there is a session or `error` is set. */
-static bool begin_guard_session(struct access *access, const char *resource, struct lapse_error *error)
+static bool begin_guard_session(struct provisioned_access *access, const char *resource, struct lapse_error *error)
 {
     struct lapse_guard_decision decision;
     char description[LIMIT_SESSION_DESCRIPTION + 1];
@@ -309,7 +310,7 @@ void access_begin_if_allowed(struct database *database, const char *subject, con
     memcpy(at.action, role->action, sizeof at.action);
     memcpy(at.role, role->name, sizeof at.role);
     const bool has_account = lapse_is_ok(provisioner_account_of(database->config, subject, at.account, &no_account));
-    struct access *access = add_access(database, &at, OPEN);
+    struct provisioned_access *access = add_access(database, &at, OPEN);
     if (!begin_guard_session(access, database->config->resource, &error)) {
         access_forget(access);
         return;
@@ -324,7 +325,7 @@ static void begin_all(struct database *database)
 {
     for (size_t i = 0; i < database->n_grants; i++)
         for (uint32_t j = 0; j < database->config->n_roles; j++) {
-            struct access *access =
+            struct provisioned_access *access =
                 find_action(database, database->grants[i].subject, database->config->roles[j].action);
             if ((database->grants[i].actions & active_grants_bit(database->config->roles[j].action)) != 0) {
                 if (access != NULL && access->phase == REFUSED && strcmp(access->newest, database->grants[i].id) < 0) {
@@ -339,9 +340,9 @@ static void begin_all(struct database *database)
 
 /* --- Notices from the guard --------------------------------------------------------------------------------------- */
 
-static void apply_notice(const struct notice *notice)
+static void apply_notice(const struct database_notice *notice)
 {
-    struct access *access = notice->access;
+    struct provisioned_access *access = notice->access;
     if (is_terminating(access)) /* The access was found on the server, and its termination has already started. */
         return;
     if (notice->reason != NULL) {
@@ -358,7 +359,7 @@ static void apply_notice(const struct notice *notice)
 
 void database_process_notices(struct database *database)
 {
-    struct notice *notice;
+    struct database_notice *notice;
     do {
         CHECK(pthread_mutex_lock(&database->lock) == 0);
         notice = STAILQ_FIRST(&database->notices);
@@ -375,7 +376,7 @@ void database_process_notices(struct database *database)
 
 static void schedule_removal(struct database *database, const struct server_access *at)
 {
-    struct access *access = add_access(database, at, ENDING);
+    struct provisioned_access *access = add_access(database, at, ENDING);
     access->added_us = 0;
     access->at.is_ours = true;
     access->reason = "NO_GRANT";
@@ -383,7 +384,7 @@ static void schedule_removal(struct database *database, const struct server_acce
 }
 
 /* Begins the guard session under `grant`. The session is an exposure only once that grant no longer allows it. */
-static void adopt_under(struct access *access, const char *subject, const char *grant)
+static void adopt_under(struct provisioned_access *access, const char *subject, const char *grant)
 {
     const struct provisioner_database *config = access->database->config;
     struct lapse_guard_decision decision;
@@ -407,7 +408,7 @@ static void adopt_under(struct access *access, const char *subject, const char *
 }
 
 struct adoption {
-    struct access *access;
+    struct provisioned_access *access;
     char subject[LIMIT_SUBJECT + 1], grant[GRANT_ID_TEXT_SIZE];
 };
 
@@ -417,7 +418,7 @@ static void on_exposed_grant(void *arg, const char *grant)
     struct adoption *adoption = arg;
     struct database *database = adoption->access->database;
     struct server_access at = adoption->access->at;
-    struct access *other;
+    struct provisioned_access *other;
     if (adoption->grant[0] == '\0')
         (void)snprintf(adoption->grant, sizeof adoption->grant, "%s", grant);
     if (strcmp(adoption->grant, grant) == 0)
@@ -433,7 +434,7 @@ static void on_exposed_grant(void *arg, const char *grant)
     other->reason = adoption->access->reason;
 }
 
-void access_adopt(struct access *access)
+void access_adopt(struct provisioned_access *access)
 {
     struct database *database = access->database;
     struct lapse_guard_status status;
@@ -462,7 +463,7 @@ static bool is_scan_pending(struct database *database)
 
 static bool has_too_many_to_report(const struct database *database)
 {
-    const struct access *access;
+    const struct provisioned_access *access;
     uint32_t n = 0;
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (is_terminating(access) && ++n > REPORTED_MAX)
@@ -470,7 +471,7 @@ static bool has_too_many_to_report(const struct database *database)
     return false;
 }
 
-bool access_is_left_to_scan(struct access *access)
+bool access_is_left_to_scan(struct provisioned_access *access)
 {
     struct database *database = access->database;
     struct lapse_guard_status status;
@@ -484,7 +485,7 @@ bool access_is_left_to_scan(struct access *access)
 /* Keeps a role that was given outside Lapse, because an application may need it. */
 static void keep_foreign_role(struct database *database, const struct server_access *at)
 {
-    struct access *access = add_access(database, at, FOREIGN);
+    struct provisioned_access *access = add_access(database, at, FOREIGN);
     access->is_seen = true;
     log_access(LOG_WARN, "found a database role that was granted outside Lapse; it is left in place", access, "");
 }
@@ -504,7 +505,7 @@ static bool is_ours(struct database *database, const struct server_access *at)
 static void on_listed(void *arg, const struct server_access *at)
 {
     struct database *database = arg;
-    struct access *access = access_find_listed(database, at);
+    struct provisioned_access *access = access_find_listed(database, at);
     if (access != NULL && access->phase != REFUSED) {
         access->is_seen = true;
         /* Give the role again if the server lacks the marker that attributes it to the provisioner. Databases of kind
@@ -523,7 +524,7 @@ static void on_listed(void *arg, const struct server_access *at)
 }
 
 /* Returns true if `access` already tracks the role in `at`, and the same commands would match its exposure. */
-static bool covers_unverified(const struct access *access, const struct server_access *at)
+static bool covers_unverified(const struct provisioned_access *access, const struct server_access *at)
 {
     if (!server_access_is_same(&access->at, at))
         return false;
@@ -539,7 +540,7 @@ static bool covers_unverified(const struct access *access, const struct server_a
 static void on_unverified(void *arg, const struct server_access *at)
 {
     struct database *database = arg;
-    const struct access *access;
+    const struct provisioned_access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (covers_unverified(access, at))
             return;
@@ -579,7 +580,7 @@ static void advance_scan(struct database *database)
 
 static bool reconcile_server(struct database *database)
 {
-    struct access *access;
+    struct provisioned_access *access;
     struct lapse_error error;
     TAILQ_FOREACH (access, &database->accesses, entry)
         access->is_seen = false;
@@ -617,7 +618,7 @@ static bool reconcile_server(struct database *database)
 static bool on_connected(void *arg, const char *account, const char *listed_as, int64_t began)
 {
     struct database *database = arg;
-    struct access *access;
+    struct provisioned_access *access;
     (void)listed_as;
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (access->phase == OPEN && account != NULL && began > access->counted_began &&
@@ -632,7 +633,7 @@ static bool on_connected(void *arg, const char *account, const char *listed_as, 
  * between two polls is missed, so this never proves that a grant was unused. */
 static void poll_usage(struct database *database)
 {
-    struct access *access;
+    struct provisioned_access *access;
     struct lapse_error error;
     bool is_open = false;
     TAILQ_FOREACH (access, &database->accesses, entry) {
@@ -670,7 +671,7 @@ static void start_scan_if_wanted(struct database *database)
  * for the commit. */
 static bool accept_move_if_reported(struct database *database)
 {
-    const struct access *access;
+    const struct provisioned_access *access;
     struct lapse_guard_status status;
     if (!database->has_scanned || !servers_have_moved(&database->servers))
         return true;
@@ -688,7 +689,7 @@ static bool accept_move_if_reported(struct database *database)
  * session. */
 static void complete_scan_if_verified(struct database *database)
 {
-    const struct access *access;
+    const struct provisioned_access *access;
     if (database->scan != SCAN_REMOVING || servers_have_moved(&database->servers))
         return;
     TAILQ_FOREACH (access, &database->accesses, entry)
@@ -722,7 +723,7 @@ static bool reconcile_if_due(struct database *database, enum lapse_guard_state s
 
 static bool has_given(const struct database *database)
 {
-    const struct access *access;
+    const struct provisioned_access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (access->phase == OPEN || access->phase == ENDING || access->phase == LATE)
             return true;
@@ -747,7 +748,7 @@ static bool run_round(struct database *database)
     if (is_reconcile_due(database)) {
         /* Retry refused accesses, because the account may exist now. Stop tracking roles from outside Lapse that no
          * longer exist. */
-        struct access *access, *next;
+        struct provisioned_access *access, *next;
         for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
             next = TAILQ_NEXT(access, entry);
             if (access->phase != REFUSED && (access->phase != FOREIGN || access->is_seen))
@@ -788,10 +789,10 @@ static int wait_for_notification(struct database *database, uint32_t ms)
     CHECK(pthread_mutex_lock(&database->lock) == 0);
     while (!database->needs_round && !database->stops && waited == 0)
         waited = pthread_cond_timedwait(&database->changed, &database->lock, &until);
-    int news = database->stops ? -1 : database->needs_round ? 0 : 1;
+    int pending = database->stops ? -1 : database->needs_round ? 0 : 1;
     database->needs_round = false;
     CHECK(pthread_mutex_unlock(&database->lock) == 0);
-    return news;
+    return pending;
 }
 
 /* Returns the delay until the next round. A notification causes a second round, because the grants of a snapshot take
@@ -808,10 +809,10 @@ static void *run_thread(void *arg)
 {
     struct database *database = arg;
     uint32_t pause_ms = RETRY_MS;
-    int news;
+    int pending;
     thread_set_name(database->config->name);
-    while ((news = wait_for_notification(database, pause_ms)) >= 0)
-        pause_ms = pause_after(database, news == 0, run_round(database));
+    while ((pending = wait_for_notification(database, pause_ms)) >= 0)
+        pause_ms = pause_after(database, pending == 0, run_round(database));
     return NULL;
 }
 
@@ -842,7 +843,7 @@ void database_stop(struct database *database)
 
 void database_free(struct database *database)
 {
-    struct access *access;
+    struct provisioned_access *access;
     if (database == NULL)
         return;
     database_process_notices(database);

@@ -25,7 +25,7 @@ struct database;
 struct database_options {
     const struct provisioner_database *config;
     const struct point_config *point; /* Settings for connecting to the cluster. */
-    struct server_records *records;
+    struct server_record_list *records;
     struct lapse_guard *guard;
     struct active_grants *grants;
     uint32_t end_ms; /* Time that a termination may take before it is reported as failed. */

@@ -18,10 +18,10 @@
 #define POLL_MS 5 /* Poll interval while connections are terminating. */
 
 /* Returns what the account keeps on this server after the access is terminated. */
-static enum server_keeps what_account_keeps(const struct database *database, const struct access *ending)
+static enum server_keeps what_account_keeps(const struct database *database, const struct provisioned_access *ending)
 {
     enum server_keeps keeps = SERVER_KEEPS_NOTHING;
-    const struct access *access;
+    const struct provisioned_access *access;
     TAILQ_FOREACH (access, &database->accesses, entry) {
         if (access->phase != OPEN || strcmp(access->at.account, ending->at.account) != 0)
             continue;
@@ -35,12 +35,12 @@ static enum server_keeps what_account_keeps(const struct database *database, con
 /* Records an unresponsive server's error on all accesses, because none of them can be verified. */
 static void record_server_error(struct database *database, const struct lapse_error *error)
 {
-    struct access *access;
+    struct provisioned_access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
         access->error = *error;
 }
 
-bool access_discard_stale_evidence(struct access *access)
+bool access_discard_stale_evidence(struct provisioned_access *access)
 {
     if (access->generation == access->database->servers.generation)
         return false;
@@ -53,7 +53,8 @@ bool access_discard_stale_evidence(struct access *access)
 
 /* Terminates a batch of accesses on one server. Returns false if the server is unresponsive, so that further batches
  * are pointless. */
-static bool terminate_batch(struct database *database, uint32_t server, struct access *const *accesses, uint32_t n)
+static bool terminate_batch(struct database *database, uint32_t server, struct provisioned_access *const *accesses,
+                            uint32_t n)
 {
     struct servers *servers = &database->servers;
     char position[SERVER_POSITION_SIZE] = "";
@@ -88,7 +89,7 @@ static bool terminate_batch(struct database *database, uint32_t server, struct a
 
 /* Returns true if the access is in this phase, and the server has not run its termination yet. A follower's turn comes
  * after the primary's. */
-static bool is_due_on(const struct access *access, uint32_t server, enum phase phase)
+static bool is_due_on(const struct provisioned_access *access, uint32_t server, enum access_phase phase)
 {
     const uint32_t primary = access->database->servers.primary;
     return access->phase == phase && access->moments[server] == 0 &&
@@ -113,10 +114,10 @@ static bool disconnect_before_replay(struct database *database, uint32_t server,
 }
 
 /* Sends one server the terminations that are due there. Returns false if the server is unresponsive. */
-static bool terminate_on_server(struct database *database, uint32_t server, enum phase phase)
+static bool terminate_on_server(struct database *database, uint32_t server, enum access_phase phase)
 {
     struct servers *servers = &database->servers;
-    struct access *access, *batch[SERVER_ENDS_MAX];
+    struct provisioned_access *access, *batch[SERVER_ENDS_MAX];
     struct server_end unreplayed[SERVER_ENDS_MAX];
     const char *position = NULL; /* The position for which `replayed` is the result. */
     struct lapse_error error;
@@ -164,9 +165,9 @@ static bool terminate_on_server(struct database *database, uint32_t server, enum
 }
 
 /* Identifies the follower first, because it may have been promoted. Returns false if it is unresponsive. */
-static bool terminate_on_follower(struct database *database, uint32_t server, enum phase phase)
+static bool terminate_on_follower(struct database *database, uint32_t server, enum access_phase phase)
 {
-    struct access *access;
+    struct provisioned_access *access;
     struct lapse_error error;
     bool is_due = false;
     TAILQ_FOREACH (access, &database->accesses, entry)
@@ -188,7 +189,7 @@ static bool on_connection(void *arg, const char *account, const char *what, int6
 {
     const struct counting *counting = arg;
     bool has_to_end = false;
-    struct access *access;
+    struct provisioned_access *access;
     TAILQ_FOREACH (access, &counting->database->accesses, entry) {
         const int64_t moment = access->moments[counting->server];
         if (moment == 0 || began > moment || (account != NULL && strcmp(access->at.account, account) != 0))
@@ -205,7 +206,7 @@ static bool on_connection(void *arg, const char *account, const char *what, int6
 /* Counts the remaining connections of all terminating accesses, with one query per server. */
 static bool count_connections(struct database *database)
 {
-    struct access *access;
+    struct provisioned_access *access;
     struct lapse_error error;
     TAILQ_FOREACH (access, &database->accesses, entry)
         access->n_connections = access->n_unknown = 0;
@@ -223,7 +224,7 @@ static bool count_connections(struct database *database)
 }
 
 struct holders {
-    const struct access *gone;
+    const struct provisioned_access *gone;
     char *found; /* The buffer that servers_append writes to. */
 };
 
@@ -240,7 +241,7 @@ static void on_holder(void *arg, const struct server_access *at)
 }
 
 /* Searches the writable servers for remnants of this access. A renamed account has kept its role. */
-static lapse_result find_remnants(struct access *access, char found[REMAINING_ACCESS_SIZE])
+static lapse_result find_remnants(struct provisioned_access *access, char found[REMAINING_ACCESS_SIZE])
 {
     const struct servers *servers = &access->database->servers;
     struct holders holders = {access, found};
@@ -257,7 +258,7 @@ static lapse_result find_remnants(struct access *access, char found[REMAINING_AC
 
 /* Returns true if the access had no connection left before the servers were last identified, and no batch has included
  * it since. */
-static bool needs_batch(const struct access *access)
+static bool needs_batch(const struct provisioned_access *access)
 {
     return (access->phase == ENDING || access->phase == LATE) && access->clean_us != 0 &&
            access->clean_us < access->database->servers.checked_us && access->batch_us <= access->clean_us;
@@ -265,14 +266,15 @@ static bool needs_batch(const struct access *access)
 
 /* Searches for the remnants of this access and of the following ones at once. If there are any, each access of the
  * batch needs its own search. */
-static lapse_result search_batch(struct access *first)
+static lapse_result search_batch(struct provisioned_access *first)
 {
     const struct servers *servers = &first->database->servers;
     const int64_t now_us = clock_boot_us();
-    struct access *batch[SERVER_ENDS_MAX];
+    struct provisioned_access *batch[SERVER_ENDS_MAX];
     const struct server_access *roles[SERVER_ENDS_MAX];
     uint32_t n = 0;
-    for (struct access *access = first; access != NULL && n < SERVER_ENDS_MAX; access = TAILQ_NEXT(access, entry))
+    for (struct provisioned_access *access = first; access != NULL && n < SERVER_ENDS_MAX;
+         access = TAILQ_NEXT(access, entry))
         if (needs_batch(access)) {
             roles[n] = &access->at;
             batch[n++] = access;
@@ -292,7 +294,7 @@ static lapse_result search_batch(struct access *first)
     return lapse_ok();
 }
 
-bool access_find_remaining(struct access *access, int64_t since_us, char found[REMAINING_ACCESS_SIZE])
+bool access_find_remaining(struct provisioned_access *access, int64_t since_us, char found[REMAINING_ACCESS_SIZE])
 {
     struct servers *servers = &access->database->servers;
     if (servers->checked_us <= since_us && !lapse_is_ok(servers_find_remaining_access(servers, &access->error)))
@@ -307,7 +309,7 @@ bool access_find_remaining(struct access *access, int64_t since_us, char found[R
     return (access->is_batch_gone && access->batch_us > since_us) || lapse_is_ok(find_remnants(access, found));
 }
 
-static void report_failure(struct access *access, const char *reason)
+static void report_failure(struct provisioned_access *access, const char *reason)
 {
     if (access->session == NULL)
         access_adopt(access);
@@ -315,13 +317,13 @@ static void report_failure(struct access *access, const char *reason)
         lapse_guard_session_failed(access->session, reason);
 }
 
-static void report_late(struct access *access)
+static void report_late(struct provisioned_access *access)
 {
     if (access->session != NULL || !access_is_left_to_scan(access))
         report_failure(access, access->error.message);
 }
 
-void access_report_usable(struct access *access, const char *found)
+void access_report_usable(struct provisioned_access *access, const char *found)
 {
     report_failure(access, found);
     if (access->session == NULL || access->database->servers.unmanaged_us <= access->added_us)
@@ -330,7 +332,7 @@ void access_report_usable(struct access *access, const char *found)
     access_forget(access);
 }
 
-static void retain_access(struct access *access, const char *found)
+static void retain_access(struct provisioned_access *access, const char *found)
 {
     access->phase = RETAINED;
     memset(access->moments, 0, sizeof access->moments);
@@ -340,7 +342,7 @@ static void retain_access(struct access *access, const char *found)
 bool database_poll_retained(struct database *database)
 {
     const int64_t now_us = clock_boot_us();
-    struct access *access, *next;
+    struct provisioned_access *access, *next;
     bool is_empty = true;
     for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
         char found[REMAINING_ACCESS_SIZE];
@@ -370,7 +372,7 @@ struct pass {
 };
 
 /* Concludes an access that has no connection left. Returns false if a server failed or has restarted. */
-static bool finish_access(struct access *access, struct pass *pass)
+static bool finish_access(struct provisioned_access *access, struct pass *pass)
 {
     char found[REMAINING_ACCESS_SIZE];
     if (access_discard_stale_evidence(access))
@@ -403,7 +405,7 @@ static bool finish_access(struct access *access, struct pass *pass)
 /* Returns true if the access is concluded or has just become LATE. It is concluded in the pass after the one that found
  * no connection, so that a whole batch shares one search for remaining access. The time slice does not apply to an
  * access for which a confirmation is waiting. */
-static bool is_concluded(struct access *access, struct pass *pass)
+static bool is_concluded(struct provisioned_access *access, struct pass *pass)
 {
     int64_t now_us = clock_boot_us(), end_us = (int64_t)access->database->options.end_ms * 1000;
     if (pass->is_clean && access->n_connections > access->n_unknown)
@@ -441,7 +443,7 @@ static bool is_concluded(struct access *access, struct pass *pass)
 static void drop_those_not_given(struct database *database)
 {
     const struct lapse_guard_session_result end = {.record = "the role was not granted"};
-    struct access *access, *next;
+    struct provisioned_access *access, *next;
     for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
         next = TAILQ_NEXT(access, entry);
         if (access->phase != ENDING || access->at.is_ours)
@@ -451,9 +453,9 @@ static void drop_those_not_given(struct database *database)
     }
 }
 
-bool database_drive_terminations(struct database *database, enum phase phase)
+bool database_drive_terminations(struct database *database, enum access_phase phase)
 {
-    struct access *access, *next;
+    struct provisioned_access *access, *next;
     uint32_t n = 0;
     drop_those_not_given(database);
     TAILQ_FOREACH (access, &database->accesses, entry)

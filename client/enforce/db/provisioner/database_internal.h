@@ -11,9 +11,9 @@
 #include "client/enforce/db/provisioner/origin.h"
 #include "client/enforce/db/provisioner/servers.h"
 
-enum phase { OPEN, ENDING, LATE, RETAINED, REFUSED, FOREIGN, UNLISTED };
+enum access_phase { OPEN, ENDING, LATE, RETAINED, REFUSED, FOREIGN, UNLISTED };
 
-enum scan_phase {
+enum database_scan_phase {
     SCAN_IDLE,
     /* Waits for the server and the cluster to list the roles that other provisioner processes have left. */
     SCAN_LISTING,
@@ -21,11 +21,11 @@ enum scan_phase {
     SCAN_REMOVING /* Waits until the roles that no grant allows are verified as removed. */
 };
 
-struct access {
-    TAILQ_ENTRY(access) entry;
+struct provisioned_access {
+    TAILQ_ENTRY(provisioned_access) entry;
     struct database *database;
     struct server_access at;
-    enum phase phase;
+    enum access_phase phase;
     struct lapse_guard_session *session; /* NULL if the access was found on the server, or was refused. */
     const char *reason;                  /* The reason for terminating the access, as a static string. */
     /* The revision of the event that caused the termination, or 0 if no event in the cluster caused it. */
@@ -52,12 +52,12 @@ struct access {
     bool is_seen;             /* The server has listed the role in the current reconciliation. */
     char newest[27]; /* REFUSED: the newest grant at the time of the refusal. A newer grant triggers a retry. */
 };
-TAILQ_HEAD(accesses, access);
+TAILQ_HEAD(accesses, provisioned_access);
 
 /* A message about an access from the guard's thread. */
-struct notice {
-    STAILQ_ENTRY(notice) entry;
-    struct access *access;
+struct database_notice {
+    STAILQ_ENTRY(database_notice) entry;
+    struct provisioned_access *access;
     const char *reason; /* Reason for the termination, or NULL if the access continues under `grant`. */
     uint64_t revision;
     char grant[27];
@@ -70,7 +70,7 @@ struct database {
     pthread_t thread;
     pthread_mutex_t lock; /* Protects the next five members. */
     pthread_cond_t changed;
-    STAILQ_HEAD(, notice) notices;
+    STAILQ_HEAD(, database_notice) notices;
     bool needs_round, stops, wants_scan;
     _Atomic(bool) is_cleared;
     /* Used only by the database's thread. */
@@ -82,7 +82,7 @@ struct database {
     int64_t started_us, reconcile_us, use_us;
     uint64_t generation;  /* The generation of the servers at the last round. */
     uint32_t stand_by_ms; /* Maximum delay until the servers need the next round; 0: no limit. */
-    enum scan_phase scan;
+    enum database_scan_phase scan;
     bool has_scanned; /* The last scan was complete before an address moved. */
     /* A Lapse lock blocks a grant. The thread polls while this is set, because no event reports that a lock was
      * lifted. */
@@ -96,21 +96,21 @@ void access_begin_if_allowed(struct database *database, const char *subject, con
 /* Gives a guard session to an access that was found at the server and could not be terminated. Its exposure then
  * outlives this process, even if the server no longer lists the role. After a failure, `session` stays NULL. The
  * adoptions until the next origin_close share one query of the cluster. */
-void access_adopt(struct access *access);
+void access_adopt(struct provisioned_access *access);
 /* Returns true if an access without a session should not be adopted yet. The guard would truncate a report of very many
  * sessions, and the TRUNCATED exposure of adopted sessions matches every command in the point's scope. The ABSENT
  * exposure of the earlier process is more precise. It stays open, because the scan cannot complete while such an access
  * has no session. */
-bool access_is_left_to_scan(struct access *access);
+bool access_is_left_to_scan(struct provisioned_access *access);
 /* Returns true if work that began at `since_us` has used its time slice, and a notice from the guard or a request to
  * stop is waiting. With `to_grants`, any notification counts, such as a new grant. The next round follows at once. */
 bool database_must_yield(struct database *database, int64_t since_us, bool to_grants);
 /* Closes the access's guard session, and then processes the guard's pending notices. */
-void access_release(struct access *access, const struct lapse_guard_session_result *end);
-void access_forget(struct access *access);
-void log_access(enum log_level level, const char *message, const struct access *access, const char *detail);
+void access_release(struct provisioned_access *access, const struct lapse_guard_session_result *end);
+void access_forget(struct provisioned_access *access);
+void log_access(enum log_level level, const char *message, const struct provisioned_access *access, const char *detail);
 /* Returns the access with this account and role, or NULL. */
-struct access *access_find_listed(struct database *database, const struct server_access *at);
+struct provisioned_access *access_find_listed(struct database *database, const struct server_access *at);
 /* Returns true if this provisioner has given the role to the account, or may have. `role` NULL: any role. */
 bool database_has_role(const struct database *database, const char *account, const char *role);
 /* Processes the guard's pending notices. */
@@ -118,22 +118,22 @@ void database_process_notices(struct database *database);
 
 /* Discards the evidence for the access if a server has restarted or the primary has changed since it was collected.
  * Returns true in that case. */
-bool access_discard_stale_evidence(struct access *access);
+bool access_discard_stale_evidence(struct provisioned_access *access);
 /* Terminates all ENDING accesses, including those that arrive meanwhile. Returns when each is gone or reported as
  * failed. */
 void database_terminate_pending(struct database *database);
 /* Sends the terminations of all accesses in this phase to the servers, and checks the result. Returns false if some
  * remain. */
-bool database_drive_terminations(struct database *database, enum phase phase);
+bool database_drive_terminations(struct database *database, enum access_phase phase);
 /* Checks whether the RETAINED accesses are still usable, and makes the others LATE. Returns true if none was
  * RETAINED. */
 bool database_poll_retained(struct database *database);
 /* Lists the ways in which the access is still usable, from a check after `since_us`. Returns false if a server
  * failed. */
-bool access_find_remaining(struct access *access, int64_t since_us, char found[REMAINING_ACCESS_SIZE]);
+bool access_find_remaining(struct provisioned_access *access, int64_t since_us, char found[REMAINING_ACCESS_SIZE]);
 /* Reports that the access is still usable. A session on an unmanaged server can never be verified, so the function then
  * abandons and frees the access. */
-void access_report_usable(struct access *access, const char *found);
+void access_report_usable(struct provisioned_access *access, const char *found);
 
 /* Verifies or terminates the UNLISTED accesses. Returns true if there were none. */
 bool database_poll_unlisted(struct database *database);

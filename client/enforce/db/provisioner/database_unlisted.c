@@ -17,7 +17,7 @@
 #include "client/enforce/db/provisioner/database_internal.h"
 
 struct use_search {
-    const struct access *access;
+    const struct provisioned_access *access;
     bool has_role;
     int64_t cutoff; /* A connection that began after this time cannot use the role. */
     int64_t newest; /* Start time of the newest connection that can use the role; 0 if there is none. */
@@ -40,7 +40,7 @@ static bool on_connection(void *arg, const char *account, const char *listed_as,
 
 /* Appends the ways in which the account may use the role on one server. A connection counts unless it began after the
  * account was first seen without the role. A follower must have replayed the primary's log up to that observation. */
-static lapse_result find_use_on(struct access *access, uint32_t i, char found[REMAINING_ACCESS_SIZE])
+static lapse_result find_use_on(struct provisioned_access *access, uint32_t i, char found[REMAINING_ACCESS_SIZE])
 {
     struct servers *servers = &access->database->servers;
     struct use_search search = {.access = access, .cutoff = access->cutoffs[i] == 0 ? INT64_MAX : access->cutoffs[i]};
@@ -76,7 +76,7 @@ static lapse_result find_use_on(struct access *access, uint32_t i, char found[RE
 }
 
 /* Lists the ways in which the account may use the role. Returns false if a server failed. */
-static bool find_use(struct access *access, int64_t since_us, char found[REMAINING_ACCESS_SIZE])
+static bool find_use(struct provisioned_access *access, int64_t since_us, char found[REMAINING_ACCESS_SIZE])
 {
     const struct servers *servers = &access->database->servers;
     if (!access_find_remaining(access, since_us, found))
@@ -93,16 +93,16 @@ static bool find_use(struct access *access, int64_t since_us, char found[REMAINI
 }
 
 /* Returns true if an active grant allows the same role, and the provisioner has (`is_ours`) or has not yet given it. */
-static bool has_open_access(const struct access *unlisted, bool is_ours)
+static bool has_open_access(const struct provisioned_access *unlisted, bool is_ours)
 {
-    const struct access *access;
+    const struct provisioned_access *access;
     TAILQ_FOREACH (access, &unlisted->database->accesses, entry)
         if (access->phase == OPEN && access->at.is_ours == is_ours && server_access_is_same(&access->at, &unlisted->at))
             return true;
     return false;
 }
 
-static void start_termination(struct access *access)
+static void start_termination(struct provisioned_access *access)
 {
     if (access->session != NULL && access->reason == NULL) /* The access's grant is still active. */
         return;
@@ -115,7 +115,7 @@ static void start_termination(struct access *access)
 
 /* Advances the access by one step in the diagram at the top of this file, and may free it. Returns false if a server
  * failed. */
-static bool step_access(struct access *access, int64_t since_us)
+static bool step_access(struct provisioned_access *access, int64_t since_us)
 {
     const struct servers *servers = &access->database->servers;
     char found[REMAINING_ACCESS_SIZE] = "";
@@ -148,7 +148,7 @@ static bool step_access(struct access *access, int64_t since_us)
 bool database_poll_unlisted(struct database *database)
 {
     const int64_t now_us = clock_boot_us();
-    struct access *access, *next;
+    struct provisioned_access *access, *next;
     bool is_empty = true;
     for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
         next = TAILQ_NEXT(access, entry);

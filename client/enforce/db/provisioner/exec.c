@@ -220,14 +220,15 @@ static lapse_result run_verb(struct server *server, const char *verb, const stru
 {
     const char *const argv[] = {server->database->server, verb, access->account, access->role, NULL};
     char grant[64], subject[LIMIT_SUBJECT + 16], resource[LIMIT_RESOURCE + 16], action[LIMIT_ACTION + 16];
-    char deadline[64], kept[32];
-    const char *const environment[] = {search_path, grant, subject, resource, action, deadline, kept, marker, NULL};
+    char deadline[64], keeps_variable[32];
+    const char *const environment[] = {search_path, grant,          subject, resource, action,
+                                       deadline,    keeps_variable, marker,  NULL};
     (void)snprintf(grant, sizeof grant, "LAPSE_GRANT=%s", access->grant);
     (void)snprintf(subject, sizeof subject, "LAPSE_SUBJECT=%s", access->subject);
     (void)snprintf(resource, sizeof resource, "LAPSE_RESOURCE=%s", server->database->resource);
     (void)snprintf(action, sizeof action, "LAPSE_ACTION=%s", access->action);
     (void)snprintf(deadline, sizeof deadline, "LAPSE_DEADLINE=%lld", (long long)(access->deadline_ms / 1000));
-    (void)snprintf(kept, sizeof kept, "LAPSE_KEEPS=%s", keeps);
+    (void)snprintf(keeps_variable, sizeof keeps_variable, "LAPSE_KEEPS=%s", keeps);
     return run_program(server, argv, environment, NULL, error);
 }
 

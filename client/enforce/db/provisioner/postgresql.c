@@ -9,7 +9,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "client/enforce/common/server_locations.h"
-#include "client/enforce/db/postgres/pg_elsewhere.h"
+#include "client/enforce/db/postgres/pg_residual_access.h"
 #include "client/enforce/db/postgres/pg_locks.h"
 #include "client/enforce/db/postgres/pg_message.h"
 #include "client/enforce/db/postgres/pg_receive.h"
@@ -96,30 +96,30 @@ static lapse_result convert_error(enum lapse_code code, const char *message, str
 static lapse_result await_result(struct server *server, int sent, PGresult **out, struct lapse_error *error)
 {
     /* Wait longer than statement_timeout, so that the server's timeout fires first. */
-    PGresult *answer =
+    PGresult *pg_result =
         sent ? pg_receive(server->connection, clock_boot_ms() + LIMIT_PROVISIONER_STATEMENT_MS * 5 / 4) : NULL;
-    ExecStatusType status = PQresultStatus(answer);
+    ExecStatusType status = PQresultStatus(pg_result);
     lapse_result result = lapse_ok();
     server->state[0] = '\0';
-    if (answer == NULL || PQstatus(server->connection) != CONNECTION_OK) {
+    if (pg_result == NULL || PQstatus(server->connection) != CONNECTION_OK) {
         const char *message = PQerrorMessage(server->connection);
         result =
             convert_error(LAPSE_UNAVAILABLE, *message == '\0' ? "timed out waiting for a response" : message, error);
         disconnect_server(server);
     } else if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK) {
-        const char *state = PQresultErrorField(answer, PG_DIAG_SQLSTATE);
+        const char *state = PQresultErrorField(pg_result, PG_DIAG_SQLSTATE);
         (void)snprintf(server->state, sizeof server->state, "%s", state == NULL ? "" : state);
         const bool is_read_only = strcmp(server->state, READ_ONLY) == 0;
         result = convert_error(is_read_only ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION,
-                               PQresultErrorMessage(answer), error);
+                               PQresultErrorMessage(pg_result), error);
         /* Disconnecting rolls the transaction back, and lets an address with several hosts lead to the new primary. */
         if (is_read_only || PQtransactionStatus(server->connection) != PQTRANS_IDLE)
             disconnect_server(server);
     }
     if (lapse_is_ok(result) && out != NULL)
-        *out = answer;
+        *out = pg_result;
     else
-        PQclear(answer);
+        PQclear(pg_result);
     return result;
 }
 

@@ -23,12 +23,12 @@
 #define REPORT_MS_MAX 10000u
 
 struct provisioner {
-    struct point point;
+    struct enforcement_point point;
     const char *file;
     struct provisioner_config *config;
     struct active_grants grants;
-    struct server_records *records; /* One for each database. */
-    _Atomic(bool) has_databases;    /* `databases` is initialized, so the guard's callbacks may access it. */
+    struct server_record_list *records; /* One for each database. */
+    _Atomic(bool) has_databases;        /* `databases` is initialized, so the guard's callbacks may access it. */
     struct database *databases[LIMIT_PROVISIONER_DATABASES];
     _Atomic(bool) wants_scan;     /* on_scan was called, and the databases have not received the request yet */
     _Atomic(uint32_t) n_scanning; /* Number of databases whose scan is not complete. */
@@ -80,7 +80,8 @@ static void on_grant_removed(void *point, const char *grant)
 
 /* --- Callbacks of the point --------------------------------------------------------------------------------------- */
 
-static lapse_result reload_config(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
+static lapse_result reload_config(struct enforcement_point *point, struct buf *changed, struct buf *held,
+                                  struct lapse_error *error)
 {
     const struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
     struct provisioner_config *fresh = mem_calloc(1, sizeof *fresh);
@@ -97,7 +98,7 @@ static lapse_result reload_config(struct point *point, struct buf *changed, stru
     return result;
 }
 
-static void on_stop(struct point *point, int signal)
+static void on_stop(struct enforcement_point *point, int signal)
 {
     (void)signal;
     log_info("stopping; granted database roles remain in place");
@@ -106,7 +107,7 @@ static void on_stop(struct point *point, int signal)
 
 /* If the point is locked, no other process will take over its roles, so the provisioner exits only after it has removed
  * them. */
-static void on_tick(struct point *point)
+static void on_tick(struct enforcement_point *point)
 {
     const struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
     struct lapse_guard_status status;
@@ -119,7 +120,7 @@ static void on_tick(struct point *point)
     uv_stop(&point->loop);
 }
 
-static void add_catalog(struct point *point, struct point_catalog *served)
+static void add_catalog(struct enforcement_point *point, struct point_catalog *served)
 {
     const struct provisioner_config *config = CONTAINER_OF(point, struct provisioner, point)->config;
     for (uint32_t i = 0; i < config->n_databases; i++)
@@ -323,18 +324,18 @@ static lapse_result report_excluded_accounts(struct checking *checking, struct s
 {
     const struct server_kind *kind = server_kind_of(checking->database);
     struct names names = {.database = checking->database};
-    char said[sizeof names.text + LIMIT_PROVISIONER_NAME + 256];
+    char message[sizeof names.text + LIMIT_PROVISIONER_NAME + 256];
     if (kind->others == NULL || *checking->database->people != '\0')
         return lapse_ok();
     lapse_result result = kind->others(server, append_name, &names, error);
     if (!lapse_is_ok(result) || names.len == 0)
         return result;
     (void)snprintf(
-        said, sizeof said,
+        message, sizeof message,
         "grants are ignored for these accounts, which have other privileges and may belong to applications: %s. For a "
         "personal account, add account.NAME = user:NAME to [database %s], or see people-role in lapse-provisioner(5)",
         names.text + 2, checking->database->name);
-    checking->each(checking->arg, checking->database->name, said);
+    checking->each(checking->arg, checking->database->name, message);
     return result;
 }
 

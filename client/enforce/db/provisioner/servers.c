@@ -12,7 +12,8 @@
 #define IDENTIFY_WAIT_MS 10000
 #define IDENTIFY_RETRY_US 250000
 
-void servers_open(struct servers *servers, const struct provisioner_database *config, struct server_records *records)
+void servers_open(struct servers *servers, const struct provisioner_database *config,
+                  struct server_record_list *records)
 {
     *servers = (struct servers){.config = config, .kind = server_kind_of(config), .records = records, .n = 1};
     servers->all[0].server = servers->kind->open(config, NULL);
@@ -79,7 +80,7 @@ static void choose_label(struct servers *servers, uint32_t i, bool was_listed_tw
 }
 
 void servers_choose_labels(const struct provisioner_database *config, const char *state_directory,
-                           struct server_records *records)
+                           struct server_record_list *records)
 {
     struct servers servers;
     servers_open(&servers, config, records);
@@ -108,7 +109,7 @@ static void add_location(const struct servers *servers, uint32_t i, const char *
         server_locations_add(locations, servers->config->resource, labelled, host, kind, name);
 }
 
-void servers_add_locations(const struct provisioner_database *config, struct server_records *records,
+void servers_add_locations(const struct provisioner_database *config, struct server_record_list *records,
                            struct server_locations *locations)
 {
     struct servers servers;

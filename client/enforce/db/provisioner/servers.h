@@ -13,14 +13,14 @@
 #define REMAINING_ACCESS_SIZE (LIMIT_RECEIPT_REASON + 1)
 
 /* The servers that the locations of a database stand for, in the order of `servers.all`. */
-struct server_records {
+struct server_record_list {
     struct server_record all[SERVERS_MAX];
 };
 
 struct servers {
     const struct provisioner_database *config;
     const struct server_kind *kind;
-    struct server_records *records;
+    struct server_record_list *records;
     struct {
         struct server *server;
         const char *address;
@@ -44,13 +44,14 @@ struct servers {
 
 /* Identifies the servers and fills `records`. Blocks for some seconds if a server is unreachable. */
 void servers_choose_labels(const struct provisioner_database *config, const char *state_directory,
-                           struct server_records *records);
+                           struct server_record_list *records);
 /* Initializes the servers without connecting. Borrows `records`. */
-void servers_open(struct servers *servers, const struct provisioner_database *config, struct server_records *records);
+void servers_open(struct servers *servers, const struct provisioner_database *config,
+                  struct server_record_list *records);
 void servers_close(struct servers *servers);
 /* Adds the locations that a scan of this database covers, which are each role on the first server, and each replica. A
  * scan derives accounts and roles from grants, so each location also includes the settings for that derivation. */
-void servers_add_locations(const struct provisioner_database *config, struct server_records *records,
+void servers_add_locations(const struct provisioner_database *config, struct server_record_list *records,
                            struct server_locations *locations);
 /* Returns true if an address has moved away from a server that the locations stand for, and that no address leads
  * to. */

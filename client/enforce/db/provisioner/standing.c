@@ -39,7 +39,8 @@ static void on_access(void *arg, const struct server_access *found)
 }
 
 static lapse_result scan_mariadb(const struct provisioner_database *database, const struct point_config *point,
-                                 const struct standing_own *own, struct findings *findings, struct lapse_error *error)
+                                 const struct standing_own *own, struct scanner_findings *findings,
+                                 struct lapse_error *error)
 {
     struct by_hand by_hand = {
         .database = database, .origin = {.point = point, .only_active = true}, .result = lapse_ok()};
@@ -64,8 +65,8 @@ static lapse_result scan_mariadb(const struct provisioner_database *database, co
 }
 #endif
 
-static lapse_result scan_database(const void *section, const struct point_config *point, struct findings *findings,
-                                  struct lapse_error *error)
+static lapse_result scan_database(const void *section, const struct point_config *point,
+                                  struct scanner_findings *findings, struct lapse_error *error)
 {
     const struct provisioner_database *database = section;
     const struct standing_own own = {database->roles, database->n_roles, .gives_roles = true,

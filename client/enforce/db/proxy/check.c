@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "client/limits.h"
-#include "client/enforce/db/postgres/pg_elsewhere.h"
+#include "client/enforce/db/postgres/pg_residual_access.h"
 #include "client/enforce/db/proxy/proxy.h"
 #include "client/enforce/db/proxy/server.h"
 
@@ -124,14 +124,14 @@ static const char *const of_control[] = {
 static void run_checks(struct checking *checking, PGconn *server, const char *const *queries, size_t n,
                        const char *role)
 {
-    char answer[FINDING_SIZE];
+    char value[FINDING_SIZE];
     struct lapse_error error;
     const char *const parameters[] = {role, checking->database->control};
     for (size_t i = 0; i < n; i++) {
-        if (!lapse_is_ok(server_query_value(server, queries[i], parameters, 2, answer, sizeof answer, &error)))
+        if (!lapse_is_ok(server_query_value(server, queries[i], parameters, 2, value, sizeof value, &error)))
             report_fault(checking, "%s", error.message);
-        else if (answer[0] != '\0')
-            report_fault(checking, "%s", answer);
+        else if (value[0] != '\0')
+            report_fault(checking, "%s", value);
     }
 }
 
@@ -177,26 +177,26 @@ static PGconn *connect_as_control(struct checking *checking, const char *at)
 }
 
 /* Runs a query and joins its rows into one string. Returns true if there are any. */
-static bool query_joined(struct checking *checking, PGconn *server, const char *sql, const char *parameter,
-                         char *answer, size_t size)
+static bool query_joined(struct checking *checking, PGconn *server, const char *sql, const char *parameter, char *value,
+                         size_t size)
 {
     char all[2048];
     struct lapse_error error;
     (void)snprintf(all, sizeof all, "with found(name) as (%s) select string_agg(name, ', ') from found", sql);
-    if (lapse_is_ok(server_query_value(server, all, &parameter, parameter == NULL ? 0 : 1, answer, size, &error)))
-        return answer[0] != '\0';
+    if (lapse_is_ok(server_query_value(server, all, &parameter, parameter == NULL ? 0 : 1, value, size, &error)))
+        return value[0] != '\0';
     report_fault(checking, "%s", error.message);
     return false;
 }
 
 static bool is_pooled(struct checking *checking, PGconn *server)
 {
-    char pid[16], answer[LAPSE_ERROR_MESSAGE_SIZE];
+    char pid[16], value[LAPSE_ERROR_MESSAGE_SIZE];
     (void)snprintf(pid, sizeof pid, "%d", PQbackendPID(server));
-    if (!query_joined(checking, server, pg_pooler, pid, answer, sizeof answer))
+    if (!query_joined(checking, server, pg_pooler, pid, value, sizeof value))
         return false;
     report_fault(checking, "cannot terminate sessions: %s. Set `server` to the address of the database server itself",
-                 answer);
+                 value);
     return true;
 }
 
@@ -268,16 +268,16 @@ static void find_standbys(struct checking *checking, PGconn *server)
 
 static void find_prepared(struct checking *checking, PGconn *server)
 {
-    char answer[LAPSE_ERROR_MESSAGE_SIZE], roles[SERVER_NAMES_SIZE(LIMIT_DATABASE_ROLES)] = "";
+    char value[LAPSE_ERROR_MESSAGE_SIZE], roles[SERVER_NAMES_SIZE(LIMIT_DATABASE_ROLES)] = "";
     for (uint32_t i = 0; i < checking->database->n_roles; i++)
         (void)server_add_name(roles, sizeof roles, slice_str(checking->database->roles[i].name));
-    if (query_joined(checking, server, pg_prepared_transactions, roles, answer, sizeof answer))
-        report_fault(checking, "these prepared transactions hold locks without a session: %s", answer);
-    if (query_joined(checking, server, pg_prepared_max, NULL, answer, sizeof answer))
+    if (query_joined(checking, server, pg_prepared_transactions, roles, value, sizeof value))
+        report_fault(checking, "these prepared transactions hold locks without a session: %s", value);
+    if (query_joined(checking, server, pg_prepared_max, NULL, value, sizeof value))
         report_fault(checking,
                      "prepared transactions outlive their session, so the proxy has to roll them back; set "
                      "max_prepared_transactions to 0 (currently %s)",
-                     answer);
+                     value);
 }
 
 static void check_database(struct checking *checking)

@@ -9,7 +9,7 @@
  *
  * The claims of a frozen proxy remain, although the cluster may have ended its instance. A watchdog therefore publishes
  * only after its proxy has confirmed, since the previous publication, that it has a lease and that all claimed sessions
- * have access (ORDER_CONFIRM). If a scan sees a counter increase by two, then a confirmation began after the scan's
+ * have access (WATCHDOG_CONFIRM). If a scan sees a counter increase by two, then a confirmation began after the scan's
  * first reading. Claimed backends then belong to a registered instance, and the others do not belong to that proxy. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_CLAIMS_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_CLAIMS_H

@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 #include "base/log.h"
-#include "client/enforce/db/postgres/pg_elsewhere.h"
+#include "client/enforce/db/postgres/pg_residual_access.h"
 
 static bool is_listed(const struct proxy_location *location)
 {

@@ -8,7 +8,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
-#include "client/enforce/db/postgres/pg_elsewhere.h"
+#include "client/enforce/db/postgres/pg_residual_access.h"
 #include "client/enforce/db/postgres/pg_locks.h"
 
 /* Timeout of an attempt to reconnect to a lost server. */
@@ -258,9 +258,9 @@ lapse_result pg_servers_connect(struct pg_servers *pg_servers, struct lapse_erro
     if (is_connected(&pg_servers->items[pg_servers->current]))
         return lapse_ok();
     lapse_result result = connect_current(pg_servers, &fresh, error);
-    int kept = lapse_is_ok(result) ? store_server(pg_servers, &fresh) : -1;
-    if (kept >= 0)
-        pg_servers->current = kept;
+    int slot = lapse_is_ok(result) ? store_server(pg_servers, &fresh) : -1;
+    if (slot >= 0)
+        pg_servers->current = slot;
     else if (lapse_is_ok(result))
         result = lapse_fail(error, LAPSE_UNAVAILABLE,
                             "the address has pointed to more than %d different servers, and the proxy cannot terminate "
@@ -273,9 +273,9 @@ void pg_servers_refresh_current(struct pg_servers *pg_servers)
 {
     struct pg_server fresh;
     struct lapse_error error;
-    int kept = lapse_is_ok(connect_current(pg_servers, &fresh, &error)) ? store_server(pg_servers, &fresh) : -1;
-    if (kept >= 0)
-        pg_servers->current = kept;
+    int slot = lapse_is_ok(connect_current(pg_servers, &fresh, &error)) ? store_server(pg_servers, &fresh) : -1;
+    if (slot >= 0)
+        pg_servers->current = slot;
 }
 
 void pg_servers_rename(struct pg_servers *pg_servers)

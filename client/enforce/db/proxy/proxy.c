@@ -16,7 +16,7 @@
 #include "client/enforce/db/proxy/scan.h"
 #include "client/enforce/db/proxy/session.h"
 #include "client/enforce/common/limits.h"
-#include "client/enforce/common/own_directory.h"
+#include "client/enforce/common/private_directory.h"
 #include "net/tls/tls_proxy_protocol.h"
 
 /* Time that the server has to terminate a session after a revocation, before the session becomes an exposure. */
@@ -30,7 +30,7 @@
 #define LOST_DRAIN_MS 1000
 
 struct proxy {
-    struct point point;
+    struct enforcement_point point;
     const char *file;
     const struct proxy_config *registered; /* The configuration at startup. */
     struct session_host host;
@@ -89,7 +89,7 @@ static void step_scans(struct proxy *proxy)
     bool is_complete = requested_us != 0;
     for (uint32_t i = 0; i < proxy->n_watchdogs; i++) {
         struct open_roles *open_roles = proxy->host.upstreams[i].open_roles;
-        struct scan *scan = proxy->host.upstreams[i].scan;
+        struct proxy_scan *scan = proxy->host.upstreams[i].scan;
         open_roles_release(open_roles, scan_verified_us(scan));
         if (scan_locations_verified_us(scan) < requested_us || open_roles_need_scan(open_roles))
             scan_step(scan, &proxy->host, requested_us);
@@ -105,10 +105,10 @@ static void step_scans(struct proxy *proxy)
 /* Checks the servers' settings once, when each watchdog has reached its server. */
 static void check_when_ready(struct proxy *proxy)
 {
-    const char *trouble;
+    const char *problem;
     bool all = !proxy->has_checked;
     for (uint32_t i = 0; i < proxy->n_watchdogs && all; i++)
-        all = watchdog_is_ready(proxy->host.upstreams[i].watchdog, &trouble);
+        all = watchdog_is_ready(proxy->host.upstreams[i].watchdog, &problem);
     if (!all)
         return;
     proxy->has_checked = true;
@@ -118,7 +118,7 @@ static void check_when_ready(struct proxy *proxy)
 static void on_watchdog(uv_poll_t *poll, int status, int events)
 {
     struct proxy *proxy = poll->data;
-    const char *trouble;
+    const char *problem;
     bool changed = false;
     uint32_t i = (uint32_t)(poll - proxy->watchdogs);
     struct watchdog *watchdog = proxy->host.upstreams[i].watchdog;
@@ -131,12 +131,12 @@ static void on_watchdog(uv_poll_t *poll, int status, int events)
     check_when_ready(proxy);
     if (!changed)
         return;
-    if (watchdog_is_ready(watchdog, &trouble))
+    if (watchdog_is_ready(watchdog, &problem))
         log_info("ready to terminate sessions on the database server",
-                 LOG_STR("database", config_of(proxy)->databases[i].name), LOG_STR("unmanaged_standbys", trouble));
+                 LOG_STR("database", config_of(proxy)->databases[i].name), LOG_STR("unmanaged_standbys", problem));
     else
         log_warn("cannot terminate sessions on the database server; rejecting new connections",
-                 LOG_STR("database", config_of(proxy)->databases[i].name), LOG_STR("error", trouble));
+                 LOG_STR("database", config_of(proxy)->databases[i].name), LOG_STR("error", problem));
 }
 
 /* Sends the watchdogs all orders of this loop iteration at once. A stopping proxy does not wait for a dead watchdog,
@@ -208,7 +208,7 @@ static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *
     return result;
 }
 
-static void on_renewed(struct point *point)
+static void on_renewed(struct enforcement_point *point)
 {
     struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
     struct tls_identity *fresh = tls_identity_ref(point->identity);
@@ -229,7 +229,8 @@ static void stop_listening(struct proxy *proxy)
 /* --- Callbacks of the point --------------------------------------------------------------------------------------- */
 
 /* Also reopens the statement logs, for log rotation. Open sessions keep the settings that they started with. */
-static lapse_result reload_config(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
+static lapse_result reload_config(struct enforcement_point *point, struct buf *changed, struct buf *held,
+                                  struct lapse_error *error)
 {
     struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
     struct proxy_settings *old = proxy->host.settings, *fresh;
@@ -255,7 +256,7 @@ static lapse_result reload_config(struct point *point, struct buf *changed, stru
     return result;
 }
 
-static void on_stop(struct point *point, int signal)
+static void on_stop(struct enforcement_point *point, int signal)
 {
     struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
     log_info(signal == SIGTERM ? "rejecting new sessions; exiting after the last session closes" : "stopping",
@@ -265,7 +266,7 @@ static void on_stop(struct point *point, int signal)
         session_end_all(&proxy->host, "the proxy is restarting; please reconnect");
 }
 
-static void on_tick(struct point *point)
+static void on_tick(struct enforcement_point *point)
 {
     struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
     struct lapse_guard_status status;
@@ -285,7 +286,7 @@ static void on_tick(struct point *point)
     }
 }
 
-static void add_catalog(struct point *point, struct point_catalog *served)
+static void add_catalog(struct enforcement_point *point, struct point_catalog *served)
 {
     const struct proxy_config *config = config_of(CONTAINER_OF(point, struct proxy, point));
     served->catalog.connectable = config->address[0] != '\0';
@@ -308,7 +309,7 @@ static lapse_result start_point(struct proxy *proxy, const struct proxy_config *
     const char *scope[LIMIT_PROXY_DATABASES];
     struct server_locations locations = {0};
     /* point_begin reports a failure to create the directory. */
-    if (config->point.state_directory[0] != '\0' && own_directory_create(config->point.state_directory))
+    if (config->point.state_directory[0] != '\0' && private_directory_create(config->point.state_directory))
         proxy->host.backend_file = backend_file_open(config->point.state_directory);
     for (uint32_t i = 0; i < config->n_databases; i++)
         proxy->host.upstreams[i].scan = scan_new(config, i, proxy->host.backend_file);
@@ -386,7 +387,7 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
                        struct lapse_error *error)
 {
     struct proxy *proxy = mem_calloc(1, sizeof *proxy);
-    struct upstream *upstreams = proxy->host.upstreams;
+    struct proxy_upstream *upstreams = proxy->host.upstreams;
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     (void)umask(0027);

@@ -8,9 +8,9 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
-#include "client/enforce/db/postgres/pg_elsewhere.h"
+#include "client/enforce/db/postgres/pg_residual_access.h"
 #include "client/enforce/db/proxy/claims.h"
-#include "client/enforce/db/proxy/leftovers.h"
+#include "client/enforce/db/proxy/prepared_transactions.h"
 #include "client/enforce/db/proxy/location.h"
 
 /* Interval between the steps of a scan that has to wait. It allows each watchdog to publish twice. */
@@ -26,12 +26,12 @@
 /* From PostgreSQL 18, pg_stat_activity lists a starting backend, but without a role and a database. */
 #define LISTS_STARTING "current_setting('server_version_num')::int >= 180000"
 
-enum scan_phase { SCAN_LISTING, SCAN_TERMINATING, SCAN_ROLLING_BACK, SCAN_DONE };
+enum proxy_scan_phase { SCAN_LISTING, SCAN_TERMINATING, SCAN_ROLLING_BACK, SCAN_DONE };
 
 struct scanned_server {
     struct proxy_location location;
     bool has_moved; /* The address had led to another server than that of the location by the last listing. */
-    enum scan_phase phase;
+    enum proxy_scan_phase phase;
     char identity[96]; /* The server on which the backends were listed. */
     char *pids;        /* The listed backends that are not accounted for yet, as an array. */
     char counters[CLAIMS_COUNTERS_SIZE];
@@ -40,7 +40,7 @@ struct scanned_server {
     bool accepts_passwords; /* One of the roles accepted passwords at the last check. */
 };
 
-struct scan {
+struct proxy_scan {
     const struct proxy_database *registered;
     uint32_t index;
     const struct backend_file *backend_file;
@@ -80,7 +80,7 @@ static bool is_empty(const char *pids)
  * these. A starting backend has no role in pg_stat_activity, and may stay in that state for minutes during its
  * authentication or its post_auth_delay. It is in a transaction, so pg_locks shows it. The locks are read first,
  * because a backend gets its role before it leaves that transaction. */
-static bool find_backends(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
+static bool find_backends(const struct proxy_scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                           struct lapse_error *error)
 {
     /* A standby's startup process has a transaction too, in a slot after those of clients. */
@@ -104,7 +104,7 @@ static bool find_backends(const struct scan *scan, struct scanned_server *server
     return true;
 }
 
-static bool list_backends(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
+static bool list_backends(const struct proxy_scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                           struct lapse_error *error)
 {
     free(server->pids);
@@ -121,7 +121,7 @@ static bool list_backends(const struct scan *scan, struct scanned_server *server
 
 /* Removes the claimed backends from `pids`. Succeeds only if no watchdog has connected or disconnected since the
  * previous step, because the sessions of a watchdog that is reconnecting have no claims. */
-static bool drop_claimed(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
+static bool drop_claimed(const struct proxy_scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                          struct lapse_error *error)
 {
     char counters[CLAIMS_COUNTERS_SIZE];
@@ -147,7 +147,7 @@ static bool drop_claimed(const struct scan *scan, struct scanned_server *server,
 }
 
 /* Returns the backends of earlier processes that may be among `pids`, as a string that the caller frees. */
-static char *list_earlier_backends(const struct scan *scan, const char *pids)
+static char *list_earlier_backends(const struct proxy_scan *scan, const char *pids)
 {
     char *ids = mem_calloc(strlen(pids), BACKEND_ID_SIZE), *end = ids;
     for (; pids != NULL; pids = strchr(pids + 1, ','))
@@ -158,7 +158,7 @@ static char *list_earlier_backends(const struct scan *scan, const char *pids)
 /* Terminates the role's backends that an earlier process has recorded. Also removes parallel workers from `pids`,
  * because they have no claims and exit before their leader. Without pg_read_all_stats, only the role itself can
  * recognize either kind. If its login fails, both are treated like other unclaimed backends. */
-static void inspect_as_role(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
+static void inspect_as_role(const struct proxy_scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                             const char *role)
 {
     static const char find[] = "select 1 from pg_stat_activity where pid = any($1::int[]) and usename = $2 limit 1";
@@ -182,8 +182,8 @@ static void inspect_as_role(const struct scan *scan, struct scanned_server *serv
     PQfinish(as_role.connection);
 }
 
-static bool terminate_backends(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
-                               struct lapse_error *error)
+static bool terminate_backends(const struct proxy_scan *scan, struct scanned_server *server,
+                               struct pg_server *pg_server, struct lapse_error *error)
 {
     static const char sql[] =
         "select count(pg_terminate_backend(pid)) from pg_stat_activity"
@@ -205,7 +205,7 @@ static bool terminate_backends(const struct scan *scan, struct scanned_server *s
 
 /* The server does not record which session prepared a transaction. The scan rolls one back only if its owner is one of
  * the roles and has no session, and otherwise waits. */
-static bool roll_back_prepared(const struct scan *scan, const struct scanned_server *server,
+static bool roll_back_prepared(const struct proxy_scan *scan, const struct scanned_server *server,
                                struct pg_server *pg_server, struct lapse_error *error)
 {
     static const char find[] =
@@ -223,12 +223,13 @@ static bool roll_back_prepared(const struct scan *scan, const struct scanned_ser
     if (owner[0] == '\0')
         return true;
     if (pg_server_query(pg_server, find_idle_time, owned, 2, idle_at, sizeof idle_at, error) &&
-        (idle_at[0] == '\0' || leftovers_roll_back_role(&scan->database, pg_server, owner, "0", idle_at, error)))
+        (idle_at[0] == '\0' ||
+         prepared_transactions_roll_back_role(&scan->database, pg_server, owner, "0", idle_at, error)))
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "another proxy may have left a prepared transaction of %s", owner);
     return false;
 }
 
-static bool check_passwords(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
+static bool check_passwords(const struct proxy_scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                             struct lapse_error *error)
 {
     static const char sql[] = "select rolname from pg_roles where rolname = any($1::text[]) and rolcanlogin"
@@ -244,7 +245,7 @@ static bool check_passwords(const struct scan *scan, struct scanned_server *serv
     return true;
 }
 
-static bool clear_server(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
+static bool clear_server(const struct proxy_scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                          struct lapse_error *error)
 {
     /* A backend can prepare transactions until it has exited. */
@@ -257,7 +258,7 @@ static bool clear_server(const struct scan *scan, struct scanned_server *server,
     return roll_back_prepared(scan, server, pg_server, error);
 }
 
-static bool step_server(const struct scan *scan, struct scanned_server *server, struct pg_server *pg_server,
+static bool step_server(const struct proxy_scan *scan, struct scanned_server *server, struct pg_server *pg_server,
                         struct lapse_error *error)
 {
     if (!pg_server_query(pg_server, pg_server_identity, NULL, 0, pg_server->identity, sizeof pg_server->identity,
@@ -280,7 +281,7 @@ static bool step_server(const struct scan *scan, struct scanned_server *server, 
     return true;
 }
 
-static bool visit_server(const struct scan *scan, struct scanned_server *server, struct lapse_error *error)
+static bool visit_server(const struct proxy_scan *scan, struct scanned_server *server, struct lapse_error *error)
 {
     struct pg_server pg_server = {.n = 0};
     if (scan->n_servers > 1)
@@ -296,7 +297,7 @@ static bool visit_server(const struct scan *scan, struct scanned_server *server,
 
 static void run_step(struct worker_job *job)
 {
-    struct scan *scan = CONTAINER_OF(job, struct scan, job);
+    struct proxy_scan *scan = CONTAINER_OF(job, struct proxy_scan, job);
     struct lapse_error error = {.message = ""};
     bool is_done = true, has_failed = false, has_moved = false;
     for (struct scanned_server *server = scan->servers; server < scan->servers + scan->n_servers; server++) {
@@ -328,7 +329,7 @@ static void run_step(struct worker_job *job)
 
 static void save_locations(struct worker_job *job)
 {
-    struct scan *scan = CONTAINER_OF(job, struct scan, save_job);
+    struct proxy_scan *scan = CONTAINER_OF(job, struct proxy_scan, save_job);
     for (uint32_t i = 0; i < scan->n_servers; i++)
         proxy_location_save(&scan->servers[i].location);
     scan->is_saving = false;
@@ -337,7 +338,7 @@ static void save_locations(struct worker_job *job)
 /* Runs on a thread of its own, so that the timeouts of several databases do not add up. */
 static void *identify_servers(void *arg)
 {
-    struct scan *scan = arg;
+    struct proxy_scan *scan = arg;
     for (uint32_t i = 0; i < scan->n_servers; i++)
         proxy_location_identify(&scan->servers[i].location);
     return NULL;
@@ -345,9 +346,10 @@ static void *identify_servers(void *arg)
 
 /* ---- On the loop */
 
-struct scan *scan_new(const struct proxy_config *config, uint32_t database, const struct backend_file *backend_file)
+struct proxy_scan *scan_new(const struct proxy_config *config, uint32_t database,
+                            const struct backend_file *backend_file)
 {
-    struct scan *scan = mem_calloc(1, sizeof *scan);
+    struct proxy_scan *scan = mem_calloc(1, sizeof *scan);
     struct proxy_location location = {.state_directory = config->point.state_directory,
                                       .database = &config->databases[database]};
     scan->registered = location.database;
@@ -363,14 +365,14 @@ struct scan *scan_new(const struct proxy_config *config, uint32_t database, cons
     return scan;
 }
 
-void scan_add_locations(struct scan *scan, struct server_locations *locations)
+void scan_add_locations(struct proxy_scan *scan, struct server_locations *locations)
 {
     CHECK(pthread_join(scan->identification, NULL) == 0);
     for (uint32_t i = 0; i < scan->n_servers; i++)
         proxy_location_add(&scan->servers[i].location, locations);
 }
 
-void scan_free(struct scan *scan)
+void scan_free(struct proxy_scan *scan)
 {
     if (scan == NULL)
         return;
@@ -383,7 +385,7 @@ void scan_free(struct scan *scan)
 }
 
 /* The scan covers the registered roles, including any that a reload has removed. */
-static void start_scan(struct scan *scan)
+static void start_scan(struct proxy_scan *scan)
 {
     scan->roles[0] = '\0';
     for (uint32_t i = 0; i < scan->registered->n_roles; i++)
@@ -393,12 +395,12 @@ static void start_scan(struct scan *scan)
     scan->started_us = clock_boot_us();
 }
 
-void scan_step(struct scan *scan, const struct session_host *host, int64_t since_us)
+void scan_step(struct proxy_scan *scan, const struct session_host *host, int64_t since_us)
 {
-    const struct upstream *upstream = &host->upstreams[scan->index];
-    const char *trouble;
+    const struct proxy_upstream *upstream = &host->upstreams[scan->index];
+    const char *problem;
     /* A ready watchdog has verified that the address leads to a server, and not to a pooler. */
-    if (scan->is_working || clock_boot_us() < scan->retry_us || !watchdog_is_ready(upstream->watchdog, &trouble))
+    if (scan->is_working || clock_boot_us() < scan->retry_us || !watchdog_is_ready(upstream->watchdog, &problem))
         return;
     scan->database = host->settings->config.databases[scan->index];
     if (scan->started_us == 0 || scan->started_us < since_us)
@@ -408,7 +410,7 @@ void scan_step(struct scan *scan, const struct session_host *host, int64_t since
         scan->is_working = false;
 }
 
-void scan_note_server(struct scan *scan, struct worker_pool *workers, const char *report)
+void scan_note_server(struct proxy_scan *scan, struct worker_pool *workers, const char *report)
 {
     struct server_fingerprint server;
     bool needs_save = false;
@@ -422,12 +424,12 @@ void scan_note_server(struct scan *scan, struct worker_pool *workers, const char
         scan->is_saving = false;
 }
 
-int64_t scan_verified_us(const struct scan *scan)
+int64_t scan_verified_us(const struct proxy_scan *scan)
 {
     return scan->verified_us;
 }
 
-int64_t scan_locations_verified_us(const struct scan *scan)
+int64_t scan_locations_verified_us(const struct proxy_scan *scan)
 {
     return scan->locations_verified_us;
 }

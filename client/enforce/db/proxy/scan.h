@@ -16,23 +16,24 @@
 #include "client/enforce/common/server_locations.h"
 #include "client/enforce/db/proxy/session.h"
 
-struct scan;
+struct proxy_scan;
 
 /* Borrows `config`, which has the registered roles, and `backend_file`. Starts to identify the servers. */
-struct scan *scan_new(const struct proxy_config *config, uint32_t database, const struct backend_file *backend_file);
+struct proxy_scan *scan_new(const struct proxy_config *config, uint32_t database,
+                            const struct backend_file *backend_file);
 /* Adds the locations that the scan covers: each role on each server. Call it once, before any other function. It waits
  * until the servers are identified, which can take a few seconds (location.h). */
-void scan_add_locations(struct scan *scan, struct server_locations *locations);
+void scan_add_locations(struct proxy_scan *scan, struct server_locations *locations);
 /* Call it after the login workers have stopped. Accepts NULL. */
-void scan_free(struct scan *scan);
+void scan_free(struct proxy_scan *scan);
 /* Continues the running scan, unless that started before `since_us`; otherwise starts one. Call it periodically. */
-void scan_step(struct scan *scan, const struct session_host *host, int64_t since_us);
+void scan_step(struct proxy_scan *scan, const struct session_host *host, int64_t since_us);
 /* Notes the server of a new session, from the report WATCHDOG_SEEN. Call it before the session starts. It may save the
  * server's record on one of `workers`. */
-void scan_note_server(struct scan *scan, struct worker_pool *workers, const char *report);
+void scan_note_server(struct proxy_scan *scan, struct worker_pool *workers, const char *report);
 /* Returns when the last successful scan started; 0: none has succeeded. */
-int64_t scan_verified_us(const struct scan *scan);
+int64_t scan_verified_us(const struct proxy_scan *scan);
 /* Like scan_verified_us, but counts only scans in which each address has always led to the server of its locations. */
-int64_t scan_locations_verified_us(const struct scan *scan);
+int64_t scan_locations_verified_us(const struct proxy_scan *scan);
 
 #endif

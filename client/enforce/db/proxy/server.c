@@ -215,18 +215,18 @@ PGconn *server_begin(const struct proxy_database *database, const struct server_
 lapse_result server_query_value(PGconn *connection, const char *sql, const char *const *parameters, int n, char *value,
                                 size_t size, struct lapse_error *error)
 {
-    PGresult *answer = PQexecParams(connection, sql, n, NULL, parameters, NULL, NULL, 0);
-    ExecStatusType status = PQresultStatus(answer);
+    PGresult *pg_result = PQexecParams(connection, sql, n, NULL, parameters, NULL, NULL, 0);
+    ExecStatusType status = PQresultStatus(pg_result);
     bool ok = status == PGRES_TUPLES_OK || status == PGRES_COMMAND_OK;
-    const char *sqlstate = PQresultErrorField(answer, PG_DIAG_SQLSTATE);
+    const char *sqlstate = PQresultErrorField(pg_result, PG_DIAG_SQLSTATE);
     bool has_run_out = sqlstate != NULL && strncmp(sqlstate, "53", 2) == 0;
     lapse_result result = ok ? lapse_ok() : convert_error(PQerrorMessage(connection), error);
     if (!ok && has_run_out)
         result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the database server has insufficient resources: %s",
-                            PQresultErrorField(answer, PG_DIAG_MESSAGE_PRIMARY));
+                            PQresultErrorField(pg_result, PG_DIAG_MESSAGE_PRIMARY));
     if (ok && size > 0)
-        (void)snprintf(value, size, "%s", PQntuples(answer) > 0 ? PQgetvalue(answer, 0, 0) : "");
-    PQclear(answer);
+        (void)snprintf(value, size, "%s", PQntuples(pg_result) > 0 ? PQgetvalue(pg_result, 0, 0) : "");
+    PQclear(pg_result);
     return result;
 }
 

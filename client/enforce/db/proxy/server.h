@@ -30,8 +30,8 @@ PGconn *server_begin(const struct proxy_database *database, const struct server_
  * the server is out of memory, disk space or connections, and otherwise UNAVAILABLE with the server's message. */
 lapse_result server_query_value(PGconn *connection, const char *sql, const char *const *parameters, int n, char *value,
                                 size_t size, struct lapse_error *error) LAPSE_MUST_USE;
-/* Appends a name to an array literal such as {"orders_read","orders_write"}, which starts as "". Returns false if it
- * does not fit. */
+/* Appends a name to an array literal such as {"commands_read","commands_write"}, which starts as "". Returns false if
+ * it does not fit. */
 bool server_add_name(char *array, size_t size, struct slice name);
 /* Appends each name of a list such as "10.0.0.7, replica2", as far as they fit. The result is a valid array even if the
  * list is empty. */

@@ -26,7 +26,7 @@ void proxy_settings_unref(struct proxy_settings *settings)
 }
 
 /* This is the only function that frees a session. */
-void session_free_if_unused(struct session *session)
+void session_free_if_unused(struct proxy_session *session)
 {
     struct session_host *host = session->host;
     if (session->client != NULL || session->server != NULL || session->working || session->watched ||
@@ -57,16 +57,16 @@ void session_send(struct stream *stream, const struct buf *bytes)
     (void)sent;
 }
 
-void session_send_report(struct session *session, const struct pg_error_report *complaint)
+void session_send_report(struct proxy_session *session, const struct pg_error_report *report)
 {
     struct buf out;
     buf_init(&out, PG_OPENING_MAX);
-    if (lapse_is_ok(pg_write_error_report(&out, complaint)))
+    if (lapse_is_ok(pg_write_error_report(&out, report)))
         session_send(session->client, &out);
     buf_free(&out);
 }
 
-void session_refuse(struct session *session, const char *sqlstate, const char *message, const char *hint)
+void session_refuse(struct proxy_session *session, const char *sqlstate, const char *message, const char *hint)
 {
     session_send_report(session, &(struct pg_error_report){"FATAL", sqlstate, message, hint});
     session->state = SESSION_FINISHED;
@@ -74,7 +74,7 @@ void session_refuse(struct session *session, const char *sqlstate, const char *m
         stream_close(session->client, NULL);
 }
 
-void session_release_access(struct session *session, const char *record, const char *failure)
+void session_release_access(struct proxy_session *session, const char *record, const char *failure)
 {
     struct lapse_guard_session *access = session->access;
     session->access = NULL;
@@ -86,7 +86,7 @@ void session_release_access(struct session *session, const char *record, const c
 
 static void on_client_open(struct stream *client, const struct stream_peer *peer)
 {
-    struct session *session = client->owner;
+    struct proxy_session *session = client->owner;
     const char *colon = strrchr(peer->address, ':');
     bool bracketed = peer->address[0] == '[';
     session->peer = *peer;
@@ -97,7 +97,7 @@ static void on_client_open(struct stream *client, const struct stream_peer *peer
 
 static void on_client_data(struct stream *client, struct slice bytes)
 {
-    struct session *session = client->owner;
+    struct proxy_session *session = client->owner;
     if (session->state == SESSION_OPEN)
         session_receive(session, bytes);
     else if (session->state < SESSION_OPEN)
@@ -109,7 +109,7 @@ static void on_client_data(struct stream *client, struct slice bytes)
  * client never completed. */
 static void on_client_closed(struct stream *client, const struct lapse_error *cause)
 {
-    struct session *session = client->owner;
+    struct proxy_session *session = client->owner;
     struct buf terminate;
     (void)cause;
     session->client = NULL;
@@ -133,7 +133,7 @@ bool session_accept(void *arg, struct stream *client, const char *address)
     struct session_host *host = arg;
     if (host->n_sessions >= LIMIT_PROXY_CONNECTIONS + LIMIT_PENDING_CONNECTIONS)
         return false;
-    struct session *session = mem_calloc(1, sizeof *session);
+    struct proxy_session *session = mem_calloc(1, sizeof *session);
     session->host = host;
     session->settings = host->settings;
     session->settings->refs++;
@@ -151,7 +151,7 @@ bool session_accept(void *arg, struct stream *client, const char *address)
 
 /* --- Notifications from the guard's thread and the workers -------------------------------------------------------- */
 
-void session_notify_and_unlock(struct session *session)
+void session_notify_and_unlock(struct proxy_session *session)
 {
     struct session_host *host = session->host;
     if (!session->noted)
@@ -164,7 +164,7 @@ void session_notify_and_unlock(struct session *session)
 
 void session_on_end(struct lapse_guard_session *access, const struct lapse_guard_termination *ending)
 {
-    struct session *session = lapse_guard_session_data(access);
+    struct proxy_session *session = lapse_guard_session_data(access);
     CHECK(pthread_mutex_lock(&session->host->lock) == 0);
     (void)snprintf(session->notifications.reason, sizeof session->notifications.reason, "%s%s%s", ending->reason,
                    *ending->detail == '\0' ? "" : ": ", ending->detail);
@@ -175,7 +175,7 @@ void session_on_end(struct lapse_guard_session *access, const struct lapse_guard
 
 void session_on_move(struct lapse_guard_session *access, const char *grant)
 {
-    struct session *session = lapse_guard_session_data(access);
+    struct proxy_session *session = lapse_guard_session_data(access);
     CHECK(pthread_mutex_lock(&session->host->lock) == 0);
     (void)snprintf(session->notifications.grant, sizeof session->notifications.grant, "%s", grant);
     session_notify_and_unlock(session);
@@ -183,7 +183,7 @@ void session_on_move(struct lapse_guard_session *access, const char *grant)
 
 void session_on_warn(void *point, struct lapse_guard_session *access, const struct lapse_guard_termination *ending)
 {
-    struct session *session = lapse_guard_session_data(access);
+    struct proxy_session *session = lapse_guard_session_data(access);
     char end[DURATION_END_SIZE]; /* The warning states an absolute time, because a client may display it later. */
     (void)point;
     if (session == NULL)
@@ -203,7 +203,7 @@ static void on_notified(struct async_notify *notify)
     for (;;) {
         struct session_notifications notifications;
         CHECK(pthread_mutex_lock(&host->lock) == 0);
-        struct session *session = TAILQ_FIRST(&host->noted);
+        struct proxy_session *session = TAILQ_FIRST(&host->noted);
         if (session != NULL) {
             TAILQ_REMOVE(&host->noted, session, note);
             session->noted = false;
@@ -236,7 +236,7 @@ static void on_notified(struct async_notify *notify)
 
 /* --- All sessions ------------------------------------------------------------------------------------------------- */
 
-void session_host_init(struct session_host *host, struct point *point)
+void session_host_init(struct session_host *host, struct enforcement_point *point)
 {
     host->point = point;
     TAILQ_INIT(&host->sessions);
@@ -247,7 +247,7 @@ void session_host_init(struct session_host *host, struct point *point)
 
 bool session_host_is_drained(const struct session_host *host)
 {
-    const struct session *session;
+    const struct proxy_session *session;
     TAILQ_FOREACH (session, &host->sessions, entry)
         if (session->lost[0] == '\0' || session->client != NULL || session->server != NULL)
             return false;
@@ -265,7 +265,7 @@ void session_host_close(struct session_host *host)
 
 void session_host_free(struct session_host *host)
 {
-    struct session *session;
+    struct proxy_session *session;
     while ((session = TAILQ_FIRST(&host->sessions)) != NULL) {
         session->access = NULL;
         session->watched = false;
@@ -274,38 +274,38 @@ void session_host_free(struct session_host *host)
     }
 }
 
-void session_host_confirm(const struct session_host *host, const struct upstream *upstream)
+void session_host_confirm(const struct session_host *host, const struct proxy_upstream *upstream)
 {
-    struct order order = {.kind = ORDER_CONFIRM, .since_ms = clock_boot_ms()};
+    struct watchdog_command command = {.kind = WATCHDOG_CONFIRM, .since_ms = clock_boot_ms()};
     struct lapse_guard_status status;
-    const struct session *session;
+    const struct proxy_session *session;
     lapse_guard_get_status(host->point->guard, &status);
     TAILQ_FOREACH (session, &host->sessions, entry) {
         if (session->upstream != upstream)
             continue;
         if (session->working)
-            order.since_ms = min_i64(order.since_ms, session->login_us / 1000);
+            command.since_ms = min_i64(command.since_ms, session->login_us / 1000);
         /* The watchdog does not claim the backend of a lost session. */
         else if (session->access != NULL && session->lost[0] == '\0' &&
                  (status.state != LAPSE_GUARD_DECIDING || !lapse_guard_session_is_valid(session->access)))
             return;
     }
-    watchdog_order(upstream->watchdog, &order);
+    watchdog_send(upstream->watchdog, &command);
 }
 
 void session_host_renew_watchdog(const struct session_host *host, struct watchdog *watchdog)
 {
     struct lapse_guard_status status;
     lapse_guard_get_status(host->point->guard, &status);
-    watchdog_order(watchdog, &(struct order){.kind = ORDER_ALLOW,
-                                             .is_stopping = host->draining,
-                                             .until_ms = clock_boot_ms() + status.sessions_valid_for_ms});
+    watchdog_send(watchdog, &(struct watchdog_command){.kind = WATCHDOG_ALLOW,
+                                                       .is_stopping = host->draining,
+                                                       .until_ms = clock_boot_ms() + status.sessions_valid_for_ms});
 }
 
 void session_host_tick(struct session_host *host)
 {
     int64_t now_ms = clock_boot_ms();
-    struct session *session;
+    struct proxy_session *session;
     TAILQ_FOREACH (session, &host->sessions, entry) {
         if (session->watched)
             session_check_watched(session);
@@ -316,7 +316,7 @@ void session_host_tick(struct session_host *host)
 
 void session_end_all(struct session_host *host, const char *reason)
 {
-    struct session *session, *next;
+    struct proxy_session *session, *next;
     for (session = TAILQ_FIRST(&host->sessions); session != NULL; session = next) {
         next = TAILQ_NEXT(session, entry);
         session_end_for(session, reason);

@@ -24,17 +24,17 @@
 #include "client/enforce/db/proxy/watchdog.h"
 #include "net/tls/tls.h"
 
-struct scan;
-struct session;
-TAILQ_HEAD(session_list, session);
+struct proxy_scan;
+struct proxy_session;
+TAILQ_HEAD(session_list, proxy_session);
 
 /* State that all sessions of one database share. It lasts for the lifetime of the proxy. */
-struct upstream {
+struct proxy_upstream {
     struct watchdog *watchdog;
     struct statement_log *log; /* NULL if statements are not logged. */
     struct worker_pool *logins;
     struct open_roles *open_roles;
-    struct scan *scan;
+    struct proxy_scan *scan;
 };
 
 /* A reference-counted configuration, which lives as long as any session that started with it. */
@@ -45,9 +45,9 @@ struct proxy_settings {
 
 /* The parts of the proxy that sessions use. */
 struct session_host {
-    struct point *point;
+    struct enforcement_point *point;
     struct proxy_settings *settings;
-    struct upstream upstreams[LIMIT_PROXY_DATABASES];
+    struct proxy_upstream upstreams[LIMIT_PROXY_DATABASES];
     struct backend_file *backend_file;
     struct session_list sessions;
     uint32_t n_sessions;
@@ -61,7 +61,7 @@ struct session_host {
 };
 
 /* Borrows `point`, which must have been started. */
-void session_host_init(struct session_host *host, struct point *point);
+void session_host_init(struct session_host *host, struct enforcement_point *point);
 /* Returns true if all remaining sessions are lost. A lost session has no connection, and its termination is not
  * verified. */
 bool session_host_is_drained(const struct session_host *host);
@@ -89,8 +89,8 @@ void session_host_tick(struct session_host *host);
 void session_host_renew_watchdog(const struct session_host *host, struct watchdog *watchdog);
 /* Lets the watchdog of `upstream` publish its claims (claims.h), unless a session has no lease or is losing access.
  * Call it periodically. */
-void session_host_confirm(const struct session_host *host, const struct upstream *upstream);
-/* Terminates all sessions, and sends `why` to their clients. */
+void session_host_confirm(const struct session_host *host, const struct proxy_upstream *upstream);
+/* Terminates all sessions, and sends `reason` to their clients. */
 void session_end_all(struct session_host *host, const char *reason);
 
 void proxy_settings_unref(struct proxy_settings *settings);

@@ -27,7 +27,7 @@
 /* Time after which the connection of a terminated session is closed if the server does not respond on it. */
 #define CLOSE_TIMEOUT_MS 10000
 
-void session_finish(struct session *session)
+void session_finish(struct proxy_session *session)
 {
     if (session->state != SESSION_OPEN)
         return;
@@ -41,24 +41,25 @@ void session_finish(struct session *session)
     session->end_at_ms = 0;
 }
 
-void session_end_backend(struct session *session)
+void session_end_backend(struct proxy_session *session)
 {
-    watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_END, .session = session});
+    watchdog_send(session->upstream->watchdog,
+                  &(struct watchdog_command){.kind = WATCHDOG_TERMINATE, .session = session});
     session->end_at_ms = clock_boot_ms() + 1000;
 }
 
-void session_end_for(struct session *session, const char *reason)
+void session_end_for(struct proxy_session *session, const char *reason)
 {
-    if (session->why[0] == '\0')
-        (void)snprintf(session->why, sizeof session->why, "%s", reason);
+    if (session->end_reason[0] == '\0')
+        (void)snprintf(session->end_reason, sizeof session->end_reason, "%s", reason);
     if (session->state != SESSION_OPEN)
-        return; /* A login in progress checks `why` when it completes. */
+        return; /* A login in progress checks `reason` when it completes. */
     session_finish(session);
     session_end_backend(session);
 }
 
 /* The audit record has the form "backend=4711 log-id=695f0c2e.1267 session=... statements=12 sha256=...". */
-void session_end_access(struct session *session, const char *failure)
+void session_end_access(struct proxy_session *session, const char *failure)
 {
     char record[513]; /* The guard's limit for a record. */
     const char *standbys;
@@ -77,22 +78,24 @@ void session_end_access(struct session *session, const char *failure)
     session_release_access(session, record, failure);
 }
 
-/* Sends the final error. `why` is the guard's code, optionally with a colon and a detail, or a sentence of the
+/* Sends the final error. `end_reason` is the guard's code, optionally with a colon and a detail, or a sentence of the
  * proxy. */
-static void send_termination_error(struct session *session)
+static void send_termination_error(struct proxy_session *session)
 {
     char message[300], code[32], hint[REASON_MESSAGE_SIZE];
-    (void)snprintf(code, sizeof code, "%.*s", (int)strcspn(session->why, ":"), session->why);
+    (void)snprintf(code, sizeof code, "%.*s", (int)strcspn(session->end_reason, ":"), session->end_reason);
     const bool is_code = reason_text(code) != code;
     const char *failure = reason_point_failure(code);
     if (!is_code)
-        (void)snprintf(message, sizeof message, "terminating connection: %s (grant %s)", session->why, session->grant);
+        (void)snprintf(message, sizeof message, "terminating connection: %s (grant %s)", session->end_reason,
+                       session->grant);
     else if (failure != NULL)
         (void)snprintf(message, sizeof message,
                        "terminating connection because the proxy %s (%s); grant %s may still be active", failure, code,
                        session->grant);
     else
-        (void)snprintf(message, sizeof message, "your access has ended: %s (grant %s)", session->why, session->grant);
+        (void)snprintf(message, sizeof message, "your access has ended: %s (grant %s)", session->end_reason,
+                       session->grant);
     const struct reason_case about = {session->database->resource, session->role->action, session->grant};
     if (failure != NULL)
         (void)reason_advice(code, &about, hint);
@@ -104,52 +107,56 @@ static void send_termination_error(struct session *session)
 /* Notifies the client immediately. The guard is notified after the watchdog has checked the server for remnants. */
 void session_on_server_closed(struct stream *server, const struct lapse_error *cause)
 {
-    struct session *session = server->owner;
+    struct proxy_session *session = server->owner;
     (void)cause;
     session->server = NULL;
     /* The watchdog may have terminated the session before the guard's notification arrived. */
-    if (session->why[0] == '\0' && session->state == SESSION_OPEN && !lapse_guard_session_is_valid(session->access)) {
+    if (session->end_reason[0] == '\0' && session->state == SESSION_OPEN &&
+        !lapse_guard_session_is_valid(session->access)) {
         struct lapse_guard_session_status status;
         lapse_guard_session_get_status(session->access, &status);
         CHECK(pthread_mutex_lock(&session->host->lock) == 0);
-        (void)snprintf(session->why, sizeof session->why, "%s",
+        (void)snprintf(session->end_reason, sizeof session->end_reason, "%s",
                        session->notifications.must_end ? session->notifications.reason : status.end_reason);
         session->revision = session->notifications.revision;
         CHECK(pthread_mutex_unlock(&session->host->lock) == 0);
     }
     session_finish(session);
     if (session->client != NULL) {
-        if (session->why[0] != '\0' && !session->halfway && stream_pending(session->client) < LIMIT_STREAM_LOW_WATER)
+        if (session->end_reason[0] != '\0' && !session->halfway &&
+            stream_pending(session->client) < LIMIT_STREAM_LOW_WATER)
             send_termination_error(session);
         stream_close(session->client, NULL);
     }
-    watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_LEFT, .session = session});
+    watchdog_send(session->upstream->watchdog,
+                  &(struct watchdog_command){.kind = WATCHDOG_CHECK_REMNANTS, .session = session});
 }
 
 /* --- The watchdog's reports --------------------------------------------------------------------------------------- */
 
 /* Sends the session's deadline to the watchdog if it has changed. The watchdog needs the deadline if the proxy freezes
  * while it is configured to keep sessions after its lease has expired. */
-static void update_deadline(struct session *session)
+static void update_deadline(struct proxy_session *session)
 {
     struct lapse_guard_session_status status;
     if (session->access == NULL || session->settings->config.point.end_when_stale == END_WHEN_STALE_YES)
         return;
     lapse_guard_session_get_status(session->access, &status);
-    const struct order order = {
-        .kind = ORDER_DEADLINE, .session = session, .until_ms = clock_boot_ms() + status.left_ms + DEADLINE_GRACE_MS};
-    if (llabs(order.until_ms - session->watchdog_deadline_ms) > DEADLINE_TOLERANCE_MS &&
-        watchdog_order(session->upstream->watchdog, &order))
-        session->watchdog_deadline_ms = order.until_ms;
+    const struct watchdog_command command = {.kind = WATCHDOG_SET_DEADLINE,
+                                             .session = session,
+                                             .until_ms = clock_boot_ms() + status.left_ms + DEADLINE_GRACE_MS};
+    if (llabs(command.until_ms - session->watchdog_deadline_ms) > DEADLINE_TOLERANCE_MS &&
+        watchdog_send(session->upstream->watchdog, &command))
+        session->watchdog_deadline_ms = command.until_ms;
 }
 
-static void drop_connection(struct session *session)
+static void drop_connection(struct proxy_session *session)
 {
     PQfinish(session->connection);
     session->connection = NULL;
 }
 
-static void on_unseen(struct session *session, const char *reason)
+static void on_unseen(struct proxy_session *session, const char *reason)
 {
     session->watched = false;
     drop_connection(session);
@@ -161,7 +168,7 @@ static void on_unseen(struct session *session, const char *reason)
 }
 
 /* Disconnects the client. The session counts as open until the watchdog verifies that it is gone. */
-static void on_lost(struct session *session, const char *reason)
+static void on_lost(struct proxy_session *session, const char *reason)
 {
     log_error("a session may still be open on the database server", LOG_STR("grant", session->grant),
               LOG_STR("subject", session->subject), LOG_STR("session", session->id),
@@ -173,7 +180,7 @@ static void on_lost(struct session *session, const char *reason)
     stream_close(session->server, NULL);
 }
 
-static void describe_failure(const struct session *session, char failure[FAILURE_SIZE])
+static void describe_failure(const struct proxy_session *session, char failure[FAILURE_SIZE])
 {
     (void)snprintf(failure, FAILURE_SIZE, "session %s, backend PID %d: %s", session->id, session->backend,
                    session->lost);
@@ -181,7 +188,7 @@ static void describe_failure(const struct session *session, char failure[FAILURE
 
 void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, const char *reason)
 {
-    struct session *session = arg;
+    struct proxy_session *session = arg;
     if (report == WATCHDOG_SEEN) {
         scan_note_server(session->upstream->scan, session->upstream->logins, reason);
         update_deadline(session);
@@ -191,7 +198,8 @@ void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, con
             session_release_access(session, "not started", NULL);
         drop_connection(session);
         if (session->server == NULL)
-            watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_LEFT, .session = session});
+            watchdog_send(session->upstream->watchdog,
+                          &(struct watchdog_command){.kind = WATCHDOG_CHECK_REMNANTS, .session = session});
     } else if (report == WATCHDOG_UNSEEN) {
         on_unseen(session, reason);
     } else if (report == WATCHDOG_CANCELLED) {
@@ -209,7 +217,7 @@ void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, con
         session->watched = false;
         log_info("session ended", LOG_STR("grant", session->grant), LOG_STR("subject", session->subject),
                  LOG_STR("session", session->id), LOG_U64("revision", session->revision),
-                 LOG_STR("reason", session->why[0] == '\0' ? "disconnected" : session->why));
+                 LOG_STR("reason", session->end_reason[0] == '\0' ? "disconnected" : session->end_reason));
         session_end_access(session, NULL);
         session->state = SESSION_FINISHED;
     }
@@ -218,7 +226,7 @@ void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, con
 
 /* Opens an exposure for a session that has lost access and may still be running on the server. WATCHDOG_GONE resolves
  * the exposure. */
-static void report_lost(struct session *session)
+static void report_lost(struct proxy_session *session)
 {
     char failure[FAILURE_SIZE];
     if (session->lost[0] == '\0' || session->access == NULL || session->is_lost_reported ||
@@ -229,12 +237,12 @@ static void report_lost(struct session *session)
     session->is_lost_reported = true;
 }
 
-void session_check_watched(struct session *session)
+void session_check_watched(struct proxy_session *session)
 {
-    const char *trouble;
+    const char *problem;
     update_deadline(session);
     if (session->state != SESSION_LOGIN)
         report_lost(session);
-    else if (!watchdog_is_ready(session->upstream->watchdog, &trouble))
-        session_refuse(session, "57P03", trouble, "The proxy's operator can diagnose this with: lapse proxy --check");
+    else if (!watchdog_is_ready(session->upstream->watchdog, &problem))
+        session_refuse(session, "57P03", problem, "The proxy's operator can diagnose this with: lapse proxy --check");
 }

@@ -42,14 +42,14 @@ enum session_state {
     SESSION_FINISHED
 };
 
-struct session {
+struct proxy_session {
     struct session_host *host;
     struct proxy_settings *settings;
     const struct proxy_database *database;
     const struct database_role *role;
-    struct upstream *upstream;
+    struct proxy_upstream *upstream;
     enum session_state state;
-    TAILQ_ENTRY(session) entry;
+    TAILQ_ENTRY(proxy_session) entry;
 
     /* The client. */
     struct stream *client; /* NULL after the client has disconnected. */
@@ -69,7 +69,7 @@ struct session {
     char requester[LIMIT_PRINCIPAL + 1]; /* Another principal that may be using the grant's token, or "". */
     char grant[GRANT_ID_TEXT_SIZE];
     char id[17];
-    char why[128]; /* The reason for the termination, for the user. */
+    char end_reason[128]; /* The reason for the termination, for the user. */
     /* The revision at which the session's grant reached a final state; 0 if the grant is active or reached its
      * deadline. */
     uint64_t revision;
@@ -98,62 +98,62 @@ struct session {
     char lost[LAPSE_ERROR_MESSAGE_SIZE]; /* Why the session may still be running on the server, or "". */
     int64_t report_lost_ms; /* When `lost` will be reported to the guard; 0 while the session has access. */
     bool is_lost_reported;
-    int64_t watchdog_deadline_ms; /* the last ORDER_DEADLINE; 0 if none was sent */
+    int64_t watchdog_deadline_ms; /* the last WATCHDOG_SET_DEADLINE; 0 if none was sent */
     struct pg_trace *trace;
     int64_t received_us; /* Arrival time of the data being traced. */
     struct statement_lines *lines;
-    int64_t end_at_ms; /* ENDING: when the next ORDER_END is sent. */
+    int64_t end_at_ms; /* ENDING: when the next WATCHDOG_TERMINATE is sent. */
 
     struct session_notifications notifications;
     bool noted; /* The session is in session_host's list of sessions with notifications. */
-    TAILQ_ENTRY(session) note;
+    TAILQ_ENTRY(proxy_session) note;
 };
 
 /* session.c */
 /* Frees the session if it has no references left. Call it last in a callback. */
-void session_free_if_unused(struct session *session);
+void session_free_if_unused(struct proxy_session *session);
 /* Both functions send data to the client, at a message boundary. A client that does not read misses the data. `stream`
  * may be NULL. */
 void session_send(struct stream *stream, const struct buf *bytes);
-void session_send_report(struct session *session, const struct pg_error_report *complaint);
+void session_send_report(struct proxy_session *session, const struct pg_error_report *report);
 /* Sends a fatal error and closes a client that has nothing open on the server. */
-void session_refuse(struct session *session, const char *sqlstate, const char *message, const char *hint);
+void session_refuse(struct proxy_session *session, const char *sqlstate, const char *message, const char *hint);
 /* Closes the guard session. `record` and `failure` may be NULL. */
-void session_release_access(struct session *session, const char *record, const char *failure);
+void session_release_access(struct proxy_session *session, const char *record, const char *failure);
 /* Call it with the host's lock held, after changing `notifications`. Releases the lock and wakes the loop. */
-void session_notify_and_unlock(struct session *session);
+void session_notify_and_unlock(struct proxy_session *session);
 
 /* session_startup.c: processes the client's data in STARTUP and PASSWORD. */
-void session_receive_startup(struct session *session, struct slice bytes);
+void session_receive_startup(struct proxy_session *session, struct slice bytes);
 
 /* session_login.c: decides access once the client's identity and target are known. */
-void session_decide(struct session *session);
+void session_decide(struct proxy_session *session);
 /* Continues after the login worker has finished. */
-void session_on_logged_in(struct session *session);
+void session_on_logged_in(struct proxy_session *session);
 
 /* session_relay.c */
 /* Starts relaying, after the watchdog has found the session on the server. */
-void session_serve(struct session *session);
-void session_receive(struct session *session, struct slice bytes);
+void session_serve(struct proxy_session *session);
+void session_receive(struct proxy_session *session, struct slice bytes);
 void session_on_client_drained(struct stream *client);
 /* Cancels the statement that an OPEN session is running. The client's input is not read until the watchdog's report
  * calls session_on_cancelled, because the signal would otherwise cancel a statement that the client sends later. */
-void session_cancel_statement(struct session *session);
-void session_on_cancelled(struct session *session);
+void session_cancel_statement(struct proxy_session *session);
+void session_on_cancelled(struct proxy_session *session);
 
 /* session_end.c */
-/* Terminates the session for the reason `why`. It may be called in any state. */
-void session_end_for(struct session *session, const char *reason);
+/* Terminates the session for the reason `reason`. It may be called in any state. */
+void session_end_for(struct proxy_session *session, const char *reason);
 /* session_finish stops relaying, and does nothing unless the session is OPEN. The backend must then exit by itself, or
  * be terminated by session_end_backend. */
-void session_finish(struct session *session);
-void session_end_backend(struct session *session);
+void session_finish(struct proxy_session *session);
+void session_end_backend(struct proxy_session *session);
 /* Closes the statement log and releases the guard session. `failure` is NULL if the termination is verified, and
  * otherwise the reason for abandoning the session. */
-void session_end_access(struct session *session, const char *failure);
+void session_end_access(struct proxy_session *session, const char *failure);
 void session_on_server_closed(struct stream *server, const struct lapse_error *cause);
 /* Reports an unverified termination to the guard, updates the watchdog's deadline, and refuses a login whose watchdog
  * is stuck. Call it periodically. */
-void session_check_watched(struct session *session);
+void session_check_watched(struct proxy_session *session);
 
 #endif

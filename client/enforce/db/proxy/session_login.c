@@ -14,7 +14,7 @@
 
 /* ---- LOGIN */
 
-static void write_query(const struct session *session, const char *action, struct lapse_guard_query *query)
+static void write_query(const struct proxy_session *session, const char *action, struct lapse_guard_query *query)
 {
     const struct stream_peer *peer = &session->peer;
     *query = (struct lapse_guard_query){
@@ -31,7 +31,7 @@ static void write_query(const struct session *session, const char *action, struc
 
 /* Begins the guard session before the login, so that no revocation in between is missed. A grant that counts uses
  * spends one for each connection. */
-static lapse_result begin_access(struct session *session)
+static lapse_result begin_access(struct proxy_session *session)
 {
     char description[LIMIT_SESSION_DESCRIPTION + 1];
     struct lapse_guard_query query;
@@ -54,7 +54,7 @@ static lapse_result begin_access(struct session *session)
     return lapse_guard_session_begin(guard, &options, &session->decision, &session->access, &session->fault);
 }
 
-static lapse_result log_in(struct session *session)
+static lapse_result log_in(struct proxy_session *session)
 {
     /* PostgreSQL accepts 63 bytes of ASCII. The name must end with the session's ID, by which the watchdog finds it. */
     char application[64];
@@ -89,7 +89,7 @@ static lapse_result log_in(struct session *session)
 /* Runs on a worker. */
 static void run_login(struct worker_job *job)
 {
-    struct session *session = CONTAINER_OF(job, struct session, job);
+    struct proxy_session *session = CONTAINER_OF(job, struct proxy_session, job);
     /* Denials are counted when they are sent to the client. */
     int64_t began_us = clock_boot_us();
     lapse_result result = begin_access(session);
@@ -105,7 +105,7 @@ static void run_login(struct worker_job *job)
     session_notify_and_unlock(session);
 }
 
-static void deny_session(struct session *session)
+static void deny_session(struct proxy_session *session)
 {
     /* The proxy does not request a password from a client with a certificate. */
     static const char token_advice[] = "\nTo use a token instead of your certificate, connect with sslcert=none.";
@@ -125,20 +125,21 @@ static void deny_session(struct session *session)
     session_refuse(session, "28000", message, hint);
 }
 
-void session_on_logged_in(struct session *session)
+void session_on_logged_in(struct proxy_session *session)
 {
     session->working = false;
     /* Set the grant only if the guard has not moved the session to another grant in the meantime. */
     if (session->grant[0] == '\0')
         (void)snprintf(session->grant, sizeof session->grant, "%s", session->decision.grant);
     if (session->connection != NULL) { /* The client waits until the watchdog has found the session on the server. */
-        struct order take = {.kind = ORDER_TRACK, .pid = PQbackendPID(session->connection), .session = session};
+        struct watchdog_command take = {
+            .kind = WATCHDOG_TRACK, .pid = PQbackendPID(session->connection), .session = session};
         memcpy(take.id, session->id, sizeof take.id);
         session->backend = take.pid;
         session->watched = true;
         /* The guard may have renewed its lease since the last tick. */
         session_host_renew_watchdog(session->host, session->upstream->watchdog);
-        watchdog_order(session->upstream->watchdog, &take);
+        watchdog_send(session->upstream->watchdog, &take);
     } else if (session->failed) {
         log_warn("cannot log in to the database server", LOG_STR("database", session->database->name),
                  LOG_STR("role", session->role->name), LOG_STR("error", session->fault.message));
@@ -161,7 +162,7 @@ static const struct database_role *role_named(const struct proxy_database *datab
     return NULL;
 }
 
-static bool check_role(struct session *session, const struct database_role *role)
+static bool check_role(struct proxy_session *session, const struct database_role *role)
 {
     struct lapse_guard_query query;
     session->role = role;
@@ -173,7 +174,7 @@ static bool check_role(struct session *session, const struct database_role *role
 
 /* Chooses the action that the client names as its user. Otherwise chooses the first, and thus least privileged, action
  * that the subject may perform. */
-static bool choose_role(struct session *session)
+static bool choose_role(struct proxy_session *session)
 {
     const struct proxy_database *database = session->database;
     const struct database_role *named = role_named(database, session->user);
@@ -187,10 +188,10 @@ static bool choose_role(struct session *session)
 
 /* Returns the number of admitted connections. Connections that are not admitted yet have a separate limit. Sets `own`
  * to the number of this person's connections to this database. */
-static uint32_t count_connections(const struct session *session, uint32_t *own)
+static uint32_t count_connections(const struct proxy_session *session, uint32_t *own)
 {
     uint32_t n = 0;
-    const struct session *other;
+    const struct proxy_session *other;
     *own = 0;
     TAILQ_FOREACH (other, &session->host->sessions, entry)
         if (other->state >= SESSION_LOGIN && other->state < SESSION_FINISHED && other->lost[0] == '\0') {
@@ -202,7 +203,7 @@ static uint32_t count_connections(const struct session *session, uint32_t *own)
     return n;
 }
 
-static bool has_capacity(struct session *session)
+static bool has_capacity(struct proxy_session *session)
 {
     char message[200];
     const struct proxy_config *config = &session->settings->config;
@@ -223,7 +224,7 @@ static bool has_capacity(struct session *session)
     return false;
 }
 
-static void start_login(struct session *session)
+static void start_login(struct proxy_session *session)
 {
     uint8_t id[8];
     struct lapse_guard_query query;
@@ -246,24 +247,24 @@ static void start_login(struct session *session)
     session_refuse(session, "53300", "too many logins are in progress; retry in a moment", NULL);
 }
 
-static bool can_start_session(struct session *session)
+static bool can_start_session(struct proxy_session *session)
 {
-    const char *trouble = "";
+    const char *problem = "";
     char message[LAPSE_ERROR_MESSAGE_SIZE + 100];
-    if (!watchdog_is_ready(session->upstream->watchdog, &trouble))
+    if (!watchdog_is_ready(session->upstream->watchdog, &problem))
         (void)snprintf(message, sizeof message,
                        "the proxy rejects new sessions while it cannot terminate sessions on the database server: %s",
-                       trouble);
-    else if (session->upstream->log != NULL && !statement_log_works(session->upstream->log, &trouble))
+                       problem);
+    else if (session->upstream->log != NULL && !statement_log_works(session->upstream->log, &problem))
         (void)snprintf(message, sizeof message,
-                       "the proxy rejects new sessions while it cannot write the statement log: %s", trouble);
+                       "the proxy rejects new sessions while it cannot write the statement log: %s", problem);
     else
         return true;
     session_refuse(session, "57P03", message, "The proxy's operator can diagnose this with: lapse proxy --check");
     return false;
 }
 
-void session_decide(struct session *session)
+void session_decide(struct proxy_session *session)
 {
     if (!can_start_session(session))
         return;

@@ -16,27 +16,27 @@
 
 static void on_statement(void *arg, const struct pg_statement *statement)
 {
-    struct session *session = arg;
+    struct proxy_session *session = arg;
     if (!statement_lines_write(session->lines, session->grant, statement))
         session_end_for(session, "the proxy cannot write the statement log");
 }
 
 /* Returns true if reading from the client must pause until the server has received a cancel request, or has read the
  * client's data and responded to most of it. */
-static bool is_ahead(const struct session *session)
+static bool is_ahead(const struct proxy_session *session)
 {
     return session->is_cancelling || stream_pending(session->server) >= LIMIT_STREAM_LOW_WATER ||
            (session->trace != NULL && pg_trace_is_full(session->trace));
 }
 
-static void resume_client(const struct session *session)
+static void resume_client(const struct proxy_session *session)
 {
     if (session->client != NULL && session->state == SESSION_OPEN && !is_ahead(session))
         stream_pause_reading(session->client, false);
 }
 
 /* Forwards data with backpressure. Reading pauses until the other side has accepted it. */
-static void forward_bytes(struct session *session, struct stream *from, struct stream *to, struct slice bytes)
+static void forward_bytes(struct proxy_session *session, struct stream *from, struct stream *to, struct slice bytes)
 {
     if (bytes.len == 0 || to == NULL)
         return;
@@ -48,7 +48,7 @@ static void forward_bytes(struct session *session, struct stream *from, struct s
 
 void session_on_client_drained(struct stream *client)
 {
-    const struct session *session = client->owner;
+    const struct proxy_session *session = client->owner;
     if (session->server != NULL)
         stream_pause_reading(session->server, false);
 }
@@ -58,16 +58,17 @@ static void on_server_drained(struct stream *server)
     resume_client(server->owner);
 }
 
-void session_cancel_statement(struct session *session)
+void session_cancel_statement(struct proxy_session *session)
 {
     if (session->is_cancelling ||
-        !watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_CANCEL, .session = session}))
+        !watchdog_send(session->upstream->watchdog,
+                       &(struct watchdog_command){.kind = WATCHDOG_CANCEL, .session = session}))
         return;
     session->is_cancelling = true;
     stream_pause_reading(session->client, true);
 }
 
-void session_on_cancelled(struct session *session)
+void session_on_cancelled(struct proxy_session *session)
 {
     session->is_cancelling = false;
     resume_client(session);
@@ -75,12 +76,12 @@ void session_on_cancelled(struct session *session)
 
 static void on_client_message(void *arg, char type, struct slice front, uint32_t len)
 {
-    struct session *session = arg;
+    struct proxy_session *session = arg;
     if (session->trace != NULL)
         pg_trace_client(session->trace, type, front, len, session->received_us);
 }
 
-void session_receive(struct session *session, struct slice bytes)
+void session_receive(struct proxy_session *session, struct slice bytes)
 {
     if (!lapse_guard_session_is_valid(session->access))
         return; /* on_terminate_session will deliver the reason. */
@@ -97,16 +98,17 @@ void session_receive(struct session *session, struct slice bytes)
 
 static void on_server_message(void *arg, char type, struct slice front, uint32_t len)
 {
-    struct session *session = arg;
+    struct proxy_session *session = arg;
     (void)len;
     if (type == 'C' && slice_starts_with(front, slice_str("PREPARE TRANSACTION")))
-        watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_PREPARED, .session = session});
+        watchdog_send(session->upstream->watchdog,
+                      &(struct watchdog_command){.kind = WATCHDOG_MARK_PREPARED, .session = session});
     if (session->trace != NULL)
         pg_trace_server(session->trace, type, front, session->received_us);
 }
 
 /* Buffers the start of a message, unless it is too long or has already been partly forwarded. */
-static void hold_partial(struct session *session, struct slice rest)
+static void hold_partial(struct proxy_session *session, struct slice rest)
 {
     if (!session->halfway && session->held.len + rest.len <= SESSION_HOLD_MAX) {
         CHECK(lapse_is_ok(buf_append(&session->held, rest.data, rest.len)));
@@ -120,7 +122,7 @@ static void hold_partial(struct session *session, struct slice rest)
 
 static void on_server_data(struct stream *server, struct slice bytes)
 {
-    struct session *session = server->owner;
+    struct proxy_session *session = server->owner;
     bool was_full = session->trace != NULL && pg_trace_is_full(session->trace);
     session->received_us = clock_boot_us();
     size_t complete = pg_frames_feed(&session->from_server, bytes, on_server_message, session);
@@ -143,7 +145,7 @@ static void on_server_data(struct stream *server, struct slice bytes)
 /* --- After LOGIN: starting the relay ------------------------------------------------------------------------------ */
 
 /* Sends the messages that a client expects after a successful login. */
-static void send_welcome(struct session *session)
+static void send_login_response(struct proxy_session *session)
 {
     static const char *const reported[] = {"server_version",  "server_encoding",
                                            "client_encoding", "application_name",
@@ -183,7 +185,7 @@ static void send_welcome(struct session *session)
     buf_free(&body);
 }
 
-static void begin_lines(struct session *session)
+static void begin_lines(struct proxy_session *session)
 {
     if (session->upstream->log == NULL)
         return;
@@ -217,7 +219,7 @@ static void finish_connection(void *connection)
 }
 
 /* Wraps the server connection in a stream. With TLS, the stream takes ownership of libpq's connection. */
-static lapse_result adopt_server(struct session *session)
+static lapse_result adopt_server(struct proxy_session *session)
 {
     const struct stream_handler handler = {
         .on_data = on_server_data, .on_drain = on_server_drained, .on_close = session_on_server_closed};
@@ -245,7 +247,7 @@ static lapse_result adopt_server(struct session *session)
     return tcp_adopt(loop, fd, &options, handler, session, &session->server, &session->fault);
 }
 
-void session_serve(struct session *session)
+void session_serve(struct proxy_session *session)
 {
     if (!lapse_is_ok(adopt_server(session))) {
         session_release_access(session, "the connection to the database server was unusable", NULL);
@@ -258,10 +260,10 @@ void session_serve(struct session *session)
              LOG_STR("session", session->id), LOG_STR("role", session->role->name),
              LOG_U64("backend", session->backend), LOG_STR("log_id", session->on_server.log_id),
              LOG_STR("address", session->peer.address));
-    send_welcome(session);
+    send_login_response(session);
     if (PQsslInUse(session->connection))
         session->connection = NULL; /* The stream now owns libpq's connection. */
-    if (session->client == NULL || session->why[0] != '\0') {
+    if (session->client == NULL || session->end_reason[0] != '\0') {
         session_finish(session);
         session_end_backend(session);
         return;

@@ -36,7 +36,7 @@ struct target {
 };
 
 /* Stores a startup setting. Returns false if the session was refused. */
-static bool add_startup_setting(struct session *session, const char *name, const char *value)
+static bool add_startup_setting(struct proxy_session *session, const char *name, const char *value)
 {
     char message[300];
     size_t len = strlen(name) + strlen(value) + 2;
@@ -69,7 +69,7 @@ static bool next_option(const char **options, char *out, size_t size)
 }
 
 /* Parses a sequence of "-c NAME=VALUE", "-cNAME=VALUE" or "--NAME=VALUE". Returns false if the session was refused. */
-static bool parse_options(struct session *session, const char *options)
+static bool parse_options(struct proxy_session *session, const char *options)
 {
     char word[SESSION_STARTUP_SETTINGS_MAX];
     while (next_option(&options, word, sizeof word)) {
@@ -92,7 +92,7 @@ static bool parse_options(struct session *session, const char *options)
 }
 
 /* Returns false if the session was refused. */
-static bool parse_parameter(struct session *session, const struct pg_parameter *parameter, struct target *target)
+static bool parse_parameter(struct proxy_session *session, const struct pg_parameter *parameter, struct target *target)
 {
     const char *name = parameter->name, *value = parameter->value;
     if (strcmp(name, "user") == 0) {
@@ -115,7 +115,7 @@ static bool parse_parameter(struct session *session, const struct pg_parameter *
     return true;
 }
 
-static void request_token(struct session *session)
+static void request_token(struct proxy_session *session)
 {
     struct buf out;
     buf_init(&out, 64);
@@ -127,7 +127,7 @@ static void request_token(struct session *session)
 
 /* Refuses a connection from `lapse connect` if the requested database does not belong to the resource that the
  * connection is limited to. If that database is unknown, the hint assumes a sibling resource. */
-static void refuse_other(struct session *session, const struct target *target, const struct proxy_database *other)
+static void refuse_other(struct proxy_session *session, const struct target *target, const struct proxy_database *other)
 {
     char message[2 * LIMIT_RESOURCE + 100], hint[2 * LIMIT_RESOURCE + LIMIT_DATABASE_NAME + 100];
     const char *slash = strrchr(target->resource, '/');
@@ -141,7 +141,7 @@ static void refuse_other(struct session *session, const struct target *target, c
 }
 
 /* Finds the requested database. Returns false if the session was refused. */
-static bool find_target(struct session *session, const struct target *target)
+static bool find_target(struct proxy_session *session, const struct target *target)
 {
     char message[LIMIT_RESOURCE + 100];
     const char *name = *target->database == '\0' ? session->user : target->database;
@@ -162,7 +162,7 @@ static bool find_target(struct session *session, const struct target *target)
     return session->database != NULL;
 }
 
-static void on_startup(struct session *session, const struct pg_opening *opening)
+static void on_startup(struct proxy_session *session, const struct pg_opening *opening)
 {
     struct target target = {.database = ""};
     struct pg_parameter parameter;
@@ -187,7 +187,7 @@ static void on_startup(struct session *session, const struct pg_opening *opening
 /* Handles a request to cancel another connection's statement. As on the server, knowing the key proves ownership. */
 static void on_cancel(struct session_host *host, const struct pg_opening *opening)
 {
-    struct session *other;
+    struct proxy_session *other;
     TAILQ_FOREACH (other, &host->sessions, entry)
         if (other->state == SESSION_OPEN && (uint32_t)other->backend == opening->pid &&
             other->secret == opening->secret)
@@ -195,7 +195,7 @@ static void on_cancel(struct session_host *host, const struct pg_opening *openin
 }
 
 /* Returns the number of bytes consumed, or 0 if the packet is incomplete. */
-static size_t parse_startup(struct session *session)
+static size_t parse_startup(struct proxy_session *session)
 {
     struct pg_opening opening;
     struct lapse_error error;
@@ -213,7 +213,7 @@ static size_t parse_startup(struct session *session)
     return used;
 }
 
-static size_t parse_password(struct session *session)
+static size_t parse_password(struct proxy_session *session)
 {
     const struct buf *input = &session->input;
     uint32_t len = input->len < PG_HEADER_BYTES ? 0 : pg_number(input->data + 1);
@@ -234,7 +234,7 @@ static size_t parse_password(struct session *session)
     return len + 1;
 }
 
-void session_receive_startup(struct session *session, struct slice bytes)
+void session_receive_startup(struct proxy_session *session, struct slice bytes)
 {
     size_t used = 1;
     if (!lapse_is_ok(buf_append(&session->input, bytes.data, bytes.len))) {
@@ -248,7 +248,8 @@ void session_receive_startup(struct session *session, struct slice bytes)
     }
 }
 
-static enum tls_opening on_first_packet(struct session *session, const struct pg_opening *opening, struct buf *response)
+static enum tls_opening on_first_packet(struct proxy_session *session, const struct pg_opening *opening,
+                                        struct buf *response)
 {
     switch (opening->kind) {
     case PG_REQUEST_GSS:
@@ -272,7 +273,7 @@ static enum tls_opening on_first_packet(struct session *session, const struct pg
 
 enum tls_opening session_open_in_clear(struct stream *client, struct slice *bytes, struct buf *response)
 {
-    struct session *session = client->owner;
+    struct proxy_session *session = client->owner;
     struct pg_opening opening;
     struct lapse_error error;
     enum tls_opening outcome = TLS_OPENING_CONTINUES;

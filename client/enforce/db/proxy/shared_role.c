@@ -61,21 +61,21 @@ static const char terminate_lock_holders[] =
 static lapse_result run_statements(PGconn *connection, const char *sql, char names[NAMES_SIZE],
                                    struct shared_role_session *session, struct lapse_error *error)
 {
-    char said[LAPSE_ERROR_MESSAGE_SIZE];
-    PGresult *answer = PQexec(connection, sql);
-    bool has_rows = PQresultStatus(answer) == PGRES_TUPLES_OK,
-         ok = has_rows || PQresultStatus(answer) == PGRES_COMMAND_OK;
+    char message[LAPSE_ERROR_MESSAGE_SIZE];
+    PGresult *result = PQexec(connection, sql);
+    bool has_rows = PQresultStatus(result) == PGRES_TUPLES_OK,
+         ok = has_rows || PQresultStatus(result) == PGRES_COMMAND_OK;
     if (has_rows && session != NULL) {
-        (void)snprintf(names, NAMES_SIZE, "%s", PQgetvalue(answer, 0, 0));
-        session->accepts_passwords = *PQgetvalue(answer, 0, 2) != 't';
-        (void)snprintf(session->log_id, sizeof session->log_id, "%llx.%x", strtoull(PQgetvalue(answer, 0, 3), NULL, 10),
+        (void)snprintf(names, NAMES_SIZE, "%s", PQgetvalue(result, 0, 0));
+        session->accepts_passwords = *PQgetvalue(result, 0, 2) != 't';
+        (void)snprintf(session->log_id, sizeof session->log_id, "%llx.%x", strtoull(PQgetvalue(result, 0, 3), NULL, 10),
                        (unsigned)PQbackendPID(connection));
     }
-    PQclear(answer);
+    PQclear(result);
     if (ok)
         return lapse_ok();
-    pg_one_line(PQerrorMessage(connection), said, sizeof said);
-    return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", said);
+    pg_one_line(PQerrorMessage(connection), message, sizeof message);
+    return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", message);
 }
 
 /* Logs in once, and writes the names of the settings that the session inherited from its role to `names`. Sets
@@ -104,18 +104,19 @@ static bool read_settings(const struct proxy_database *database, const char *rol
     struct lapse_error error;
     const struct server_login login = {.role = database->control, .application = "lapse proxy: settings"};
     lapse_result result = server_connect(database, &login, &server, &error);
-    PGresult *answer =
+    PGresult *pg_result =
         lapse_is_ok(result) ? PQexecParams(server, values_without_role, 1, NULL, &role, NULL, NULL, 0) : NULL;
-    for (int i = 0; i < PQntuples(answer) && lapse_is_ok(result); i++) {
-        result = buf_printf(names, "%s%s", i == 0 ? "" : ", ", PQgetvalue(answer, i, 0));
-        if (lapse_is_ok(result) && !PQgetisnull(answer, i, 1))
-            result = buf_printf(startup_settings, "%s=%s%c", PQgetvalue(answer, i, 0), PQgetvalue(answer, i, 1), '\0');
+    for (int i = 0; i < PQntuples(pg_result) && lapse_is_ok(result); i++) {
+        result = buf_printf(names, "%s%s", i == 0 ? "" : ", ", PQgetvalue(pg_result, i, 0));
+        if (lapse_is_ok(result) && !PQgetisnull(pg_result, i, 1))
+            result =
+                buf_printf(startup_settings, "%s=%s%c", PQgetvalue(pg_result, i, 0), PQgetvalue(pg_result, i, 1), '\0');
     }
     CHECK(lapse_is_ok(buf_append(startup_settings, "", 1)) && lapse_is_ok(buf_append(names, "", 1)));
-    bool said = PQresultStatus(answer) == PGRES_TUPLES_OK;
-    PQclear(answer);
+    bool message = PQresultStatus(pg_result) == PGRES_TUPLES_OK;
+    PQclear(pg_result);
     PQfinish(server);
-    return said;
+    return message;
 }
 
 static lapse_result reset_as(PGconn *connection, const struct proxy_database *database, struct lapse_error *error)
@@ -139,7 +140,7 @@ static bool reset_settings(const struct proxy_database *database, const char *ro
     struct buf startup_settings, names;
     buf_init(&startup_settings, STARTUP_SETTINGS_MAX);
     buf_init(&names, STARTUP_SETTINGS_MAX);
-    bool said = read_settings(database, role, &startup_settings, &names);
+    bool message = read_settings(database, role, &startup_settings, &names);
     const struct server_login login = {
         .role = role, .application = "lapse proxy: settings", .startup_settings = (const char *)startup_settings.data};
     if (*names.data != '\0') {
@@ -157,7 +158,7 @@ static bool reset_settings(const struct proxy_database *database, const char *ro
     }
     buf_free(&names);
     buf_free(&startup_settings);
-    return said;
+    return message;
 }
 
 lapse_result shared_role_log_in(const struct proxy_database *database, const struct server_login *login,

@@ -3,8 +3,8 @@
 #include "client/enforce/db/proxy/server.h"
 #include "client/enforce/db/scanner/servers.h"
 
-static lapse_result scan_database(const void *section, const struct point_config *point, struct findings *findings,
-                                  struct lapse_error *error)
+static lapse_result scan_database(const void *section, const struct point_config *point,
+                                  struct scanner_findings *findings, struct lapse_error *error)
 {
     const struct proxy_database *database = section;
     const struct server_login login = {.role = database->control, .application = "lapse proxy: scan"};

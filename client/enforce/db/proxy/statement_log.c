@@ -114,11 +114,11 @@ static bool write_line(struct statement_log *log, const char *line, size_t len)
     return ok;
 }
 
-bool statement_log_works(struct statement_log *log, const char **trouble)
+bool statement_log_works(struct statement_log *log, const char **problem)
 {
     if (log->failed != 0)
         (void)write_line(log, "{}\n", 3);
-    *trouble = log->failed == 0 ? "" : strerror(log->failed);
+    *problem = log->failed == 0 ? "" : strerror(log->failed);
     return log->failed == 0;
 }
 
@@ -272,14 +272,14 @@ static json_t *pack_statement(struct statement_lines *lines, const char *grant, 
         json_pack("{s:s,s:o,s:I,s:o}", "grant", grant, "statement", text_of(buf_slice(&escaped)), "us",
                   (json_int_t)statement->took_us, statement->failed ? "error" : "result", text_of(statement->result));
     json_t *values = statement->values.len > 0 ? values_of(statement->values) : NULL;
-    bool is_cut = statement->len > statement->text.len;
+    bool is_truncated = statement->len > statement->text.len;
     if (values != NULL)
         (void)json_object_set_new(line, "values", values);
     if (statement->data.len > 0)
         (void)json_object_set_new(line, "data", text_of(statement->data));
-    if (is_cut)
+    if (is_truncated)
         (void)json_object_set_new(line, "bytes", json_integer(statement->len));
-    note_missing(line, is_cut || !shows_all, "text", &lines->gaps.truncated);
+    note_missing(line, is_truncated || !shows_all, "text", &lines->gaps.truncated);
     note_missing(line, json_array_size(values) < statement->n_values, "values", &lines->gaps.values);
     note_missing(line, statement->copied > statement->data.len, "data", &lines->gaps.data);
     buf_free(&escaped);

@@ -1,6 +1,6 @@
 /* Logs which user ran which statement. Each database has one file, with one line of JSON per statement.
  *
- *   {"time":"...","session":"5f0c...","subject":"...","database":"orders","role":"orders_read","backend":4711,
+ *   {"time":"...","session":"5f0c...","subject":"...","database":"orders","role":"commands_read","backend":4711,
  *    "log_id":"695f0c2e.1267","application":"psql","grant":"01J...","statement":"select $1","us":180,
  *    "result":"SELECT 1","missing":["values"]}
  *
@@ -23,9 +23,9 @@ lapse_result statement_log_open(const char *path, struct statement_log **log, st
 void statement_log_close(struct statement_log *log); /* accepts NULL */
 /* Reopens the path after log rotation has renamed the file. On UNAVAILABLE, the old file stays in use. */
 lapse_result statement_log_reopen(struct statement_log *log, struct lapse_error *error) LAPSE_MUST_USE;
-/* Returns true if the log is writable, and retries a write if the last one failed. Otherwise `*trouble` has the
+/* Returns true if the log is writable, and retries a write if the last one failed. Otherwise `*problem` has the
  * cause. */
-bool statement_log_works(struct statement_log *log, const char **trouble);
+bool statement_log_works(struct statement_log *log, const char **problem);
 
 /* The part of the statement log that one session writes. */
 struct statement_lines;

@@ -12,8 +12,8 @@
 #include "base/clock.h"
 #include "client/enforce/db/proxy/watchdog_wire.h"
 
-/* If unsent orders reach this size, the watchdog counts as stuck. Orders that the proxy repeats periodically may fill
- * only half of the buffer. */
+/* If unsent commands reach this size, the watchdog counts as stuck. Commands that the proxy repeats periodically may
+ * fill only half of the buffer. */
 #define UNSENT_MAX (4u * 1024 * 1024)
 #define STUCK_TIMEOUT_MS (5 * WATCHDOG_REPORT_MS)
 #define STUCK "the watchdog process that terminates sessions is not responding"
@@ -22,7 +22,7 @@ struct watchdog {
     int fd;
     pid_t pid;
     bool ready;
-    char trouble[LAPSE_ERROR_MESSAGE_SIZE];
+    char problem[LAPSE_ERROR_MESSAGE_SIZE];
     int64_t last_report_ms;
     struct buf unsent, received; /* `received` holds an incomplete report. */
 };
@@ -47,7 +47,7 @@ lapse_result watchdog_start(const struct proxy_database *database, const char *a
     *watchdog =
         (struct watchdog){.fd = pair[0],
                           .pid = pid,
-                          .trouble = "the proxy has not connected to the database server yet; retry in a moment"};
+                          .problem = "the proxy has not connected to the database server yet; retry in a moment"};
     buf_init(&watchdog->unsent, UNSENT_MAX);
     buf_init(&watchdog->received, 64 * 1024);
     *out = watchdog;
@@ -92,9 +92,9 @@ static size_t process_reports(struct watchdog *watchdog, struct slice bytes, wat
             continue;
         }
         bool ready = report.kind == WATCHDOG_READY;
-        *changed = *changed || watchdog->ready != ready || strcmp(watchdog->trouble, reason) != 0;
+        *changed = *changed || watchdog->ready != ready || strcmp(watchdog->problem, reason) != 0;
         watchdog->ready = ready;
-        memcpy(watchdog->trouble, reason, report.len + 1);
+        memcpy(watchdog->problem, reason, report.len + 1);
     }
     return at;
 }
@@ -111,24 +111,24 @@ bool watchdog_read_reports(struct watchdog *watchdog, watchdog_report_cb each, b
     return n < 0 && (errno == EAGAIN || errno == EINTR);
 }
 
-bool watchdog_is_ready(const struct watchdog *watchdog, const char **trouble)
+bool watchdog_is_ready(const struct watchdog *watchdog, const char **problem)
 {
     bool silent = watchdog->ready && clock_boot_ms() - watchdog->last_report_ms > STUCK_TIMEOUT_MS;
-    *trouble = silent ? STUCK : watchdog->trouble;
+    *problem = silent ? STUCK : watchdog->problem;
     return watchdog->ready && !silent;
 }
 
-/* --- Orders ------------------------------------------------------------------------------------------------------- */
+/* --- Commands ----------------------------------------------------------------------------------------------------- */
 
-bool watchdog_order(struct watchdog *watchdog, const struct order *order)
+bool watchdog_send(struct watchdog *watchdog, const struct watchdog_command *command)
 {
-    bool is_repeated = order->kind != ORDER_TRACK && order->kind != ORDER_LEFT;
+    bool is_repeated = command->kind != WATCHDOG_TRACK && command->kind != WATCHDOG_CHECK_REMNANTS;
     if (is_repeated && watchdog->unsent.len >= UNSENT_MAX / 2)
         return false;
-    if (lapse_is_ok(buf_append(&watchdog->unsent, order, sizeof *order)))
+    if (lapse_is_ok(buf_append(&watchdog->unsent, command, sizeof *command)))
         return true;
     watchdog->ready = false;
-    (void)snprintf(watchdog->trouble, sizeof watchdog->trouble, "%s", STUCK);
+    (void)snprintf(watchdog->problem, sizeof watchdog->problem, "%s", STUCK);
     return false;
 }
 

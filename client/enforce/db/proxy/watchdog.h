@@ -2,7 +2,7 @@
  * they are gone.
  *
  *   proxy --socketpair: track a backend, terminate it, renew the lease--> watchdog --SQL--> server
- *     '<----------- SEEN, GONE, READY, TROUBLE -------------------------------'
+ *     '<----------- SEEN, GONE, READY, NOT_READY -----------------------------'
  *
  * It has its own connection to each server that has sessions (pg_servers.h). Through it, the watchdog finds each
  * session's server process (its backend) before the client receives any data. A backend that it cannot find could not
@@ -10,8 +10,8 @@
  * backend is gone, not when its connection is closed.
  *
  * The watchdog terminates all sessions when the proxy dies, because a running statement would continue without a
- * client, and commit. While the proxy is frozen, it enforces the last limits that it has received (ORDER_ALLOW and
- * ORDER_DEADLINE). The watchdog is forked before the proxy starts threads or reads any external input. */
+ * client, and commit. While the proxy is frozen, it enforces the last limits that it has received (WATCHDOG_ALLOW and
+ * WATCHDOG_SET_DEADLINE). The watchdog is forked before the proxy starts threads or reads any external input. */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_WATCHDOG_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_WATCHDOG_H
 
@@ -32,14 +32,14 @@ void watchdog_stop(struct watchdog *watchdog);
 enum watchdog_report_kind {
     WATCHDOG_READY,
     WATCHDOG_NOT_READY,
-    /* The backend was found. `why` has the fingerprint of its server, "@", and the server's address if several servers
-     * are configured. */
+    /* The backend was found. `reason` has the fingerprint of its server, "@", and the server's address if several
+     * servers are configured. */
     WATCHDOG_SEEN,
-    /* The backend was not found, and `why` has the reason. The watchdog no longer tracks the session. */
+    /* The backend was not found, and `reason` has the reason. The watchdog no longer tracks the session. */
     WATCHDOG_UNSEEN,
-    /* The backend cannot be terminated now or has left remnants, as `why` explains. The watchdog retries. */
+    /* The backend cannot be terminated now or has left remnants, as `reason` explains. The watchdog retries. */
     WATCHDOG_LOST,
-    /* The session's server was replaced and is unreachable, as `why` explains. The watchdog no longer tracks the
+    /* The session's server was replaced and is unreachable, as `reason` explains. The watchdog no longer tracks the
      * session. */
     WATCHDOG_ABANDONED,
     WATCHDOG_CANCELLED, /* The backend has been signalled, or the server is unreachable. */
@@ -52,41 +52,42 @@ int watchdog_fd(const struct watchdog *watchdog);
 /* Reads pending reports, and calls `each` for those about a session. Sets `*changed` if the readiness or its reason has
  * changed. Returns false if the watchdog has died. */
 bool watchdog_read_reports(struct watchdog *watchdog, watchdog_report_cb each, bool *changed);
-/* Returns true if the watchdog can terminate sessions on the server now. Otherwise `*trouble` has the reason, which may
- * be that it has not reported for too long. If it is ready, `*trouble` names any unmanaged standbys. */
-bool watchdog_is_ready(const struct watchdog *watchdog, const char **trouble);
+/* Returns true if the watchdog can terminate sessions on the server now. Otherwise `*problem` has the reason, which may
+ * be that it has not reported for too long. If it is ready, `*problem` names any unmanaged standbys. */
+bool watchdog_is_ready(const struct watchdog *watchdog, const char **problem);
 
-enum order_kind {
+enum watchdog_command_kind {
     /* Track a new session. The watchdog responds with SEEN or UNSEEN. It can terminate the session between SEEN and
      * GONE. */
-    ORDER_TRACK,
+    WATCHDOG_TRACK,
     /* Terminate the session's backend. The connection then closes, which does not yet prove that the backend has
      * exited. */
-    ORDER_END,
-    ORDER_LEFT, /* The session's connection has closed, so terminate any remnants. GONE follows, possibly after LOST. */
-    ORDER_CANCEL,   /* Cancel only the running statement. CANCELLED follows. */
-    ORDER_PREPARED, /* The session has prepared a transaction, which would outlive the session. */
-    ORDER_DEADLINE, /* Terminate this session at `until_ms`. */
-    ORDER_ALLOW,    /* All sessions may continue until `until_ms`. */
+    WATCHDOG_TERMINATE,
+    /* The session's connection has closed, so terminate any remnants. GONE follows, possibly after LOST. */
+    WATCHDOG_CHECK_REMNANTS,
+    WATCHDOG_CANCEL,        /* Cancel only the running statement. CANCELLED follows. */
+    WATCHDOG_MARK_PREPARED, /* The session has prepared a transaction, which would outlive the session. */
+    WATCHDOG_SET_DEADLINE,  /* Terminate this session at `until_ms`. */
+    WATCHDOG_ALLOW,         /* All sessions may continue until `until_ms`. */
     /* All logins that began before `since_ms` are tracked. After that time, the proxy had a lease and its sessions had
      * access. The watchdog may then publish its claims (claims.h). */
-    ORDER_CONFIRM
+    WATCHDOG_CONFIRM
 };
 #define WATCHDOG_ID_SIZE 17
-struct order {
-    enum order_kind kind;
+struct watchdog_command {
+    enum watchdog_command_kind kind;
     bool is_stopping; /* ALLOW: the proxy exits soon */
     int pid;          /* TRACK: the backend's PID */
-    void *session;    /* The caller's handle for the session, in all orders except ALLOW and CONFIRM. */
+    void *session;    /* The caller's handle for the session, in all commands except ALLOW and CONFIRM. */
     union {
         char id[WATCHDOG_ID_SIZE]; /* TRACK: the session's random ID, which is the suffix of its application_name */
         int64_t until_ms;          /* ALLOW and DEADLINE: on the clock of clock_boot_ms */
         int64_t since_ms;          /* CONFIRM: on the same clock */
     };
 };
-/* watchdog_order buffers an order, and watchdog_flush sends the buffer once per loop iteration. Neither blocks.
- * watchdog_order returns false if the order was dropped because the watchdog is stuck. */
-bool watchdog_order(struct watchdog *watchdog, const struct order *order);
+/* watchdog_send buffers a command, and watchdog_flush sends the buffer once per loop iteration. Neither blocks.
+ * watchdog_send returns false if the command was dropped because the watchdog is stuck. */
+bool watchdog_send(struct watchdog *watchdog, const struct watchdog_command *command);
 void watchdog_flush(struct watchdog *watchdog);
 
 #endif

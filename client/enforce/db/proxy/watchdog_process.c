@@ -1,4 +1,4 @@
-/* The watchdog process: one loop that receives orders, queries the servers and sends reports.
+/* The watchdog process: one loop that receives commands, queries the servers and sends reports.
  *
  *   TAKE: find the backend --SEEN--> (END: until its connection closes) --LEFT: verify that it is gone--> GONE
  */
@@ -14,9 +14,9 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log_queue.h"
-#include "client/enforce/db/postgres/pg_elsewhere.h"
+#include "client/enforce/db/postgres/pg_residual_access.h"
 #include "client/enforce/db/proxy/claims.h"
-#include "client/enforce/db/proxy/leftovers.h"
+#include "client/enforce/db/proxy/prepared_transactions.h"
 #include "client/enforce/db/proxy/pg_servers.h"
 #include "client/enforce/db/proxy/watchdog_wire.h"
 
@@ -32,12 +32,12 @@
 #define STANDBYS_MS 10000
 /* How long the watchdog keeps terminating sessions after the proxy has exited. */
 #define ALONE_MS 20000
-/* Maximum number of sessions in one statement, and of orders in one read. */
+/* Maximum number of sessions in one statement, and of commands in one read. */
 #define BATCH 512u
 /* Buffer limit for unsent reports, of which each session has a few. */
 #define UNSENT_MAX (64u * 1024 * 1024)
 /* The `pg_server` of a backend that has not been found on a server yet. */
-#define NOWHERE (-1)
+#define NO_SERVER (-1)
 
 enum intent { INTENT_FIND = 1, INTENT_TERMINATE = 2, INTENT_CLEAN_UP = 4, INTENT_CANCEL = 8, INTENT_DROP = 16 };
 
@@ -53,7 +53,7 @@ struct backend {
     bool in_table; /* The backend is also visible in this machine's process table. */
     char id[WATCHDOG_ID_SIZE];
     char since[24];      /* When the backend was first seen, in seconds by the server's clock. */
-    int64_t deadline_ms; /* from ORDER_DEADLINE; 0 if there is none */
+    int64_t deadline_ms; /* from WATCHDOG_SET_DEADLINE; 0 if there is none */
 };
 
 struct state {
@@ -62,11 +62,11 @@ struct state {
     struct pg_servers pg_servers;
     struct backend *backends;
     uint32_t n, capacity;
-    struct order orders[BATCH];
-    size_t n_bytes; /* Bytes received in `orders`. */
+    struct watchdog_command commands[BATCH];
+    size_t n_bytes; /* Bytes received in `commands`. */
     struct buf unsent_reports;
     int64_t allowed_until_ms, again_ms, report_ms, recheck_ms;
-    int64_t confirmed_ms, published_ms; /* The last ORDER_CONFIRM, and the end of the last publication of claims. */
+    int64_t confirmed_ms, published_ms; /* The last WATCHDOG_CONFIRM, and the end of the last publication of claims. */
     bool is_stopping;                   /* the proxy exits soon */
     bool searches;                      /* A reconnection to a lost server is in progress. */
     char standbys[160];                 /* Standbys that are not configured. */
@@ -104,7 +104,7 @@ static struct backend *find_backend(struct state *state, const void *session)
 
 static struct pg_server *server_of(struct state *state, const struct backend *backend)
 {
-    return backend->pg_server == NOWHERE ? NULL : &state->pg_servers.items[backend->pg_server];
+    return backend->pg_server == NO_SERVER ? NULL : &state->pg_servers.items[backend->pg_server];
 }
 
 /* Removes the backends that are marked as dropped. */
@@ -114,7 +114,7 @@ static void remove_dropped(struct state *state)
         struct backend *backend = &state->backends[i - 1];
         if ((backend->startup_settings & INTENT_DROP) == 0)
             continue;
-        if (backend->pg_server != NOWHERE)
+        if (backend->pg_server != NO_SERVER)
             server_of(state, backend)->n--;
         *backend = state->backends[--state->n];
     }
@@ -153,10 +153,10 @@ static bool next_batch(const struct state *state, int pg_server, unsigned startu
             continue;
         char before = taken++ == 0 ? '{' : ',';
         pids += (size_t)snprintf(batch->pids + pids, sizeof batch->pids - pids, "%c%d", before, backend->pid);
-        others += (size_t)(pg_server == NOWHERE ? snprintf(batch->others + others, sizeof batch->others - others,
-                                                           "%c%s", before, backend->id)
-                                                : snprintf(batch->others + others, sizeof batch->others - others,
-                                                           "%c%u", before, backend->role));
+        others += (size_t)(pg_server == NO_SERVER ? snprintf(batch->others + others, sizeof batch->others - others,
+                                                             "%c%s", before, backend->id)
+                                                  : snprintf(batch->others + others, sizeof batch->others - others,
+                                                             "%c%u", before, backend->role));
     }
     (void)snprintf(batch->pids + pids, sizeof batch->pids - pids, "}");
     (void)snprintf(batch->others + others, sizeof batch->others - others, "}");
@@ -202,16 +202,16 @@ static void find_new_on(struct state *state, int pg_server)
         "select string_agg(concat_ws(' ', a.pid, a.usesysid, extract(epoch from clock_timestamp()), t.id), ' ')"
         " from pg_stat_activity a"
         " join unnest($1::int[], $2::text[]) as t(pid, id) on a.pid = t.pid and right(a.application_name, 16) = t.id";
-    static char answer[BATCH * 72];
+    static char value[BATCH * 72];
     struct lapse_error error;
     struct batch batch = {.to = 0};
-    while (next_batch(state, NOWHERE, INTENT_FIND, &batch)) {
+    while (next_batch(state, NO_SERVER, INTENT_FIND, &batch)) {
         const char *const parameters[] = {batch.pids, batch.others};
         struct backend seen;
         int used;
-        if (!pg_server_query(&state->pg_servers.items[pg_server], sql, parameters, 2, answer, sizeof answer, &error))
+        if (!pg_server_query(&state->pg_servers.items[pg_server], sql, parameters, 2, value, sizeof value, &error))
             return;
-        for (const char *at = answer;
+        for (const char *at = value;
              sscanf(at, "%d %u %23s %16s%n", &seen.pid, &seen.role, seen.since, seen.id, &used) == 4; at += used)
             for (uint32_t i = batch.from; i < batch.to; i++) {
                 struct backend *backend = &state->backends[i];
@@ -283,7 +283,7 @@ static bool is_primary(struct pg_server *pg_server)
  * back on the new primary. */
 static bool leaves_nothing(struct state *state, struct backend *backend, const char *harmless_pids)
 {
-    const struct left_transactions transactions = {
+    const struct prepared_transactions transactions = {
         .role = backend->role, .since = backend->since, .harmless_pids = harmless_pids};
     struct pg_server *own = server_of(state, backend), *current = &state->pg_servers.items[state->pg_servers.current];
     struct lapse_error error;
@@ -292,8 +292,8 @@ static bool leaves_nothing(struct state *state, struct backend *backend, const c
                                 pg_server_has_same_origin(own, current) && is_primary(current);
     if (is_demoted && !checks_current)
         (void)lapse_fail(&error, LAPSE_UNAVAILABLE, "no primary is reachable to check for its prepared transactions");
-    else if ((is_demoted || leftovers_roll_back(state->database, own, &transactions, &error)) &&
-             (!checks_current || leftovers_roll_back(state->database, current, &transactions, &error)))
+    else if ((is_demoted || prepared_transactions_roll_back(state->database, own, &transactions, &error)) &&
+             (!checks_current || prepared_transactions_roll_back(state->database, current, &transactions, &error)))
         return true;
     report_lost(state, backend, error.message);
     return false;
@@ -474,62 +474,62 @@ static void connect_to_server(struct state *state)
     queue_report(state, ready ? WATCHDOG_READY : WATCHDOG_NOT_READY, NULL, now);
 }
 
-/* ---- Orders */
+/* ---- Commands */
 
-/* Applies an order, and returns the actions that it requires on the server. */
-static unsigned apply_order(struct state *state, const struct order *order)
+/* Applies a command, and returns the actions that it requires on the server. */
+static unsigned apply_command(struct state *state, const struct watchdog_command *command)
 {
-    static const unsigned startup_settings[] = {[ORDER_TRACK] = INTENT_FIND,
-                                                [ORDER_END] = INTENT_TERMINATE,
-                                                [ORDER_LEFT] = INTENT_CLEAN_UP,
-                                                [ORDER_CANCEL] = INTENT_CANCEL,
-                                                [ORDER_PREPARED] = 0,
-                                                [ORDER_DEADLINE] = 0,
-                                                [ORDER_ALLOW] = 0,
-                                                [ORDER_CONFIRM] = 0};
+    static const unsigned startup_settings[] = {[WATCHDOG_TRACK] = INTENT_FIND,
+                                                [WATCHDOG_TERMINATE] = INTENT_TERMINATE,
+                                                [WATCHDOG_CHECK_REMNANTS] = INTENT_CLEAN_UP,
+                                                [WATCHDOG_CANCEL] = INTENT_CANCEL,
+                                                [WATCHDOG_MARK_PREPARED] = 0,
+                                                [WATCHDOG_SET_DEADLINE] = 0,
+                                                [WATCHDOG_ALLOW] = 0,
+                                                [WATCHDOG_CONFIRM] = 0};
     struct backend *backend =
-        order->session == NULL || order->kind == ORDER_TRACK ? NULL : find_backend(state, order->session);
-    if (order->kind == ORDER_CONFIRM) {
-        state->confirmed_ms = order->since_ms;
-    } else if (order->kind == ORDER_ALLOW) {
-        state->allowed_until_ms = order->until_ms;
-        state->is_stopping = order->is_stopping;
-    } else if (order->kind == ORDER_TRACK) {
+        command->session == NULL || command->kind == WATCHDOG_TRACK ? NULL : find_backend(state, command->session);
+    if (command->kind == WATCHDOG_CONFIRM) {
+        state->confirmed_ms = command->since_ms;
+    } else if (command->kind == WATCHDOG_ALLOW) {
+        state->allowed_until_ms = command->until_ms;
+        state->is_stopping = command->is_stopping;
+    } else if (command->kind == WATCHDOG_TRACK) {
         ARRAY_GROW(state->backends, state->n, state->capacity);
         backend = &state->backends[state->n++];
         *backend = (struct backend){
-            .session = order->session, .pid = order->pid, .pg_server = NOWHERE, .startup_settings = INTENT_FIND};
-        memcpy(backend->id, order->id, sizeof backend->id);
+            .session = command->session, .pid = command->pid, .pg_server = NO_SERVER, .startup_settings = INTENT_FIND};
+        memcpy(backend->id, command->id, sizeof backend->id);
     } else if (backend == NULL) {
         return 0;
     } else {
-        backend->startup_settings |= startup_settings[order->kind];
+        backend->startup_settings |= startup_settings[command->kind];
     }
-    if (order->kind == ORDER_PREPARED)
+    if (command->kind == WATCHDOG_MARK_PREPARED)
         backend->prepared = true;
-    if (order->kind == ORDER_DEADLINE)
-        backend->deadline_ms = order->until_ms;
-    return startup_settings[order->kind];
+    if (command->kind == WATCHDOG_SET_DEADLINE)
+        backend->deadline_ms = command->until_ms;
+    return startup_settings[command->kind];
 }
 
-/* Reads all pending orders before terminating anything, so that a thousand sessions need only two statements. Returns
+/* Reads all pending commands before terminating anything, so that a thousand sessions need only two statements. Returns
  * false if the proxy has exited. */
-static bool read_orders(struct state *state, unsigned *startup_settings)
+static bool read_commands(struct state *state, unsigned *startup_settings)
 {
-    uint8_t *bytes = (uint8_t *)state->orders;
+    uint8_t *bytes = (uint8_t *)state->commands;
     ssize_t n;
-    while ((n = recv(state->fd, bytes + state->n_bytes, sizeof state->orders - state->n_bytes, MSG_DONTWAIT)) > 0) {
+    while ((n = recv(state->fd, bytes + state->n_bytes, sizeof state->commands - state->n_bytes, MSG_DONTWAIT)) > 0) {
         state->n_bytes += (size_t)n;
-        size_t whole = state->n_bytes / sizeof *state->orders;
+        size_t whole = state->n_bytes / sizeof *state->commands;
         for (size_t i = 0; i < whole; i++)
-            *startup_settings |= apply_order(state, &state->orders[i]);
-        state->n_bytes -= whole * sizeof *state->orders;
-        memmove(bytes, state->orders + whole, state->n_bytes);
+            *startup_settings |= apply_command(state, &state->commands[i]);
+        state->n_bytes -= whole * sizeof *state->commands;
+        memmove(bytes, state->commands + whole, state->n_bytes);
     }
     return n < 0 && (errno == EAGAIN || errno == EINTR);
 }
 
-/* Marks the backends that must be terminated without an order. Returns the actions that it has added. */
+/* Marks the backends that must be terminated without a command. Returns the actions that it has added. */
 static unsigned mark_overdue(struct state *state, bool proxy_is_there)
 {
     const int64_t now_ms = clock_boot_ms();
@@ -546,7 +546,7 @@ static unsigned mark_overdue(struct state *state, bool proxy_is_there)
     return added;
 }
 
-static void wait_for_orders(const struct state *state, bool proxy_is_there)
+static void wait_for_commands(const struct state *state, bool proxy_is_there)
 {
     short events = state->unsent_reports.len > 0 ? POLLIN | POLLOUT : POLLIN;
     struct pollfd files[] = {{.fd = proxy_is_there ? state->fd : -1, .events = events}, {.fd = -1, .events = POLLIN}};
@@ -593,8 +593,8 @@ _Noreturn void watchdog_run(int fd, const struct proxy_database *database, const
         unsigned startup_settings = 0;
         connect_to_server(&state);
         flush_reports(&state);
-        wait_for_orders(&state, proxy_is_there);
-        if (proxy_is_there && !read_orders(&state, &startup_settings)) {
+        wait_for_commands(&state, proxy_is_there);
+        if (proxy_is_there && !read_commands(&state, &startup_settings)) {
             proxy_is_there = false;
             alone_until_ms = clock_boot_ms() + ALONE_MS;
             pg_servers_rename(&state.pg_servers);

@@ -1,4 +1,4 @@
-/* The proxy and its watchdogs are the same program, so they exchange raw structs: orders (watchdog.h) and reports
+/* The proxy and its watchdogs are the same program, so they exchange raw structs: commands (watchdog.h) and reports
  * (struct watchdog_report). */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_WATCHDOG_WIRE_H
 #define LAPSE_CLIENT_ENFORCE_DB_PROXY_WATCHDOG_WIRE_H

@@ -33,7 +33,7 @@ char *findings_show(const char *text, size_t max)
     return mem_realloc(out, len + 1);
 }
 
-void findings_add(struct findings *findings, enum finding_kind kind, const char *name, const char *detail)
+void findings_add(struct scanner_findings *findings, enum finding_kind kind, const char *name, const char *detail)
 {
     /* Quote these names, because an account may be called PUBLIC, and MariaDB's anonymous account has no name. */
     const char *account = name == NULL                   ? EVERYBODY
@@ -41,22 +41,22 @@ void findings_add(struct findings *findings, enum finding_kind kind, const char 
                           : *name == '\0'                ? "\"\""
                                                          : name;
     ARRAY_GROW(findings->all, findings->n, findings->capacity);
-    findings->all[findings->n++] = (struct finding){.kind = kind,
-                                                    .name = name == NULL ? NULL : mem_strdup(name),
-                                                    .account = findings_show(account, LIMIT_STANDING_ACCOUNT),
-                                                    .detail = findings_show(detail, LIMIT_REASON)};
+    findings->all[findings->n++] = (struct scanner_finding){.kind = kind,
+                                                            .name = name == NULL ? NULL : mem_strdup(name),
+                                                            .account = findings_show(account, LIMIT_STANDING_ACCOUNT),
+                                                            .detail = findings_show(detail, LIMIT_REASON)};
 }
 
-void findings_add_row(struct findings *findings, const char *kind, const char *name, const char *detail)
+void findings_add_row(struct scanner_findings *findings, const char *kind, const char *name, const char *detail)
 {
     if (findings->n >= FINDINGS_ROWS_MAX || kind == NULL || *kind < '0' + FINDING_SUPERUSER ||
         *kind > '0' + FINDING_ACCOUNT)
-        findings->is_cut = true;
+        findings->is_truncated = true;
     else
         findings_add(findings, (enum finding_kind)(*kind - '0'), name, detail == NULL ? "" : detail);
 }
 
-static bool is_listed(const char *list, const struct finding *finding)
+static bool is_listed(const char *list, const struct scanner_finding *finding)
 {
     /* PUBLIC in the list means all users, never an account of that name. */
     const char *name = finding->name == NULL ? EVERYBODY : finding->name;
@@ -74,32 +74,32 @@ static bool is_listed(const char *list, const struct finding *finding)
 /* Compares the members by which the cluster identifies a finding. */
 static int compare_identity(const void *first, const void *second)
 {
-    const struct finding *a = first, *b = second;
+    const struct scanner_finding *a = first, *b = second;
     int order = a->kind != b->kind ? (int)a->kind - (int)b->kind : strcmp(a->account, b->account);
     return order != 0 ? order : strcmp(a->detail, b->detail);
 }
 
 static int compare_urgency(const void *first, const void *second)
 {
-    const struct finding *a = first, *b = second;
+    const struct scanner_finding *a = first, *b = second;
     return a->expected != b->expected ? (int)a->expected - (int)b->expected : compare_identity(a, b);
 }
 
-static void free_finding(struct finding *finding)
+static void free_finding(struct scanner_finding *finding)
 {
     free(finding->name);
     free(finding->account);
     free(finding->detail);
 }
 
-void findings_finish(struct findings *findings, const struct standing_settings *settings)
+void findings_finish(struct scanner_findings *findings, const struct standing_settings *settings)
 {
     size_t n = 0;
     if (findings->n == 0)
         return;
     qsort(findings->all, findings->n, sizeof *findings->all, compare_identity);
     for (size_t i = 0; i < findings->n; i++) {
-        struct finding *finding = &findings->all[i];
+        struct scanner_finding *finding = &findings->all[i];
         finding->expected = finding->kind != FINDING_LEFT &&
                             (is_listed(settings->expected_superusers, finding) ||
                              (finding->kind != FINDING_SUPERUSER && is_listed(settings->expected, finding)));
@@ -114,15 +114,15 @@ void findings_finish(struct findings *findings, const struct standing_settings *
     qsort(findings->all, n, sizeof *findings->all, compare_urgency);
     for (; n > LIMIT_STANDING_FINDINGS_PER_SCAN; n--) {
         free_finding(&findings->all[n - 1]);
-        findings->is_cut = true;
+        findings->is_truncated = true;
     }
     findings->n = n;
 }
 
-void findings_free(struct findings *findings)
+void findings_free(struct scanner_findings *findings)
 {
     for (size_t i = 0; i < findings->n; i++)
         free_finding(&findings->all[i]);
     free(findings->all);
-    *findings = (struct findings){.n = 0};
+    *findings = (struct scanner_findings){.n = 0};
 }

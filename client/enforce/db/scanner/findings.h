@@ -57,7 +57,7 @@ struct standing_settings {
             .live = true                                                                                               \
     }
 
-struct finding {
+struct scanner_finding {
     enum finding_kind kind;
     char *name;             /* The account's raw name, or NULL for PUBLIC. */
     char *account, *detail; /* Escaped for display. */
@@ -65,20 +65,20 @@ struct finding {
 };
 
 /* Zero-initialize it. */
-struct findings {
-    struct finding *all;
+struct scanner_findings {
+    struct scanner_finding *all;
     size_t n, capacity;
-    bool is_cut; /* The list is truncated. */
+    bool is_truncated; /* The list is truncated. */
 };
 
 /* Adds a finding and copies its strings. `name` is NULL for PUBLIC. */
-void findings_add(struct findings *findings, enum finding_kind kind, const char *name, const char *detail);
+void findings_add(struct scanner_findings *findings, enum finding_kind kind, const char *name, const char *detail);
 /* Adds a row of the scan's SQL, in which the kind is a digit. */
-void findings_add_row(struct findings *findings, const char *kind, const char *name, const char *detail);
+void findings_add_row(struct scanner_findings *findings, const char *kind, const char *name, const char *detail);
 /* Marks expected findings and sorts them last. Drops duplicates, every FINDING_ACCOUNT, and findings beyond the
  * cluster's limit. */
-void findings_finish(struct findings *findings, const struct standing_settings *settings);
-void findings_free(struct findings *findings);
+void findings_finish(struct scanner_findings *findings, const struct standing_settings *settings);
+void findings_free(struct scanner_findings *findings);
 
 /* Returns `text` as one line without invisible characters, of at most `max` bytes. The caller frees it. A truncated
  * result ends with a hash of the whole string, so that different strings stay different. */

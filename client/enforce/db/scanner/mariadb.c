@@ -149,7 +149,7 @@ static lapse_result write_statement(const struct standing_own *own, struct slice
 }
 
 lapse_result standing_scan_mariadb(MYSQL *connection, const struct standing_own *own, struct slice by_hand,
-                                   struct findings *findings, struct lapse_error *error)
+                                   struct scanner_findings *findings, struct lapse_error *error)
 {
     char people[HEX_SIZE], setup[HEX_SIZE + 64];
     struct buf sql;

@@ -142,8 +142,8 @@ static lapse_result await_result(PGconn *connection, int sent, PGresult **rows, 
     return lapse_fail(error, LAPSE_UNAVAILABLE, "PostgreSQL: %s", line);
 }
 
-lapse_result standing_scan_postgresql(PGconn *connection, const struct standing_own *own, struct findings *findings,
-                                      struct lapse_error *error)
+lapse_result standing_scan_postgresql(PGconn *connection, const struct standing_own *own,
+                                      struct scanner_findings *findings, struct lapse_error *error)
 {
     char roles[LIMIT_DATABASE_ROLES * (LIMIT_PROVISIONER_NAME + 1) + 1] = "", sql[12288], most[16], *end = roles;
     PGresult *rows = NULL;

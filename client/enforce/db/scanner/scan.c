@@ -17,7 +17,7 @@
 #define CHANGES_BYTES (LIMIT_STANDING_REPORT_BYTES - 2048)
 #define CHANGE_OVERHEAD 32
 
-static void set_problem(struct scan *scan, const char *what, const char *reason)
+static void set_problem(struct scanner_scan *scan, const char *what, const char *reason)
 {
     char text[LAPSE_ERROR_MESSAGE_SIZE + 128];
     (void)snprintf(text, sizeof text, "%s: %s", what, reason);
@@ -29,7 +29,7 @@ static void set_problem(struct scan *scan, const char *what, const char *reason)
 
 /* Queries the cluster for leavers among the next batch of `accounts`, which maps account names to subjects. Advances
  * `*at`. */
-static lapse_result add_some_leavers(struct scan *scan, json_t *accounts, void **at, struct lapse_error *error)
+static lapse_result add_some_leavers(struct scanner_scan *scan, json_t *accounts, void **at, struct lapse_error *error)
 {
     const char *names[LIMIT_STANDING_BATCH], *subjects[LIMIT_STANDING_BATCH];
     struct lapse_find_leavers_args args = {.names = subjects};
@@ -51,7 +51,7 @@ static lapse_result add_some_leavers(struct scan *scan, json_t *accounts, void *
     return result;
 }
 
-static lapse_result add_leavers(struct scan *scan, struct lapse_error *error)
+static lapse_result add_leavers(struct scanner_scan *scan, struct lapse_error *error)
 {
     char subject[LIMIT_SUBJECT + 1];
     json_t *accounts = json_object();
@@ -69,12 +69,12 @@ static lapse_result add_leavers(struct scan *scan, struct lapse_error *error)
     return result;
 }
 
-lapse_result scan_begin(struct scan *scan, const struct standing_target *target, struct lapse_error *error)
+lapse_result scan_begin(struct scanner_scan *scan, const struct standing_target *target, struct lapse_error *error)
 {
     const struct lapse_client_options options = point_client_options(target->point);
     struct lapse_error cause;
-    *scan = (struct scan){.target = target, .kept = json_object()};
-    scan->has_scanned = lapse_is_ok(target->program->look(target->database, target->point, &scan->findings, &cause));
+    *scan = (struct scanner_scan){.target = target, .known = json_object()};
+    scan->has_scanned = lapse_is_ok(target->program->collect(target->database, target->point, &scan->findings, &cause));
     if (!scan->has_scanned) {
         findings_free(&scan->findings);
         set_problem(scan, "the scan failed", cause.message);
@@ -83,7 +83,7 @@ lapse_result scan_begin(struct scan *scan, const struct standing_target *target,
     if (lapse_is_ok(result))
         result = add_leavers(scan, error);
     findings_finish(&scan->findings, standing_settings_of(target));
-    if (scan->findings.is_cut)
+    if (scan->findings.is_truncated)
         set_problem(scan, "the list is truncated",
                     "there are more findings than the cluster stores per database; the most urgent ones are listed");
     else if (!lapse_is_ok(result) && scan->has_scanned)
@@ -91,11 +91,11 @@ lapse_result scan_begin(struct scan *scan, const struct standing_target *target,
     return result;
 }
 
-void scan_end(struct scan *scan)
+void scan_end(struct scanner_scan *scan)
 {
     lapse_client_free(scan->client);
     findings_free(&scan->findings);
-    json_decref(scan->kept);
+    json_decref(scan->known);
     free(scan->problem);
 }
 
@@ -107,14 +107,14 @@ static const char *key_of(const char *kind, const char *account, const char *det
     return key;
 }
 
-json_t *scan_find_stored(const struct scan *scan, const struct finding *finding)
+json_t *scan_find_stored(const struct scanner_scan *scan, const struct scanner_finding *finding)
 {
     char key[KEY_SIZE];
-    return json_object_get(scan->kept, key_of(finding_kinds[finding->kind], finding->account, finding->detail, key));
+    return json_object_get(scan->known, key_of(finding_kinds[finding->kind], finding->account, finding->detail, key));
 }
 
 /* Returns a report without changes. */
-static struct lapse_standing_scan describe_scan(const struct scan *scan)
+static struct lapse_standing_scan describe_scan(const struct scanner_scan *scan)
 {
     const struct standing_target *target = scan->target;
     return (struct lapse_standing_scan){
@@ -125,7 +125,7 @@ static struct lapse_standing_scan describe_scan(const struct scan *scan)
         .problem = scan->problem == NULL ? "" : scan->problem};
 }
 
-static lapse_result read_findings(struct scan *scan, const char *name, struct lapse_error *error)
+static lapse_result read_findings(struct scanner_scan *scan, const char *name, struct lapse_error *error)
 {
     char key[KEY_SIZE], token[LIMIT_OBJECT_NAME + 1] = "";
     do {
@@ -136,7 +136,7 @@ static lapse_result read_findings(struct scan *scan, const char *name, struct la
             return result;
         for (const struct lapse_standing_finding *it = list.findings; it < ARRAY_END(list.findings, list.n_findings);
              it++)
-            (void)json_object_set_new(scan->kept, key_of(it->kind, it->account, it->detail, key),
+            (void)json_object_set_new(scan->known, key_of(it->kind, it->account, it->detail, key),
                                       json_pack("{s:s, s:s, s:s, s:b, s:I}", "kind", it->kind, "account", it->account,
                                                 "detail", it->detail, "expected", it->expected, "first_seen_ms",
                                                 (json_int_t)it->first_seen_ms));
@@ -146,7 +146,7 @@ static lapse_result read_findings(struct scan *scan, const char *name, struct la
     return lapse_ok();
 }
 
-lapse_result scan_read_stored(struct scan *scan, struct lapse_error *error)
+lapse_result scan_read_stored(struct scanner_scan *scan, struct lapse_error *error)
 {
     _Static_assert(LIMIT_STANDING_SCANS_PER_PRINCIPAL <= LIMIT_PAGE, "all scans of a principal must fit in one page");
     const struct lapse_standing_scan now = describe_scan(scan);
@@ -173,25 +173,25 @@ lapse_result scan_read_stored(struct scan *scan, struct lapse_error *error)
 
 /* Computes the changes, with removals first because they free capacity. Returns their number. The strings are borrowed
  * from the scan. */
-static size_t find_changes(struct scan *scan, struct lapse_standing_finding *changes)
+static size_t find_changes(struct scanner_scan *scan, struct lapse_standing_finding *changes)
 {
     const char *key;
-    json_t *kept;
+    json_t *known;
     size_t n = 0;
     for (size_t i = 0; i < scan->findings.n; i++)
-        if ((kept = scan_find_stored(scan, &scan->findings.all[i])) != NULL)
-            (void)json_object_set_new(kept, "stays", json_true());
-    json_object_foreach (scan->kept, key, kept) {
-        if (json_object_get(kept, "stays") == NULL)
+        if ((known = scan_find_stored(scan, &scan->findings.all[i])) != NULL)
+            (void)json_object_set_new(known, "stays", json_true());
+    json_object_foreach (scan->known, key, known) {
+        if (json_object_get(known, "stays") == NULL)
             changes[n++] = (struct lapse_standing_finding){
-                json_string_value(json_object_get(kept, "kind")), json_string_value(json_object_get(kept, "account")),
-                json_string_value(json_object_get(kept, "detail")), json_is_true(json_object_get(kept, "expected")),
+                json_string_value(json_object_get(known, "kind")), json_string_value(json_object_get(known, "account")),
+                json_string_value(json_object_get(known, "detail")), json_is_true(json_object_get(known, "expected")),
                 .gone = true};
     }
     for (size_t i = 0; i < scan->findings.n; i++) {
-        const struct finding *found = &scan->findings.all[i];
-        kept = scan_find_stored(scan, found);
-        if (kept == NULL || json_is_true(json_object_get(kept, "expected")) != found->expected)
+        const struct scanner_finding *found = &scan->findings.all[i];
+        known = scan_find_stored(scan, found);
+        if (known == NULL || json_is_true(json_object_get(known, "expected")) != found->expected)
             changes[n++] = (struct lapse_standing_finding){finding_kinds[found->kind], found->account, found->detail,
                                                            found->expected};
     }
@@ -211,10 +211,10 @@ static size_t count_batch(const struct lapse_standing_finding *changes, size_t n
     return i;
 }
 
-lapse_result scan_report(struct scan *scan, struct lapse_error *error)
+lapse_result scan_report(struct scanner_scan *scan, struct lapse_error *error)
 {
-    const size_t n_kept = json_object_size(scan->kept);
-    struct lapse_standing_finding *changes = mem_calloc(n_kept + scan->findings.n + 1, sizeof *changes);
+    const size_t n_known = json_object_size(scan->known);
+    struct lapse_standing_finding *changes = mem_calloc(n_known + scan->findings.n + 1, sizeof *changes);
     struct lapse_report_standing_args args = {.scan = describe_scan(scan)};
     struct lapse_change change;
     lapse_result result = lapse_ok();
@@ -223,7 +223,7 @@ lapse_result scan_report(struct scan *scan, struct lapse_error *error)
     args.scan.more = n > 0 || !scan->is_current;
     for (size_t done = 0; args.scan.more && lapse_is_ok(result); done += args.scan.n_changes) {
         args.scan.changes = changes + done;
-        args.scan.n_changes = count_batch(changes + done, n - done, n_kept + n > LIMIT_STANDING_FINDINGS_PER_SCAN);
+        args.scan.n_changes = count_batch(changes + done, n - done, n_known + n > LIMIT_STANDING_FINDINGS_PER_SCAN);
         args.scan.more = done + args.scan.n_changes < n;
         result = lapse_report_standing(scan->client, &args, CALL_MS, &change, error);
         if (lapse_is_ok(result))

@@ -8,14 +8,14 @@
 #include "client/enforce/db/scanner/scanner.h"
 #include "client/rpc.h"
 
-struct scan {
+struct scanner_scan {
     const struct standing_target *target;
     struct lapse_client *client;
-    struct findings findings;
+    struct scanner_findings findings;
     bool has_scanned; /* The server was scanned, so `findings` is valid, although it may be truncated. */
     char *problem;    /* Why the findings are incomplete, escaped for display; NULL if they are complete. */
     /* The following members hold what the cluster has stored. scan_read_stored() sets them. */
-    json_t *kept;    /* Maps kind, account and detail to {kind, account, detail, expected, first_seen_ms}. */
+    json_t *known;   /* Maps kind, account and detail to {kind, account, detail, expected, first_seen_ms}. */
     bool is_current; /* The last report is recent and matches this scan's summary. */
 };
 
@@ -26,14 +26,14 @@ static inline const struct standing_settings *standing_settings_of(const struct 
 
 /* Scans the server, and queries the cluster for leavers. Fails, and sets `problem`, if that query fails. Always call
  * scan_end(). */
-lapse_result scan_begin(struct scan *scan, const struct standing_target *target,
+lapse_result scan_begin(struct scanner_scan *scan, const struct standing_target *target,
                         struct lapse_error *error) LAPSE_MUST_USE;
-lapse_result scan_read_stored(struct scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
-/* Returns the finding's entry in `kept`, or NULL if the cluster does not have it. */
-json_t *scan_find_stored(const struct scan *scan, const struct finding *finding);
+lapse_result scan_read_stored(struct scanner_scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns the finding's entry in `known`, or NULL if the cluster does not have it. */
+json_t *scan_find_stored(const struct scanner_scan *scan, const struct scanner_finding *finding);
 /* Sends the cluster the difference between this scan and the stored findings. If there is no difference, sends a report
  * only when one is due. */
-lapse_result scan_report(struct scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
-void scan_end(struct scan *scan);
+lapse_result scan_report(struct scanner_scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
+void scan_end(struct scanner_scan *scan);
 
 #endif

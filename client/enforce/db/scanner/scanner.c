@@ -41,7 +41,7 @@ struct scanner {
  * change. */
 static bool scan_once(struct scanner *scanner, const struct standing_target *target, char **logged)
 {
-    struct scan scan;
+    struct scanner_scan scan;
     struct lapse_error error;
     uint32_t counts[FINDING_KINDS][2] = {{0}}, n_expected = 0;
     lapse_result result = scan_begin(&scan, target, &error);
@@ -207,14 +207,14 @@ void scanners_write_metrics(struct scanner *const *scanners, uint32_t n, struct 
 void standing_check(struct standing_target target, standing_line_cb each, void *arg)
 {
     char line[LIMIT_STANDING_ACCOUNT + LIMIT_REASON + 128], seen[64];
-    struct scan scan;
+    struct scanner_scan scan;
     struct lapse_error error;
     struct tm day;
     size_t n = 0;
     const bool knows_times =
         lapse_is_ok(scan_begin(&scan, &target, &error)) && lapse_is_ok(scan_read_stored(&scan, &error));
     for (; n < scan.findings.n && !scan.findings.all[n].expected; n++) {
-        const struct finding *finding = &scan.findings.all[n];
+        const struct scanner_finding *finding = &scan.findings.all[n];
         const time_t seen_s =
             json_integer_value(json_object_get(scan_find_stored(&scan, finding), "first_seen_ms")) / 1000;
         if (!knows_times || seen_s == 0 || gmtime_r(&seen_s, &day) == NULL ||

@@ -20,8 +20,8 @@ struct standing_program {
     /* Offsets of the resource string and of the struct standing_settings in a section. */
     size_t resource_at, settings_at;
     /* Connects, adds the server's rows, and disconnects. Blocks for a limited time. */
-    lapse_result (*look)(const void *database, const struct point_config *point, struct findings *findings,
-                         struct lapse_error *error);
+    lapse_result (*collect)(const void *database, const struct point_config *point, struct scanner_findings *findings,
+                            struct lapse_error *error);
     /* Writes the subject that owns an account. Returns false if there is none. */
     bool (*subject_of)(const void *database, const char *account, char out[LIMIT_SUBJECT + 1]);
 };

@@ -1,4 +1,4 @@
-#include "client/enforce/mcp/server_keeper.h"
+#include "client/enforce/mcp/server_supervisor.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -20,14 +20,14 @@
 
 struct job {
     char *const *command;
-    struct server_keeper_page *page;
+    struct server_supervisor_page *page;
 };
 
 static void terminate_server(const struct job *job, int64_t grace_ms)
 {
     job->page->all_dead = program_terminate_all(grace_ms);
     if (job->page->all_dead)
-        server_record_clear(SERVER_KEEPER_RECORD_FD);
+        server_record_clear(SERVER_SUPERVISOR_RECORD_FD);
 }
 
 static int supervise_server(void *arg)
@@ -38,7 +38,7 @@ static int supervise_server(void *arg)
     int code = PROGRAM_NOT_RUN;
     job->page->supervisor = getpid();
     bool runs =
-        lapse_is_ok(server_record_fill(SERVER_KEEPER_RECORD_FD, job->page->init_lock)
+        lapse_is_ok(server_record_fill(SERVER_SUPERVISOR_RECORD_FD, job->page->init_lock)
                         ? program_start_as(job->page->has_user ? &job->page->user : NULL, job->command,
                                            (const char *const[]){NULL}, &pid, &error)
                         : lapse_fail(&error, LAPSE_UNAVAILABLE,
@@ -73,17 +73,17 @@ static bool kill_group_at_exit(void)
     return armed;
 }
 
-int server_keeper_main(char *const *command)
+int server_supervisor_main(char *const *command)
 {
-    const struct job job = {command,
-                            mmap(NULL, sizeof *job.page, PROT_READ | PROT_WRITE, MAP_SHARED, SERVER_KEEPER_PAGE_FD, 0)};
-    if (job.page == MAP_FAILED || command[0] == NULL || fcntl(SERVER_KEEPER_RECORD_FD, F_SETFD, FD_CLOEXEC) != 0) {
+    const struct job job = {
+        command, mmap(NULL, sizeof *job.page, PROT_READ | PROT_WRITE, MAP_SHARED, SERVER_SUPERVISOR_PAGE_FD, 0)};
+    if (job.page == MAP_FAILED || command[0] == NULL || fcntl(SERVER_SUPERVISOR_RECORD_FD, F_SETFD, FD_CLOEXEC) != 0) {
         fputs("lapse: this internal supervisor command can only be started by `lapse mcp`\n", stderr);
         return EXIT_FAILURE;
     }
-    (void)close(SERVER_KEEPER_PAGE_FD);
-    (void)close_range(SERVER_KEEPER_RECORD_FD + 1, ~0u, 0);
-    (void)prctl(PR_SET_NAME, SERVER_KEEPER_NAME);
+    (void)close(SERVER_SUPERVISOR_PAGE_FD);
+    (void)close_range(SERVER_SUPERVISOR_RECORD_FD + 1, ~0u, 0);
+    (void)prctl(PR_SET_NAME, SERVER_SUPERVISOR_NAME);
     /* The server may run as the same user, and must not write to the page that is shared with the gateway. */
     (void)prctl(PR_SET_DUMPABLE, 0);
     (void)prctl(PR_SET_PDEATHSIG, SIGTERM);

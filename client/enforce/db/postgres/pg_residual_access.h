@@ -4,8 +4,8 @@
  * The caller decides how and when to run them. Any role may run them, but without pg_read_all_stats the server hides
  * addresses, and whether a replication client is a standby or only archives the WAL. Each result row is one string for
  * use in a message. Control characters in it are replaced. It may be long, because a gid has up to 200 bytes. */
-#ifndef LAPSE_CLIENT_ENFORCE_DB_POSTGRES_PG_ELSEWHERE_H
-#define LAPSE_CLIENT_ENFORCE_DB_POSTGRES_PG_ELSEWHERE_H
+#ifndef LAPSE_CLIENT_ENFORCE_DB_POSTGRES_PG_RESIDUAL_ACCESS_H
+#define LAPSE_CLIENT_ENFORCE_DB_POSTGRES_PG_RESIDUAL_ACCESS_H
 
 /* Lists each standby of this server that is not in $1, an array of addresses and names, as "walreceiver (10.0.0.7)". A
  * standby can have its own standbys, so run the query there too. */

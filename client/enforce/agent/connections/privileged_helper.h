@@ -1,38 +1,38 @@
-/* The closer is a small privileged helper process that closes TCP connections for the unprivileged agent.
+/* A small privileged process that closes TCP connections for the unprivileged agent.
  *
- *   agent (no capability) --socketpair: request to close--> closer (CAP_NET_ADMIN; read, write and exit) --> kernel
+ *   agent (no capability) --socketpair: request to close--> helper (CAP_NET_ADMIN; read, write and exit) --> kernel
  *          '<------------------ success or an errno -----------'
  *
  * It is forked before the agent reads any external input, and exits with the agent. It verifies each request itself: it
  * closes only connections on the ports that it was started with, and never a listener. An attacker who controls the
  * agent can therefore use it only to close connections of the proxy that the agent guards. */
-#ifndef LAPSE_CLIENT_ENFORCE_AGENT_CONNECTIONS_CLOSER_H
-#define LAPSE_CLIENT_ENFORCE_AGENT_CONNECTIONS_CLOSER_H
+#ifndef LAPSE_CLIENT_ENFORCE_AGENT_CONNECTIONS_PRIVILEGED_HELPER_H
+#define LAPSE_CLIENT_ENFORCE_AGENT_CONNECTIONS_PRIVILEGED_HELPER_H
 
 #include "base/result.h"
 #include "client/enforce/agent/limits.h"
 #include "client/enforce/agent/map/connection.h"
 
-struct closer;
+struct privileged_helper;
 
-struct closer_ports {
+struct helper_ports {
     uint16_t ports[LIMIT_AGENT_PORTS];
     uint32_t n;
 };
-bool closer_has_port(const struct closer_ports *ports, uint16_t port);
+bool helper_has_port(const struct helper_ports *ports, uint16_t port);
 
 /* Forks the helper, which tests that it can close a socket. The caller must be single-threaded. Returns
  * FAILED_PRECONDITION with the missing prerequisite. */
-lapse_result closer_start(const struct closer_ports *ports, struct closer **closer,
+lapse_result helper_start(const struct helper_ports *ports, struct privileged_helper **helper,
                           struct lapse_error *error) LAPSE_MUST_USE;
-void closer_stop(struct closer *closer); /* accepts NULL */
-bool closer_is_running(const struct closer *closer);
+void helper_stop(struct privileged_helper *helper); /* accepts NULL */
+bool helper_is_running(const struct privileged_helper *helper);
 /* Drops CAP_NET_ADMIN in the calling process, which must still be single-threaded. Fails with FAILED_PRECONDITION. */
-lapse_result closer_drop_capability(struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result helper_drop_capability(struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Closes a connection, and blocks for some tens of microseconds. Returns OK if the connection is gone, and UNAVAILABLE
  * with the cause if it may still be open. Use it from one thread. */
-lapse_result closer_close_connection(struct closer *closer, const struct agent_connection *connection, uint64_t cookie,
-                                     struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result helper_close_connection(struct privileged_helper *helper, const struct agent_connection *connection,
+                                     uint64_t cookie, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

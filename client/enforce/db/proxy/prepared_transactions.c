@@ -1,14 +1,15 @@
-#include "client/enforce/db/proxy/leftovers.h"
+#include "client/enforce/db/proxy/prepared_transactions.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "client/limits.h"
-#include "client/enforce/db/postgres/pg_elsewhere.h"
+#include "client/enforce/db/postgres/pg_residual_access.h"
 
 /* Logs in as the role, because only its owner may roll a prepared transaction back. */
-bool leftovers_roll_back_role(const struct proxy_database *database, const struct pg_server *pg_server,
-                              const char *role, const char *since, const char *until, struct lapse_error *error)
+bool prepared_transactions_roll_back_role(const struct proxy_database *database, const struct pg_server *pg_server,
+                                          const char *role, const char *since, const char *until,
+                                          struct lapse_error *error)
 {
     static const char next[] =
         "select format('rollback prepared %L', gid) from pg_prepared_xacts where owner = current_user"
@@ -61,8 +62,8 @@ static bool is_left_as_another(struct pg_server *pg_server, const char *const wh
     return true;
 }
 
-bool leftovers_roll_back(const struct proxy_database *database, struct pg_server *pg_server,
-                         const struct left_transactions *transactions, struct lapse_error *error)
+bool prepared_transactions_roll_back(const struct proxy_database *database, struct pg_server *pg_server,
+                                     const struct prepared_transactions *transactions, struct lapse_error *error)
 {
     static const char left[] = "select r.rolname from pg_prepared_xacts p join pg_roles r on r.rolname = p.owner"
                                " where r.oid = $1::oid and p.prepared >= to_timestamp($2::float8)"
@@ -84,7 +85,7 @@ bool leftovers_roll_back(const struct proxy_database *database, struct pg_server
         return false;
     if (idle_at[0] == '\0')
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "another session that may have prepared it is open");
-    else if (leftovers_roll_back_role(database, pg_server, role, transactions->since, idle_at, error))
+    else if (prepared_transactions_roll_back_role(database, pg_server, role, transactions->since, idle_at, error))
         return !is_left_as_another(pg_server, whose, error);
     name_transactions(pg_server, role, error);
     return false;

@@ -1,4 +1,4 @@
-#include "client/console/company.h"
+#include "client/console/sso_login.h"
 
 #include <jansson.h>
 #include <openssl/crypto.h>
@@ -14,15 +14,15 @@
 #include "client/console/sessions.h"
 #include "client/cli/login/login_call.h"
 
-struct company {
+struct sso {
     struct console *console;
     char redirect_uri[CONSOLE_HOST_SIZE + 16];
-    struct sessions sessions;
+    struct console_sessions sessions;
     json_t *nodes; /* The other nodes' login ports, for new sessions. The mutex `gate` protects this member. */
 };
 
 /* Sets the session cookie in the response that has already been created for this request. */
-static void set_cookie(struct exchange *exchange, const char *id)
+static void set_cookie(struct console_exchange *exchange, const char *id)
 {
     char cookie[ENTRY_SECRET_SIZE + 96];
     (void)snprintf(cookie, sizeof cookie, SESSION_COOKIE "=%s; Path=/; Secure; HttpOnly; SameSite=Strict", id);
@@ -30,7 +30,7 @@ static void set_cookie(struct exchange *exchange, const char *id)
     OPENSSL_cleanse(cookie, sizeof cookie);
 }
 
-void company_set_initial_cookie(struct exchange *exchange)
+void sso_set_initial_cookie(struct console_exchange *exchange)
 {
     const char *site = exchange_header(exchange, "Sec-Fetch-Site");
     char id[ENTRY_SECRET_SIZE];
@@ -47,13 +47,13 @@ void company_set_initial_cookie(struct exchange *exchange)
  * received a newer one. */
 static void finish_login_step(struct session_task *task, json_t *body, const struct lapse_error *error)
 {
-    struct session *session = task->session;
-    struct exchange *exchange = task->exchange;
+    struct console_session *session = task->session;
+    struct console_exchange *exchange = task->exchange;
     session->busy = false;
     if (body != NULL) {
         char *text = json_dumps(body, JSON_COMPACT);
         exchange_respond(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
-        if (session->person != NULL || session_cookie(exchange) == NULL)
+        if (session->user != NULL || session_cookie(exchange) == NULL)
             set_cookie(exchange, session->id);
         free(text);
         json_decref(body);
@@ -70,11 +70,11 @@ static void finish_login_step(struct session_task *task, json_t *body, const str
 static void run_open(struct worker_job *job)
 {
     struct session_task *task = CONTAINER_OF(job, struct session_task, job);
-    struct session *session = task->session;
-    struct company *company = CONTAINER_OF(session->sessions, struct company, sessions);
-    const struct console_company *settings = &company->console->options->company;
+    struct console_session *session = task->session;
+    struct sso *sso = CONTAINER_OF(session->sessions, struct sso, sessions);
+    const struct console_sso_config *settings = &sso->console->options->sso;
     sessions_lock(session->sessions);
-    json_t *nodes = json_deep_copy(company->nodes);
+    json_t *nodes = json_deep_copy(sso->nodes);
     sessions_unlock(session->sessions);
     const struct login_options options = {.address = settings->login,
                                           .nodes = nodes,
@@ -83,12 +83,12 @@ static void run_open(struct worker_job *job)
                                           .directory = session->directory};
     struct login_attempt *attempt = NULL;
     struct lapse_error error;
-    lapse_result result = login_open(&options, company->redirect_uri, &attempt, &error);
+    lapse_result result = login_open(&options, sso->redirect_uri, &attempt, &error);
     json_decref(nodes);
     sessions_lock(session->sessions);
     if (lapse_is_ok(result)) {
-        json_decref(company->nodes);
-        company->nodes = login_copy_nodes(attempt);
+        json_decref(sso->nodes);
+        sso->nodes = login_copy_nodes(attempt);
     }
     session->attempt = attempt;
     finish_login_step(task, lapse_is_ok(result) ? json_pack("{s:s}", "url", login_url(attempt)) : NULL, &error);
@@ -96,42 +96,41 @@ static void run_open(struct worker_job *job)
 
 /* Terminates the oldest unfinished login, so that a client that starts many logins cannot lock out other users. If `id`
  * is not NULL, only that browser's logins are considered. */
-static bool evict_oldest_login(struct company *company, const char *id)
+static bool evict_oldest_login(struct sso *sso, const char *id)
 {
-    struct session *session;
-    TAILQ_FOREACH (session, &company->sessions.all, entry)
-        if (session->person == NULL && !session->busy && !session->over &&
-            (id == NULL || session_has_id(session, id))) {
+    struct console_session *session;
+    TAILQ_FOREACH (session, &sso->sessions.all, entry)
+        if (session->user == NULL && !session->busy && !session->over && (id == NULL || session_has_id(session, id))) {
             session_retire(session);
             return true;
         }
     return false;
 }
 
-static bool reserve_login_slot(struct company *company, const char *id)
+static bool reserve_login_slot(struct sso *sso, const char *id)
 {
-    const struct session *session;
+    const struct console_session *session;
     uint32_t begun = 0;
-    TAILQ_FOREACH (session, &company->sessions.all, entry)
-        begun += session->person == NULL && session_has_id(session, id);
+    TAILQ_FOREACH (session, &sso->sessions.all, entry)
+        begun += session->user == NULL && session_has_id(session, id);
     if (begun >= LIMIT_CONSOLE_ATTEMPTS)
-        return evict_oldest_login(company, id);
-    return atomic_load(&company->sessions.n) < LIMIT_CONSOLE_SESSIONS || evict_oldest_login(company, NULL);
+        return evict_oldest_login(sso, id);
+    return atomic_load(&sso->sessions.n) < LIMIT_CONSOLE_SESSIONS || evict_oldest_login(sso, NULL);
 }
 
 /* An existing session stays valid until the new login is complete. */
-void company_serve_login(struct company *company, struct exchange *exchange)
+void sso_serve_login(struct sso *sso, struct console_exchange *exchange)
 {
     const char *known = session_cookie(exchange);
     char id[ENTRY_SECRET_SIZE];
     entry_generate_secret(id);
     if (known != NULL)
         memcpy(id, known, sizeof id);
-    if (!reserve_login_slot(company, id)) {
+    if (!reserve_login_slot(sso, id)) {
         exchange_fail(exchange, LAPSE_RESOURCE_EXHAUSTED, "too many logins are in progress; retry later");
         return;
     }
-    struct session *session = session_new(&company->sessions, id);
+    struct console_session *session = session_new(&sso->sessions, id);
     session->busy = true;
     if (!session_submit(session, run_open, exchange, NULL)) {
         session->busy = false;
@@ -139,10 +138,10 @@ void company_serve_login(struct company *company, struct exchange *exchange)
     }
 }
 
-static lapse_result complete_login(const struct session_task *task, struct person **person, struct login_done *done,
+static lapse_result complete_login(const struct session_task *task, struct user_client **user, struct login_done *done,
                                    struct lapse_error *error)
 {
-    const struct session *session = task->session;
+    const struct console_session *session = task->session;
     char certificate[LOGIN_PATH_SIZE], key[LOGIN_PATH_SIZE], ca_file[LOGIN_PATH_SIZE], members[LOGIN_PATH_SIZE];
     lapse_result result = login_finish(session->attempt, task->code, done, error);
     if (!lapse_is_ok(result))
@@ -154,22 +153,22 @@ static lapse_result complete_login(const struct session_task *task, struct perso
         .ca_file = login_file(session->directory, "authorities.pem", ca_file),
         .membership_file = login_file(session->directory, LOGIN_MEMBERS_FILE, members),
         .kind = CONSOLE_SESSION};
-    return person_new(&credentials, &task->exchange->console->feeds, person, error);
+    return user_client_new(&credentials, &task->exchange->console->feeds, user, error);
 }
 
 static void run_enter(struct worker_job *job)
 {
     struct session_task *task = CONTAINER_OF(job, struct session_task, job);
-    struct session *session = task->session;
-    struct person *person = NULL;
+    struct console_session *session = task->session;
+    struct user_client *user = NULL;
     struct login_done done;
     struct lapse_error error;
-    lapse_result result = complete_login(task, &person, &done, &error);
+    lapse_result result = complete_login(task, &user, &done, &error);
     sessions_lock(session->sessions);
     if (lapse_is_ok(result)) {
         login_close(session->attempt);
         session->attempt = NULL;
-        session->person = person;
+        session->user = user;
         (void)snprintf(session->subject, sizeof session->subject, "%s", done.subject);
         session_read_times(session);
         session->used_ms = clock_boot_ms();
@@ -179,10 +178,10 @@ static void run_enter(struct worker_job *job)
     finish_login_step(task, lapse_is_ok(result) ? json_object() : NULL, &error);
 }
 
-void company_serve_session(struct company *company, struct exchange *exchange, const char *code, const char *state)
+void sso_serve_session(struct sso *sso, struct console_exchange *exchange, const char *code, const char *state)
 {
-    struct session *session =
-        code == NULL || state == NULL ? NULL : session_find_attempt(&company->sessions, exchange, state);
+    struct console_session *session =
+        code == NULL || state == NULL ? NULL : session_find_attempt(&sso->sessions, exchange, state);
     if (session == NULL) {
         exchange_fail(exchange, LAPSE_UNAUTHENTICATED,
                       "this login attempt has expired or was not started in this browser; log in again");
@@ -192,28 +191,28 @@ void company_serve_session(struct company *company, struct exchange *exchange, c
     session->busy = session_submit(session, run_enter, exchange, code);
 }
 
-struct person *company_find(struct company *company, const struct exchange *exchange)
+struct user_client *sso_find(struct sso *sso, const struct console_exchange *exchange)
 {
-    struct session *session = session_find(&company->sessions, exchange);
+    struct console_session *session = session_find(&sso->sessions, exchange);
     if (session == NULL)
         return NULL;
     session->used_ms = clock_boot_ms();
-    return session->person;
+    return session->user;
 }
 
-const char *company_subject(struct company *company, const struct exchange *exchange)
+const char *sso_subject(struct sso *sso, const struct console_exchange *exchange)
 {
-    return session_find(&company->sessions, exchange)->subject;
+    return session_find(&sso->sessions, exchange)->subject;
 }
 
-void company_record_password_request(struct company *company, const struct exchange *exchange)
+void sso_record_password_request(struct sso *sso, const struct console_exchange *exchange)
 {
-    session_find(&company->sessions, exchange)->may_have_password = true;
+    session_find(&sso->sessions, exchange)->may_have_password = true;
 }
 
-void company_serve_logout(struct company *company, struct exchange *exchange)
+void sso_serve_logout(struct sso *sso, struct console_exchange *exchange)
 {
-    struct session *session = session_find(&company->sessions, exchange);
+    struct console_session *session = session_find(&sso->sessions, exchange);
     entry_generate_secret(session->id);
     logout_start(session, exchange);
 }
@@ -221,9 +220,9 @@ void company_serve_logout(struct company *company, struct exchange *exchange)
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 /* Returns the nodes' login ports, so that the first login succeeds even if the configured node has failed by then. */
-static json_t *discover_nodes(const struct console_company *settings)
+static json_t *discover_nodes(const struct console_sso_config *settings)
 {
-    struct login_port port = {.address = settings->login, .ca_file = settings->ca_file};
+    struct login_endpoint port = {.address = settings->login, .ca_file = settings->ca_file};
     struct lapse_error error;
     json_t *description = NULL;
     if (!lapse_is_ok(login_describe(&port, &description, &error)))
@@ -232,29 +231,29 @@ static json_t *discover_nodes(const struct console_company *settings)
     return port.nodes;
 }
 
-struct company *company_new(struct console *console)
+struct sso *sso_new(struct console *console)
 {
     const struct console_options *options = console->options;
     char directory[ENTRY_PATH_SIZE];
-    struct company *company = mem_calloc(1, sizeof *company);
-    company->console = console;
-    company->nodes = discover_nodes(&options->company);
-    (void)snprintf(company->redirect_uri, sizeof company->redirect_uri, "%s/", options->company.url);
+    struct sso *sso = mem_calloc(1, sizeof *sso);
+    sso->console = console;
+    sso->nodes = discover_nodes(&options->sso);
+    (void)snprintf(sso->redirect_uri, sizeof sso->redirect_uri, "%s/", options->sso.url);
     (void)snprintf(directory, sizeof directory, "%s/sessions", options->directory);
-    sessions_init(&company->sessions, directory, &console->gate);
-    return company;
+    sessions_init(&sso->sessions, directory, &console->gate);
+    return sso;
 }
 
-void company_free(struct company *company)
+void sso_free(struct sso *sso)
 {
-    if (company == NULL)
+    if (sso == NULL)
         return;
-    sessions_destroy(&company->sessions);
-    json_decref(company->nodes);
-    free(company);
+    sessions_destroy(&sso->sessions);
+    json_decref(sso->nodes);
+    free(sso);
 }
 
-void company_maintain(struct company *company)
+void sso_maintain(struct sso *sso)
 {
-    sessions_maintain(&company->sessions);
+    sessions_maintain(&sso->sessions);
 }

@@ -1,4 +1,4 @@
-#include "client/enforce/db/postgres/pg_elsewhere.h"
+#include "client/enforce/db/postgres/pg_residual_access.h"
 
 /* The query excludes three kinds of replication clients that are not standbys. A logical subscriber is a separate
  * database with its own roles. A base backup serves no queries. Neither does pg_receivewal, whose replies never contain

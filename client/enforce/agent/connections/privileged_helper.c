@@ -1,4 +1,4 @@
-#include "client/enforce/agent/connections/closer.h"
+#include "client/enforce/agent/connections/privileged_helper.h"
 
 #include <errno.h>
 #include <linux/capability.h>
@@ -17,19 +17,19 @@
 #include "base/check.h"
 #include "client/enforce/agent/connections/sockets.h"
 
-struct closer {
+struct privileged_helper {
     int fd;
     pid_t pid;
 };
 
-struct order {
+struct close_request {
     struct agent_connection connection;
     uint64_t cookie;
 };
 
 /* --- Capabilities of the calling thread --------------------------------------------------------------------------- */
 
-/* Drops all capabilities that are not in `kept`. */
+/* Drops all capabilities that are not in `retained`. */
 static bool keep_capabilities(uint64_t retained)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
@@ -48,7 +48,7 @@ static bool keep_capabilities(uint64_t retained)
     return !has_others || syscall(SYS_capset, &header, sets) == 0;
 }
 
-lapse_result closer_drop_capability(struct lapse_error *error)
+lapse_result helper_drop_capability(struct lapse_error *error)
 {
     if (keep_capabilities(~(1ULL << CAP_NET_ADMIN)))
         return lapse_ok();
@@ -100,7 +100,7 @@ static bool confine_process(void)
     return ok && allow_crash_report(filter) && seccomp_load(filter) == 0; /* Loading also sets no_new_privs. */
 }
 
-bool closer_has_port(const struct closer_ports *ports, uint16_t port)
+bool helper_has_port(const struct helper_ports *ports, uint16_t port)
 {
     for (uint32_t i = 0; i < ports->n; i++)
         if (ports->ports[i] == port)
@@ -109,40 +109,41 @@ bool closer_has_port(const struct closer_ports *ports, uint16_t port)
 }
 
 /* Closes the TCP socket with this cookie. Returns 0 if it is gone, or an errno. */
-static int close_socket(struct sockets *sockets, const struct order *order)
+static int close_socket(struct sockets *sockets, const struct close_request *request)
 {
-    struct agent_connection connection = order->connection;
+    struct agent_connection connection = request->connection;
     struct socket_found found;
     connection.mptcp_token = 0;
-    if (sockets_is_gone(sockets, &connection, order->cookie))
+    if (sockets_is_gone(sockets, &connection, request->cookie))
         return 0;
     if (sockets_lookup(sockets, &connection, &found) != SOCKET_OPEN)
         return EBUSY;
-    int failed = sockets_destroy(sockets, &connection, order->cookie);
+    int failed = sockets_destroy(sockets, &connection, request->cookie);
     if (failed != 0 && failed != ENOENT)
         return failed;
-    return sockets_is_gone(sockets, &connection, order->cookie) ? 0 : EBUSY;
+    return sockets_is_gone(sockets, &connection, request->cookie) ? 0 : EBUSY;
 }
 
 /* Closes a connection. Returns 0 if it is gone, or an errno. The request is not trusted, because the agent may be
  * compromised. */
-static int execute_order(struct sockets *sockets, const struct closer_ports *ports, const struct order *order)
+static int execute_request(struct sockets *sockets, const struct helper_ports *ports,
+                           const struct close_request *request)
 {
-    const struct agent_connection *connection = &order->connection;
-    if (!closer_has_port(ports, connection->server_port))
+    const struct agent_connection *connection = &request->connection;
+    if (!helper_has_port(ports, connection->server_port))
         return EACCES;
-    int failed = close_socket(sockets, order);
+    int failed = close_socket(sockets, request);
     if (failed != 0 || connection->mptcp_token == 0)
         return failed;
     failed = sockets_destroy_subflows(sockets, connection);
-    return failed != 0 || sockets_is_gone(sockets, connection, order->cookie) ? failed : EINPROGRESS;
+    return failed != 0 || sockets_is_gone(sockets, connection, request->cookie) ? failed : EINPROGRESS;
 }
 
 /* Runs the helper. Only the agent holds the other end of the socket, so the helper exits when the agent does. */
-static _Noreturn void run_helper(int fd, const struct closer_ports *ports)
+static _Noreturn void run_helper(int fd, const struct helper_ports *ports)
 {
     struct sockets sockets;
-    struct order order;
+    struct close_request request;
     (void)signal(SIGTERM, SIG_IGN); /* systemd signals all processes, but the agent still has connections to close. */
     (void)signal(SIGINT, SIG_IGN);
     int status = !sockets_open(&sockets) ? errno : try_closing(&sockets);
@@ -151,8 +152,8 @@ static _Noreturn void run_helper(int fd, const struct closer_ports *ports)
     if (status == 0 && !confine_process())
         status = ENOSYS;
     bool is_sent = write(fd, &status, sizeof status) == (ssize_t)sizeof status && status == 0;
-    while (is_sent && read(fd, &order, sizeof order) == (ssize_t)sizeof order) {
-        status = execute_order(&sockets, ports, &order);
+    while (is_sent && read(fd, &request, sizeof request) == (ssize_t)sizeof request) {
+        status = execute_request(&sockets, ports, &request);
         is_sent = write(fd, &status, sizeof status) == (ssize_t)sizeof status;
     }
     _exit(0);
@@ -161,12 +162,12 @@ static _Noreturn void run_helper(int fd, const struct closer_ports *ports)
 /* ---- The agent's side */
 
 /* Reads the helper's status. Returns ESRCH if the helper has exited. */
-static int read_status(const struct closer *closer)
+static int read_status(const struct privileged_helper *helper)
 {
     int status = 0;
     ssize_t n;
     do
-        n = read(closer->fd, &status, sizeof status);
+        n = read(helper->fd, &status, sizeof status);
     while (n < 0 && errno == EINTR);
     return n == (ssize_t)sizeof status ? status : ESRCH;
 }
@@ -194,7 +195,7 @@ static const char *describe_fault(int fault)
     }
 }
 
-lapse_result closer_start(const struct closer_ports *ports, struct closer **out, struct lapse_error *error)
+lapse_result helper_start(const struct helper_ports *ports, struct privileged_helper **out, struct lapse_error *error)
 {
     int pair[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0)
@@ -205,37 +206,37 @@ lapse_result closer_start(const struct closer_ports *ports, struct closer **out,
         run_helper(pair[1], ports);
     }
     (void)close(pair[1]);
-    struct closer *closer = mem_calloc(1, sizeof *closer);
-    *closer = (struct closer){.fd = pair[0], .pid = pid};
-    int fault = pid < 0 ? errno : read_status(closer);
+    struct privileged_helper *helper = mem_calloc(1, sizeof *helper);
+    *helper = (struct privileged_helper){.fd = pair[0], .pid = pid};
+    int fault = pid < 0 ? errno : read_status(helper);
     if (fault == 0) {
-        *out = closer;
+        *out = helper;
         return lapse_ok();
     }
-    closer_stop(closer);
+    helper_stop(helper);
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s", describe_fault(fault));
 }
 
-void closer_stop(struct closer *closer)
+void helper_stop(struct privileged_helper *helper)
 {
-    if (closer == NULL)
+    if (helper == NULL)
         return;
-    (void)close(closer->fd);
-    if (closer->pid > 0)
-        (void)waitpid(closer->pid, NULL, 0);
-    free(closer);
+    (void)close(helper->fd);
+    if (helper->pid > 0)
+        (void)waitpid(helper->pid, NULL, 0);
+    free(helper);
 }
 
-bool closer_is_running(const struct closer *closer)
+bool helper_is_running(const struct privileged_helper *helper)
 {
-    return waitpid(closer->pid, NULL, WNOHANG) == 0;
+    return waitpid(helper->pid, NULL, WNOHANG) == 0;
 }
 
-lapse_result closer_close_connection(struct closer *closer, const struct agent_connection *connection, uint64_t cookie,
-                                     struct lapse_error *error)
+lapse_result helper_close_connection(struct privileged_helper *helper, const struct agent_connection *connection,
+                                     uint64_t cookie, struct lapse_error *error)
 {
-    const struct order order = {*connection, cookie};
-    int fault = send(closer->fd, &order, sizeof order, MSG_NOSIGNAL) < 0 ? errno : read_status(closer);
+    const struct close_request request = {*connection, cookie};
+    int fault = send(helper->fd, &request, sizeof request, MSG_NOSIGNAL) < 0 ? errno : read_status(helper);
     if (fault == 0)
         return lapse_ok();
     return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot close the client's connection: %s",

@@ -1,4 +1,4 @@
-#include "client/enforce/pam/ask.h"
+#include "client/enforce/pam/agent_client.h"
 
 #include <errno.h>
 #include <poll.h>

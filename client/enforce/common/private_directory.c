@@ -1,9 +1,9 @@
-#include "client/enforce/common/own_directory.h"
+#include "client/enforce/common/private_directory.h"
 
 #include <errno.h>
 #include <sys/stat.h>
 
-bool own_directory_create(const char *path)
+bool private_directory_create(const char *path)
 {
     if (mkdir(path, 0700) != 0)
         return errno == EEXIST;

@@ -7,8 +7,8 @@
  * The supervisor terminates all of COMMAND's processes on SIGTERM, when COMMAND exits, when the gateway dies, and when
  * the gateway is frozen past `until_ms`. It is executed as a new program and not merely forked, because the gateway has
  * threads and keys. */
-#ifndef LAPSE_CLIENT_ENFORCE_MCP_SERVER_KEEPER_H
-#define LAPSE_CLIENT_ENFORCE_MCP_SERVER_KEEPER_H
+#ifndef LAPSE_CLIENT_ENFORCE_MCP_SERVER_SUPERVISOR_H
+#define LAPSE_CLIENT_ENFORCE_MCP_SERVER_SUPERVISOR_H
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -17,11 +17,11 @@
 
 #include "client/lib/program/program.h"
 
-#define SERVER_KEEPER_NAME "lapse-keeper"
-#define SERVER_KEEPER_PAGE_FD 3
-#define SERVER_KEEPER_RECORD_FD 4 /* see server_records.h */
+#define SERVER_SUPERVISOR_NAME "lapse-keeper"
+#define SERVER_SUPERVISOR_PAGE_FD 3
+#define SERVER_SUPERVISOR_RECORD_FD 4 /* see server_records.h */
 
-struct server_keeper_page {
+struct server_supervisor_page {
     pid_t gateway;
     uint64_t init_lock; /* See server_records.init_lock. */
     bool has_user;      /* COMMAND runs as `user`. */
@@ -34,6 +34,6 @@ struct server_keeper_page {
 };
 
 /* The main function of a supervisor process. Returns COMMAND's exit code. */
-int server_keeper_main(char *const *command);
+int server_supervisor_main(char *const *command);
 
 #endif

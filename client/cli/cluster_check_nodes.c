@@ -6,20 +6,20 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/duration.h"
-#include "client/cli/checkup.h"
+#include "client/cli/cluster_check.h"
 #include "client/lib/text/value.h"
 
-static const struct checkup_node *node_with_id(const struct checkup *checkup, uint64_t id)
+static const struct cluster_check_node *node_with_id(const struct cluster_check *check, uint64_t id)
 {
-    for (size_t i = 0; i < checkup->n_nodes; i++)
-        if (checkup->nodes[i].status.node_id == id)
-            return &checkup->nodes[i];
+    for (size_t i = 0; i < check->n_nodes; i++)
+        if (check->nodes[i].status.node_id == id)
+            return &check->nodes[i];
     return NULL;
 }
 
 /* Queries the node's status and measures its clock offset. The node read its clock at some time during the call, so a
  * slow call can hide an offset but never cause a false one. */
-static lapse_result query_status(struct checkup_node *node, uint32_t timeout_ms, struct lapse_error *error)
+static lapse_result query_status(struct cluster_check_node *node, uint32_t timeout_ms, struct lapse_error *error)
 {
     int64_t before_ms = clock_wall_ms();
     lapse_result result = lapse_cluster_status(node->client, NULL, timeout_ms, &node->status, error);
@@ -41,27 +41,27 @@ static bool reaches_majority(const struct lapse_cluster_status *status)
 
 /* Tests one endpoint. A node serves a read only after a quorum has confirmed the leader and the node has applied all
  * committed entries. */
-static void try_endpoint(struct checkup *checkup, const char *endpoint, bool may_be_member)
+static void try_endpoint(struct cluster_check *check, const char *endpoint, bool may_be_member)
 {
-    const struct cli *cli = checkup->cli;
+    const struct cli *cli = check->cli;
     const struct lapse_client_options options = cli_node_options(cli, endpoint);
-    struct checkup_node node = {0};
+    struct cluster_check_node node = {0};
     struct lapse_found me;
     struct lapse_error error;
-    checkup_set_target(checkup, "node", "%s", endpoint);
+    cluster_check_set_target(check, "node", "%s", endpoint);
     lapse_result result = lapse_client_new(&options, &node.client, &error);
     if (lapse_is_ok(result))
         result = query_status(&node, cli->timeout_ms, &error);
     if (!lapse_is_ok(result) && !may_be_member) {
-        checkup_report(checkup, CHECKUP_WARNING, "If this node was removed, remove it from your endpoints.",
-                       "does not respond, and no member advertises this address");
+        cluster_check_report(check, CLUSTER_CHECK_WARNING, "If this node was removed, remove it from your endpoints.",
+                             "does not respond, and no member advertises this address");
         lapse_client_free(node.client);
         return;
     }
     if (!lapse_is_ok(result)) {
-        checkup_report(
-            checkup, CHECKUP_FAILED,
-            checkup_port_is_open(checkup, endpoint)
+        cluster_check_report(
+            check, CLUSTER_CHECK_FAILED,
+            cluster_check_port_is_open(check, endpoint)
                 ? "The port is open. Check the log on that machine: journalctl -u lapsed"
                 : "The port is closed. On that machine, run systemctl status lapsed. Then check listen.client "
                   "and the firewalls.",
@@ -69,25 +69,25 @@ static void try_endpoint(struct checkup *checkup, const char *endpoint, bool may
         lapse_client_free(node.client);
         return;
     }
-    const struct lapse_cluster_status *status = &node.status, *first = &checkup->nodes[0].status;
-    if (checkup->n_nodes > 0 && (strcmp(status->cluster, first->cluster) != 0 || status->epoch != first->epoch)) {
-        checkup_report(
-            checkup, CHECKUP_FAILED,
+    const struct lapse_cluster_status *status = &node.status, *first = &check->nodes[0].status;
+    if (check->n_nodes > 0 && (strcmp(status->cluster, first->cluster) != 0 || status->epoch != first->epoch)) {
+        cluster_check_report(
+            check, CLUSTER_CHECK_FAILED,
             "Correct your endpoints, or stop the node that belongs to another cluster: docs/operations/replace-node.md",
             "belongs to cluster %s, epoch %" PRIu64 ", but %s belongs to %s, epoch %" PRIu64, status->cluster,
-            status->epoch, checkup->nodes[0].endpoint, first->cluster, first->epoch);
+            status->epoch, check->nodes[0].endpoint, first->cluster, first->epoch);
         lapse_cluster_status_free(&node.status);
         lapse_client_free(node.client);
         return;
     }
     node.serves = lapse_is_ok(lapse_find(node.client, NULL, cli->timeout_ms, &me, &error));
     if (node.serves) {
-        checkup_report(checkup, CHECKUP_OK, NULL, "node %" PRIu64 " is caught up, at revision %" PRIu64,
-                       status->node_id, me.revision);
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "node %" PRIu64 " is caught up, at revision %" PRIu64,
+                             status->node_id, me.revision);
         lapse_found_free(&me);
     } else {
-        checkup_report(
-            checkup, CHECKUP_FAILED,
+        cluster_check_report(
+            check, CLUSTER_CHECK_FAILED,
             reaches_majority(status)
                 ? "This node is connected to a majority. For the cause, see the verdict of: lapse cluster status"
                 : "Start the other nodes, or restore this node's connection to them. If they are lost: "
@@ -95,63 +95,63 @@ static void try_endpoint(struct checkup *checkup, const char *endpoint, bool may
             "node %" PRIu64 " responds, but cannot perform a quorum read: %s", status->node_id, error.message);
     }
     node.endpoint = mem_strdup(endpoint);
-    checkup->nodes[checkup->n_nodes++] = node;
+    check->nodes[check->n_nodes++] = node;
 }
 
-static void check_voters(struct checkup *checkup)
+static void check_voters(struct cluster_check *check)
 {
-    const struct lapse_cluster_status *status = &checkup->best->status;
+    const struct lapse_cluster_status *status = &check->best->status;
     size_t voters = 0, serving = 0;
     for (size_t i = 0; i < status->n_nodes; i++) {
         const struct lapse_node_status *member = &status->nodes[i];
-        const struct checkup_node *node = node_with_id(checkup, member->id);
+        const struct cluster_check_node *node = node_with_id(check, member->id);
         bool votes = strcmp(member->role, "voter") == 0;
         voters += votes;
         serving += votes && node != NULL && node->serves;
-        checkup_set_target(checkup, "voters", "node %" PRIu64, member->id);
+        cluster_check_set_target(check, "voters", "node %" PRIu64, member->id);
         if (node == NULL)
-            checkup_report(checkup, votes ? CHECKUP_FAILED : CHECKUP_WARNING,
-                           "Start the node, or add its client port to your endpoints. If the node is lost: "
-                           "docs/operations/replace-node.md",
-                           "this %s (%s) responds at none of your endpoints", member->role, member->address);
+            cluster_check_report(check, votes ? CLUSTER_CHECK_FAILED : CLUSTER_CHECK_WARNING,
+                                 "Start the node, or add its client port to your endpoints. If the node is lost: "
+                                 "docs/operations/replace-node.md",
+                                 "this %s (%s) responds at none of your endpoints", member->role, member->address);
     }
-    checkup_set_target(checkup, "voters", "%s", "");
+    cluster_check_set_target(check, "voters", "%s", "");
     if (serving > voters / 2 + 1)
-        checkup_report(checkup, CHECKUP_OK, NULL, "%zu of %zu are available; failures tolerated: %zu", serving, voters,
-                       serving - voters / 2 - 1);
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "%zu of %zu are available; failures tolerated: %zu",
+                             serving, voters, serving - voters / 2 - 1);
     else
-        checkup_report(checkup, serving > voters / 2 ? CHECKUP_WARNING : CHECKUP_FAILED,
-                       serving < voters ? "Restart or replace the other nodes: docs/operations/replace-node.md"
-                                        : "For production use three nodes: docs/operations/install.md",
-                       "%zu of %zu are available: %s", serving, voters,
-                       serving > voters / 2 ? "if one of these nodes fails, all access is denied"
-                                            : "there is no quorum");
+        cluster_check_report(check, serving > voters / 2 ? CLUSTER_CHECK_WARNING : CLUSTER_CHECK_FAILED,
+                             serving < voters ? "Restart or replace the other nodes: docs/operations/replace-node.md"
+                                              : "For production use three nodes: docs/operations/install.md",
+                             "%zu of %zu are available: %s", serving, voters,
+                             serving > voters / 2 ? "if one of these nodes fails, all access is denied"
+                                                  : "there is no quorum");
     if (status->epoch_start.epoch != 0 && status->epoch_start.opened_ms == 0)
-        checkup_report(checkup, CHECKUP_FAILED, "When the old nodes are stopped, run: lapse cluster open",
-                       "the cluster was restored, and serves only operators");
+        cluster_check_report(check, CLUSTER_CHECK_FAILED, "When the old nodes are stopped, run: lapse cluster open",
+                             "the cluster was restored, and serves only operators");
 }
 
 /* Checks the peer links that a node reports. This command cannot test them itself, because peer ports admit only nodes.
  * A connection attempt from this machine distinguishes a closed port from a firewall. */
-static void check_peers(struct checkup *checkup, const struct checkup_node *node)
+static void check_peers(struct cluster_check *check, const struct cluster_check_node *node)
 {
     size_t connected = 0;
-    checkup_set_target(checkup, "peers", "node %" PRIu64, node->status.node_id);
+    cluster_check_set_target(check, "peers", "node %" PRIu64, node->status.node_id);
     for (size_t i = 0; i < node->status.n_nodes; i++) {
         const struct lapse_node_status *peer = &node->status.nodes[i];
         connected += strcmp(peer->link, "connected") == 0;
         if (strcmp(peer->link, "unreachable") != 0)
             continue;
-        checkup_report(
-            checkup, CHECKUP_FAILED,
-            checkup_port_is_open(checkup, peer->address)
+        cluster_check_report(
+            check, CLUSTER_CHECK_FAILED,
+            cluster_check_port_is_open(check, peer->address)
                 ? "That port is open from this machine. Check for a firewall between the two nodes, and for a rejected "
                   "certificate: journalctl -u lapsed"
                 : "That port is closed from here, too. Start that node, or check its listen.peer and the firewalls.",
             "cannot reach node %" PRIu64 " at %s", peer->id, peer->address);
     }
     if (connected > 0 && connected + 1 == node->status.n_nodes)
-        checkup_report(checkup, CHECKUP_OK, NULL, "is connected to all other nodes");
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "is connected to all other nodes");
 }
 
 /* Returns the remedy for a NodeStatus.condition, or NULL if another check covers the condition. */
@@ -167,7 +167,7 @@ static const char *find_remedy(const char *condition)
     return NULL;
 }
 
-static const struct lapse_node_status *find_member(const struct checkup_node *node, uint64_t id)
+static const struct lapse_node_status *find_member(const struct cluster_check_node *node, uint64_t id)
 {
     for (size_t i = 0; i < node->status.n_nodes; i++)
         if (node->status.nodes[i].id == id)
@@ -176,17 +176,17 @@ static const struct lapse_node_status *find_member(const struct checkup_node *no
 }
 
 /* Reports a member's figures, and the first problem that any node has observed with it. */
-static void check_latency(struct checkup *checkup, uint64_t id)
+static void check_latency(struct cluster_check *check, uint64_t id)
 {
     const struct lapse_node_status *member = NULL;
     uint64_t round_trip_us = 0;
     char figures[160];
-    for (const struct checkup_node *node = checkup->nodes; node < checkup->nodes + checkup->n_nodes; node++) {
+    for (const struct cluster_check_node *node = check->nodes; node < check->nodes + check->n_nodes; node++) {
         const struct lapse_node_status *observed = find_member(node, id);
         if (observed == NULL || node->status.verdict[0] == '\0' || strcmp(observed->link, "unreachable") == 0)
             continue;
         /* A node that is cut off from the quorum observes all other nodes as faulty. */
-        if (!node->serves && checkup->best->serves && node->status.node_id != id)
+        if (!node->serves && check->best->serves && node->status.node_id != id)
             continue;
         round_trip_us = observed->round_trip_us > round_trip_us ? observed->round_trip_us : round_trip_us;
         if (member == NULL || (find_remedy(member->condition) == NULL &&
@@ -199,55 +199,57 @@ static void check_latency(struct checkup *checkup, uint64_t id)
     (void)snprintf(figures, sizeof figures,
                    "sync %.2f ms, longest pause %" PRIu32 " ms, round trip %.2f ms, lag %" PRIu64,
                    (double)member->sync_us / 1000, member->pause_ms, (double)round_trip_us / 1000, member->lag_entries);
-    checkup_set_target(checkup, "latency", "node %" PRIu64, id);
+    cluster_check_set_target(check, "latency", "node %" PRIu64, id);
     if (remedy == NULL)
-        checkup_report(checkup, CHECKUP_OK, NULL, "%s", figures);
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "%s", figures);
     else
-        checkup_report(checkup, CHECKUP_WARNING, remedy, "%s (%s)", member->problem, figures);
+        cluster_check_report(check, CLUSTER_CHECK_WARNING, remedy, "%s (%s)", member->problem, figures);
 }
 
-static void check_clock(struct checkup *checkup, const struct checkup_node *node)
+static void check_clock(struct cluster_check *check, const struct cluster_check_node *node)
 {
     char by[VALUE_TIME_SIZE];
-    checkup_set_target(checkup, "clock", "node %" PRIu64, node->status.node_id);
+    cluster_check_set_target(check, "clock", "node %" PRIu64, node->status.node_id);
     duration_format(llabs(node->clock_ahead_ms), by, sizeof by);
     if (node->status.cluster_time.unverified)
-        checkup_report(checkup, CHECKUP_FAILED,
-                       "Correct the nodes' clocks: docs/operations/incidents.md#clocks-are-wrong",
-                       "cluster time is unverified, so all access is denied");
+        cluster_check_report(check, CLUSTER_CHECK_FAILED,
+                             "Correct the nodes' clocks: docs/operations/incidents.md#clocks-are-wrong",
+                             "cluster time is unverified, so all access is denied");
     else if (llabs(node->clock_ahead_ms) > CLI_CLOCK_DIFFERS_MS)
-        checkup_report(checkup, CHECKUP_WARNING, "Enable NTP on both machines: timedatectl set-ntp true",
-                       "is %s %s this machine's clock", by, node->clock_ahead_ms > 0 ? "ahead of" : "behind");
+        cluster_check_report(check, CLUSTER_CHECK_WARNING, "Enable NTP on both machines: timedatectl set-ntp true",
+                             "is %s %s this machine's clock", by, node->clock_ahead_ms > 0 ? "ahead of" : "behind");
     else
-        checkup_report(checkup, CHECKUP_OK, NULL, "agrees with this machine's clock");
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "agrees with this machine's clock");
 }
 
-static void check_versions(struct checkup *checkup)
+static void check_versions(struct cluster_check *check)
 {
     static const char upgrade[] = "Finish the upgrade: docs/operations/upgrade.md";
-    const struct lapse_cluster_status *status = &checkup->best->status;
+    const struct lapse_cluster_status *status = &check->best->status;
     uint32_t level = UINT32_MAX;
-    checkup_set_target(checkup, "version", "%s", "");
+    cluster_check_set_target(check, "version", "%s", "");
     for (size_t i = 0; i < status->n_nodes; i++) {
         const struct lapse_node_status *member = &status->nodes[i];
         level = member->level < level ? member->level : level;
         if (member->version[0] != '\0' && strcmp(member->version, status->version) != 0) {
-            checkup_report(checkup, CHECKUP_WARNING, upgrade, "node %" PRIu64 " runs %s, node %" PRIu64 " runs %s",
-                           status->node_id, status->version, member->id, member->version);
+            cluster_check_report(check, CLUSTER_CHECK_WARNING, upgrade,
+                                 "node %" PRIu64 " runs %s, node %" PRIu64 " runs %s", status->node_id, status->version,
+                                 member->id, member->version);
             return;
         }
     }
     if (level > status->level)
-        checkup_report(checkup, CHECKUP_WARNING, "Enable the new features: lapse cluster upgrade",
-                       "all nodes support feature level %" PRIu32 ", but the cluster is at %" PRIu32, level,
-                       status->level);
+        cluster_check_report(check, CLUSTER_CHECK_WARNING, "Enable the new features: lapse cluster upgrade",
+                             "all nodes support feature level %" PRIu32 ", but the cluster is at %" PRIu32, level,
+                             status->level);
     else
-        checkup_report(checkup, CHECKUP_OK, NULL, "%s, feature level %" PRIu32, status->version, status->level);
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "%s, feature level %" PRIu32, status->version,
+                             status->level);
 }
 
-static bool was_reported(const struct checkup *checkup, const struct checkup_node *node, const char *warning)
+static bool was_reported(const struct cluster_check *check, const struct cluster_check_node *node, const char *warning)
 {
-    for (const struct checkup_node *other = checkup->nodes; other < node; other++)
+    for (const struct cluster_check_node *other = check->nodes; other < node; other++)
         for (size_t i = 0; i < other->status.n_warnings; i++)
             if (strcmp(other->status.warnings[i], warning) == 0)
                 return true;
@@ -255,16 +257,18 @@ static bool was_reported(const struct checkup *checkup, const struct checkup_nod
 }
 
 /* Reports the node's own health warnings. */
-static void check_health(struct checkup *checkup, const struct checkup_node *node)
+static void check_health(struct cluster_check *check, const struct cluster_check_node *node)
 {
-    checkup_set_target(checkup, "health", "node %" PRIu64, node->status.node_id);
+    cluster_check_set_target(check, "health", "node %" PRIu64, node->status.node_id);
     if (node->status.disk_is_low)
-        checkup_report(checkup, CHECKUP_FAILED, "Free up disk space: docs/operations/incidents.md#a-disk-is-full",
-                       "its disk is nearly full");
+        cluster_check_report(check, CLUSTER_CHECK_FAILED,
+                             "Free up disk space: docs/operations/incidents.md#a-disk-is-full",
+                             "its disk is nearly full");
     for (size_t i = 0; i < node->status.n_warnings; i++)
-        if (!was_reported(checkup, node, node->status.warnings[i]))
-            checkup_report(checkup, CHECKUP_WARNING, "Resolve the warning. For details, run: lapse cluster status",
-                           "%s", node->status.warnings[i]);
+        if (!was_reported(check, node, node->status.warnings[i]))
+            cluster_check_report(check, CLUSTER_CHECK_WARNING,
+                                 "Resolve the warning. For details, run: lapse cluster status", "%s",
+                                 node->status.warnings[i]);
 }
 
 /* Returns false only if the addresses of all members are known, and the given address is not among them. */
@@ -277,9 +281,9 @@ static bool may_be_member(const struct membership *membership, const char *endpo
 }
 
 /* Tries the configured endpoints, and then the members that were not found at any of them. */
-static void try_endpoints(struct checkup *checkup)
+static void try_endpoints(struct cluster_check *check)
 {
-    struct cli *cli = checkup->cli;
+    struct cli *cli = check->cli;
     struct lapse_cluster_status status;
     struct membership membership;
     /* Any call updates the stored membership. */
@@ -288,41 +292,41 @@ static void try_endpoints(struct checkup *checkup)
         lapse_cluster_status_free(&status);
     cli_load_membership(cli, &membership);
     char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
-    for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL && checkup->n_nodes < LINK_ENDPOINTS_MAX;
+    for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL && check->n_nodes < LINK_ENDPOINTS_MAX;
          one = strtok_r(NULL, ", ", &rest))
-        try_endpoint(checkup, one, may_be_member(&membership, one));
+        try_endpoint(check, one, may_be_member(&membership, one));
     free(endpoints);
     for (const struct membership_node *node = membership.nodes; node < membership.nodes + membership.n_nodes; node++)
-        if (checkup->n_nodes < LINK_ENDPOINTS_MAX && node_with_id(checkup, node->id) == NULL &&
-            node->endpoint[0] != '\0' && !cli_is_seed(cli, node->endpoint))
-            try_endpoint(checkup, node->endpoint, true);
+        if (check->n_nodes < LINK_ENDPOINTS_MAX && node_with_id(check, node->id) == NULL && node->endpoint[0] != '\0' &&
+            !cli_is_seed(cli, node->endpoint))
+            try_endpoint(check, node->endpoint, true);
 }
 
-void checkup_nodes(struct checkup *checkup)
+void cluster_check_nodes(struct cluster_check *check)
 {
-    try_endpoints(checkup);
-    for (size_t i = 0; i < checkup->n_nodes; i++)
-        if (checkup->best == NULL || (checkup->nodes[i].serves && !checkup->best->serves))
-            checkup->best = &checkup->nodes[i];
-    if (checkup->best == NULL)
+    try_endpoints(check);
+    for (size_t i = 0; i < check->n_nodes; i++)
+        if (check->best == NULL || (check->nodes[i].serves && !check->best->serves))
+            check->best = &check->nodes[i];
+    if (check->best == NULL)
         return;
-    check_voters(checkup);
-    static void (*const of_each[])(struct checkup *, const struct checkup_node *) = {check_peers, check_clock,
-                                                                                     check_health};
+    check_voters(check);
+    static void (*const of_each[])(struct cluster_check *,
+                                   const struct cluster_check_node *) = {check_peers, check_clock, check_health};
     for (size_t step = 0; step < ARRAY_LEN(of_each); step++)
-        for (size_t i = 0; i < checkup->n_nodes; i++)
-            of_each[step](checkup, &checkup->nodes[i]);
-    for (size_t i = 0; i < checkup->best->status.n_nodes; i++)
-        check_latency(checkup, checkup->best->status.nodes[i].id);
-    checkup_expiries(checkup);
-    check_versions(checkup);
+        for (size_t i = 0; i < check->n_nodes; i++)
+            of_each[step](check, &check->nodes[i]);
+    for (size_t i = 0; i < check->best->status.n_nodes; i++)
+        check_latency(check, check->best->status.nodes[i].id);
+    cluster_check_expiries(check);
+    check_versions(check);
 }
 
-void checkup_close(struct checkup *checkup)
+void cluster_check_close(struct cluster_check *check)
 {
-    for (size_t i = 0; i < checkup->n_nodes; i++) {
-        lapse_cluster_status_free(&checkup->nodes[i].status);
-        lapse_client_free(checkup->nodes[i].client);
-        free(checkup->nodes[i].endpoint);
+    for (size_t i = 0; i < check->n_nodes; i++) {
+        lapse_cluster_status_free(&check->nodes[i].status);
+        lapse_client_free(check->nodes[i].client);
+        free(check->nodes[i].endpoint);
     }
 }

@@ -1,10 +1,10 @@
-#include "client/enforce/common/readers.h"
+#include "client/enforce/common/metrics_allowlist.h"
 
 #include <netdb.h>
 
 static const char loopback[] = "127.0.0.0/8, ::1";
 
-bool agent_readers_allow(const struct network_list *readers, const struct sockaddr *address, socklen_t len)
+bool metrics_allowlist_permits(const struct network_list *readers, const struct sockaddr *address, socklen_t len)
 {
     char host[NI_MAXHOST];
     struct network_list local;

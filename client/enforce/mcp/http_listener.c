@@ -1,11 +1,11 @@
-/* See http_front.h.
+/* See http_listener.h.
  *
  * A *client* is a connection, and the route of the call that it waits for. A *tenant* is a subject with its clients and
- * conversations. A *conversation* is a session of the core. It has an ID if `initialize` started it. Messages without
- * an ID share one conversation for each token and kind of version (old or new).
+ * HTTP sessions. An HTTP session wraps a session of the core, and has an ID if `initialize` started it. Messages
+ * without an ID share one HTTP session for each token and kind of version (old or new).
  *
  * A response is plain JSON. It becomes an event stream if another message precedes it or if it takes long. */
-#include "client/enforce/mcp/http_front.h"
+#include "client/enforce/mcp/http_listener.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -34,31 +34,31 @@
 /* Maximum certificates reverified per tick. Each costs two signature checks. */
 #define VERIFIED_PER_TICK 256
 
-struct conversation {
+struct http_session {
     struct tenant *tenant;
-    TAILQ_ENTRY(conversation) entry;
+    TAILQ_ENTRY(http_session) entry;
     struct mcp_session *session;
     struct mcp_agent agent;
-    char id[2 * ID_BYTES + 1]; /* The MCP session ID, or "" if the conversation has none. */
-    bool is_new;               /* The conversation uses MCP_VERSION_NEW. */
-    bool over;                 /* Lookups no longer find the conversation, and the next tick closes it. */
+    char id[2 * ID_BYTES + 1]; /* The MCP session ID, or "" if the HTTP session has none. */
+    bool is_new;               /* The HTTP session uses MCP_VERSION_NEW. */
+    bool over;                 /* Lookups no longer find the HTTP session, and the next tick closes it. */
     int64_t used_ms;
     uint32_t n_waiting;
-    struct client *listener; /* The client that holds the conversation's GET stream. */
+    struct client *listener; /* The client that holds the HTTP session's GET stream. */
 };
 
 struct tenant {
-    struct http_front *front;
+    struct http_listener *front;
     LIST_ENTRY(tenant) entry;
     char subject[LIMIT_PRINCIPAL + 1];
     TAILQ_HEAD(, client) clients;
     uint32_t n_clients;
-    TAILQ_HEAD(, conversation) conversations; /* Least recently used first. */
+    TAILQ_HEAD(, http_session) http_sessions; /* Least recently used first. */
 };
 
 struct client {
     struct http_connection http;
-    struct http_front *front;
+    struct http_listener *front;
     struct tenant *tenant; /* NULL until the client is authenticated. */
     TAILQ_ENTRY(client) in_front, in_tenant, in_pending;
     bool is_pending;
@@ -68,12 +68,12 @@ struct client {
     struct mcp_agent agent;
     lapse_result admitted;
     struct lapse_error reason;
-    struct conversation *conversation; /* Set while the client waits for a response or holds a GET stream. */
+    struct http_session *http_session; /* Set while the client waits for a response or holds a GET stream. */
     struct mcp_call *call;
     bool is_handshake, accepts_events, is_subscription;
 };
 
-struct http_front {
+struct http_listener {
     const struct mcp_config *config;
     struct mcp_core *core;
     struct mcp_access *access;
@@ -130,18 +130,18 @@ static void refuse_request(struct client *client, unsigned status, const char *t
     refuse_with(client, status, mcp_error_new(NULL, MCP_REFUSED, "%s", text));
 }
 
-/* Detaches the client from its conversation, so that it neither waits for a response nor holds the GET stream. */
+/* Detaches the client from its HTTP session, so that it neither waits for a response nor holds the GET stream. */
 static void detach_client(struct client *client)
 {
-    struct conversation *conversation = client->conversation;
-    if (conversation->listener == client) {
-        conversation->listener = NULL;
-        mcp_session_listen(conversation->session, false);
+    struct http_session *http_session = client->http_session;
+    if (http_session->listener == client) {
+        http_session->listener = NULL;
+        mcp_session_listen(http_session->session, false);
     } else {
-        conversation->n_waiting--;
+        http_session->n_waiting--;
     }
-    conversation->used_ms = clock_boot_ms();
-    client->conversation = NULL;
+    http_session->used_ms = clock_boot_ms();
+    client->http_session = NULL;
     client->call = NULL;
 }
 
@@ -158,8 +158,8 @@ static void dismiss_route(struct client *client)
 
 static void on_send(void *owner, void *route, const json_t *message, bool last)
 {
-    struct conversation *conversation = owner;
-    struct client *client = route != NULL ? route : conversation->listener;
+    struct http_session *http_session = owner;
+    struct client *client = route != NULL ? route : http_session->listener;
     char headers[64] = "";
     /* The response to `initialize` is plain JSON and never an event stream, because only the result determines whether
      * the HTTP headers must contain a session ID. */
@@ -168,12 +168,12 @@ static void on_send(void *owner, void *route, const json_t *message, bool last)
     json_t *error = json_object_get(message, "error");
     json_int_t code = json_integer_value(json_object_get(error, "code"));
     if (client->is_handshake && error == NULL)
-        (void)snprintf(headers, sizeof headers, "Mcp-Session-Id: %s\r\n", conversation->id);
-    conversation->over |= client->is_handshake && error != NULL;
+        (void)snprintf(headers, sizeof headers, "Mcp-Session-Id: %s\r\n", http_session->id);
+    http_session->over |= client->is_handshake && error != NULL;
     if (last)
         detach_client(client);
     send_message(client,
-                 conversation->is_new && code <= MCP_HEADER_MISMATCH && code >= MCP_UNSUPPORTED_VERSION ? 400 : 200,
+                 http_session->is_new && code <= MCP_HEADER_MISMATCH && code >= MCP_UNSUPPORTED_VERSION ? 400 : 200,
                  headers, message, last);
 }
 
@@ -186,39 +186,39 @@ static void on_dismiss(void *owner, void *route)
 static void on_gone(void *owner, const char *reason)
 {
     (void)reason;
-    ((struct conversation *)owner)->over = true;
+    ((struct http_session *)owner)->over = true;
 }
 
-/* ---- Conversations */
+/* ---- HTTP sessions */
 
-static void conversation_close(struct conversation *conversation)
+static void http_session_close(struct http_session *http_session)
 {
-    struct tenant *tenant = conversation->tenant;
+    struct tenant *tenant = http_session->tenant;
     struct client *client;
     TAILQ_FOREACH (client, &tenant->clients, in_tenant)
-        if (client->conversation == conversation)
+        if (client->http_session == http_session)
             dismiss_route(client);
-    mcp_session_close(conversation->session);
-    TAILQ_REMOVE(&tenant->conversations, conversation, entry);
-    free(conversation);
+    mcp_session_close(http_session->session);
+    TAILQ_REMOVE(&tenant->http_sessions, http_session, entry);
+    free(http_session);
 }
 
 /* Opens a session of the core, or returns NULL if there are too many. The official MCP clients never close their
  * sessions, so an idle session is evicted at the limit. */
-static struct conversation *conversation_open(struct client *client, bool is_new, bool named)
+static struct http_session *http_session_open(struct client *client, bool is_new, bool named)
 {
     static const struct mcp_front_ops ops = {.send = on_send, .dismiss = on_dismiss, .gone = on_gone};
     struct tenant *tenant = client->tenant;
-    struct conversation *created = mem_alloc(sizeof *created), *idle;
+    struct http_session *created = mem_alloc(sizeof *created), *idle;
     uint8_t id[ID_BYTES];
-    *created = (struct conversation){.tenant = tenant, .agent = client->agent, .is_new = is_new};
+    *created = (struct http_session){.tenant = tenant, .agent = client->agent, .is_new = is_new};
     created->session = mcp_session_open(tenant->front->core, &client->agent, &ops, created);
     if (created->session == NULL) {
-        TAILQ_FOREACH (idle, &tenant->conversations, entry)
+        TAILQ_FOREACH (idle, &tenant->http_sessions, entry)
             if (idle->n_waiting == 0 && (idle->listener == NULL || idle->over))
                 break;
         if (idle != NULL)
-            conversation_close(idle);
+            http_session_close(idle);
         created->session = mcp_session_open(tenant->front->core, &client->agent, &ops, created);
     }
     if (created->session == NULL) {
@@ -227,23 +227,23 @@ static struct conversation *conversation_open(struct client *client, bool is_new
     }
     random_bytes(id, sizeof id);
     slice_to_hex(slice_of(id, named ? sizeof id : 0), created->id);
-    TAILQ_INSERT_TAIL(&tenant->conversations, created, entry);
+    TAILQ_INSERT_TAIL(&tenant->http_sessions, created, entry);
     return created;
 }
 
-/* Searches only the conversations that have both this subject and this token. A user who requested a grant for another
- * subject has the grant's token, and must not access the conversations that the subject opened with a certificate. */
-static struct conversation *conversation_find(struct client *client, const char *id, bool is_new)
+/* Searches only the HTTP sessions that have both this subject and this token. A user who requested a grant for another
+ * subject has the grant's token, and must not access the HTTP sessions that the subject opened with a certificate. */
+static struct http_session *http_session_find(struct client *client, const char *id, bool is_new)
 {
     struct tenant *tenant = client->tenant;
-    struct conversation *found;
-    TAILQ_FOREACH (found, &tenant->conversations, entry)
+    struct http_session *found;
+    TAILQ_FOREACH (found, &tenant->http_sessions, entry)
         if (!found->over && found->is_new == is_new && strcmp(found->id, id) == 0 &&
             memcmp(found->agent.token_sha256, client->agent.token_sha256, SHA256_BYTES) == 0)
             break;
     if (found != NULL) {
-        TAILQ_REMOVE(&tenant->conversations, found, entry);
-        TAILQ_INSERT_TAIL(&tenant->conversations, found, entry);
+        TAILQ_REMOVE(&tenant->http_sessions, found, entry);
+        TAILQ_INSERT_TAIL(&tenant->http_sessions, found, entry);
         found->agent = client->agent;
     }
     return found;
@@ -268,7 +268,7 @@ static void leave_lists(struct client *client)
 /* Counts the connection for the AI agent of its latest request. Returns false if that AI agent has too many. */
 static bool join_tenant(struct client *client)
 {
-    struct http_front *front = client->front;
+    struct http_listener *front = client->front;
     struct tenant *tenant = client->tenant;
     if (tenant != NULL && strcmp(tenant->subject, client->agent.subject) == 0)
         return true;
@@ -280,7 +280,7 @@ static bool join_tenant(struct client *client)
         tenant->front = front;
         memcpy(tenant->subject, client->agent.subject, sizeof tenant->subject);
         TAILQ_INIT(&tenant->clients);
-        TAILQ_INIT(&tenant->conversations);
+        TAILQ_INIT(&tenant->http_sessions);
         LIST_INSERT_HEAD(&front->tenants, tenant, entry);
     }
     /* Allow one connection for each call and each session's stream, and the same number again for cancellations and
@@ -439,36 +439,36 @@ static void handle_message(struct client *client, const struct mcp_message *mess
 {
     const char *id = http_header(&client->http, "mcp-session-id");
     const char *version = http_header(&client->http, "mcp-protocol-version");
-    bool is_new = version != NULL && strcmp(version, MCP_VERSION_NEW) == 0, asks = message->form == MCP_REQUEST;
-    client->is_handshake = asks && !is_new && strcmp(message->method, "initialize") == 0;
+    bool is_new = version != NULL && strcmp(version, MCP_VERSION_NEW) == 0, is_request = message->form == MCP_REQUEST;
+    client->is_handshake = is_request && !is_new && strcmp(message->method, "initialize") == 0;
     client->is_subscription = message->treatment == MCP_LISTEN;
     if (is_new || client->is_handshake || (id != NULL && *id == '\0'))
         id = NULL;
-    struct conversation *conversation =
-        client->is_handshake ? NULL : conversation_find(client, id == NULL ? "" : id, is_new);
-    if (asks && client->front->draining) {
+    struct http_session *http_session =
+        client->is_handshake ? NULL : http_session_find(client, id == NULL ? "" : id, is_new);
+    if (is_request && client->front->draining) {
         refuse_request(client, 503, "the gateway is shutting down; please retry");
-    } else if (id != NULL && conversation == NULL) {
+    } else if (id != NULL && http_session == NULL) {
         refuse_request(client, 404, "session not found; start a new one with \"initialize\"");
-    } else if (!asks && id == NULL) {
+    } else if (!is_request && id == NULL) {
         /* Ignore the message, because without a session the request ID in it could belong to any client of this AI
          * agent. Servers ignore these messages too. */
         http_respond(&client->http, 202, "", NULL, slice_of(NULL, 0));
-    } else if (conversation == NULL &&
-               (conversation = conversation_open(client, is_new, client->is_handshake)) == NULL) {
+    } else if (http_session == NULL &&
+               (http_session = http_session_open(client, is_new, client->is_handshake)) == NULL) {
         refuse_request(client, 429, "this AI agent has too many sessions; close one with DELETE");
     } else {
-        struct mcp_dispatch_result taken = mcp_session_dispatch(conversation->session, &client->agent, message, client);
-        conversation->used_ms = clock_boot_ms();
-        if (!asks) {
+        struct mcp_dispatch_result taken = mcp_session_dispatch(http_session->session, &client->agent, message, client);
+        http_session->used_ms = clock_boot_ms();
+        if (!is_request) {
             http_respond(&client->http, 202, "", NULL, slice_of(NULL, 0));
             return;
         }
-        conversation->n_waiting++;
-        client->conversation = conversation;
+        http_session->n_waiting++;
+        client->http_session = http_session;
         client->call = taken.call;
         if (taken.response != NULL)
-            on_send(conversation, client, taken.response, true);
+            on_send(http_session, client, taken.response, true);
         json_decref(taken.response);
     }
 }
@@ -502,7 +502,7 @@ static void on_request(struct http_connection *http)
 {
     struct client *client = CONTAINER_OF(http, struct client, http);
     const char *id = http_header(http, "mcp-session-id"), *accept = http_header(http, "accept");
-    struct conversation *conversation;
+    struct http_session *http_session;
     client->is_handshake = false;
     client->accepts_events =
         accept == NULL || strstr(accept, "text/event-stream") != NULL || strstr(accept, "*/*") != NULL;
@@ -521,27 +521,27 @@ static void on_request(struct http_connection *http)
         refuse_request(
             client, 405,
             "method not allowed; send messages with POST, and use GET or DELETE only with an Mcp-Session-Id");
-    } else if ((conversation = conversation_find(client, id, false)) == NULL) {
+    } else if ((http_session = http_session_find(client, id, false)) == NULL) {
         refuse_request(client, 404, "session not found; start a new one with \"initialize\"");
     } else if (http->method == HTTP_DELETE) {
-        conversation_close(conversation);
+        http_session_close(http_session);
         http_respond(http, 200, "", NULL, slice_of(NULL, 0));
     } else if (http_header(http, "last-event-id") != NULL) {
         refuse_request(client, 400, "streams cannot be resumed; a call is cancelled when its stream closes");
     } else {
         /* Replace the previous listener, which may have disconnected unnoticed. */
-        if (conversation->listener != NULL)
-            dismiss_route(conversation->listener);
-        conversation->listener = client;
-        client->conversation = conversation;
+        if (http_session->listener != NULL)
+            dismiss_route(http_session->listener);
+        http_session->listener = client;
+        client->http_session = http_session;
         http_begin_events(http, "");
-        mcp_session_listen(conversation->session, true);
+        mcp_session_listen(http_session->session, true);
     }
 }
 
 /* ---- Connections */
 
-static void free_when_empty(struct http_front *front)
+static void free_when_empty(struct http_listener *front)
 {
     if (!front->closed || front->n_clients > 0)
         return;
@@ -554,12 +554,12 @@ static void free_when_empty(struct http_front *front)
 static void on_close(struct http_connection *http)
 {
     struct client *client = CONTAINER_OF(http, struct client, http);
-    struct http_front *front = client->front;
+    struct http_listener *front = client->front;
     if (client->call != NULL) {
-        client->conversation->over |= client->is_handshake;
+        client->http_session->over |= client->is_handshake;
         mcp_call_abandon(client->call);
     }
-    if (client->conversation != NULL)
+    if (client->http_session != NULL)
         detach_client(client);
     leave_lists(client);
     TAILQ_REMOVE(&front->clients, client, in_front);
@@ -571,7 +571,7 @@ static void on_close(struct http_connection *http)
 static bool on_accept(void *arg, struct stream *stream)
 {
     static const struct http_callbacks callbacks = {.on_head = on_head, .on_request = on_request, .on_close = on_close};
-    struct http_front *front = arg;
+    struct http_listener *front = arg;
     if (front->n_clients >= LIMIT_MCP_CONNECTIONS + LIMIT_MCP_PENDING_CONNECTIONS)
         return false;
     /* With TLS, the listener itself evicts unauthenticated connections, fairly across networks. */
@@ -600,20 +600,20 @@ static bool on_tls_accept(void *arg, struct stream *stream, const char *address)
 
 /* --- Timers ------------------------------------------------------------------------------------------------------- */
 
-static void check_conversation(struct conversation *conversation, int64_t now_ms)
+static void check_http_session(struct http_session *http_session, int64_t now_ms)
 {
     struct lapse_error error;
-    lapse_result known = mcp_access_identify(conversation->tenant->front->access, &conversation->agent, &error);
-    if (!lapse_is_ok(known) && conversation->listener != NULL)
-        dismiss_route(conversation->listener);
-    /* Close a conversation only after the core has responded to its waiting calls. */
-    if (conversation->n_waiting == 0 &&
-        (conversation->over || known.code == LAPSE_UNAUTHENTICATED ||
-         (conversation->listener == NULL && now_ms - conversation->used_ms > LIMIT_MCP_SESSION_IDLE_MS)))
-        conversation_close(conversation);
+    lapse_result known = mcp_access_identify(http_session->tenant->front->access, &http_session->agent, &error);
+    if (!lapse_is_ok(known) && http_session->listener != NULL)
+        dismiss_route(http_session->listener);
+    /* Close an HTTP session only after the core has responded to its waiting calls. */
+    if (http_session->n_waiting == 0 &&
+        (http_session->over || known.code == LAPSE_UNAUTHENTICATED ||
+         (http_session->listener == NULL && now_ms - http_session->used_ms > LIMIT_MCP_SESSION_IDLE_MS)))
+        http_session_close(http_session);
 }
 
-void http_front_tick(struct http_front *front)
+void http_listener_tick(struct http_listener *front)
 {
     int64_t now_ms = clock_boot_ms();
     uint32_t n_verified = 0;
@@ -626,7 +626,7 @@ void http_front_tick(struct http_front *front)
         if (http->state == HTTP_READING &&
             idle_ms > (client->is_pending ? LIMIT_PENDING_CONNECTION_MS : LIMIT_MCP_IDLE_MS))
             http_connection_close(http, true);
-        if (client->conversation != NULL && client->accepts_events && !client->is_handshake &&
+        if (client->http_session != NULL && client->accepts_events && !client->is_handshake &&
             idle_ms > KEEP_ALIVE_MS) {
             if (http->state == HTTP_WAITING)
                 http_begin_events(http, "");
@@ -641,11 +641,11 @@ void http_front_tick(struct http_front *front)
     }
     for (struct tenant *tenant = LIST_FIRST(&front->tenants), *other; tenant != NULL; tenant = other) {
         other = LIST_NEXT(tenant, entry);
-        for (struct conversation *each = TAILQ_FIRST(&tenant->conversations), *next; each != NULL; each = next) {
+        for (struct http_session *each = TAILQ_FIRST(&tenant->http_sessions), *next; each != NULL; each = next) {
             next = TAILQ_NEXT(each, entry);
-            check_conversation(each, now_ms);
+            check_http_session(each, now_ms);
         }
-        if (tenant->n_clients == 0 && TAILQ_EMPTY(&tenant->conversations)) {
+        if (tenant->n_clients == 0 && TAILQ_EMPTY(&tenant->http_sessions)) {
             LIST_REMOVE(tenant, entry);
             free(tenant);
         }
@@ -661,7 +661,7 @@ static lapse_result load_identity(const struct point_config *config, struct tls_
     return tls_identity_load(&files, identity, error);
 }
 
-void http_front_renewed(struct http_front *front, struct tls_identity *identity)
+void http_listener_renewed(struct http_listener *front, struct tls_identity *identity)
 {
     if (front == NULL || front->tls == NULL || identity == front->identity)
         return;
@@ -671,7 +671,7 @@ void http_front_renewed(struct http_front *front, struct tls_identity *identity)
     front->identity_number++;
 }
 
-static lapse_result listen_with_tls(struct http_front *front, uv_loop_t *loop, const char *address,
+static lapse_result listen_with_tls(struct http_listener *front, uv_loop_t *loop, const char *address,
                                     struct lapse_error *error)
 {
     char host[AGENT_PATH_SIZE];
@@ -691,11 +691,11 @@ static lapse_result listen_with_tls(struct http_front *front, uv_loop_t *loop, c
     return result;
 }
 
-lapse_result http_front_open(uv_loop_t *loop, const struct mcp_config *config, struct mcp_core *core,
-                             struct mcp_access *access, struct http_front **front, struct lapse_error *error)
+lapse_result http_listener_open(uv_loop_t *loop, const struct mcp_config *config, struct mcp_core *core,
+                                struct mcp_access *access, struct http_listener **front, struct lapse_error *error)
 {
     const char *slashes = strstr(config->listen, "://"), *address = slashes == NULL ? config->listen : slashes + 3;
-    struct http_front *created = mem_calloc(1, sizeof *created);
+    struct http_listener *created = mem_calloc(1, sizeof *created);
     created->config = config;
     created->core = core;
     created->access = access;
@@ -707,7 +707,7 @@ lapse_result http_front_open(uv_loop_t *loop, const struct mcp_config *config, s
         result = tcp_listen(loop, address, &(struct tcp_options){.send_max = LIMIT_MCP_AGENT_BYTES}, on_accept, created,
                             &created->plain, error);
     if (!lapse_is_ok(result)) {
-        http_front_close(created);
+        http_listener_close(created);
         return result;
     }
     log_info(
@@ -717,7 +717,7 @@ lapse_result http_front_open(uv_loop_t *loop, const struct mcp_config *config, s
     return lapse_ok();
 }
 
-uint32_t http_front_drain(struct http_front *front)
+uint32_t http_listener_drain(struct http_listener *front)
 {
     struct client *client;
     uint32_t n = 0;
@@ -730,7 +730,7 @@ uint32_t http_front_drain(struct http_front *front)
     return n;
 }
 
-void http_front_close(struct http_front *front)
+void http_listener_close(struct http_listener *front)
 {
     struct tenant *tenant;
     struct client *client;
@@ -740,8 +740,8 @@ void http_front_close(struct http_front *front)
     if (front->tls != NULL)
         tls_listener_close(front->tls, NULL, NULL);
     LIST_FOREACH (tenant, &front->tenants, entry)
-        while (!TAILQ_EMPTY(&tenant->conversations))
-            conversation_close(TAILQ_FIRST(&tenant->conversations));
+        while (!TAILQ_EMPTY(&tenant->http_sessions))
+            http_session_close(TAILQ_FIRST(&tenant->http_sessions));
     TAILQ_FOREACH (client, &front->clients, in_front)
         http_connection_close(&client->http, true);
     front->closed = true;

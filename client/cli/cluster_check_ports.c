@@ -11,7 +11,7 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
-#include "client/cli/checkup.h"
+#include "client/cli/cluster_check.h"
 #include "client/cli/executable.h"
 #include "client/cli/login/login_call.h"
 #include "client/cli/policy/yaml_tree.h"
@@ -25,7 +25,7 @@
 /* A node's metrics page is about 30 KiB. */
 #define METRICS_BYTES_MAX (4u << 20)
 
-bool checkup_port_is_open(const struct checkup *checkup, const char *address)
+bool cluster_check_port_is_open(const struct cluster_check *check, const char *address)
 {
     char url[URL_SIZE];
     CURL *curl = curl_easy_init();
@@ -36,7 +36,7 @@ bool checkup_port_is_open(const struct checkup *checkup, const char *address)
     (void)curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     (void)curl_easy_setopt(curl, CURLOPT_QUICK_EXIT, 1L); /* Do not wait for a DNS lookup after the timeout. */
     (void)curl_easy_setopt(curl, CURLOPT_CONNECT_ONLY, 1L);
-    (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)checkup->cli->timeout_ms);
+    (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)check->cli->timeout_ms);
     bool is_open = curl_easy_perform(curl) == CURLE_OK;
     curl_easy_cleanup(curl);
     return is_open;
@@ -45,30 +45,30 @@ bool checkup_port_is_open(const struct checkup *checkup, const char *address)
 /* ---- Logins */
 
 /* Returns the first closed endpoint among those to which the login port directs users, or NULL. */
-static const char *closed_endpoint(const struct checkup *checkup, char *endpoints)
+static const char *closed_endpoint(const struct cluster_check *check, char *endpoints)
 {
     char *rest = NULL;
     for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL; one = strtok_r(NULL, ", ", &rest)) {
         bool was_tried = false;
-        for (size_t i = 0; i < checkup->n_nodes; i++)
-            was_tried = was_tried || strcmp(checkup->nodes[i].endpoint, one) == 0;
-        if (!was_tried && !checkup_port_is_open(checkup, one))
+        for (size_t i = 0; i < check->n_nodes; i++)
+            was_tried = was_tried || strcmp(check->nodes[i].endpoint, one) == 0;
+        if (!was_tried && !cluster_check_port_is_open(check, one))
             return one;
     }
     return NULL;
 }
 
 /* Sends the first call of `lapse login`. The port's certificate may be from the cluster's CA or from a public CA. */
-void checkup_login_port(struct checkup *checkup, const char *address)
+void cluster_check_login_port(struct cluster_check *check, const char *address)
 {
-    struct login_port own = {.address = address, .ca_file = cli_text(checkup->cli, "ca")},
-                      public = {.address = address};
+    struct login_endpoint own = {.address = address, .ca_file = cli_text(check->cli, "ca")},
+                          public = {.address = address};
     struct lapse_error error;
     json_t *response = NULL;
-    checkup_set_target(checkup, "login", "%s", address);
-    if (!checkup_port_is_open(checkup, address)) {
-        checkup_report(checkup, CHECKUP_FAILED, "Check listen.login on that node, and the firewalls.",
-                       "the port is closed");
+    cluster_check_set_target(check, "login", "%s", address);
+    if (!cluster_check_port_is_open(check, address)) {
+        cluster_check_report(check, CLUSTER_CHECK_FAILED, "Check listen.login on that node, and the firewalls.",
+                             "the port is closed");
         return;
     }
     bool is_own = lapse_is_ok(login_describe(&own, &response, &error));
@@ -76,71 +76,73 @@ void checkup_login_port(struct checkup *checkup, const char *address)
     json_decref(own.nodes);
     json_decref(public.nodes);
     if (!is_trusted) {
-        checkup_report(checkup, CHECKUP_FAILED,
-                       "The port's certificate must be valid for this host name. Check [login] in lapsed.conf, and the "
-                       "log: journalctl -u lapsed",
-                       "%s", error.message);
+        cluster_check_report(
+            check, CLUSTER_CHECK_FAILED,
+            "The port's certificate must be valid for this host name. Check [login] in lapsed.conf, and the "
+            "log: journalctl -u lapsed",
+            "%s", error.message);
         return;
     }
     const char *named = json_string_value(json_object_get(response, "endpoints"));
     char *endpoints = mem_strdup(named == NULL ? "" : named);
-    const char *closed = closed_endpoint(checkup, endpoints);
+    const char *closed = closed_endpoint(check, endpoints);
     if (closed != NULL)
-        checkup_report(checkup, CHECKUP_FAILED, "Start that node, or correct login.endpoints in lapsed.conf.",
-                       "directs users to %s, but that port is closed", closed);
+        cluster_check_report(check, CLUSTER_CHECK_FAILED, "Start that node, or correct login.endpoints in lapsed.conf.",
+                             "directs users to %s, but that port is closed", closed);
     else if (json_array_size(json_object_get(response, "issuers")) == 0)
-        checkup_report(checkup, CHECKUP_WARNING, "Configure single sign-on: docs/guides/single-sign-on.md",
-                       "responds, but users cannot log in because there is no issuer");
+        cluster_check_report(check, CLUSTER_CHECK_WARNING, "Configure single sign-on: docs/guides/single-sign-on.md",
+                             "responds, but users cannot log in because there is no issuer");
     else
-        checkup_report(checkup, CHECKUP_OK, NULL, "responds, with a certificate from %s",
-                       is_own ? "the cluster's CA" : "a CA that this machine trusts");
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "responds, with a certificate from %s",
+                             is_own ? "the cluster's CA" : "a CA that this machine trusts");
     free(endpoints);
     json_decref(response);
 }
 
 /* Tests the issuer from each node, because a node may not reach the provider or may have a different secret. */
-static void try_issuer(struct checkup *checkup, const struct lapse_issuer *issuer)
+static void try_issuer(struct cluster_check *check, const struct lapse_issuer *issuer)
 {
     static const char remedy[] = "Each node must be able to reach the identity provider, and must have the client "
                                  "secret: docs/guides/single-sign-on.md";
     const struct lapse_try_issuer_args args = {.issuer = *issuer};
     size_t n_tested = 0, faults = 0;
-    checkup_set_target(checkup, "issuer", "%s", issuer->name);
-    for (const struct checkup_node *node = checkup->nodes; node < ARRAY_END(checkup->nodes, checkup->n_nodes); node++) {
+    cluster_check_set_target(check, "issuer", "%s", issuer->name);
+    for (const struct cluster_check_node *node = check->nodes; node < ARRAY_END(check->nodes, check->n_nodes); node++) {
         struct lapse_issuer_trial trial = {0};
         struct lapse_error error;
         if (!node->serves)
             continue;
-        bool has_response =
-            lapse_is_ok(lapse_try_issuer(node->client, &args, checkup->cli->timeout_ms, &trial, &error));
+        bool has_response = lapse_is_ok(lapse_try_issuer(node->client, &args, check->cli->timeout_ms, &trial, &error));
         n_tested += trial.login;
         if (!has_response || trial.error[0] != '\0') {
             faults++;
-            checkup_report(checkup, CHECKUP_FAILED, remedy, "at node %" PRIu64 ": %s", node->status.node_id,
-                           has_response ? trial.error : error.message);
+            cluster_check_report(check, CLUSTER_CHECK_FAILED, remedy, "at node %" PRIu64 ": %s", node->status.node_id,
+                                 has_response ? trial.error : error.message);
         }
         lapse_issuer_trial_free(&trial);
     }
     if (faults == 0 && n_tested == 0)
-        checkup_report(checkup, CHECKUP_FAILED, "Set listen.login in lapsed.conf: docs/guides/single-sign-on.md",
-                       "no node has a login port");
+        cluster_check_report(check, CLUSTER_CHECK_FAILED,
+                             "Set listen.login in lapsed.conf: docs/guides/single-sign-on.md",
+                             "no node has a login port");
     else if (faults == 0)
-        checkup_report(checkup, CHECKUP_OK, NULL, "responds to every node that has a login port");
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "responds to every node that has a login port");
 }
 
-void checkup_issuers(struct checkup *checkup)
+void cluster_check_issuers(struct cluster_check *check)
 {
     const struct lapse_list_objects_args all = {.page_size = LIMIT_ISSUERS};
     struct lapse_issuer_list list;
     struct lapse_error error;
-    checkup_set_target(checkup, "issuer", "%s", "");
-    if (!lapse_is_ok(lapse_list_issuers(checkup->best->client, &all, checkup->cli->timeout_ms, &list, &error))) {
-        checkup_report(checkup, CHECKUP_FAILED, "Run this command as an operator. To see your roles, run: lapse whoami",
-                       "cannot list the issuers: %s", error.message);
+    cluster_check_set_target(check, "issuer", "%s", "");
+    if (!lapse_is_ok(lapse_list_issuers(check->best->client, &all, check->cli->timeout_ms, &list, &error))) {
+        cluster_check_report(check, CLUSTER_CHECK_FAILED,
+                             "Run this command as an operator. To see your roles, run: lapse whoami",
+                             "cannot list the issuers: %s", error.message);
         return;
     }
     for (size_t i = 0; i < list.n_issuers; i++)
-        try_issuer(checkup, &list.issuers[i]);
+        try_issuer(check, &list.issuers[i]);
     lapse_issuer_list_free(&list);
 }
 
@@ -201,55 +203,56 @@ static int restore_backup(const struct trial_backup *backup)
 }
 
 /* Takes a test backup. The nodes are not notified of a completed backup, because the file is not kept. */
-static void download_backup(struct checkup *checkup)
+static void download_backup(struct cluster_check *check)
 {
     struct trial_backup backup = {.file = tmpfile()};
     struct lapse_error error;
     int status = -1;
     backup.fault = backup.file == NULL ? errno : 0;
-    bool is_downloaded =
-        backup.file != NULL &&
-        lapse_is_ok(lapse_backup(checkup->best->client, checkup->cli->timeout_ms, on_chunk, &backup, &error));
+    bool is_downloaded = backup.file != NULL && lapse_is_ok(lapse_backup(check->best->client, check->cli->timeout_ms,
+                                                                         on_chunk, &backup, &error));
     if (backup.fault != 0)
-        checkup_report(checkup, CHECKUP_FAILED, "Free up space in /tmp on this machine.",
-                       "cannot write the backup on this machine: %s", strerror(backup.fault));
+        cluster_check_report(check, CLUSTER_CHECK_FAILED, "Free up space in /tmp on this machine.",
+                             "cannot write the backup on this machine: %s", strerror(backup.fault));
     else if (!is_downloaded)
-        checkup_report(checkup, CHECKUP_FAILED,
-                       error.code == LAPSE_PERMISSION_DENIED
-                           ? "Run this command as an operator. To see your roles, run: lapse whoami"
-                           : "Check the log on that node: journalctl -u lapsed",
-                       "node %" PRIu64 " did not return a backup: %s", checkup->best->status.node_id, error.message);
+        cluster_check_report(check, CLUSTER_CHECK_FAILED,
+                             error.code == LAPSE_PERMISSION_DENIED
+                                 ? "Run this command as an operator. To see your roles, run: lapse whoami"
+                                 : "Check the log on that node: journalctl -u lapsed",
+                             "node %" PRIu64 " did not return a backup: %s", check->best->status.node_id,
+                             error.message);
     else if (!reads_back(&backup) || (status = restore_backup(&backup)) > 0)
-        checkup_report(checkup, CHECKUP_FAILED,
-                       "lapsed on this machine must be the same release as the nodes. If it is, check the node's disk: "
-                       "docs/operations/replace-node.md",
-                       "the backup from node %" PRIu64 " cannot be read back", checkup->best->status.node_id);
+        cluster_check_report(
+            check, CLUSTER_CHECK_FAILED,
+            "lapsed on this machine must be the same release as the nodes. If it is, check the node's disk: "
+            "docs/operations/replace-node.md",
+            "the backup from node %" PRIu64 " cannot be read back", check->best->status.node_id);
     else
-        checkup_report(checkup, CHECKUP_OK, NULL, "took a backup of %" PRIu64 " bytes, and %s", backup.whole.size,
-                       status == 0
-                           ? "restored it into memory"
-                           : "verified its checksum (not restored, because lapsed is not installed on this machine)");
+        cluster_check_report(
+            check, CLUSTER_CHECK_OK, NULL, "took a backup of %" PRIu64 " bytes, and %s", backup.whole.size,
+            status == 0 ? "restored it into memory"
+                        : "verified its checksum (not restored, because lapsed is not installed on this machine)");
     if (backup.file != NULL)
         (void)fclose(backup.file);
 }
 
-void checkup_backup(struct checkup *checkup)
+void cluster_check_backup(struct cluster_check *check)
 {
     static const char remedy[] = "Schedule a nightly backup: docs/operations/backup.md";
-    int64_t last_ms = 0, now_ms = checkup->best->status.time_ms;
+    int64_t last_ms = 0, now_ms = check->best->status.time_ms;
     char when[96];
-    checkup_set_target(checkup, "backup", "%s", "");
-    download_backup(checkup);
+    cluster_check_set_target(check, "backup", "%s", "");
+    download_backup(check);
     /* Each completed backup is reported to only one node, so use the newest time of any node. */
-    for (size_t i = 0; i < checkup->n_nodes; i++)
-        last_ms = max_i64(last_ms, checkup->nodes[i].status.last_backup_ms);
+    for (size_t i = 0; i < check->n_nodes; i++)
+        last_ms = max_i64(last_ms, check->nodes[i].status.last_backup_ms);
     value_format_time(last_ms, now_ms, when, sizeof when);
     if (last_ms == 0)
-        checkup_report(checkup, CHECKUP_WARNING, remedy, "the nodes have no record of a stored backup");
+        cluster_check_report(check, CLUSTER_CHECK_WARNING, remedy, "the nodes have no record of a stored backup");
     else if (now_ms - last_ms > BACKUP_OLD_MS)
-        checkup_report(checkup, CHECKUP_WARNING, remedy, "the newest stored backup is too old: %s", when);
+        cluster_check_report(check, CLUSTER_CHECK_WARNING, remedy, "the newest stored backup is too old: %s", when);
     else
-        checkup_report(checkup, CHECKUP_OK, NULL, "the newest stored backup: %s", when);
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "the newest stored backup: %s", when);
 }
 
 /* ---- Prometheus */
@@ -261,31 +264,31 @@ static bool has_metric(const struct buf *page, const char *line)
 
 /* Scrapes one target. A target may admit only Prometheus, so no response is a warning, whereas a wrong page is a
  * failure. */
-static void scrape_target(struct checkup *checkup, struct slice target, bool of_node)
+static void scrape_target(struct cluster_check *check, struct slice target, bool of_node)
 {
     char url[URL_SIZE];
     struct http_client client = {0};
     struct buf page;
     long status = 0;
-    checkup_set_target(checkup, "metrics", "%.*s", (int)target.len, (const char *)target.data);
-    (void)snprintf(url, sizeof url, "http://%s/metrics", checkup->target);
+    cluster_check_set_target(check, "metrics", "%.*s", (int)target.len, (const char *)target.data);
+    (void)snprintf(url, sizeof url, "http://%s/metrics", check->target);
     buf_init(&page, METRICS_BYTES_MAX);
     http_client_open(&client, "", METRICS_BYTES_MAX, false);
-    const struct http_request get = {.url = url, .timeout_ms = checkup->cli->timeout_ms, .response = &page};
+    const struct http_request get = {.url = url, .timeout_ms = check->cli->timeout_ms, .response = &page};
     CURLcode code = http_client_send(&client, &get, &status);
     if (code != CURLE_OK || status == 403)
-        checkup_report(
-            checkup, CHECKUP_WARNING,
+        cluster_check_report(
+            check, CLUSTER_CHECK_WARNING,
             of_node ? "Check listen.http on that node. If only Prometheus may connect, run this command on its host."
                     : "Check [metrics] in that service's configuration. If only Prometheus may connect, run this "
                       "command on its host.",
             "cannot be scraped from here: %s", code == CURLE_OK ? "HTTP status 403" : http_client_fault(&client, code));
     else if (status != 200 || !has_metric(&page, of_node ? "\nlapse_is_leader " : "\nlapse_build_info{"))
-        checkup_report(checkup, CHECKUP_FAILED, "Correct the target's address, or move it to the right job.",
-                       "responds (HTTP status %ld), but not with the metrics of %s", status,
-                       of_node ? "a node" : "Lapse");
+        cluster_check_report(check, CLUSTER_CHECK_FAILED, "Correct the target's address, or move it to the right job.",
+                             "responds (HTTP status %ld), but not with the metrics of %s", status,
+                             of_node ? "a node" : "Lapse");
     else
-        checkup_report(checkup, CHECKUP_OK, NULL, "can be scraped");
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "can be scraped");
     http_client_close(&client);
     buf_free(&page);
 }
@@ -297,15 +300,15 @@ static const struct yaml_at *first_of(const struct yaml_at *map, const char *key
     return list != NULL && list->kind == YAML_IS_LIST ? list->first : NULL;
 }
 
-void checkup_scrape_targets(struct checkup *checkup, const char *file)
+void cluster_check_scrape_targets(struct cluster_check *check, const char *file)
 {
     static const char remedy[] = "Compare the file with the example: docs/operations/monitoring.md";
     struct yaml_tree *tree = NULL;
     struct lapse_error error;
     size_t nodes = 0;
     if (!lapse_is_ok(yaml_read_file(file, &tree, &error))) {
-        checkup_set_target(checkup, "metrics", "%s", "");
-        checkup_report(checkup, CHECKUP_FAILED, remedy, "%s", error.message);
+        cluster_check_set_target(check, "metrics", "%s", "");
+        cluster_check_report(check, CLUSTER_CHECK_FAILED, remedy, "%s", error.message);
         return;
     }
     for (const struct yaml_at *job = first_of(yaml_root(tree), "scrape_configs"); job != NULL; job = job->next) {
@@ -317,13 +320,14 @@ void checkup_scrape_targets(struct checkup *checkup, const char *file)
             for (const struct yaml_at *target = first_of(group, "targets"); target != NULL; target = target->next) {
                 if (target->kind != YAML_IS_STRING || target->text.len == 0)
                     continue;
-                scrape_target(checkup, target->text, of_nodes);
+                scrape_target(check, target->text, of_nodes);
                 nodes += of_nodes;
             }
     }
-    checkup_set_target(checkup, "metrics", "%s", file);
-    if (nodes < checkup->best->status.n_nodes)
-        checkup_report(checkup, CHECKUP_WARNING, remedy, "the job lapse-nodes has %zu static targets for %zu nodes",
-                       nodes, checkup->best->status.n_nodes);
+    cluster_check_set_target(check, "metrics", "%s", file);
+    if (nodes < check->best->status.n_nodes)
+        cluster_check_report(check, CLUSTER_CHECK_WARNING, remedy,
+                             "the job lapse-nodes has %zu static targets for %zu nodes", nodes,
+                             check->best->status.n_nodes);
     yaml_tree_free(tree);
 }

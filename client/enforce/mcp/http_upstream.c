@@ -1,4 +1,4 @@
-/* See http_server.h. A *transfer* is one HTTP request. libcurl's callbacks only record what has arrived, and the
+/* See http_upstream.h. A *transfer* is one HTTP request. libcurl's callbacks only record what has arrived, and the
  * transfer's timer then advances it. The core is therefore never called from within libcurl or from within one of its
  * own ops.
  *
@@ -12,7 +12,7 @@
  * The outcome is reported only after the server has shown that it read the cancellation, by accepting the notification
  * or closing its half. The wait prevents the server from starting the call after a revocation has returned. The wait
  * lasts at most STOP_MS once the call's response has started, and LIMIT_MCP_STOP_UNREAD_MS before that. */
-#include "client/enforce/mcp/http_server.h"
+#include "client/enforce/mcp/http_upstream.h"
 
 #include <curl/curl.h>
 #include <stdio.h>
@@ -68,7 +68,7 @@ struct transfer {
 };
 
 struct link {
-    struct http_server *server;
+    struct http_upstream *server;
     struct mcp_session *session; /* NULL if the session is closed. The link is then freed with its last transfer. */
     char id[LIMIT_MCP_NAME + 1]; /* The server's session ID, or "". */
     const char *version;
@@ -77,7 +77,7 @@ struct link {
     struct transfer *listening;
 };
 
-struct http_server {
+struct http_upstream {
     uv_loop_t *loop;
     const struct mcp_config *config;
     CURLM *multi;
@@ -108,11 +108,11 @@ static void limit_deadline(struct transfer *transfer, uint64_t ms)
 
 struct watched {
     uv_poll_t poll;
-    struct http_server *server;
+    struct http_upstream *server;
     int fd;
 };
 
-static void run_curl(struct http_server *server, curl_socket_t fd, int events)
+static void run_curl(struct http_upstream *server, curl_socket_t fd, int events)
 {
     int n;
     (void)curl_multi_socket_action(server->multi, fd, events, &n);
@@ -141,7 +141,7 @@ static void free_watched(uv_handle_t *poll)
 
 static int on_socket(CURL *easy, curl_socket_t fd, int what, void *arg, void *assigned)
 {
-    struct http_server *server = arg;
+    struct http_upstream *server = arg;
     struct watched *watched = assigned;
     char *private = NULL;
     (void)curl_easy_getinfo(easy, CURLINFO_PRIVATE, &private);
@@ -168,12 +168,12 @@ static int on_socket(CURL *easy, curl_socket_t fd, int what, void *arg, void *as
 
 static void on_curl_timeout(uv_timer_t *timer)
 {
-    run_curl(CONTAINER_OF(timer, struct http_server, timer), CURL_SOCKET_TIMEOUT, 0);
+    run_curl(CONTAINER_OF(timer, struct http_upstream, timer), CURL_SOCKET_TIMEOUT, 0);
 }
 
 static int on_curl_timer(CURLM *multi, long ms, void *arg)
 {
-    struct http_server *server = arg;
+    struct http_upstream *server = arg;
     (void)multi;
     if (ms < 0)
         (void)uv_timer_stop(&server->timer);
@@ -329,11 +329,11 @@ static void send_cancellation(struct transfer *transfer)
 
 static void on_server_closed(uv_handle_t *timer)
 {
-    struct http_server *server = CONTAINER_OF(timer, struct http_server, timer);
+    struct http_upstream *server = CONTAINER_OF(timer, struct http_upstream, timer);
     server->closed(server->closed_arg);
 }
 
-static void close_when_idle(struct http_server *server)
+static void close_when_idle(struct http_upstream *server)
 {
     if (server->closed == NULL || server->n_links > 0)
         return;
@@ -343,7 +343,7 @@ static void close_when_idle(struct http_server *server)
 
 static void free_link_when_idle(struct link *link)
 {
-    struct http_server *server = link->server;
+    struct http_upstream *server = link->server;
     if (link->session != NULL || !TAILQ_EMPTY(&link->transfers))
         return;
     free(link);
@@ -385,7 +385,7 @@ static void transfer_free(struct transfer *transfer)
 static void report_loss(struct transfer *transfer)
 {
     char reason[200];
-    struct http_server *server = transfer->link->server;
+    struct http_upstream *server = transfer->link->server;
     /* A redirect or a 4xx status normally asserts that the server has not run the call. One exception is 303, which
      * follows a completed action. A proxy may also return 408, 499, or any status after the gateway's half-close, while
      * the tool behind it keeps running. */
@@ -537,7 +537,7 @@ static void link_send(void *arg, struct mcp_call *call, const json_t *message)
     const char *method = json_string_value(json_object_get(message, "method"));
     if (call != NULL) {
         *mcp_call_data(call) = transfer_new(link, TRANSFER_CALL, call, message);
-    } else if (link->n_notes < 2 * LIMIT_MCP_QUESTIONS) {
+    } else if (link->n_notes < 2 * LIMIT_MCP_SERVER_REQUESTS) {
         bool initializes = method != NULL && strcmp(method, "notifications/initialized") == 0;
         (void)transfer_new(link, initializes ? TRANSFER_INITIALIZED : TRANSFER_NOTE, NULL, message);
         link->n_notes++;
@@ -594,17 +594,17 @@ static void link_close(void *arg)
     free_link_when_idle(link);
 }
 
-const struct mcp_server_ops http_server_ops = {.open = link_open,
-                                               .send = link_send,
-                                               .stop = link_stop,
-                                               .forget = link_forget,
-                                               .close = link_close,
-                                               .listen = link_listen};
+const struct mcp_server_ops http_upstream_ops = {.open = link_open,
+                                                 .send = link_send,
+                                                 .stop = link_stop,
+                                                 .forget = link_forget,
+                                                 .close = link_close,
+                                                 .listen = link_listen};
 
 /* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
-lapse_result http_server_read_secret(struct http_server *server, const struct mcp_config *config,
-                                     struct lapse_error *error)
+lapse_result http_upstream_read_secret(struct http_upstream *server, const struct mcp_config *config,
+                                       struct lapse_error *error)
 {
     struct buf secret;
     lapse_result result = mcp_config_read_secret(config, &secret, error);
@@ -614,11 +614,11 @@ lapse_result http_server_read_secret(struct http_server *server, const struct mc
     return result;
 }
 
-lapse_result http_server_new(uv_loop_t *loop, const struct mcp_config *config, struct http_server **server,
-                             struct lapse_error *error)
+lapse_result http_upstream_new(uv_loop_t *loop, const struct mcp_config *config, struct http_upstream **server,
+                               struct lapse_error *error)
 {
-    struct http_server *created = mem_calloc(1, sizeof *created);
-    lapse_result result = http_server_read_secret(created, config, error);
+    struct http_upstream *created = mem_calloc(1, sizeof *created);
+    lapse_result result = http_upstream_read_secret(created, config, error);
     if (!lapse_is_ok(result)) {
         free(created);
         return result;
@@ -638,14 +638,14 @@ lapse_result http_server_new(uv_loop_t *loop, const struct mcp_config *config, s
     return lapse_ok();
 }
 
-void http_server_close(struct http_server *server, void (*closed)(void *arg), void *arg)
+void http_upstream_close(struct http_upstream *server, void (*closed)(void *arg), void *arg)
 {
     server->closed = closed;
     server->closed_arg = arg;
     close_when_idle(server);
 }
 
-void http_server_free(struct http_server *server)
+void http_upstream_free(struct http_upstream *server)
 {
     if (server != NULL)
         buf_wipe(&server->secret);

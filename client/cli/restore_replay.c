@@ -1,4 +1,4 @@
-#include "client/cli/after_backup.h"
+#include "client/cli/restore_replay.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -558,7 +558,7 @@ static lapse_result check_complete(const struct since *since, struct lapse_error
                       n);
 }
 
-int after_backup_repeat(struct cli *cli, const struct lapse_cluster_status *status, bool acts)
+int restore_replay(struct cli *cli, const struct lapse_cluster_status *status, bool acts)
 {
     struct lapse_error error;
     struct audit_source source;

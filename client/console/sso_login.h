@@ -9,32 +9,32 @@
  * that started the login, in any of its tabs. The browser gets a new cookie after the login.
  *
  * Call these functions on the HTTP server's thread with the console's mutex `gate` held, unless stated otherwise. */
-#ifndef LAPSE_CLIENT_CONSOLE_COMPANY_H
-#define LAPSE_CLIENT_CONSOLE_COMPANY_H
+#ifndef LAPSE_CLIENT_CONSOLE_SSO_LOGIN_H
+#define LAPSE_CLIENT_CONSOLE_SSO_LOGIN_H
 
 #include "client/console/exchange.h"
 
-struct company;
+struct sso;
 
 /* Creates the login state, and removes the session files of an earlier console. */
-struct company *company_new(struct console *console);
+struct sso *sso_new(struct console *console);
 /* Terminates all sessions. Call it without holding `gate`. Accepts NULL. */
-void company_free(struct company *company);
+void sso_free(struct sso *sso);
 /* Renews certificates and terminates expired sessions. Call it periodically, without holding `gate`. */
-void company_maintain(struct company *company);
+void sso_maintain(struct sso *sso);
 
 /* Returns the user that the request's cookie identifies (borrowed), or NULL if the browser is not logged in. */
-struct person *company_find(struct company *company, const struct exchange *exchange);
+struct user_client *sso_find(struct sso *sso, const struct console_exchange *exchange);
 /* Returns the name of the request's user (borrowed). The browser must be logged in. */
-const char *company_subject(struct company *company, const struct exchange *exchange);
+const char *sso_subject(struct sso *sso, const struct console_exchange *exchange);
 /* Records that the request's login may obtain a database password. The browser must be logged in. */
-void company_record_password_request(struct company *company, const struct exchange *exchange);
+void sso_record_password_request(struct sso *sso, const struct console_exchange *exchange);
 /* Sets a cookie in the response to a rejected request that had none, so that tabs that log in concurrently share it. */
-void company_set_initial_cookie(struct exchange *exchange);
-void company_serve_login(struct company *company, struct exchange *exchange);
+void sso_set_initial_cookie(struct console_exchange *exchange);
+void sso_serve_login(struct sso *sso, struct console_exchange *exchange);
 /* Completes a login with the issuer's response. `code` and `state` are NULL if the request lacks them. */
-void company_serve_session(struct company *company, struct exchange *exchange, const char *code, const char *state);
+void sso_serve_session(struct sso *sso, struct console_exchange *exchange, const char *code, const char *state);
 /* Invalidates the browser's cookie immediately, and then terminates the login at the cluster (logout.h). */
-void company_serve_logout(struct company *company, struct exchange *exchange);
+void sso_serve_logout(struct sso *sso, struct console_exchange *exchange);
 
 #endif

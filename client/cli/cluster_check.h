@@ -1,0 +1,64 @@
+/* `lapse cluster check`: tests a cluster from this machine, and prints a remedy for each problem.
+ *
+ *   cluster_check_nodes.c   each endpoint: reachability, quorum reads, peer links, latency; clocks, versions
+ *   cluster_check_expiry.c  the expiry of certificates and administrative roles
+ *   cluster_check_ports.c   login ports and issuers, a backup, scrape targets
+ *   cluster_check.c         prints findings as a table or as JSON
+ *
+ * No check changes the cluster. Every finding is based on a real call, never on a setting alone. */
+#ifndef LAPSE_CLIENT_CLI_CLUSTER_CHECK_H
+#define LAPSE_CLIENT_CLI_CLUSTER_CHECK_H
+
+#include "client/cli/cli.h"
+#include "client/lib/link.h"
+
+enum cluster_check_result {
+    CLUSTER_CHECK_OK,
+    CLUSTER_CHECK_WARNING, /* The cluster works, or the result cannot be determined from this machine. */
+    CLUSTER_CHECK_FAILED,
+    CLUSTER_CHECK_RESULTS
+};
+
+/* An endpoint that has responded. */
+struct cluster_check_node {
+    char *endpoint;
+    struct lapse_client *client; /* A client that connects to this node only. */
+    struct lapse_cluster_status status;
+    bool serves; /* The node has served a read that a quorum confirmed. */
+    /* The smallest offset of the node's clock from this machine's that fits the measurement; negative if the node is
+     * behind. */
+    int64_t clock_ahead_ms;
+};
+
+struct cluster_check {
+    struct cli *cli;
+    struct cluster_check_node nodes[LINK_ENDPOINTS_MAX];
+    size_t n_nodes;
+    /* The first node that served a quorum read, or else the first node that responded; NULL if no node has
+     * responded. */
+    const struct cluster_check_node *best;
+    size_t counts[CLUSTER_CHECK_RESULTS];
+    const char *check; /* Name of the current check. */
+    char target[300];
+};
+
+/* Sets the check and the target of the next findings, such as "clock" and "node 2". */
+void cluster_check_set_target(struct cluster_check *cluster_check, const char *check, const char *target, ...)
+    LAPSE_PRINTF(3, 4);
+/* Prints a finding immediately. `remedy` is NULL if and only if `result` is CLUSTER_CHECK_OK. */
+void cluster_check_report(struct cluster_check *check, enum cluster_check_result result, const char *remedy,
+                          const char *found, ...) LAPSE_PRINTF(4, 5);
+
+/* Checks the nodes and fills `nodes`. Call it first, because the other checks need `best`. */
+void cluster_check_nodes(struct cluster_check *check);
+void cluster_check_expiries(struct cluster_check *check);
+void cluster_check_close(struct cluster_check *check);
+/* Returns whether HOST:PORT accepts a TCP connection. */
+bool cluster_check_port_is_open(const struct cluster_check *check, const char *address);
+void cluster_check_login_port(struct cluster_check *check, const char *address);
+void cluster_check_issuers(struct cluster_check *check);
+void cluster_check_backup(struct cluster_check *check);
+/* Scrapes the Lapse targets in `file`, a Prometheus configuration. */
+void cluster_check_scrape_targets(struct cluster_check *check, const char *file);
+
+#endif
