@@ -2,6 +2,7 @@
 """Usage: check_words.py [PATH...]
 
 Checks that documents, comments, messages and identifiers use standard technical terms instead of retired words.
+Further words are retired only in the names of the product's C files and in their identifiers.
 Without arguments, it checks every tracked file. With arguments, it checks those files and directories."""
 
 import pathlib
@@ -53,6 +54,43 @@ ALLOWED = {
     "tests/e2e/databases/test_connect.py": ["(a text)"],
     "tests/e2e/databases/test_proxy_attacks.py": ["(a text)"],
 }
+# Words that are correct in prose but replace a standard term in a name, and their replacements.
+RETIRED_IN_NAMES = {
+    "ask asks asked asker askers asking question questions inquiry survey": "request, query, search",
+    "answer answers answered": "response, reply",
+    "tell tells told say says said heard": "send, report, receive",
+    "why trouble obstacle complaint": "reason, cause, error",
+    "good": "ok, is_valid",
+    "turn turns": "iteration, deferred, round_robin",
+    "kept": "stored, retained",
+    "shown": "escaped, displayed, presented",
+    "aside": "retired, quarantined",
+    "cut": "suspended, truncated",
+    "place places": "item, slot, position",
+    "looked": "checked, examined",
+    "life lives living born": "incarnation, lifetime, live, started",
+    "news": "update, event",
+    "tie ties tied": "binding, link",
+    "greeting welcome goodbye": "handshake, accepted, deregister",
+    "visitor visitors": "connection",
+    "conversation conversations": "session",
+    "closer keeper": "helper, supervisor",
+    "desk desks clerk clerks": "pool, worker",
+    "checkup": "check",
+    "company": "sso",
+}
+NAME_REPLACEMENTS = {word: replacement for words, replacement in RETIRED_IN_NAMES.items() for word in words.split()}
+ALLOWED_NAMES = re.compile(
+    # Names that the public API determines.
+    r"lapse_v1_\w+|kept_until_ms|leavers_kept_ms|(schema_)?backup_place|METRIC_REFUSALS_KEPT"
+    # The command `lapse why`.
+    r"|(cmd|command)_why|why_(examples|flags)"
+    # A tie in an election.
+    r"|resolve_pre_vote_tie"
+)
+PRODUCT = re.compile(r"(base|client(?!/lib/include/)|net|node|proto|raft|store)/.*\.[ch]")
+# Group 1 is an identifier. The other alternatives skip comments, literals and members of nanopb's oneofs.
+C_TOKEN = re.compile(r"""/\*.*?\*/|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\bkind\.\w+|(\w+)""", re.S)
 # These files list retired words.
 WORD_LISTS = ["tests/house/check_names.py", "tests/house/check_words.py"]
 PATTERNS = {re.compile(rf"\b(?:{words})(?!\w)", re.I): replacement for words, replacement in RETIRED.items()}
@@ -77,6 +115,21 @@ def find_matches(name):
             yield f'{name}:{line}: "{original[match.start():match.end()]}" is retired; use instead: {replacement}'
 
 
+def find_retired_names(name):
+    """Yields an error for each retired word in the path or in the identifiers of one of the product's C files."""
+    if not PRODUCT.fullmatch(name) or not (ROOT / name).exists():
+        return
+    text = (ROOT / name).read_text(encoding="utf-8")
+    offsets = dict.fromkeys(re.findall(r"\w+", name), 0)
+    for token in C_TOKEN.finditer(text):
+        offsets.setdefault(token[1] or "", token.start())
+    for identifier, offset in offsets.items():
+        for word in identifier.lower().split("_"):
+            if word in NAME_REPLACEMENTS and not ALLOWED_NAMES.fullmatch(identifier):
+                line = text.count("\n", 0, offset) + 1
+                yield f'{name}:{line}: "{word}" in {identifier} is retired; use instead: {NAME_REPLACEMENTS[word]}'
+
+
 def list_files(*pathspecs):
     listing = subprocess.run(
         ["git", "ls-files", "-z", "--", *pathspecs], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True
@@ -89,7 +142,7 @@ def main():
         print(f"skipped: {ROOT} is not a git checkout")
         sys.exit(77)
     names = list_files(*sys.argv[1:])
-    errors = [error for name in names for error in find_matches(name)]
+    errors = [error for name in names for error in (*find_matches(name), *find_retired_names(name))]
     if not names:
         errors.append("no tracked file matches; specify paths relative to the repository's root")
     if errors:
