@@ -141,7 +141,7 @@ Test(provisioner_config, a_location_names_the_server_and_the_role_but_no_passwor
                                             "server.copy = host=127.0.0.1 user=lapse password=secret dbname=orders\n",
                                 &error)),
         "%s", error.message);
-    servers_add_locations(&config.databases[0], &(struct server_hosts){.state_directory = ""}, &locations);
+    servers_add_locations(&config.databases[0], &(struct server_record_list){0}, &locations);
     expect_eq(locations.n, 2);
     expect_str_eq(locations.items[0].name,
                   "postgresql:lapse@db1:5432/orders,role=orders_read,action=read,accounts=6d20d61554cd67b2");
