@@ -17,6 +17,7 @@
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
+#include <uv.h>
 
 #include "base/bytes.h"
 #include "base/check.h"
@@ -185,9 +186,7 @@ void process_end(struct process *process, uint32_t grace_ms)
             process_kill(process);
             return;
         }
-        struct timespec left = {POLL_MS / 1000, (long)(POLL_MS % 1000) * 1000000};
-        while (nanosleep(&left, &left) != 0 && errno == EINTR)
-            ;
+        uv_sleep(POLL_MS);
     }
     process->pid = 0;
 }

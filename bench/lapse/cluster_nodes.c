@@ -141,6 +141,15 @@ static lapse_result member_init(struct cluster *cluster, uint32_t node, const ch
 
 /* --- starting ----------------------------------------------------------------------------------------------------- */
 
+/* Returns whether the caller has given the flag "--NAME=VALUE" with its own value. */
+static bool is_overridden(const struct cluster *cluster, const char *own)
+{
+    for (char *const *flag = cluster->flags; flag != NULL && *flag != NULL; flag++)
+        if (strncmp(*flag, own, strcspn(own, "=") + 1) == 0)
+            return true;
+    return false;
+}
+
 lapse_result cluster_node_start(struct cluster *cluster, uint32_t node, struct lapse_error *error)
 {
     enum { OURS = 11, TEXT_SIZE = PROCESS_PATH_SIZE + 64 };
@@ -162,7 +171,8 @@ lapse_result cluster_node_start(struct cluster *cluster, uint32_t node, struct l
     format_checked(text[10], TEXT_SIZE, "--limits-requests-per-second=10000000");
     args[n++] = cluster->program;
     for (int i = 0; i < OURS; i++)
-        args[n++] = text[i];
+        if (!is_overridden(cluster, text[i]))
+            args[n++] = text[i];
     for (char *const *flag = cluster->flags; flag != NULL && *flag != NULL && n < ARGS_MAX; flag++)
         args[n++] = *flag;
     args[n] = NULL;

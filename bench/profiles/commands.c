@@ -18,7 +18,7 @@
 #include "bench/report/result.h"
 #include "bench/scenarios/floor.h"
 
-#define ROUNDS 9
+#define ROUNDS 7
 #define SECONDS 15
 #define SECONDS_RUNNING_CLUSTER 60
 #define SECONDS_CAPACITY 5

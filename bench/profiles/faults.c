@@ -3,13 +3,15 @@
 /* A fault lasts until the revocations that were due within this time after its start are complete. */
 #define HOLD_MS 1500
 #define HOLD_BRIEF_MS 200
+/* How long a round waits for revocations after the last one was due. */
+#define LATE_S_MAX 30
 #define POLL_MS 10
 #define STOP_TIMEOUT_MS 30000
 #define SYNC_DELAY_MS 200
 
 lapse_result faults_await_revocations(struct workload *workload, int64_t until_ns, struct lapse_error *error)
 {
-    const int64_t exhausted_ns = workload_due_ns(workload, workload->n_revocations);
+    const int64_t deadline_ns = workload_due_ns(workload, workload->n_revocations) + LATE_S_MAX * BENCH_NS_PER_S;
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < workload->n_revocations && workload_due_ns(workload, i) < until_ns;) {
         if (workload->ops->is_complete(workload, i)) {
@@ -20,7 +22,7 @@ lapse_result faults_await_revocations(struct workload *workload, int64_t until_n
         if (lapse_is_ok(result))
             result = system_check(workload->bench->system, error);
         /* The workload counts the revocations that are still incomplete then. */
-        if (!lapse_is_ok(result) || bench_now_ns() > exhausted_ns)
+        if (!lapse_is_ok(result) || bench_now_ns() > deadline_ns)
             break;
         bench_pause_ms(POLL_MS);
     }

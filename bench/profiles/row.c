@@ -16,7 +16,7 @@
 #define CALM_MS 1000
 #define CALM_BRIEF_MS 200
 /* A round with a fault has enough items for this time. */
-#define ROUND_S_MAX 60
+#define ROUND_S_MAX 120
 #define STANDBY_TIMEOUT_MS 10000
 #define POLL_MS 100
 /* In a running cluster, a revocation is slow if it takes this multiple of the usual latency, and longer than the pauses
@@ -168,7 +168,8 @@ static void record_stage(struct row *row, const struct round *round, enum stage 
     const int64_t until_ns =
         round->until_ns != 0 ? round->until_ns : stall_find_recovery(items, n, round->fault_ns, row->options->probes);
     for (const struct stall_item *item = items; item < items + n; item++) {
-        if (item->done_ns == 0 || item->done_ns < round->fault_ns)
+        /* A session that was wrongly terminated before its revocation has no latency. */
+        if (item->done_ns < max_i64(item->due_ns, round->fault_ns))
             continue;
         if (item->due_ns < until_ns)
             samples_add(&row->overlapping[stage], item->done_ns - item->due_ns);
@@ -201,6 +202,8 @@ static lapse_result run_workload(struct row *row, struct round *round, struct la
     if (lapse_is_ok(result))
         result = row->options->fault->run(round, error);
     bench_pause_ms(calm_ms);
+    if (lapse_is_ok(result) && bench_now_ns() > workload_due_ns(row->workload, row->workload->n_revocations))
+        return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "the fault outlasted the %d s of its workload", ROUND_S_MAX);
     return lapse_is_ok(result) ? bench_check_interrupted(error) : result;
 }
 

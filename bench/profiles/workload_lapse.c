@@ -21,6 +21,8 @@
 #define CALLS_MAX 100000u
 #define CALL_TIMEOUT_MS 20000u
 #define OPEN_ITEMS 300u
+/* Maximum number of revocations in one iteration of the loop, so that a backlog does not stop the bystanders. */
+#define BATCH_MAX 32u
 #define BYSTANDER_INTERVAL_MS 10
 
 struct call {
@@ -86,11 +88,15 @@ static void send_revocation(struct lapse_workload *w)
     w->accesses[item % OPEN_ITEMS] = fleet_connect(w->base.fleet, item + OPEN_ITEMS);
 }
 
-/* Sends at most one revocation for each iteration of the loop, so that a backlog does not stop the bystanders. */
+static bool has_due_revocation(const struct lapse_workload *w, int64_t now_ns)
+{
+    return w->n_sent < w->n_calls && workload_due_ns(&w->base, w->n_sent) <= now_ns;
+}
+
 static void send_if_due(void *arg)
 {
     struct lapse_workload *w = arg;
-    if (w->n_sent < w->n_calls && workload_due_ns(&w->base, w->n_sent) <= bench_now_ns())
+    for (uint32_t i = 0; i < BATCH_MAX && has_due_revocation(w, bench_now_ns()); i++)
         send_revocation(w);
     if (w->n_sent < w->n_calls)
         pacer_set(w->pacer, workload_due_ns(&w->base, w->n_sent));
@@ -149,9 +155,12 @@ static bool is_complete(struct workload *workload, uint32_t i)
     return lapse_workload_of(workload)->calls[i].is_complete;
 }
 
+/* Sends the backlog first, because its omission would hide the latest revocations. */
 static void stop_sending(void *arg)
 {
     struct lapse_workload *w = arg;
+    for (const int64_t now_ns = bench_now_ns(); has_due_revocation(w, now_ns);)
+        send_revocation(w);
     w->base.n_revocations = w->n_calls = w->n_sent;
 }
 

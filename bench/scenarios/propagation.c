@@ -215,7 +215,7 @@ static lapse_result await_delivery(struct propagation *propagation, uint32_t fir
             break;
         bench_pause_ms(n == 1 ? 1 : 50);
     }
-    return bench_interrupted() ? lapse_fail(error, LAPSE_CANCELLED, "interrupted") : lapse_ok();
+    return bench_check_interrupted(error);
 }
 
 /* Switches to the current leader, which responds fastest, after a write had to use another node. */

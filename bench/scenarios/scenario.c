@@ -1,8 +1,6 @@
 /* Starts a system and runs a scenario on it. */
 #include "bench/scenarios/scenario.h"
 
-#include <time.h>
-
 #include "bench/harness/progress.h"
 
 /* Maximum time until a node's exit is detected. */
@@ -30,8 +28,7 @@ void bench_stop_system(struct bench *bench)
  * briefly, because a node's connections close just before its process can be reaped. */
 static bool has_died(struct bench *bench, struct lapse_error *death)
 {
-    const struct timespec pause = {.tv_nsec = 10 * 1000000};
-    for (int64_t until_ns = bench_now_ns() + DEATH_NS; bench_now_ns() < until_ns; nanosleep(&pause, NULL))
+    for (int64_t until_ns = bench_now_ns() + DEATH_NS; bench_now_ns() < until_ns; uv_sleep(10))
         if (!lapse_is_ok(system_check(bench->system, death)))
             return true;
     return false;

@@ -210,6 +210,9 @@ class BenchTest(unittest.TestCase):
             report = self.measure("points", "--victim", "leader", "--fault", fault)
             self.assertEqual(report["settings"]["fault"], fault)
 
+    def test_a_node_flag_replaces_the_benchmarks_own_value(self):
+        self.measure("memory", "--nodes", 1, "--node-flag=--log-level=info")
+
     def test_points_with_a_shorter_lease_than_requested_are_not_measured(self):
         done = self.bench("points", "--brief", "--points", 2, "--lease", "20s", code=1)
         self.assertIn("leases of 14999 ms, not 20000: start them with --limits-lease-ms-max=20000", done.stderr)
