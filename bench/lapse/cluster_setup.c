@@ -21,15 +21,11 @@ struct cluster_wait cluster_wait_begin(const char *what)
 lapse_result cluster_wait_more(struct cluster *cluster, const struct cluster_wait *wait, struct lapse_error *error)
 {
     lapse_result result = system_check(&cluster->system, error);
-    if (!lapse_is_ok(result))
-        return result;
-    if (bench_interrupted())
-        return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
-    if (clock_boot_ms() > wait->until_ms)
+    if (lapse_is_ok(result) && clock_boot_ms() > wait->until_ms)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "timed out waiting for %s after %d s", wait->what,
                           CLUSTER_TIMEOUT_MS / 1000);
     usleep(POLL_US);
-    return result;
+    return lapse_is_ok(result) ? bench_check_interrupted(error) : result;
 }
 
 lapse_result cluster_client(struct cluster *cluster, const char *user, uint32_t node, struct lapse_client **client,
