@@ -37,6 +37,9 @@
 #define REJECTED_BACKOFF_MS (10 * 60 * 1000)
 /* A standby handshake or a keepalive ping is overdue after this multiple of the time at which it counts as slow. */
 #define OVERDUE_FACTOR 5
+/* After a move, a guard waits for the connect timeout divided by this number (500 ms by default) before it replaces its
+ * standby connection. */
+#define REPLACEMENT_TIMEOUT_DIVISOR 2
 /* The smallest cluster that tolerates two failed nodes, and the divisor of the standby connection's keepalive there. */
 #define TWO_FAILURES_NODES_MIN 5
 #define KEEPALIVE_DIVISOR 2
@@ -241,6 +244,10 @@ static void move_to_standby(struct client_link *link)
         link_reject(previous, "the node does not respond");
         link_retire(previous);
     }
+    /* All points of a failed node move at the same time. Their TLS handshakes would delay the registrations that
+     * revocations are waiting for. */
+    if (link->confirms_nodes)
+        link->standby.not_before_ms = clock_boot_ms() + link->connect_timeout_ms / REPLACEMENT_TIMEOUT_DIVISOR;
     link_near_opened(link->current);
     link_standby_schedule(link);
 }

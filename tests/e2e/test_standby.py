@@ -15,6 +15,8 @@ from test_discovery import Agent
 LEASE_MS = 60_000
 SETTINGS = {"limits-lease-ms-max": LEASE_MS}
 HANDSHAKE_TIMEOUT_S = 5
+# A point waits for 500 ms, which its timer may round down.
+REPLACEMENT_DELAY_S = 0.48
 # The exit code of a revocation that these agents have confirmed: they deny access, but cannot terminate sessions.
 CHECK_ONLY = 7
 
@@ -102,6 +104,23 @@ class Points(Case):
 
     def test_a_revocation_moves_the_points_that_it_waits_for_off_a_frozen_leader(self):
         self.check_move(Cluster.leader)
+
+    def test_a_point_that_has_moved_postpones_the_handshake_of_its_next_standby_connection(self):
+        self.start_cluster()
+        node = self.cluster.followers()[0]
+        others = self.others(node)
+        self.start_agent("moving", node)
+        self.wait_for_standbys(node, 1)
+        killed = time.monotonic()
+        node.kill()
+        eventually(
+            "the point has a stream at one node, and a standby connection to the other",
+            lambda: any(
+                first.metric("lapse_point_streams") and second.metric("lapse_standby_connections")
+                for first, second in (others, others[::-1])
+            ),
+        )
+        self.assertGreaterEqual(time.monotonic() - killed, REPLACEMENT_DELAY_S)
 
     def test_without_standby_connections_a_revocation_waits_for_the_point(self):
         self.start_cluster(**{"limits-standby-connections": 0})
