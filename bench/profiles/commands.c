@@ -353,6 +353,8 @@ static lapse_result run_render(struct bench *bench, struct lapse_error *error)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s: %s", bench->from, problem.text);
     else if (!result_is(json, "schema", RESULT_SCHEMA))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s does not have the schema " RESULT_SCHEMA, bench->from);
+    else
+        verdict_conclude(json);
     for (enum page_format format = 0; format < ARRAY_LEN(paths) && lapse_is_ok(result); format++)
         if (paths[format] != NULL)
             result = page_write(json, format, paths[format], error);

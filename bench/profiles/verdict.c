@@ -10,8 +10,9 @@
 /* A lag of the benchmark matters if its p99 exceeds both this time and this share of the measured p99. */
 #define LAG_MS_MIN 5.0
 #define LAG_SHARE 0.1
-/* When the machine is this busy, a consumer with COMPETITOR_SHARE of all cores deprives the nodes of CPU time. */
-#define MACHINE_SATURATED 0.9
+/* At this mean usage, the machine is saturated for part of a row. A consumer with COMPETITOR_SHARE of all cores then
+ * deprives the nodes of CPU time. */
+#define MACHINE_SATURATED 0.7
 #define COMPETITOR_SHARE 0.25
 /* A step of the capacity curve is saturated if its p99 exceeds this time. */
 #define SATURATED_MS 1000.0
@@ -149,9 +150,9 @@ static json_t *describe_verdict(const struct totals *totals, enum verdict verdic
     if (verdict == VERDICT_ERROR)
         return json_sprintf("The report is incomplete, because %zu of its steps failed.", n_errors);
     if (verdict == VERDICT_INCONCLUSIVE)
-        return json_sprintf(
-            "In %u of %u rows, the benchmark or the machine was the bottleneck, so they have no result.",
-            n[VERDICT_INCONCLUSIVE], totals->judged);
+        return json_sprintf("Lapse met every target in %u of %u rows, and the rest has no result, because the "
+                            "benchmark or the machine was the bottleneck.",
+                            n[VERDICT_PASS], totals->judged);
     return totals->judged == 0 ? json_string("Lapse was not measured, so no target applies.")
                                : json_sprintf("Lapse met every target in %u of %u rows.", n[verdict], totals->judged);
 }

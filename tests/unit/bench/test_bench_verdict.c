@@ -66,7 +66,7 @@ Test(verdict, a_latency_that_the_benchmark_may_have_caused_is_no_result)
                                          "\"relay_lag\": {\"p99\": 11}",
                                          "\"cpu\": {\"generator\": 0.8}",
                                          "\"cpu\": {\"relay\": 0.8}",
-                                         "\"cpu\": {\"nodes\": 1.3, \"other\": 0.6}",
+                                         "\"cpu\": {\"nodes\": 0.6, \"other\": 0.9}",
                                          "\"cpu\": {\"nodes\": 1.3, \"generator\": 0.3, \"relay\": 0.3}"};
     char changes[200];
     for (size_t i = 0; i < ARRAY_LEN(causes); i++) {
