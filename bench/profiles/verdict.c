@@ -42,6 +42,13 @@ static const char *find_bottleneck(const json_t *row, long cores)
     return generator + relay >= COMPETITOR_SHARE * (double)cores ? "the benchmark competed for the CPU" : NULL;
 }
 
+/* Returns the row's highest latency. It includes the later revocations, because the return of the node must not delay
+ * them either. */
+static double find_max_ms(const json_t *row)
+{
+    return fmax(result_number(row, "enforced.max"), result_number(row, "later.max"));
+}
+
 static void check_count(json_t *reasons, double count, double limit, const char *what)
 {
     char number[RESULT_TEXT_SIZE];
@@ -82,10 +89,8 @@ static void check_latencies(json_t *row, enum fault_target target, const struct 
     }
     const double allowance_ms =
         (target == TARGET_KILL ? targets->kill_ms : targets->freeze_ms) + 2 * result_number(row, "moved_round_trip");
-    /* The maximum includes the later revocations, because the return of the node must not delay them either. */
-    const double max = fmax(result_number(row, "enforced.max"), result_number(row, "later.max"));
     check_latency(row, "p50", p50, allowance_ms, reasons);
-    check_latency(row, "max", max, 2 * allowance_ms, reasons);
+    check_latency(row, "max", find_max_ms(row), 2 * allowance_ms, reasons);
 }
 
 void verdict_judge_row(json_t *row, enum fault_target target, const struct bench_targets *targets, long cores)
@@ -138,7 +143,7 @@ static void add_row(struct totals *totals, const json_t *row)
         totals->baseline = row;
     else if (result_is(row, "profile", result_text(totals->baseline, "profile")) &&
              (result_get(row, "targets") != NULL || result_is(row, "fault", "incident")) &&
-             result_number(row, "enforced.max") > result_number(totals->slowest, "enforced.max"))
+             find_max_ms(row) > find_max_ms(totals->slowest))
         totals->slowest = row;
 }
 
@@ -169,7 +174,7 @@ static json_t *describe_latency(const struct totals *totals)
         return json_sprintf("A revocation was enforced after a median of %s ms%s.", p50, floor_text);
     return json_sprintf("A revocation was enforced after a median of %s ms%s, and after at most %s ms when a node was "
                         "killed, frozen or partitioned.",
-                        p50, floor_text, result_format_ms(result_number(totals->slowest, "enforced.max"), other));
+                        p50, floor_text, result_format_ms(find_max_ms(totals->slowest), other));
 }
 
 static json_t *describe_counts(const struct totals *totals)
