@@ -155,11 +155,11 @@ static json_t *describe_verdict(const struct totals *totals, enum verdict verdic
     if (verdict == VERDICT_ERROR)
         return json_sprintf("The report is incomplete, because %zu of its steps failed.", n_errors);
     if (verdict == VERDICT_INCONCLUSIVE)
-        return json_sprintf("Lapse met every target in %u of %u rows, and the rest has no result, because the "
-                            "benchmark or the machine was the bottleneck.",
+        return json_sprintf("Lapse passed %u of %u rows, and the rest is inconclusive, because the benchmark or the "
+                            "machine was the bottleneck.",
                             n[VERDICT_PASS], totals->judged);
     return totals->judged == 0 ? json_string("Lapse was not measured, so no target applies.")
-                               : json_sprintf("Lapse met every target in %u of %u rows.", n[verdict], totals->judged);
+                               : json_sprintf("Lapse passed %u of %u rows.", n[verdict], totals->judged);
 }
 
 static json_t *describe_latency(const struct totals *totals)
