@@ -191,8 +191,9 @@ static void report_seen(struct state *state, const struct backend *backend)
     char text[SERVER_FINGERPRINT_SIZE], reason[LAPSE_ERROR_MESSAGE_SIZE];
     fingerprint.seen_us = (int64_t)(strtod(backend->since, NULL) * 1e6);
     server_fingerprint_format(&fingerprint, text);
-    (void)snprintf(reason, sizeof reason, "%.200s@%s", text, pg_server->at);
-    queue_report(state, WATCHDOG_SEEN, backend->session, reason);
+    /* A truncated address would match no server. */
+    if (snprintf(reason, sizeof reason, "%s@%s", text, pg_server->at) < (int)sizeof reason)
+        queue_report(state, WATCHDOG_SEEN, backend->session, reason);
 }
 
 /* Searches one server for new sessions, by the backend's PID and the ID that the proxy chose for the session. */
