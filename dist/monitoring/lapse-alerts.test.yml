@@ -484,7 +484,8 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_last_audit_backup_timestamp_seconds{instance="node1"}', values: 0x70}
+      - {series: 'lapse_last_audit_backup_timestamp_seconds{instance="node1"}', values: 59x70}
+      - {series: 'lapse_last_audit_backup_timestamp_seconds{instance="node3"}', values: 60x70}
       - {series: 'lapse_last_audit_backup_timestamp_seconds{instance="node2"}', values: 0+60x70}
     promql_expr_test:
       - expr: 'count(ALERTS{alertname="LapseAuditBackupOld",alertstate="firing"})'

@@ -374,8 +374,8 @@ groups:
           summary: There is no confirmed backup from the last 25 hours.
           runbook: docs/operations/alerts.md#lapsebackupold
 
+      # The metric is 0 from a node's start until the next confirmation.
       - alert: LapseAuditBackupOld
-        # The metric is 0 from a node's start until the next confirmation.
         expr: time() - lapse_last_audit_backup_timestamp_seconds > 1800
         for: 30m
         labels: {severity: warning}
