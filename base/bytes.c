@@ -27,6 +27,26 @@ void slice_to_hex(struct slice bytes, char *text)
     *text = '\0';
 }
 
+int hex_digit_value(uint8_t digit)
+{
+    if (digit >= '0' && digit <= '9')
+        return digit - '0';
+    digit |= 'a' - 'A';
+    return digit >= 'a' && digit <= 'f' ? digit - 'a' + 10 : -1;
+}
+
+bool cstr_append(char *out, size_t size, const char *format, ...)
+{
+    size_t len = strnlen(out, size);
+    CHECK(len < size);
+    va_list args;
+    va_start(args, format);
+    int n = vsnprintf(out + len, size - len, format, args);
+    va_end(args);
+    CHECK(n >= 0);
+    return (size_t)n < size - len;
+}
+
 bool slice_to_cstr(struct slice text, char *out, size_t size)
 {
     if (text.len >= size)

@@ -47,6 +47,13 @@ int slice_compare(struct slice a, struct slice b);
 /* Writes two lower-case hexadecimal digits per byte and a NUL. `text` must hold 2 * bytes.len + 1 characters. */
 void slice_to_hex(struct slice bytes, char *text);
 
+/* Returns the value of a hexadecimal digit of either case, or -1 for any other character. */
+int hex_digit_value(uint8_t digit);
+
+/* Appends formatted text to the string in `out`, a buffer of `size` bytes that must already contain a NUL. If the text
+ * does not fit, appends as much as fits and returns false. The result is always NUL-terminated. */
+bool cstr_append(char *out, size_t size, const char *format, ...) LAPSE_PRINTF(3, 4);
+
 /* Copies `text` into `out` as a NUL-terminated string. Returns false and leaves `out` unchanged if the string does not
  * fit in `size` bytes. */
 bool slice_to_cstr(struct slice text, char *out, size_t size);

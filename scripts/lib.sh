@@ -20,7 +20,7 @@ minimal_packages=(
   meson ninja-build pkg-config gcc libc6-dev protobuf-compiler python3-protobuf nanopb curl iproute2
   libcjose-dev libcurl4-openssl-dev libgnutls28-dev libhttp-parser-dev libinih-dev libjansson-dev libjemalloc-dev libmicrohttpd-dev
   libnanopb-dev libnghttp2-dev libpq-dev libseccomp-dev libsqlite3-dev libssl-dev liburcu-dev libutf8proc-dev libuv1-dev libxxhash-dev
-  libyaml-dev zlib1g-dev
+  libyaml-dev uthash-dev zlib1g-dev
 )
 # The packages that scripts/test needs without arguments.
 quick_test_packages=("${minimal_packages[@]}" bc libcriterion-dev python3-grpcio python3-grpc-tools sqlite3)

@@ -1,0 +1,22 @@
+/* Hash tables: uthash (https://troydhanson.github.io/uthash/userguide.html) with a keyed hash function. Include this
+ * header instead of <uthash.h>.
+ *
+ * A table is a pointer to its first item, or NULL if it is empty. Iteration follows the order of insertion, so no
+ * behaviour depends on the hash key and simulations are reproducible. Keys are compared as bytes, so a struct that is
+ * used as a key must have no padding. A table needs external synchronization if threads share it.
+ *
+ * The store (store/memory/table.h) and the guard's lock-free cache have their own tables. */
+#ifndef LAPSE_BASE_HASH_TABLE_H
+#define LAPSE_BASE_HASH_TABLE_H
+
+#include "base/bytes.h"
+
+/* Returns the hash of `bytes` under a random secret of this process (XXH3 with a 192-byte secret). A client that
+ * chooses the bytes therefore cannot choose collisions. Never store or send the result. Any thread may call this. */
+uint64_t hash_keyed(struct slice bytes);
+
+#define HASH_FUNCTION(key, len, hash) ((hash) = (unsigned)hash_keyed(slice_of(key, len)))
+#define uthash_malloc(size) mem_alloc(size)
+#include <uthash.h>
+
+#endif
