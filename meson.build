@@ -1,5 +1,5 @@
 project('lapse', 'c',
-  version: '0.6.0~dev',
+  version: '0.6.0',
   license: 'Apache-2.0',
   meson_version: '>= 1.0',
   default_options: ['c_std=gnu11', 'warning_level=2', 'buildtype=debugoptimized', 'b_ndebug=false'])
@@ -31,6 +31,7 @@ ssl_dep = dependency('openssl', version: '>= 3.0')
 nghttp2_dep = dependency('libnghttp2')
 zlib_dep = dependency('zlib')
 xxhash_dep = dependency('libxxhash')
+cc.has_header('uthash.h', required: true)
 utf8proc_dep = dependency('libutf8proc')
 urcu_dep = dependency('liburcu-bp')
 mhd_dep = dependency('libmicrohttpd')
