@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/hash_table.h"
 #include "base/log.h"
 #include "net/resolver.h"
 #include "node/shared/memory.h"
@@ -228,6 +229,10 @@ void platform_init(void)
 {
     static const RAND_METHOD random_method = {.bytes = generate_random_bytes};
     CHECK(RAND_set_rand_method(&random_method) == 1);
+    /* Generate the secret of the hash tables without consuming random numbers. A new table then changes no seed. */
+    const struct prng prng = *sim_prng();
+    (void)hash_keyed(slice_str(""));
+    *sim_prng() = prng;
 
     struct disk *disk = virtual_disk_new();
     virtual_ops = disk->ops;
