@@ -1,32 +1,30 @@
 /* A row holds a refusal's encoding without its times and count, so equal refusals have equal bytes. The times and the
- * count are separate members of the row. Rows are removed only in bulk, and the index is then rebuilt rather than
- * updated in place. */
+ * count are separate members of the row. */
 #include "node/core/refusals.h"
 
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/hash_table.h"
 #include "node/limits.h"
 #include "proto/grant/hash.h"
 
 /* When the table is full, 1/PART_TO_DROP of it is evicted. Sorting the rows for an eviction takes 2 ms, amortized over
- * 512 new refusals. Counting a refusal that already has a row takes 50 ns. */
+ * 512 new refusals. */
 #define PART_TO_DROP 8u
 
 struct row {
-    uint8_t *bytes; /* NULL if the row is marked for removal. */
-    uint32_t len;
-    bool caller_has_no_role;
-    uint64_t hash, caller, subject; /* Hashes of `bytes`, of the caller's name and of the subject's name. */
+    UT_hash_handle hh;        /* The key is `bytes`, and `hh.keylen` is its length. */
+    uint64_t caller, subject; /* Hashes of the caller's name and of the subject's name. */
     int64_t first_ms, last_ms;
     uint64_t count;
+    bool caller_has_no_role;
+    uint8_t bytes[];
 };
 
 struct refusals {
-    struct row *rows;
-    uint32_t n, max;
-    uint32_t *index; /* Open-addressing hash table. An entry is a row's index + 1, or 0 if empty. */
-    uint32_t index_size;
+    struct row *rows; /* A hash table. */
+    uint32_t max;
     struct buf scratch;
 };
 
@@ -35,75 +33,38 @@ struct refusals *refusals_new(uint32_t rows_max)
     struct refusals *refusals = mem_calloc(1, sizeof *refusals);
     CHECK(rows_max >= PART_TO_DROP);
     refusals->max = rows_max;
-    refusals->rows = mem_calloc(rows_max, sizeof *refusals->rows);
-    refusals->index_size = 2 * rows_max;
-    refusals->index = mem_calloc(refusals->index_size, sizeof *refusals->index);
     buf_init(&refusals->scratch, LIMIT_REFUSAL_BYTES);
     return refusals;
+}
+
+static void remove_row(struct refusals *refusals, struct row *row)
+{
+    HASH_DEL(refusals->rows, row);
+    free(row);
 }
 
 void refusals_free(struct refusals *refusals)
 {
     if (refusals == NULL)
         return;
-    for (uint32_t i = 0; i < refusals->n; i++)
-        free(refusals->rows[i].bytes);
+    while (refusals->rows != NULL)
+        remove_row(refusals, refusals->rows);
     buf_free(&refusals->scratch);
-    free(refusals->index);
-    free(refusals->rows);
     free(refusals);
 }
 
 uint32_t refusals_rows(const struct refusals *refusals)
 {
-    return refusals->n;
-}
-
-/* --- Index -------------------------------------------------------------------------------------------------------- */
-
-/* Returns the index slot of the row with these bytes, or the empty slot for inserting it. */
-static uint32_t *find_slot(const struct refusals *refusals, uint64_t hash, struct slice bytes)
-{
-    uint32_t at = (uint32_t)(hash % refusals->index_size);
-    while (refusals->index[at] != 0) {
-        const struct row *row = &refusals->rows[refusals->index[at] - 1];
-        if (row->hash == hash && slice_equal(slice_of(row->bytes, row->len), bytes))
-            break;
-        at = (at + 1) % refusals->index_size;
-    }
-    return &refusals->index[at];
-}
-
-static void drop_marked(struct refusals *refusals)
-{
-    uint32_t n_retained = 0;
-    memset(refusals->index, 0, refusals->index_size * sizeof *refusals->index);
-    for (uint32_t i = 0; i < refusals->n; i++) {
-        const struct row row = refusals->rows[i];
-        if (row.bytes == NULL)
-            continue;
-        *find_slot(refusals, row.hash, slice_of(row.bytes, row.len)) = n_retained + 1;
-        refusals->rows[n_retained++] = row;
-    }
-    refusals->n = n_retained;
-}
-
-static void mark_row(struct row *row)
-{
-    free(row->bytes);
-    row->bytes = NULL;
+    return HASH_COUNT(refusals->rows);
 }
 
 void refusals_forget(struct refusals *refusals, int64_t before_ms)
 {
-    bool any = false;
-    for (uint32_t i = 0; i < refusals->n; i++)
-        if (refusals->rows[i].last_ms < before_ms) {
-            mark_row(&refusals->rows[i]);
-            any = true;
-        }
-    if (any)
-        drop_marked(refusals);
+    for (struct row *next, *row = refusals->rows; row != NULL; row = next) {
+        next = row->hh.next;
+        if (row->last_ms < before_ms)
+            remove_row(refusals, row);
+    }
 }
 
 /* --- Eviction ----------------------------------------------------------------------------------------------------- */
@@ -112,7 +73,8 @@ void refusals_forget(struct refusals *refusals, int64_t before_ms)
 struct eviction_key {
     uint64_t caller, subject;
     int64_t last_ms;
-    uint32_t rank, row;
+    uint32_t rank;
+    struct row *row;
 };
 
 static int compare_u64(uint64_t a, uint64_t b)
@@ -156,21 +118,19 @@ static void set_ranks(struct eviction_key *keys, uint32_t n, bool of_subjects)
 
 static void evict_rows(struct refusals *refusals)
 {
-    struct eviction_key *keys = mem_alloc(refusals->n * sizeof *keys);
-    for (uint32_t i = 0; i < refusals->n; i++) {
-        const struct row *row = &refusals->rows[i];
-        keys[i] = (struct eviction_key){row->caller_has_no_role ? 0 : row->caller,
-                                        row->caller_has_no_role ? row->caller : row->subject, row->last_ms, 0, i};
-    }
-    qsort(keys, refusals->n, sizeof *keys, by_subject);
-    set_ranks(keys, refusals->n, true);
-    qsort(keys, refusals->n, sizeof *keys, by_caller);
-    set_ranks(keys, refusals->n, false);
-    qsort(keys, refusals->n, sizeof *keys, by_rank);
-    for (uint32_t i = 0; i < refusals->max / PART_TO_DROP; i++)
-        mark_row(&refusals->rows[keys[i].row]);
+    struct eviction_key *keys = mem_alloc(refusals_rows(refusals) * sizeof *keys);
+    uint32_t n = 0;
+    for (struct row *row = refusals->rows; row != NULL; row = row->hh.next)
+        keys[n++] = (struct eviction_key){row->caller_has_no_role ? 0 : row->caller,
+                                          row->caller_has_no_role ? row->caller : row->subject, row->last_ms, 0, row};
+    qsort(keys, n, sizeof *keys, by_subject);
+    set_ranks(keys, n, true);
+    qsort(keys, n, sizeof *keys, by_caller);
+    set_ranks(keys, n, false);
+    qsort(keys, n, sizeof *keys, by_rank);
+    for (uint32_t i = 0; i < n / PART_TO_DROP; i++)
+        remove_row(refusals, keys[i].row);
     free(keys);
-    drop_marked(refusals);
 }
 
 /* --- Counting ----------------------------------------------------------------------------------------------------- */
@@ -198,38 +158,25 @@ static struct slice identity_of(struct refusals *refusals, const struct refusal 
     return buf_slice(&refusals->scratch);
 }
 
-static void add_row(struct refusals *refusals, const struct refusal *refusal, struct slice bytes, uint64_t hash)
-{
-    struct row *row = &refusals->rows[refusals->n++];
-    *row = (struct row){.bytes = mem_alloc(bytes.len),
-                        .len = (uint32_t)bytes.len,
-                        .caller_has_no_role = refusal->caller_has_no_role,
-                        .hash = hash,
-                        .caller = hash_chain_text(0, refusal->caller),
-                        .subject = hash_chain_text(0, refusal->subject),
-                        .first_ms = refusal->first_ms,
-                        .last_ms = refusal->last_ms,
-                        .count = refusal->count};
-    memcpy(row->bytes, bytes.data, bytes.len);
-}
-
 void refusals_count(struct refusals *refusals, const struct refusal *refusal)
 {
     struct slice bytes = identity_of(refusals, refusal);
     if (bytes.len == 0)
         return;
-    uint64_t hash = hash_chain(0, bytes.data, bytes.len);
-    uint32_t *slot = find_slot(refusals, hash, bytes);
-    if (*slot == 0) {
-        if (refusals->n == refusals->max) {
+    struct row *row;
+    HASH_FIND(hh, refusals->rows, bytes.data, (unsigned)bytes.len, row);
+    if (row == NULL) {
+        if (refusals_rows(refusals) == refusals->max)
             evict_rows(refusals);
-            slot = find_slot(refusals, hash, bytes);
-        }
-        add_row(refusals, refusal, bytes, hash);
-        *slot = refusals->n;
-        return;
+        row = mem_alloc(sizeof *row + bytes.len);
+        *row = (struct row){.caller = hash_chain_text(0, refusal->caller),
+                            .subject = hash_chain_text(0, refusal->subject),
+                            .first_ms = refusal->first_ms,
+                            .last_ms = refusal->last_ms,
+                            .caller_has_no_role = refusal->caller_has_no_role};
+        memcpy(row->bytes, bytes.data, bytes.len);
+        HASH_ADD_KEYPTR(hh, refusals->rows, row->bytes, (unsigned)bytes.len, row);
     }
-    struct row *row = &refusals->rows[*slot - 1];
     row->first_ms = refusal->first_ms < row->first_ms ? refusal->first_ms : row->first_ms;
     row->last_ms = refusal->last_ms > row->last_ms ? refusal->last_ms : row->last_ms;
     if (__builtin_add_overflow(row->count, refusal->count, &row->count))
@@ -241,7 +188,7 @@ void refusals_count(struct refusals *refusals, const struct refusal *refusal)
 static struct refusal refusal_of(const struct row *row)
 {
     struct refusal refusal = {0};
-    bool ok = refusal_read(slice_of(row->bytes, row->len), &refusal);
+    bool ok = refusal_read(slice_of(row->bytes, row->hh.keylen), &refusal);
     CHECK(ok); /* Decoding cannot fail, because this module encoded the bytes. */
     refusal.first_ms = row->first_ms;
     refusal.last_ms = row->last_ms;
@@ -264,7 +211,7 @@ static bool matches_query(const struct row *row, const struct refusals_query *qu
 
 struct match {
     int64_t distance_ms, last_ms;
-    uint32_t row;
+    const struct row *row;
 };
 
 static int by_distance(const void *a, const void *b)
@@ -283,15 +230,15 @@ uint32_t refusals_find(const struct refusals *refusals, const struct refusals_qu
                        struct refusal found[LIMIT_REFUSALS_FOUND])
 {
     uint64_t subject = hash_chain_text(0, query->subject);
-    struct match *matches = mem_alloc((refusals->n + 1) * sizeof *matches);
+    struct match *matches = mem_alloc((refusals_rows(refusals) + 1) * sizeof *matches);
     uint32_t n = 0;
-    for (uint32_t i = 0; i < refusals->n; i++)
-        if (matches_query(&refusals->rows[i], query, subject))
-            matches[n++] = (struct match){distance_ms(&refusals->rows[i], query->at_ms), refusals->rows[i].last_ms, i};
+    for (const struct row *row = refusals->rows; row != NULL; row = row->hh.next)
+        if (matches_query(row, query, subject))
+            matches[n++] = (struct match){distance_ms(row, query->at_ms), row->last_ms, row};
     qsort(matches, n, sizeof *matches, by_distance);
     n = n < LIMIT_REFUSALS_FOUND ? n : LIMIT_REFUSALS_FOUND;
     for (uint32_t i = 0; i < n; i++)
-        found[i] = refusal_of(&refusals->rows[matches[i].row]);
+        found[i] = refusal_of(matches[i].row);
     free(matches);
     return n;
 }
@@ -301,14 +248,11 @@ uint32_t refusals_find(const struct refusals *refusals, const struct refusals_qu
 lapse_result refusals_save(const struct refusals *refusals, struct buf *out)
 {
     struct wire_writer writer = wire_writer(out);
-    for (uint32_t i = 0; i < refusals->n; i++) {
+    for (const struct row *row = refusals->rows; row != NULL; row = row->hh.next) {
         /* The times and the count are a refusal's last fields, so the row's bytes can be copied unchanged. */
-        const struct refusal rest = {.first_ms = refusals->rows[i].first_ms,
-                                     .last_ms = refusals->rows[i].last_ms,
-                                     .count = refusals->rows[i].count};
+        const struct refusal rest = {.first_ms = row->first_ms, .last_ms = row->last_ms, .count = row->count};
         size_t begun = wire_begin(&writer, API_FIELD_EXPLAIN_RESPONSE_REFUSALS);
-        writer.failed =
-            writer.failed || !lapse_is_ok(buf_append(writer.out, refusals->rows[i].bytes, refusals->rows[i].len));
+        writer.failed = writer.failed || !lapse_is_ok(buf_append(writer.out, row->bytes, row->hh.keylen));
         refusal_write(&writer, &rest);
         wire_end(&writer, begun);
     }
