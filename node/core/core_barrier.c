@@ -11,7 +11,6 @@
 #include "node/shared/metrics.h"
 #include "proto/lapse/v1/grants.pb.h"
 
-#define BUCKETS 4096u
 /* Time for which a barrier's progress is kept after the last request of a RevokeAndFollow stream. The edge sends the
  * next request when the client has read the previous response. */
 #define LINGER_US (2 * 1000 * 1000ll)
@@ -19,10 +18,10 @@
 #define FOLLOW_US (20 * 1000ll)
 
 struct core_barriers {
-    struct barrier_waiters *buckets[BUCKETS]; /* Hash table by barrier id. */
-    struct barrier_waiters *all;
-    struct barrier_waiters *changed; /* Barriers to check in the next flush. */
-    uint32_t n_tracked, n_waits;
+    struct barrier_waiters *by_id;
+    LIST_HEAD(, barrier_waiters) all;      /* Newest first. */
+    SLIST_HEAD(, barrier_waiters) changed; /* Barriers to check in the next flush. */
+    uint32_t n_waits;
     uint64_t versions; /* Last progress version assigned, across all barriers. */
     int64_t due_us;    /* No timeout expires before this time. */
     bool ended;
@@ -32,17 +31,10 @@ struct core_barriers {
 
 /* --- Tracked barriers --------------------------------------------------------------------------------------------- */
 
-static struct barrier_waiters **bucket_of(struct core_barriers *barriers, uint64_t barrier)
+static struct barrier_waiters *find_waiters(struct core_barriers *barriers, uint64_t barrier)
 {
-    return &barriers->buckets[barrier * 0x9E3779B97F4A7C15u >> 52];
-}
-_Static_assert(BUCKETS == 1u << (64 - 52), "bucket_of shifts by the table's size");
-
-static struct barrier_waiters *find_tracked(struct core_barriers *barriers, uint64_t barrier)
-{
-    struct barrier_waiters *waiters = *bucket_of(barriers, barrier);
-    while (waiters != NULL && waiters->barrier != barrier)
-        waiters = waiters->next_in_bucket;
+    struct barrier_waiters *waiters;
+    HASH_FIND(hh, barriers->by_id, &barrier, sizeof barrier, waiters);
     return waiters;
 }
 
@@ -51,43 +43,25 @@ static void mark_changed(struct core_barriers *barriers, struct barrier_waiters 
     if (waiters == NULL || waiters->changed)
         return;
     waiters->changed = true;
-    waiters->next_changed = barriers->changed;
-    barriers->changed = waiters;
+    SLIST_INSERT_HEAD(&barriers->changed, waiters, in_changed);
 }
 
-static struct barrier_waiters *track_barrier(struct core *core, uint64_t barrier)
+static struct barrier_waiters *pop_changed(struct core_barriers *barriers)
 {
-    struct core_barriers *barriers = core->barriers;
-    struct barrier_waiters **bucket = bucket_of(barriers, barrier);
-    struct barrier_waiters *waiters = mem_calloc(1, sizeof *waiters);
-    waiters->barrier = barrier;
-    waiters->next_in_bucket = *bucket;
-    *bucket = waiters;
-    waiters->next = barriers->all;
-    if (waiters->next != NULL)
-        waiters->next->prev = waiters;
-    barriers->all = waiters;
-    barriers->n_tracked++;
-    lease_node_follow(core_lease_node(core), barrier);
+    struct barrier_waiters *waiters = SLIST_FIRST(&barriers->changed);
+    if (waiters != NULL) {
+        SLIST_REMOVE_HEAD(&barriers->changed, in_changed);
+        waiters->changed = false;
+    }
     return waiters;
 }
 
 /* Frees a tracked barrier. It must not be in the list of changed barriers, from which the flush removes it first. */
 static void untrack_barrier(struct core *core, struct barrier_waiters *waiters)
 {
-    struct core_barriers *barriers = core->barriers;
-    struct barrier_waiters **link = bucket_of(barriers, waiters->barrier);
-    CHECK(!waiters->changed && waiters->waits == NULL);
-    while (*link != waiters)
-        link = &(*link)->next_in_bucket;
-    *link = waiters->next_in_bucket;
-    if (waiters->prev != NULL)
-        waiters->prev->next = waiters->next;
-    else
-        barriers->all = waiters->next;
-    if (waiters->next != NULL)
-        waiters->next->prev = waiters->prev;
-    barriers->n_tracked--;
+    CHECK(!waiters->changed && LIST_EMPTY(&waiters->calls));
+    HASH_DEL(core->barriers->by_id, waiters);
+    LIST_REMOVE(waiters, in_all);
     lease_node_unfollow(core_lease_node(core), waiters->barrier);
     free(waiters->points);
     free(waiters);
@@ -99,43 +73,22 @@ static void schedule_check(struct core_barriers *barriers, int64_t due_us)
         barriers->due_us = due_us;
 }
 
-/* --- Waiting calls ------------------------------------------------------------------------------------------------ */
-
-static void wait_for(struct barrier_waiters *waiters, struct core_call *call)
-{
-    struct core_barriers *barriers = call->core->barriers;
-    call->waiters = waiters;
-    call->prev_wait = NULL;
-    call->next_wait = waiters->waits;
-    if (call->next_wait != NULL)
-        call->next_wait->prev_wait = call;
-    waiters->waits = call;
-    waiters->streamed = waiters->streamed || call->op == CORE_FOLLOW;
-    barriers->n_waits++;
-    metric_add(METRIC_BARRIER_WAITS, 1);
-    schedule_check(barriers, call->wait_until_us);
-}
+/* --- Completing a call -------------------------------------------------------------------------------------------- */
 
 static void stop_waiting(struct core_call *call)
 {
-    struct barrier_waiters *waiters = call->waiters;
-    if (waiters == NULL)
+    struct core_barriers *barriers = call->core->barriers;
+    if (call->waiters == NULL)
         return;
+    CHECK(call->waiters->barrier == call->barrier && barriers->n_waits > 0);
+    call->waiters->idle_us = clock_boot_us();
     call->waiters = NULL;
-    if (call->prev_wait != NULL)
-        call->prev_wait->next_wait = call->next_wait;
-    else
-        waiters->waits = call->next_wait;
-    if (call->next_wait != NULL)
-        call->next_wait->prev_wait = call->prev_wait;
-    call->core->barriers->n_waits--;
+    LIST_REMOVE(call, in_waiters);
+    barriers->n_waits--;
     metric_add(METRIC_BARRIER_WAITS, -1);
-    waiters->idle_us = clock_boot_us();
 }
 
-/* --- Responses ---------------------------------------------------------------------------------------------------- */
-
-static lapse_result encode_write(struct core_call *call, const struct barrier *barrier)
+static lapse_result encode_response(struct core_call *call, const struct barrier *barrier)
 {
     struct response_position position = core_call_position(call);
     struct grant grant;
@@ -160,30 +113,19 @@ static void complete_call(struct core_call *call, const struct barrier *barrier,
         call->last = true;
         encoded = barrier_respond_progress(call, barrier, waiters, clock_boot_us());
     } else if (call->error.code == LAPSE_OK) {
-        encoded = encode_write(call, barrier);
+        encoded = encode_response(call, barrier);
     }
     core_call_finish(call, encoded);
 }
 
-static void send_progress(struct core_call *call, const struct barrier *barrier, const struct barrier_waiters *waiters)
+/* Fails the call with UNAVAILABLE. Clients retry at another node, where the same request_id finds the same barrier. */
+static void refuse_to_wait(struct core_call *call)
 {
-    int64_t now_us = clock_boot_us();
-    stop_waiting(call);
-    core_call_set_now(call, core_time_ms(call->core));
-    call->version = waiters->version;
-    call->not_before_us = now_us + FOLLOW_US;
-    core_call_finish(call, barrier_respond_progress(call, barrier, waiters, now_us));
-}
-
-/* --- Decisions ---------------------------------------------------------------------------------------------------- */
-
-/* Returns whether the call's wait level is reached. A completed barrier proves that every point denies access. For the
- * level RECEIVED, the points' acknowledgements in the leader's progress report prove the same. A point with a FAILED
- * receipt also denies new access, because FAILED concerns only existing sessions. */
-static bool is_reached(const struct core_call *call, const struct barrier *barrier,
-                       const struct barrier_waiters *waiters)
-{
-    return barrier->done || (call->wait == lapse_v1_WaitLevel_RECEIVED && waiters != NULL && waiters->all_received);
+    (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE,
+                     "the revocation was committed, but this node %s: check its progress at another node with `lapse "
+                     "barrier %" PRIu64 "`",
+                     call->core->barriers->ended ? "is stopping" : "has no quorum", call->barrier);
+    core_call_respond(call);
 }
 
 static bool has_new_progress(const struct core_call *call, const struct barrier_waiters *waiters)
@@ -207,14 +149,22 @@ static bool try_complete(struct core_call *call, const struct barrier_waiters *w
         complete_call(call, NULL, waiters);
         return true;
     }
-    if (has_new_progress(call, waiters) && now_us >= call->not_before_us && !is_reached(call, &barrier, waiters) &&
-        now_us < call->wait_until_us) {
-        send_progress(call, &barrier, waiters);
-        return true;
-    }
-    if (is_reached(call, &barrier, waiters)) {
+
+    /* A completed barrier proves that every point denies access. For the wait level RECEIVED, the points'
+     * acknowledgements in the leader's progress report prove the same. A point with a FAILED receipt also denies new
+     * access, because FAILED concerns only existing sessions. */
+    if (barrier.done || (call->wait == lapse_v1_WaitLevel_RECEIVED && waiters != NULL && waiters->all_received)) {
         if (barrier.outcome != OUTCOME_ENFORCED && call->wait == lapse_v1_WaitLevel_ENFORCED)
             barrier_respond_exposed(call, &barrier);
+    } else if (has_new_progress(call, waiters) && now_us >= call->not_before_us && now_us < call->wait_until_us) {
+        /* This response is not the last one, so the client submits the call again. */
+        const int64_t sent_us = clock_boot_us();
+        stop_waiting(call);
+        core_call_set_now(call, core_time_ms(call->core));
+        call->version = waiters->version;
+        call->not_before_us = sent_us + FOLLOW_US;
+        core_call_finish(call, barrier_respond_progress(call, &barrier, waiters, sent_us));
+        return true;
     } else if (barrier.untracked) {
         barrier_respond_untracked(call);
     } else if (now_us >= call->wait_until_us) {
@@ -226,43 +176,13 @@ static bool try_complete(struct core_call *call, const struct barrier_waiters *w
     return true;
 }
 
-static void check_tracked(struct core *core, struct barrier_waiters *waiters, int64_t now_us)
-{
-    struct core_barriers *barriers = core->barriers;
-    struct core_call *call = waiters->waits;
-    while (call != NULL) {
-        struct core_call *next = call->next_wait;
-        if (!try_complete(call, waiters, now_us)) {
-            schedule_check(barriers, call->wait_until_us);
-            if (has_new_progress(call, waiters))
-                schedule_check(barriers, call->not_before_us);
-        }
-        call = next;
-    }
-    if (waiters->waits != NULL)
-        return;
-    if (waiters->streamed && now_us < waiters->idle_us + LINGER_US)
-        schedule_check(barriers, waiters->idle_us + LINGER_US);
-    else
-        untrack_barrier(core, waiters);
-}
-
-/* Fails the call with UNAVAILABLE. Clients retry at another node, where the same request_id finds the same barrier. */
-static void refuse_to_wait(struct core_call *call)
-{
-    (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE,
-                     "the revocation was committed, but this node %s: check its progress at another node with `lapse "
-                     "barrier %" PRIu64 "`",
-                     call->core->barriers->ended ? "is stopping" : "has no quorum", call->barrier);
-    core_call_respond(call);
-}
-
-/* --- Inputs ------------------------------------------------------------------------------------------------------- */
+/* --- Starting to wait --------------------------------------------------------------------------------------------- */
 
 static void begin_wait(struct core_call *call)
 {
     struct core_barriers *barriers = call->core->barriers;
-    struct barrier_waiters *waiters = find_tracked(barriers, call->barrier);
+    CHECK(call->waiters == NULL);
+    struct barrier_waiters *waiters = find_waiters(barriers, call->barrier);
     if (waiters != NULL)
         waiters->idle_us = clock_boot_us();
     if (try_complete(call, waiters, clock_boot_us()))
@@ -271,14 +191,28 @@ static void begin_wait(struct core_call *call)
         refuse_to_wait(call);
         return;
     }
-    if (barriers->n_waits >= LIMIT_BARRIER_WAITS || (waiters == NULL && barriers->n_tracked >= LIMIT_BARRIER_WAITS)) {
+    if (barriers->n_waits >= LIMIT_BARRIER_WAITS ||
+        (waiters == NULL && HASH_COUNT(barriers->by_id) >= LIMIT_BARRIER_WAITS)) {
         barrier_respond_too_many(call);
         complete_call(call, NULL, NULL);
         return;
     }
-    if (waiters == NULL)
-        waiters = track_barrier(call->core, call->barrier);
-    wait_for(waiters, call);
+
+    /* The first call for a barrier subscribes to the leader's progress reports. */
+    if (waiters == NULL) {
+        waiters = mem_calloc(1, sizeof *waiters);
+        waiters->barrier = call->barrier;
+        HASH_ADD(hh, barriers->by_id, barrier, sizeof waiters->barrier, waiters);
+        LIST_INSERT_HEAD(&barriers->all, waiters, in_all);
+        lease_node_follow(core_lease_node(call->core), call->barrier);
+    }
+
+    call->waiters = waiters;
+    LIST_INSERT_HEAD(&waiters->calls, call, in_waiters);
+    waiters->streamed = waiters->streamed || call->op == CORE_FOLLOW;
+    barriers->n_waits++;
+    metric_add(METRIC_BARRIER_WAITS, 1);
+    schedule_check(barriers, call->wait_until_us);
     if (has_new_progress(call, waiters))
         schedule_check(barriers, call->not_before_us);
 }
@@ -293,7 +227,7 @@ void core_barrier_committed(struct core_call *call, const struct store_outcome *
     if (call->op == CORE_REVOKE_FOLLOW)
         core_call_finish(call, barrier_respond_progress(call, known ? &barrier : NULL, NULL, clock_boot_us()));
     else if (call->wait == lapse_v1_WaitLevel_COMMITTED)
-        core_call_finish(call, encode_write(call, known ? &barrier : NULL));
+        core_call_finish(call, encode_response(call, known ? &barrier : NULL));
     else
         begin_wait(call);
 }
@@ -304,43 +238,22 @@ void core_barrier_follow(struct core_call *call)
     begin_wait(call);
 }
 
-void core_barriers_event(struct core *core, const struct store_event *event)
-{
-    struct core_barriers *barriers = core->barriers;
-    /* If no point is in scope, the barrier of a bulk revocation completes together with the bulk revocation. */
-    if (event->type == STORE_EVENT_BARRIER_COMPLETED)
-        mark_changed(barriers, find_tracked(barriers, event->barrier->id));
-    else if (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED)
-        mark_changed(barriers, find_tracked(barriers, event->bulk_revocation->id));
-}
-
-void core_barriers_replaced(struct core *core)
-{
-    for (struct barrier_waiters *waiters = core->barriers->all; waiters != NULL; waiters = waiters->next)
-        mark_changed(core->barriers, waiters);
-}
-
-/* Returns whether all points have received the barrier. The leader's list may be truncated, but it starts with the
- * WAITING points, so no omitted point is waiting unless a listed one is. An empty list means that the receipts are
- * about to be committed. */
-static bool all_received(const struct lease_progress *progress)
-{
-    for (uint32_t i = 0; i < progress->n; i++)
-        if (progress->points[i].level == lapse_v1_ReceiptLevel_RECEIPT_WAITING)
-            return false;
-    return true;
-}
+/* --- Inputs that mark a barrier as changed ------------------------------------------------------------------------ */
 
 void core_barriers_progress(void *arg, const struct lease_progress *progress)
 {
     struct core *core = arg;
-    struct barrier_waiters *waiters = find_tracked(core->barriers, progress->barrier);
+    struct barrier_waiters *waiters = find_waiters(core->barriers, progress->barrier);
     if (waiters == NULL)
         return;
     uint32_t n_retained = progress->n > NAMED_MAX && !waiters->streamed ? NAMED_MAX : progress->n;
     waiters->version = ++core->barriers->versions;
     waiters->reported_us = clock_boot_us();
-    waiters->all_received = all_received(progress);
+    /* The leader's list may be truncated, but it starts with the WAITING points, so no omitted point is waiting unless
+     * a listed one is. An empty list means that the receipts are about to be committed. */
+    waiters->all_received = true;
+    for (uint32_t i = 0; i < progress->n && waiters->all_received; i++)
+        waiters->all_received = progress->points[i].level != lapse_v1_ReceiptLevel_RECEIPT_WAITING;
     waiters->points = mem_realloc(waiters->points, (n_retained + 1) * sizeof waiters->points[0]);
     if (n_retained > 0)
         memcpy(waiters->points, progress->points, n_retained * sizeof waiters->points[0]);
@@ -348,17 +261,21 @@ void core_barriers_progress(void *arg, const struct lease_progress *progress)
     mark_changed(core->barriers, waiters);
 }
 
-/* --- Abandoned calls ---------------------------------------------------------------------------------------------- */
-
-/* Handles abandoned calls. One mail covers any number of calls, which are identified by their `abandoned` flags. */
-static void run_abandoned(struct mail *mail)
+void core_barriers_event(struct core *core, const struct store_event *event)
 {
-    struct core_barriers *barriers = CONTAINER_OF(mail, struct core_barriers, abandoned);
-    atomic_store(&barriers->abandoned_posted, false);
-    for (struct barrier_waiters *waiters = barriers->all; waiters != NULL; waiters = waiters->next)
-        for (struct core_call *call = waiters->waits; call != NULL && !waiters->changed; call = call->next_wait)
-            if (atomic_load(&call->abandoned))
-                mark_changed(barriers, waiters);
+    struct core_barriers *barriers = core->barriers;
+    /* If no point is in scope, the barrier of a bulk revocation completes together with the bulk revocation. */
+    if (event->type == STORE_EVENT_BARRIER_COMPLETED)
+        mark_changed(barriers, find_waiters(barriers, event->barrier->id));
+    else if (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED)
+        mark_changed(barriers, find_waiters(barriers, event->bulk_revocation->id));
+}
+
+void core_barriers_replaced(struct core *core)
+{
+    struct barrier_waiters *waiters;
+    LIST_FOREACH (waiters, &core->barriers->all, in_all)
+        mark_changed(core->barriers, waiters);
 }
 
 void core_call_abandon(struct core_call *call)
@@ -369,38 +286,54 @@ void core_call_abandon(struct core_call *call)
         mailbox_post_response(core_mailbox(call->core), &barriers->abandoned);
 }
 
-/* --- Loop --------------------------------------------------------------------------------------------------------- */
-
-void core_barriers_open(struct core *core)
+/* Handles abandoned calls. One mail covers any number of calls, which are identified by their `abandoned` flags. */
+static void run_abandoned(struct mail *mail)
 {
-    core->barriers = mem_calloc(1, sizeof *core->barriers);
-    core->barriers->due_us = INT64_MAX;
-    core->barriers->abandoned.run = run_abandoned;
+    struct core_barriers *barriers = CONTAINER_OF(mail, struct core_barriers, abandoned);
+    struct barrier_waiters *waiters;
+    struct core_call *call;
+    atomic_store(&barriers->abandoned_posted, false);
+    LIST_FOREACH (waiters, &barriers->all, in_all)
+        LIST_FOREACH (call, &waiters->calls, in_waiters)
+            if (atomic_load(&call->abandoned))
+                mark_changed(barriers, waiters);
 }
 
-static struct barrier_waiters *take_changed(struct core_barriers *barriers)
+/* --- The end of a loop iteration ---------------------------------------------------------------------------------- */
+
+/* Completes a barrier's calls whose response is due, and stops tracking the barrier if no call needs it any longer. */
+static void check_waiters(struct core *core, struct barrier_waiters *waiters, int64_t now_us)
 {
-    struct barrier_waiters *waiters = barriers->changed;
-    if (waiters != NULL) {
-        barriers->changed = waiters->next_changed;
-        waiters->changed = false;
+    struct core_barriers *barriers = core->barriers;
+    for (struct core_call *next, *call = LIST_FIRST(&waiters->calls); call != NULL; call = next) {
+        next = LIST_NEXT(call, in_waiters);
+        if (try_complete(call, waiters, now_us))
+            continue;
+        schedule_check(barriers, call->wait_until_us);
+        if (has_new_progress(call, waiters))
+            schedule_check(barriers, call->not_before_us);
     }
-    return waiters;
+    if (!LIST_EMPTY(&waiters->calls))
+        return;
+    if (waiters->streamed && now_us < waiters->idle_us + LINGER_US)
+        schedule_check(barriers, waiters->idle_us + LINGER_US);
+    else
+        untrack_barrier(core, waiters);
 }
 
 void core_barriers_flush(struct core *core)
 {
     struct core_barriers *barriers = core->barriers;
-    struct barrier_waiters *waiters;
+    struct barrier_waiters *waiters, *next;
     int64_t now_us = clock_boot_us();
-    while ((waiters = take_changed(barriers)) != NULL)
-        check_tracked(core, waiters, now_us);
+    while ((waiters = pop_changed(barriers)) != NULL)
+        check_waiters(core, waiters, now_us);
     if (now_us < barriers->due_us)
         return;
     barriers->due_us = INT64_MAX;
-    for (struct barrier_waiters *next = NULL, *each = barriers->all; each != NULL; each = next) {
-        next = each->next; /* check_tracked may free `each`. */
-        check_tracked(core, each, now_us);
+    for (waiters = LIST_FIRST(&barriers->all); waiters != NULL; waiters = next) {
+        next = LIST_NEXT(waiters, in_all); /* check_waiters may free `waiters`. */
+        check_waiters(core, waiters, now_us);
     }
 }
 
@@ -409,20 +342,30 @@ int64_t core_barriers_next_due_us(const struct core *core)
     return core->barriers->due_us;
 }
 
+/* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
+
+void core_barriers_open(struct core *core)
+{
+    core->barriers = mem_calloc(1, sizeof *core->barriers);
+    core->barriers->due_us = INT64_MAX;
+    core->barriers->abandoned.run = run_abandoned;
+}
+
 void core_barriers_refuse(struct core *core)
 {
     struct core_barriers *barriers = core->barriers;
     struct barrier_waiters *waiters;
-    while (take_changed(barriers) != NULL)
+    struct core_call *call;
+    while (pop_changed(barriers) != NULL)
         continue;
-    while ((waiters = barriers->all) != NULL) {
-        while (waiters->waits != NULL) {
-            struct core_call *call = waiters->waits;
+    while ((waiters = LIST_FIRST(&barriers->all)) != NULL) {
+        while ((call = LIST_FIRST(&waiters->calls)) != NULL) {
             stop_waiting(call);
             refuse_to_wait(call);
         }
         untrack_barrier(core, waiters);
     }
+    CHECK(barriers->n_waits == 0 && barriers->by_id == NULL);
 }
 
 void core_barriers_end(struct core *core)

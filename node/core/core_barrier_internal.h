@@ -3,6 +3,7 @@
 #ifndef LAPSE_NODE_CORE_CORE_BARRIER_INTERNAL_H
 #define LAPSE_NODE_CORE_CORE_BARRIER_INTERNAL_H
 
+#include "base/hash_table.h"
 #include "node/core/core_barrier.h"
 
 /* Maximum number of points named in a message. A client that follows the progress receives all the points that the
@@ -11,12 +12,12 @@
 
 /* A barrier that calls on this node wait for. */
 struct barrier_waiters {
-    struct barrier_waiters *next, *prev; /* List of all tracked barriers. */
-    struct barrier_waiters *next_in_bucket;
-    struct barrier_waiters *next_changed;
-    bool changed; /* The barrier is in the `next_changed` list. */
-    uint64_t barrier;
-    struct core_call *waits;
+    uint64_t barrier; /* The key in the hash table. */
+    UT_hash_handle hh;
+    LIST_ENTRY(barrier_waiters) in_all;
+    SLIST_ENTRY(barrier_waiters) in_changed;
+    bool changed; /* The barrier is in the list of changed barriers. */
+    LIST_HEAD(, core_call) calls;
     int64_t idle_us; /* Time at which the last call stopped waiting for this barrier. */
     bool streamed;   /* A client follows the barrier's progress. */
 

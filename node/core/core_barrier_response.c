@@ -138,19 +138,6 @@ static bool name_pending_point(struct names *names, const struct lease_progress_
     return lapse_is_ok(named);
 }
 
-/* Names the points that have not confirmed yet, and returns how many were named. */
-static uint32_t name_open(struct names *names, const struct barrier_waiters *waiters, int64_t now_us)
-{
-    uint32_t named = 0;
-    for (uint32_t i = 0; waiters != NULL && i < waiters->n_points; i++) {
-        const struct lease_progress_point *point = &waiters->points[i];
-        named += (point->level == lapse_v1_ReceiptLevel_RECEIPT_WAITING ||
-                  point->level == lapse_v1_ReceiptLevel_RECEIPT_RECEIVED) &&
-                 name_pending_point(names, point, left_ms(waiters, point, now_us));
-    }
-    return named;
-}
-
 /* Returns the verb for a message. A change such as a lock revokes nothing, so it is "committed". */
 static const char *past_tense_verb(const struct core_call *call)
 {
@@ -175,7 +162,13 @@ void barrier_respond_pending(struct core_call *call, const struct barrier *barri
         return;
     }
     begin_names(&names, PENDING_REST_BYTES);
-    uint32_t named = name_open(&names, waiters, now_us), open = barrier->points - barrier_receipts(barrier);
+    uint32_t named = 0, open = barrier->points - barrier_receipts(barrier);
+    for (uint32_t i = 0; waiters != NULL && i < waiters->n_points; i++) {
+        const struct lease_progress_point *point = &waiters->points[i];
+        if (point->level == lapse_v1_ReceiptLevel_RECEIPT_WAITING ||
+            point->level == lapse_v1_ReceiptLevel_RECEIPT_RECEIVED)
+            named += name_pending_point(&names, point, left_ms(waiters, point, now_us));
+    }
     const char *text = end_names(&names, open > named ? open - named : 0, rest);
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                      "PENDING: %s at revision %" PRIu64 "; not confirmed by %s%s: see `lapse barrier %s`",
@@ -210,7 +203,7 @@ void barrier_respond_too_many(struct core_call *call)
 
 /* --- Progress ----------------------------------------------------------------------------------------------------- */
 
-struct listing {
+struct receipt_listing {
     struct core_call *call;
     uint32_t n;
     lapse_result result;
@@ -218,7 +211,7 @@ struct listing {
 
 static void list_receipt(void *arg, const struct receipt *receipt, struct slice point)
 {
-    struct listing *listing = arg;
+    struct receipt_listing *listing = arg;
     if (receipt->level == RECEIPT_ENFORCED || listing->n == LEASE_PROGRESS_MAX || !lapse_is_ok(listing->result))
         return;
     const struct receipt message = {.point = point,
@@ -232,33 +225,26 @@ static void list_receipt(void *arg, const struct receipt *receipt, struct slice 
     listing->n++;
 }
 
-static lapse_result list_reported(struct core_call *call, const struct barrier_waiters *waiters, int64_t now_us)
-{
-    lapse_result result = lapse_ok();
-    for (uint32_t i = 0; waiters != NULL && lapse_is_ok(result) && i < waiters->n_points; i++) {
-        const struct lease_progress_point *point = &waiters->points[i];
-        const struct receipt message = {.point = slice_str(point->point),
-                                        .instance = point->instance,
-                                        .level = point->level,
-                                        .reason = slice_str(point->reason),
-                                        .left_ms = left_ms(waiters, point, now_us)};
-        result = PROTO_ENCODE_ITEM(&call->response, receipt, API_FIELD_REVOKE_PROGRESS_RECEIPTS, &message);
-    }
-    return result;
-}
-
 /* Committed receipts take precedence over the leader's progress reports. The two never contradict each other. */
 lapse_result barrier_respond_progress(struct core_call *call, const struct barrier *barrier,
                                       const struct barrier_waiters *waiters, int64_t now_us)
 {
     struct response_position position = core_call_position(call);
-    struct listing listing = {.call = call, .result = lapse_ok()};
+    struct receipt_listing listing = {.call = call, .result = lapse_ok()};
     lapse_result result = PROTO_ENCODE(&call->response, revoke_progress, PROTO_POINT(position), .barrier = barrier);
     if (lapse_is_ok(result) && barrier != NULL && barrier->done) {
         (void)store_barrier_receipts(core_call_store(call), barrier->id, list_receipt, &listing);
         result = listing.result;
-    } else if (lapse_is_ok(result)) {
-        result = list_reported(call, waiters, now_us);
+    } else if (waiters != NULL) {
+        for (uint32_t i = 0; lapse_is_ok(result) && i < waiters->n_points; i++) {
+            const struct lease_progress_point *point = &waiters->points[i];
+            const struct receipt message = {.point = slice_str(point->point),
+                                            .instance = point->instance,
+                                            .level = point->level,
+                                            .reason = slice_str(point->reason),
+                                            .left_ms = left_ms(waiters, point, now_us)};
+            result = PROTO_ENCODE_ITEM(&call->response, receipt, API_FIELD_REVOKE_PROGRESS_RECEIPTS, &message);
+        }
     }
     if (lapse_is_ok(result))
         result = PROTO_ENCODE(&call->response, revoke_progress, .committed = call->op == CORE_REVOKE_FOLLOW,

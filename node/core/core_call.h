@@ -7,6 +7,7 @@
 #define LAPSE_NODE_CORE_CORE_CALL_H
 
 #include <stdatomic.h>
+#include <sys/queue.h>
 
 #include "node/shared/mailbox.h"
 #include "node/shared/paced_queue.h"
@@ -229,9 +230,9 @@ struct core_call {
     struct replica_read read;
     struct paced_entry queued;
     bool repeated; /* The call is a retry, and its outcome is the stored outcome of the first attempt. */
-    struct barrier_waiters *waiters; /* The barrier that the call waits for, or NULL. */
-    struct core_call *next_wait, *prev_wait;
-    int64_t not_before_us; /* FOLLOW: earliest time of the next response. */
+    struct barrier_waiters *waiters;  /* The barrier that the call waits for, or NULL. */
+    LIST_ENTRY(core_call) in_waiters; /* Links the calls that wait for one barrier, or for sessions. */
+    int64_t not_before_us;            /* FOLLOW: earliest time of the next response. */
     _Atomic(bool) abandoned;
 };
 

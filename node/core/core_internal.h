@@ -109,7 +109,7 @@ struct core {
     bool leases_gave;
     struct core_barriers *barriers; /* core_barrier.c */
     struct {
-        struct core_call *first;
+        LIST_HEAD(, core_call) calls;
         uint32_t n;
         int64_t due_us; /* No call times out before this time. */
         bool ended;

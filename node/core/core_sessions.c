@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/check.h"
 #include "base/clock.h"
 #include "node/core/core_internal.h"
 #include "node/limits.h"
@@ -64,12 +65,9 @@ void core_sessions_list(struct core_call *call)
 
 static void stop_waiting(struct core_call *call)
 {
-    struct core *core = call->core;
-    struct core_call **link = &core->endings.first;
-    while (*link != call)
-        link = &(*link)->next_wait;
-    *link = call->next_wait;
-    core->endings.n--;
+    CHECK(call->core->endings.n > 0);
+    LIST_REMOVE(call, in_waiters);
+    call->core->endings.n--;
 }
 
 /* `detail` explains an outcome other than OUTCOME_ENFORCED. Those outcomes are returned as errors, unless the caller
@@ -84,11 +82,6 @@ static void respond_with_outcome(struct core_call *call, enum outcome outcome, c
     }
     (void)lapse_fail(&call->error, LAPSE_ABORTED, "%s: %s", outcome == OUTCOME_FAILED ? "FAILED" : "NOT ENDED", detail);
     core_call_respond(call);
-}
-
-static void respond_terminated(struct core_call *call)
-{
-    respond_with_outcome(call, OUTCOME_ENFORCED, "");
 }
 
 static void refuse_to_wait(struct core_call *call)
@@ -136,24 +129,10 @@ void core_session_wait(struct core_call *call, struct grant_id grant)
         return;
     }
     call->ending.instance = session.instance;
-    call->next_wait = core->endings.first;
-    core->endings.first = call;
+    LIST_INSERT_HEAD(&core->endings.calls, call, in_waiters);
     core->endings.n++;
     if (call->wait_until_us < core->endings.due_us)
         core->endings.due_us = call->wait_until_us;
-}
-
-static void handle_point_ended(struct core_call *call, const struct point *point)
-{
-    stop_waiting(call);
-    if (!point_leaves_open(point->termination, point->ended)) {
-        respond_terminated(call);
-        return;
-    }
-    char detail[LAPSE_ERROR_MESSAGE_SIZE];
-    (void)snprintf(detail, sizeof detail, "%.*s is no longer registered, and the session may still be open there",
-                   (int)point->id.len, (const char *)point->id.data);
-    respond_with_outcome(call, OUTCOME_NOT_ENDED, detail);
 }
 
 /* A session that continues under another grant is still open. */
@@ -161,10 +140,10 @@ void core_sessions_event(struct core *core, const struct store_event *event)
 {
     bool ended = event->type == STORE_EVENT_SESSION_ENDED && grant_id_is_zero(event->session->other_grant);
     struct exposure exposure = {0};
-    const bool is_exposed = core->endings.first != NULL && event->type == STORE_EVENT_EXPOSURE_OPENED &&
+    const bool is_exposed = !LIST_EMPTY(&core->endings.calls) && event->type == STORE_EVENT_EXPOSURE_OPENED &&
                             exposure_read(event->object->value, &exposure);
-    for (struct core_call *next, *call = core->endings.first; call != NULL; call = next) {
-        next = call->next_wait;
+    for (struct core_call *next, *call = LIST_FIRST(&core->endings.calls); call != NULL; call = next) {
+        next = LIST_NEXT(call, in_waiters);
         if (is_exposed && random_id_equal(&exposure.session.id, &call->ending.session) &&
             random_id_equal(&exposure.instance, &call->ending.instance)) {
             stop_waiting(call);
@@ -177,10 +156,20 @@ void core_sessions_event(struct core *core, const struct store_event *event)
                                                                                                    : OUTCOME_FAILED,
                                    event->session->point, event->session->failure);
             else
-                respond_terminated(call);
+                respond_with_outcome(call, OUTCOME_ENFORCED, "");
         } else if (event->type == STORE_EVENT_POINT_ENDED &&
                    random_id_equal(&event->point->instance, &call->ending.instance)) {
-            handle_point_ended(call, event->point);
+            const struct point *point = event->point;
+            char detail[LAPSE_ERROR_MESSAGE_SIZE];
+            stop_waiting(call);
+            if (point_leaves_open(point->termination, point->ended)) {
+                (void)snprintf(detail, sizeof detail,
+                               "%.*s is no longer registered, and the session may still be open there",
+                               (int)point->id.len, (const char *)point->id.data);
+                respond_with_outcome(call, OUTCOME_NOT_ENDED, detail);
+            } else {
+                respond_with_outcome(call, OUTCOME_ENFORCED, "");
+            }
         }
     }
 }
@@ -206,8 +195,8 @@ void core_sessions_flush(struct core *core)
     if (now_us < core->endings.due_us)
         return;
     core->endings.due_us = INT64_MAX;
-    for (struct core_call *next, *call = core->endings.first; call != NULL; call = next) {
-        next = call->next_wait;
+    for (struct core_call *next, *call = LIST_FIRST(&core->endings.calls); call != NULL; call = next) {
+        next = LIST_NEXT(call, in_waiters);
         if (now_us >= call->wait_until_us)
             respond_timeout(call);
         else if (call->wait_until_us < core->endings.due_us)
@@ -217,8 +206,8 @@ void core_sessions_flush(struct core *core)
 
 void core_sessions_refuse(struct core *core)
 {
-    while (core->endings.first != NULL) {
-        struct core_call *call = core->endings.first;
+    struct core_call *call;
+    while ((call = LIST_FIRST(&core->endings.calls)) != NULL) {
         stop_waiting(call);
         refuse_to_wait(call);
     }
