@@ -18,6 +18,8 @@
     "after the last revision that you received"
 _Static_assert(LIMIT_WATCH_LAG_MS == 2000, "the message names the limit");
 
+static void on_response_mail(struct mail *mail);
+
 /* --- Sending ------------------------------------------------------------------------------------------------------ */
 
 static void send_blob(struct subscription *subscription, struct blob *message)
@@ -50,35 +52,33 @@ void subscription_mark(struct subscription *subscription, uint64_t revision,
     subscription->sent_revision = revision > subscription->sent_revision ? revision : subscription->sent_revision;
 }
 
-static void become_ended(struct subscription *subscription)
-{
-    if (subscription->stage == SUBSCRIPTION_ENDED)
-        return;
-    subscription->stage = SUBSCRIPTION_ENDED;
-    if (subscription->handler->ended != NULL)
-        subscription->handler->ended(subscription);
-}
-
-void subscription_end(struct subscription *subscription, enum lapse_code code, const char *message)
-{
-    struct lapse_error error;
-    if (subscription->stage == SUBSCRIPTION_ENDED)
-        return;
-    (void)lapse_fail(&error, code, "%s", message);
-    if (subscription->stage == SUBSCRIPTION_OPENING)
-        edge_log_call(subscription->core_request, &error);
-    become_ended(subscription);
-    grpc_call_finish(subscription->grpc, code, message);
-}
-
-/* --- Calls to the core -------------------------------------------------------------------------------------------- */
-
-static void on_response_mail(struct mail *mail);
+/* --- Opening ------------------------------------------------------------------------------------------------------ */
 
 static void on_core_response(struct core_call *call)
 {
     call->mail.run = on_response_mail;
     mailbox_post_response(call->reply_to, &call->mail);
+}
+
+lapse_result subscription_init(struct subscription *subscription, struct grpc_call *grpc, enum core_op opening_op,
+                               const struct subscription_handler *handler, struct lapse_error *error)
+{
+    struct edge_connection *connection = edge_connection_of(grpc);
+    *subscription = (struct subscription){.handler = handler,
+                                          .edge = connection->edge,
+                                          .grpc = grpc,
+                                          .opening_op = opening_op,
+                                          .writable = true,
+                                          .holds = 1};
+    subscription->core_request = edge_new_call(opening_op, grpc, CALL_TIMEOUT_MS_DEFAULT);
+    subscription->core_request->owner = subscription;
+    subscription->core_request->reply_to = &subscription->edge->mailbox;
+    subscription->core_request->on_response = on_core_response;
+    subscription_scheduler_join(&subscription->edge->scheduler, subscription);
+    lapse_result result = admission_begin(subscription->edge->admission, connection->entry, error);
+    if (lapse_is_ok(result))
+        subscription->entry = connection->entry;
+    return result;
 }
 
 static void submit_call(struct subscription *subscription, enum core_op op)
@@ -99,6 +99,27 @@ static void submit_call(struct subscription *subscription, enum core_op op)
 void subscription_open(struct subscription *subscription)
 {
     submit_call(subscription, subscription->opening_op);
+}
+
+const char *subscription_resume(struct subscription *subscription)
+{
+    uint64_t epoch = 0, oldest = 0, newest = 0;
+    ring_bounds(core_ring(subscription->edge->core), &epoch, &oldest, &newest);
+    bool same_epoch = subscription->epoch == epoch;
+    subscription->epoch = epoch;
+    if (!same_epoch)
+        return "the cluster has a different epoch: it was restored or reinitialized";
+    /* A cursor must not be ahead of the revision that a quorum has confirmed. */
+    return subscription->revision >= oldest && subscription->revision <= subscription->core_request->revision
+               ? NULL
+               : FELL_OFF;
+}
+
+void subscription_stream(struct subscription *subscription)
+{
+    subscription->stage = SUBSCRIPTION_STREAMING;
+    subscription->since_us = clock_boot_us();
+    subscription->sent_ms = clock_boot_ms();
 }
 
 /* --- Snapshot ----------------------------------------------------------------------------------------------------- */
@@ -132,10 +153,11 @@ void subscription_snapshot(struct subscription *subscription, const char *reason
     request_slice(subscription);
 }
 
-static void on_slice(struct subscription *subscription)
+static void send_slice(struct subscription *subscription)
 {
     struct wire_reader reader = wire_reader(buf_slice(&subscription->core_request->response));
     struct wire_field field;
+    CHECK(subscription->stage == SUBSCRIPTION_SNAPSHOT);
     while (wire_next(&reader, &field)) {
         struct blob *message = blob_new(field.bytes);
         send_blob(subscription, message);
@@ -153,6 +175,36 @@ static void on_slice(struct subscription *subscription)
     subscription_mark(subscription, subscription->revision, proto_encode_watch_snapshot_end);
     subscription->stage = SUBSCRIPTION_STREAMING;
     subscription->since_us = clock_boot_us();
+}
+
+/* --- Responses from the core -------------------------------------------------------------------------------------- */
+
+/* Handles the response to the opening call, to a request for a snapshot's slice, or to a recheck of the roles. */
+static void on_response_mail(struct mail *mail)
+{
+    struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
+    struct subscription *subscription = call->owner;
+    CHECK(subscription->waits);
+    subscription->waits = false;
+    if (subscription->stage == SUBSCRIPTION_ENDED) {
+        subscription_release(subscription);
+        return;
+    }
+    if (call->error.code == LAPSE_OK && subscription->handler->reauthorized != NULL)
+        subscription->handler->reauthorized(subscription);
+    if (call->error.code != LAPSE_OK) {
+        subscription_end(subscription, call->error.code, call->error.message);
+    } else if (subscription->stage == SUBSCRIPTION_OPENING) {
+        subscription->handler->opened(subscription);
+    } else if (call->op != subscription->opening_op) {
+        send_slice(subscription);
+    } else {
+        /* The call now contains the new roles. */
+        subscription->recheck = false;
+        buf_free(&call->response);
+    }
+    subscription_pump(subscription);
+    subscription_release(subscription);
 }
 
 /* --- Streaming ---------------------------------------------------------------------------------------------------- */
@@ -186,6 +238,7 @@ static void send_batch(struct subscription *subscription, struct ring_event **ev
     int64_t oldest_us = 0;
     subscription->revision = before;
     for (uint32_t i = 0; i < n && subscription->writable && !subscription->recheck; i++) {
+        CHECK(events[i]->revision == subscription->revision + 1); /* G7: no event is skipped or repeated. */
         subscription->revision = events[i]->revision;
         subscription->recheck = subscription->recheck || changes_roles(subscription, events[i]);
         if (!subscription->handler->wants(subscription, events[i]))
@@ -243,111 +296,11 @@ void subscription_pump(struct subscription *subscription)
         stream_events(subscription);
 }
 
-const char *subscription_resume(struct subscription *subscription)
-{
-    uint64_t epoch = 0, oldest = 0, newest = 0;
-    ring_bounds(core_ring(subscription->edge->core), &epoch, &oldest, &newest);
-    bool same_epoch = subscription->epoch == epoch;
-    subscription->epoch = epoch;
-    if (!same_epoch)
-        return "the cluster has a different epoch: it was restored or reinitialized";
-    /* A cursor must not be ahead of the revision that a quorum has confirmed. */
-    return subscription->revision >= oldest && subscription->revision <= subscription->core_request->revision
-               ? NULL
-               : FELL_OFF;
-}
-
-void subscription_stream(struct subscription *subscription)
-{
-    subscription->stage = SUBSCRIPTION_STREAMING;
-    subscription->since_us = clock_boot_us();
-    subscription->sent_ms = clock_boot_ms();
-}
-
-static void on_response(struct subscription *subscription)
-{
-    const struct lapse_error *error = &subscription->core_request->error;
-    if (subscription->stage == SUBSCRIPTION_ENDED)
-        return;
-    if (error->code == LAPSE_OK && subscription->handler->reauthorized != NULL)
-        subscription->handler->reauthorized(subscription);
-    if (error->code != LAPSE_OK) {
-        subscription_end(subscription, error->code, error->message);
-    } else if (subscription->stage == SUBSCRIPTION_OPENING) {
-        subscription->handler->opened(subscription);
-    } else if (subscription->core_request->op != subscription->opening_op) {
-        on_slice(subscription);
-    } else {
-        /* `core_request` now contains the new roles. */
-        subscription->recheck = false;
-        buf_free(&subscription->core_request->response);
-    }
-    subscription_pump(subscription);
-}
-
-static void on_response_mail(struct mail *mail)
-{
-    struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
-    struct subscription *subscription = call->owner;
-    subscription->waits = false;
-    on_response(subscription);
-    subscription_release(subscription);
-}
-
-/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
-
-lapse_result subscription_init(struct subscription *subscription, struct grpc_call *grpc, enum core_op opening_op,
-                               const struct subscription_handler *handler, struct lapse_error *error)
-{
-    struct edge_connection *connection = edge_connection_of(grpc);
-    *subscription = (struct subscription){.handler = handler,
-                                          .edge = connection->edge,
-                                          .grpc = grpc,
-                                          .opening_op = opening_op,
-                                          .writable = true,
-                                          .holds = 1};
-    subscription->core_request = edge_new_call(opening_op, grpc, CALL_TIMEOUT_MS_DEFAULT);
-    subscription->core_request->owner = subscription;
-    subscription->core_request->reply_to = &subscription->edge->mailbox;
-    subscription->core_request->on_response = on_core_response;
-    subscription_scheduler_join(&subscription->edge->scheduler, subscription);
-    lapse_result result = admission_begin(subscription->edge->admission, connection->entry, error);
-    if (lapse_is_ok(result))
-        subscription->entry = connection->entry;
-    return result;
-}
-
-void subscription_hold(struct subscription *subscription)
-{
-    subscription->holds++;
-}
-
-void subscription_release(struct subscription *subscription)
-{
-    CHECK(subscription->holds > 0);
-    if (--subscription->holds > 0)
-        return;
-    core_call_free(subscription->core_request);
-    subscription->handler->free(subscription);
-}
-
 void subscription_writable(struct subscription *subscription)
 {
     subscription->writable = true;
     subscription_pump(subscription);
 }
-
-void subscription_closed(struct subscription *subscription)
-{
-    become_ended(subscription);
-    if (subscription->entry != NULL)
-        admission_end(subscription->edge->admission, subscription->entry);
-    subscription_scheduler_leave(&subscription->edge->scheduler, subscription);
-    subscription->grpc = NULL;
-    subscription_release(subscription);
-}
-
-/* --- Scheduling --------------------------------------------------------------------------------------------------- */
 
 /* Returns the boot time from which this subscription must be closed because no quorum has confirmed the ring recently.
  * Returns INT64_MAX if that limit does not apply to the subscription. */
@@ -380,15 +333,59 @@ void subscription_serve(struct subscription *subscription, const struct subscrip
     subscription->due_ms = min_i64(subscription->due_ms, stale_from_ms(subscription, progress));
 }
 
-static void end_queue(const struct subscription_line *line)
+/* --- Closing ------------------------------------------------------------------------------------------------------ */
+
+static void become_ended(struct subscription *subscription)
 {
-    struct subscription *subscription = NULL;
-    TAILQ_FOREACH (subscription, &line->subscriptions, in_line)
-        subscription_end(subscription, LAPSE_UNAVAILABLE, subscription->handler->shutdown_message);
+    if (subscription->stage == SUBSCRIPTION_ENDED)
+        return;
+    subscription->stage = SUBSCRIPTION_ENDED;
+    if (subscription->handler->ended != NULL)
+        subscription->handler->ended(subscription);
+}
+
+void subscription_end(struct subscription *subscription, enum lapse_code code, const char *message)
+{
+    struct lapse_error error;
+    if (subscription->stage == SUBSCRIPTION_ENDED)
+        return;
+    (void)lapse_fail(&error, code, "%s", message);
+    if (subscription->stage == SUBSCRIPTION_OPENING)
+        edge_log_call(subscription->core_request, &error);
+    become_ended(subscription);
+    grpc_call_finish(subscription->grpc, code, message);
 }
 
 void subscription_end_all(struct edge *edge)
 {
-    end_queue(&edge->scheduler.points);
-    end_queue(&edge->scheduler.watches);
+    struct subscription *subscription;
+    TAILQ_FOREACH (subscription, &edge->scheduler.points.subscriptions, in_line)
+        subscription_end(subscription, LAPSE_UNAVAILABLE, subscription->handler->shutdown_message);
+    TAILQ_FOREACH (subscription, &edge->scheduler.watches.subscriptions, in_line)
+        subscription_end(subscription, LAPSE_UNAVAILABLE, subscription->handler->shutdown_message);
+}
+
+void subscription_closed(struct subscription *subscription)
+{
+    become_ended(subscription);
+    if (subscription->entry != NULL)
+        admission_end(subscription->edge->admission, subscription->entry);
+    subscription_scheduler_leave(&subscription->edge->scheduler, subscription);
+    subscription->grpc = NULL;
+    subscription_release(subscription);
+}
+
+void subscription_hold(struct subscription *subscription)
+{
+    subscription->holds++;
+}
+
+void subscription_release(struct subscription *subscription)
+{
+    CHECK(subscription->holds > 0);
+    if (--subscription->holds > 0)
+        return;
+    CHECK(subscription->grpc == NULL && !subscription->waits);
+    core_call_free(subscription->core_request);
+    subscription->handler->free(subscription);
 }
