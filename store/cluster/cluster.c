@@ -8,30 +8,6 @@
 #include "store/state/availability.h"
 #include "store/state/level_raised.h"
 
-static const char *key_check(const struct store *store, struct slice value)
-{
-    (void)store;
-    return value.len == RECOVERY_KEY_BYTES ? NULL : "invalid recovery key";
-}
-
-static const char *distant_nodes_check(const struct store *store, struct slice value)
-{
-    (void)store;
-    return value.len == 0 ? NULL : "invalid setting for distant nodes";
-}
-
-static const char *level_raised_check(const struct store *store, struct slice value)
-{
-    (void)store;
-    return value.len == sizeof(struct u48) ? NULL : "invalid record of the feature level";
-}
-
-static const char *availability_check(const struct store *store, struct slice value)
-{
-    (void)store;
-    return value.len == sizeof(struct availability_record) ? NULL : "invalid record of the cluster's availability";
-}
-
 static lapse_result preference_decode(struct slice value, struct leader_preference *preference,
                                       struct lapse_error *error)
 {
@@ -51,25 +27,33 @@ static const char *preference_check(const struct store *store, struct slice valu
     return is_valid ? NULL : "invalid leader preference";
 }
 
+/* A value is validated by `check`. If `check` is NULL, any value of `len` bytes is valid. */
 static const struct {
     const char *name;
     const char *(*check)(const struct store *store, struct slice value);
+    size_t len;
+    const char *len_error;
 } names[] = {
     {CLUSTER_EPOCH, epoch_check},
-    {CLUSTER_RECOVERY_KEY, key_check},
+    {CLUSTER_RECOVERY_KEY, .len = RECOVERY_KEY_BYTES, .len_error = "invalid recovery key"},
     {CLUSTER_TIME, cluster_time_check},
-    {CLUSTER_DISTANT_NODES, distant_nodes_check},
+    {CLUSTER_DISTANT_NODES, .len = 0, .len_error = "invalid setting for distant nodes"},
     {CLUSTER_LIFECYCLE, lifecycle_check},
     {CLUSTER_PREFERENCE, preference_check},
-    {CLUSTER_LEVEL_RAISED, level_raised_check},
-    {CLUSTER_AVAILABILITY, availability_check},
+    {CLUSTER_LEVEL_RAISED, .len = sizeof(struct u48), .len_error = "invalid record of the feature level"},
+    {CLUSTER_AVAILABILITY, .len = sizeof(struct availability_record),
+     .len_error = "invalid record of the cluster's availability"},
 };
 
 static const char *check_cluster_object(const struct store *store, const struct object *object)
 {
-    for (size_t i = 0; i < ARRAY_LEN(names); i++)
-        if (object->due_ms == 0 && slice_equal(object->name, slice_str(names[i].name)))
+    for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+        if (object->due_ms != 0 || !slice_equal(object->name, slice_str(names[i].name)))
+            continue;
+        if (names[i].check != NULL)
             return names[i].check(store, object->value);
+        return object->value.len == names[i].len ? NULL : names[i].len_error;
+    }
     return "invalid cluster object";
 }
 
