@@ -323,22 +323,17 @@ void points_register_unknown(struct apply *apply, struct slice principal)
 
 /* RECORD_RECEIPTS, DEREGISTER_POINT */
 
-static void record_receipt(struct apply *apply, const struct receipt *receipt)
-{
-    uint32_t item = points_find(&apply->store->points, &receipt->instance);
-    if (points_is_registered(apply->store, item))
-        barrier_receive(apply, receipt, item);
-}
-
 lapse_result apply_receipts(struct apply *apply)
 {
     struct slice receipts = apply->command->record_receipts.receipts;
     struct receipt receipt;
     lapse_result result = apply_permit(apply);
     while (lapse_is_ok(result) && receipts_next(&receipts, &receipt)) {
-        do
-            record_receipt(apply, &receipt);
-        while (receipt_next_instance(&receipt));
+        do {
+            uint32_t item = points_find(&apply->store->points, &receipt.instance);
+            if (points_is_registered(apply->store, item))
+                barrier_receive(apply, &receipt, item);
+        } while (receipt_next_instance(&receipt));
     }
     return result;
 }

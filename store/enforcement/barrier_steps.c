@@ -1,4 +1,5 @@
-/* Opens barriers, records their receipts, completes them and removes them.
+/* Opens barriers, records their receipts, completes them and removes them. The sections of this file follow that
+ * order.
  *
  * Every revocation opens a barrier. Without enforcement points, a barrier costs one small record. With points, it also
  * costs a search for the points in scope, and one allocation for their future receipts. Each event carries up to 256
@@ -16,6 +17,15 @@
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
 #include "store/tasks/tasks.h"
+
+static void mark_completed(struct apply *apply, uint32_t item, uint64_t revision);
+static void update_barrier(struct apply *apply, uint32_t item);
+static void drop_oldest(struct store *store, struct barrier_list *list);
+
+static struct barrier_item *edit_barrier(struct barriers *barriers, uint32_t item)
+{
+    return slabs_edit(&barriers->items, item);
+}
 
 static struct store_digest digest_of_barrier(const struct store *store, uint32_t item)
 {
@@ -41,83 +51,7 @@ static void retire_block(struct barriers *barriers, struct receipt_block *block)
     barriers->retired[barriers->n_retired++] = block;
 }
 
-/* Removal */
-
-static void release_point(struct store *store, uint32_t point)
-{
-    struct point_item *item = points_at(&store->points, point);
-    if (--item->refs > 0 || item->state != POINT_DEREGISTERED)
-        return;
-    digest_sub(&store->sum, point_digest(item, store->strings.chunks));
-    strings_unref(&store->strings, item->id);
-    points_erase(&store->points, point);
-}
-
-static void drop_receipt_list(struct store *store, uint32_t receipt_list)
-{
-    struct barriers *barriers = &store->barriers;
-    struct receipt_block *block = receipt_list_at(barriers, receipt_list)->block;
-    barriers->n_entries -= receipt_list_weight(receipt_list_at(barriers, receipt_list));
-    digest_sub(&store->sum, receipt_list_at(barriers, receipt_list)->receipts_sum);
-    for (uint32_t i = 0; block != NULL && i < block->n; i++) {
-        CHECK(block->entries[i].level != 0);
-        strings_unref(&store->strings, block->entries[i].reason);
-        release_point(store, block->entries[i].point);
-    }
-    strings_unref(&store->strings, receipt_list_at(barriers, receipt_list)->selector);
-    retire_block(barriers, block);
-    slabs_release(&barriers->receipt_lists, receipt_list);
-}
-
-static void drop_oldest(struct store *store, struct barrier_list *list)
-{
-    struct barriers *barriers = &store->barriers;
-    uint32_t item = list->oldest;
-    const struct barrier_item *stored = barrier_at(barriers, item);
-    uint64_t id = u48_get(stored->id);
-    digest_sub(&store->sum, digest_of_barrier(store, item));
-    list->oldest = stored->newer;
-    list->n--;
-    if (stored->receipt_list != 0)
-        drop_receipt_list(store, stored->receipt_list);
-    strings_unref(&store->strings, stored->scope);
-    table_remove(&barriers->table, item, id);
-    slabs_release(&barriers->items, item);
-}
-
-static int64_t done_ms(const struct barriers *barriers, uint32_t item)
-{
-    const struct barrier_item *stored = barrier_at(barriers, item);
-    return (int64_t)u48_get(stored->receipt_list == 0 ? stored->time_ms
-                                                      : receipt_list_at(barriers, stored->receipt_list)->done_ms);
-}
-
-void barriers_evict(struct store *store, uint32_t max, int64_t now_ms)
-{
-    struct barrier_list *lists[] = {&store->barriers.without_points, &store->barriers.completed};
-    for (size_t i = 0; i < ARRAY_LEN(lists); i++)
-        for (uint32_t n = 0; n < max && lists[i]->n > 0; n++) {
-            if (done_ms(&store->barriers, lists[i]->oldest) + store->retention_ms > now_ms)
-                break;
-            drop_oldest(store, lists[i]);
-        }
-}
-
-/* Opening */
-
-static uint32_t new_item(struct apply *apply, struct grant_id grant, string_id scope, uint64_t grants)
-{
-    struct barriers *barriers = &apply->store->barriers;
-    uint32_t item = slabs_acquire(&barriers->items);
-    struct barrier_item *stored = slabs_edit(&barriers->items, item);
-    stored->scope = scope;
-    stored->grant = grant;
-    stored->id = u48_of(apply->store->revision);
-    stored->time_ms = u48_of((uint64_t)apply->now_ms);
-    stored->grants = grants & BARRIER_GRANTS_MAX;
-    barriers_index(barriers, item);
-    return item;
-}
+/* Announcement */
 
 struct point_search {
     struct store *store;
@@ -133,228 +67,6 @@ static bool collect_point(void *arg, uint32_t item)
     ARRAY_GROW(barriers->matched, search->n, barriers->matched_capacity);
     barriers->matched[search->n++] = item;
     return true;
-}
-
-/* Creates the barrier's empty receipt entries for the first `n` points in `barriers->matched`. */
-static void fill_receipt_list(struct store *store, uint32_t receipt_list, uint32_t n)
-{
-    struct barriers *barriers = &store->barriers;
-    struct receipt_list *receipts = slabs_edit(&barriers->receipt_lists, receipt_list);
-    receipts->block = receipt_block_new(barriers, n);
-    receipts->counts[0] = n;
-    receipts->unemitted = n == 0 ? NULL : mem_alloc(n * sizeof receipts->unemitted[0]);
-    for (uint32_t i = 0; i < n; i++) {
-        struct point_item *point = points_at(&store->points, barriers->matched[i]);
-        struct receipt_entry *entry = &receipts->block->entries[i];
-        *entry = (struct receipt_entry){.revision = point->revision, .point = barriers->matched[i]};
-        receipts->members += receipt_member(u48_get(point->revision));
-        point->refs++;
-        point->waits++;
-    }
-}
-
-/* Frees capacity for `n` more receipt entries by removing the oldest completed barriers. Returns false if open barriers
- * would exceed their limit. */
-static bool free_capacity(struct store *store, uint32_t n)
-{
-    struct barriers *barriers = &store->barriers;
-    if (barriers->n_open_entries + n >
-        (barriers->open.n < LIMIT_BARRIERS_OPEN_FEW ? LIMIT_RECEIPTS_OPEN : LIMIT_RECEIPTS))
-        return false;
-    /* Many large barriers may complete at once. Remove them gradually, because their callers may not have read the
-     * results yet. */
-    for (const uint32_t before = barriers->n_entries;
-         barriers->n_entries - barriers->n_open_entries > LIMIT_RECEIPTS && before - barriers->n_entries < 2 * n;)
-        drop_oldest(store, &barriers->completed);
-    return true;
-}
-
-static void add_without_points(struct store *store, uint32_t item)
-{
-    struct barriers *barriers = &store->barriers;
-    /* Barriers without enforcement points share the limit of ended grants, because each belongs to at least one ended
-     * grant. */
-    while (barriers->without_points.n >= store->ended_max)
-        drop_oldest(store, &barriers->without_points);
-    barriers_append(barriers, &barriers->without_points, item);
-}
-
-static void add_open(struct store *store, uint32_t item, uint32_t receipt_list)
-{
-    struct barriers *barriers = &store->barriers;
-    barriers->n_entries += receipt_list_weight(receipt_list_at(barriers, receipt_list));
-    barriers->n_open_entries += receipt_list_weight(receipt_list_at(barriers, receipt_list));
-    ((struct barrier_item *)slabs_edit(&barriers->items, item))->receipt_list = receipt_list;
-    barriers_append(barriers, &barriers->open, item);
-}
-
-/* Outcomes */
-
-struct verdict {
-    enum outcome outcome;
-    uint32_t exposures;
-    struct wire_writer *summaries; /* NULL if no summaries are needed. */
-};
-
-static void visit_exposures(const struct store *store, uint32_t item, store_exposure_cb visit, void *arg)
-{
-    struct exposure_selection selection;
-    const struct exposure *exposure;
-    if (exposure_at(store, 0) == NULL)
-        return;
-    selection_of_barrier(store, item, LIMIT_EXPOSURE_SCAN, &selection);
-    for (uint32_t i = 0; (exposure = exposure_at(store, i)) != NULL; i++)
-        if (exposure_matches(&selection, exposure) &&
-            !visit(arg, exposure, store_object_at(store, OBJECT_EXPOSURE, i)->name))
-            break;
-    selection_release(&selection);
-}
-
-static bool count_exposure(void *arg, const struct exposure *exposure, struct slice cursor)
-{
-    (void)cursor;
-    struct verdict *verdict = arg;
-    if (exposure_outcome(exposure->kind) > verdict->outcome)
-        verdict->outcome = exposure_outcome(exposure->kind);
-    if (++verdict->exposures <= LIMIT_EXPOSURES_PER_EVENT && verdict->summaries != NULL &&
-        verdict->summaries->out->len < LIMIT_OBJECT_BYTES / 4)
-        exposure_put_summary(verdict->summaries, FIELD_EVENT_EXPOSURES, exposure);
-    return true;
-}
-
-/* Decides whether the revocation or lock of a completed barrier has succeeded, based on the open exposures (E7). */
-static struct verdict decide_outcome(const struct store *store, uint32_t item, struct wire_writer *summaries)
-{
-    struct verdict verdict = {barrier_at(&store->barriers, item)->check_only ? OUTCOME_NOT_ENDED : OUTCOME_ENFORCED, 0,
-                              summaries};
-    visit_exposures(store, item, count_exposure, &verdict);
-    return verdict;
-}
-
-/* Completion */
-
-static void unlink_open(struct barriers *barriers, uint32_t item)
-{
-    struct barrier_list *open = &barriers->open;
-    const struct barrier_item *stored = barrier_at(barriers, item);
-    uint32_t older = receipt_list_at(barriers, stored->receipt_list)->older;
-    if (older == 0)
-        open->oldest = stored->newer;
-    else
-        barrier_at(barriers, older)->newer = stored->newer;
-    if (stored->newer == 0)
-        open->newest = older;
-    else
-        receipt_list_at(barriers, barrier_at(barriers, stored->newer)->receipt_list)->older = older;
-    open->n--;
-}
-
-/* Moves the barrier to the list of completed barriers. `revision` is that of its final event, or the revision after
- * which there is nothing to wait for. */
-static void mark_completed(struct apply *apply, uint32_t item, uint64_t revision)
-{
-    struct barriers *barriers = &apply->store->barriers;
-    uint32_t receipt_list = barrier_at(barriers, item)->receipt_list;
-    struct receipt_list *receipts = slabs_edit(&barriers->receipt_lists, receipt_list);
-    receipts->done_ms = u48_of((uint64_t)apply->now_ms);
-    receipts->done_revision = u48_of(revision);
-    barriers->n_open_entries -= receipt_list_weight(receipts);
-    unlink_open(barriers, item);
-    barriers_append(barriers, &barriers->completed, item);
-}
-
-static void emit_receipts(struct apply *apply, const struct barrier *barrier, const struct receipt_block *block,
-                          const uint32_t *positions, uint32_t n)
-{
-    struct store *store = apply->store;
-    struct wire_writer writer = wire_writer(&store->receipts);
-    buf_clear(&store->receipts);
-    for (uint32_t i = 0; i < n; i++) {
-        const struct receipt_entry *entry = &block->entries[positions[i]];
-        const struct point_item *point = points_at(&store->points, entry->point);
-        receipt_put(&writer, FIELD_EVENT_RECEIPTS,
-                    &(struct receipt){
-                        .barrier = barrier->id,
-                        .instance = point->instance,
-                        .level = (enum receipt_level)entry->level,
-                        .time_ms = (int64_t)u48_get(entry->time_ms),
-                        .reason = store_string(store, entry->reason),
-                        .point = store_string(store, point->id),
-                        .not_ended = entry->not_ended,
-                    });
-    }
-    CHECK(!writer.failed);
-    events_emit(apply, &(struct store_event){
-                           .type = STORE_EVENT_RECEIPTS, .barrier = barrier, .receipts = buf_slice(&store->receipts)});
-}
-
-static int compare_receipt_entries(const void *a, const void *b)
-{
-    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-    return x < y ? -1 : x > y;
-}
-
-/* Commits the outcome of a barrier that has just completed. The event BARRIER_COMPLETED is omitted only if no point was
- * in scope and the command has succeeded. */
-static void complete_barrier(struct apply *apply, uint32_t item)
-{
-    struct store *store = apply->store;
-    struct wire_writer summaries = wire_writer(&store->receipts);
-    buf_clear(&store->receipts);
-    const struct verdict verdict = decide_outcome(store, item, &summaries);
-    CHECK(!summaries.failed);
-    ((struct barrier_item *)slabs_edit(&store->barriers.items, item))->outcome = verdict.outcome & 3;
-    digest_add(&store->sum, digest_of_barrier(store, item));
-
-    struct barrier barrier;
-    barrier_read(&store->barriers, item, store->strings.chunks, &barrier);
-    barrier.exposures = verdict.exposures;
-    if (barrier.points == 0 && verdict.outcome == OUTCOME_ENFORCED)
-        return;
-    struct grant grant;
-    bool has_grant = !grant_id_is_zero(barrier.grant) && store_get(store, barrier.grant, &grant);
-    events_emit(apply, &(struct store_event){.type = STORE_EVENT_BARRIER_COMPLETED,
-                                             .barrier = &barrier,
-                                             .grant = has_grant ? &grant : NULL,
-                                             .exposures = buf_slice(&store->receipts)});
-}
-
-/* Called when a barrier was opened or has received a receipt, while its hash is subtracted from the store's digest.
- * Emits the receipts that are due, completes the barrier if it waits for no point, and adds its hash to the digest
- * again. */
-static void update_barrier(struct apply *apply, uint32_t item)
-{
-    struct store *store = apply->store;
-    struct barriers *barriers = &store->barriers;
-    uint32_t receipt_list = barrier_at(barriers, item)->receipt_list;
-    struct receipt_list *receipts = receipt_list == 0 ? NULL : slabs_edit(&barriers->receipt_lists, receipt_list);
-    const bool has_points = receipts != NULL && receipts->unemitted != NULL,
-               done = !has_points || receipts->counts[0] == 0;
-    uint32_t n = has_points ? receipt_list_count_unemitted(receipts) : 0;
-    if (has_points && done)
-        mark_completed(apply, item,
-                       store->revision + (n + LIMIT_RECEIPTS_PER_COMMAND - 1) / LIMIT_RECEIPTS_PER_COMMAND + 1);
-    if (has_points && (done || n >= LIMIT_RECEIPTS_PER_COMMAND)) {
-        struct barrier barrier;
-        receipts->emitted = done ? 0 : receipts->emitted + n;
-        barrier_read(barriers, item, store->strings.chunks, &barrier);
-        /* Sort the receipts, because a restored store does not have their order of arrival. */
-        qsort(receipts->unemitted, n, sizeof receipts->unemitted[0], compare_receipt_entries);
-        for (uint32_t i = 0; i < n; i++)
-            receipts->block->entries[receipts->unemitted[i]].emitted =
-                true; /* The block was just written, so no snapshot in progress shares it. */
-        for (uint32_t i = 0; i < n; i += LIMIT_RECEIPTS_PER_COMMAND)
-            emit_receipts(apply, &barrier, receipts->block, receipts->unemitted + i,
-                          n - i < LIMIT_RECEIPTS_PER_COMMAND ? n - i : LIMIT_RECEIPTS_PER_COMMAND);
-    }
-    if (has_points && done) {
-        free(receipts->unemitted);
-        receipts->unemitted = NULL;
-    }
-    if (done && !barrier_at(barriers, item)->untracked)
-        complete_barrier(apply, item);
-    else
-        digest_add(&store->sum, digest_of_barrier(store, item));
 }
 
 static void set_announcement(struct apply *apply, uint64_t id, uint32_t n_points)
@@ -393,6 +105,65 @@ static uint32_t consume_announcement(struct apply *apply, uint64_t id)
     return n;
 }
 
+/* Opening */
+
+static uint32_t new_item(struct apply *apply, struct grant_id grant, string_id scope, uint64_t grants)
+{
+    struct barriers *barriers = &apply->store->barriers;
+    uint32_t item = slabs_acquire(&barriers->items);
+    struct barrier_item *stored = edit_barrier(barriers, item);
+    stored->scope = scope;
+    stored->grant = grant;
+    stored->id = u48_of(apply->store->revision);
+    stored->time_ms = u48_of((uint64_t)apply->now_ms);
+    stored->grants = grants & BARRIER_GRANTS_MAX;
+    barriers_index(barriers, item);
+    return item;
+}
+
+/* Frees capacity for `n` more receipt entries by removing the oldest completed barriers. Returns false if open barriers
+ * would exceed their limit. */
+static bool free_capacity(struct store *store, uint32_t n)
+{
+    struct barriers *barriers = &store->barriers;
+    if (barriers->n_open_entries + n >
+        (barriers->open.n < LIMIT_BARRIERS_OPEN_FEW ? LIMIT_RECEIPTS_OPEN : LIMIT_RECEIPTS))
+        return false;
+    /* Many large barriers may complete at once. Remove them gradually, because their callers may not have read the
+     * results yet. */
+    for (const uint32_t before = barriers->n_entries;
+         barriers->n_entries - barriers->n_open_entries > LIMIT_RECEIPTS && before - barriers->n_entries < 2 * n;)
+        drop_oldest(store, &barriers->completed);
+    return true;
+}
+
+/* Creates the barrier's empty receipt entries for the first `n` points in `barriers->matched`. */
+static void fill_receipt_list(struct store *store, uint32_t receipt_list, uint32_t n)
+{
+    struct barriers *barriers = &store->barriers;
+    struct receipt_list *receipts = slabs_edit(&barriers->receipt_lists, receipt_list);
+    receipts->block = receipt_block_new(barriers, n);
+    receipts->counts[0] = n;
+    receipts->unemitted = n == 0 ? NULL : mem_alloc(n * sizeof receipts->unemitted[0]);
+    for (uint32_t i = 0; i < n; i++) {
+        struct point_item *point = points_at(&store->points, barriers->matched[i]);
+        struct receipt_entry *entry = &receipts->block->entries[i];
+        *entry = (struct receipt_entry){.revision = point->revision, .point = barriers->matched[i]};
+        receipts->members += receipt_member(u48_get(point->revision));
+        point->refs++;
+        point->waits++;
+    }
+}
+
+static void add_open(struct store *store, uint32_t item, uint32_t receipt_list)
+{
+    struct barriers *barriers = &store->barriers;
+    barriers->n_entries += receipt_list_weight(receipt_list_at(barriers, receipt_list));
+    barriers->n_open_entries += receipt_list_weight(receipt_list_at(barriers, receipt_list));
+    edit_barrier(barriers, item)->receipt_list = receipt_list;
+    barriers_append(barriers, &barriers->open, item);
+}
+
 void barrier_open(struct apply *apply, uint32_t slot, uint32_t grants)
 {
     struct store *store = apply->store;
@@ -400,16 +171,18 @@ void barrier_open(struct apply *apply, uint32_t slot, uint32_t grants)
     string_id scope = strings_ref(&store->strings, store_record(store, slot)->resource);
     uint32_t item = new_item(apply, store_record(store, slot)->id, scope, grants);
     uint32_t n = consume_announcement(apply, store->revision);
-    if (n == 0) {
-        add_without_points(store, item);
-    } else if (barriers->open.n >= LIMIT_BARRIERS_OPEN || !free_capacity(store, n)) {
-        ((struct barrier_item *)slabs_edit(&barriers->items, item))->untracked = true;
-        add_without_points(store, item);
-    } else {
+    if (n > 0 && barriers->open.n < LIMIT_BARRIERS_OPEN && free_capacity(store, n)) {
         uint32_t receipt_list = slabs_acquire(&barriers->receipt_lists);
         fill_receipt_list(store, receipt_list, n);
         receipt_list_at(barriers, receipt_list)->revision = barrier_at(barriers, item)->id;
         add_open(store, item, receipt_list);
+    } else {
+        edit_barrier(barriers, item)->untracked = n > 0;
+        /* Barriers without enforcement points share the limit of ended grants, because each belongs to at least one
+         * ended grant. */
+        while (barriers->without_points.n >= store->ended_max)
+            drop_oldest(store, &barriers->without_points);
+        barriers_append(barriers, &barriers->without_points, item);
     }
     update_barrier(apply, item);
 }
@@ -418,14 +191,15 @@ void barrier_open(struct apply *apply, uint32_t slot, uint32_t grants)
 static void open_unfinished(struct apply *apply, struct grant_id grant, struct slice scope, struct slice selector)
 {
     struct store *store = apply->store;
+    struct barriers *barriers = &store->barriers;
     uint32_t item = new_item(apply, grant, strings_intern(&store->strings, scope), 0);
-    uint32_t receipt_list = slabs_acquire(&store->barriers.receipt_lists);
-    ((struct receipt_list *)slabs_edit(&store->barriers.receipt_lists, receipt_list))->selector =
-        strings_intern(&store->strings, selector);
+    uint32_t receipt_list = slabs_acquire(&barriers->receipt_lists);
+    struct receipt_list *receipts = slabs_edit(&barriers->receipt_lists, receipt_list);
+    receipts->selector = strings_intern(&store->strings, selector);
     /* Few bulk revocations are in progress at a time, so their barriers may exceed the limit on receipt entries. If
      * there is no capacity, the oldest completed barrier is removed. */
-    if (!free_capacity(store, 1) && store->barriers.n_entries >= LIMIT_RECEIPTS && store->barriers.completed.n > 0)
-        drop_oldest(store, &store->barriers.completed);
+    if (!free_capacity(store, 1) && barriers->n_entries >= LIMIT_RECEIPTS && barriers->completed.n > 0)
+        drop_oldest(store, &barriers->completed);
     add_open(store, item, receipt_list);
     digest_add(&store->sum, digest_of_barrier(store, item));
 }
@@ -477,17 +251,22 @@ void barrier_finish(struct apply *apply, uint64_t id, uint64_t grants)
     uint32_t receipt_list = barrier_at(barriers, item)->receipt_list;
     CHECK(receipt_list != 0 && u48_get(receipt_list_at(barriers, receipt_list)->revision) == 0);
     digest_sub(&store->sum, digest_of_barrier(store, item));
-    ((struct barrier_item *)slabs_edit(&barriers->items, item))->grants = grants & BARRIER_GRANTS_MAX;
+    struct barrier_item *stored = edit_barrier(barriers, item);
+    struct receipt_list *receipts = slabs_edit(&barriers->receipt_lists, receipt_list);
     uint32_t n = consume_announcement(apply, id);
+
+    /* The empty receipt list has counted as one entry. */
     barriers->n_entries--;
     barriers->n_open_entries--;
     bool has_capacity = barriers->open.n <= LIMIT_BARRIERS_OPEN && free_capacity(store, n);
     if (has_capacity)
         fill_receipt_list(store, receipt_list, n);
-    barriers->n_entries += receipt_list_weight(receipt_list_at(barriers, receipt_list));
-    barriers->n_open_entries += receipt_list_weight(receipt_list_at(barriers, receipt_list));
-    ((struct receipt_list *)slabs_edit(&barriers->receipt_lists, receipt_list))->revision = u48_of(store->revision);
-    ((struct barrier_item *)slabs_edit(&barriers->items, item))->untracked = !has_capacity;
+    barriers->n_entries += receipt_list_weight(receipts);
+    barriers->n_open_entries += receipt_list_weight(receipts);
+
+    receipts->revision = u48_of(store->revision);
+    stored->grants = grants & BARRIER_GRANTS_MAX;
+    stored->untracked = !has_capacity;
     if (n == 0 || !has_capacity)
         mark_completed(apply, item, store->revision);
     update_barrier(apply, item);
@@ -501,19 +280,6 @@ void barrier_open_scope(struct apply *apply, struct slice scope, const struct se
 }
 
 /* Receipts */
-
-/* Returns the barrier's block of receipts for writing. The block is copied first if a snapshot in progress reads it. */
-static struct receipt_block *edit_block(struct barriers *barriers, uint32_t receipt_list)
-{
-    struct receipt_block *block = receipt_list_at(barriers, receipt_list)->block;
-    if (!barriers->frozen || block->generation == barriers->generation)
-        return block;
-    struct receipt_block *copy = receipt_block_new(barriers, block->n);
-    memcpy(copy->entries, block->entries, block->n * sizeof block->entries[0]);
-    ((struct receipt_list *)slabs_edit(&barriers->receipt_lists, receipt_list))->block = copy;
-    retire_block(barriers, block);
-    return copy;
-}
 
 /* Returns the entry in which the barrier waits for the point that registered at this revision, or NULL if it does not
  * wait for that point. */
@@ -536,6 +302,23 @@ static bool requires_departure(const struct store *store, uint32_t item, uint32_
     struct selector selector = {0};
     CHECK(selector_read(store_string(store, receipt_list_at(&store->barriers, receipt_list)->selector), &selector));
     return selector.kind == SELECT_POINT_LOCK;
+}
+
+/* Returns true if a point that only checks access, and terminates no sessions, may have admitted the access that the
+ * barrier ends. The last result is cached, because many points have the same scope. */
+static bool was_checked(struct apply *apply, uint32_t item, string_id scope, uint32_t limit)
+{
+    const struct store *store = apply->store;
+    const uint64_t id = u48_get(barrier_at(&store->barriers, item)->id);
+    if (apply->checked.barrier != id || apply->checked.scope != scope) {
+        struct exposure_selection selection;
+        selection_of_barrier(store, item, limit, &selection);
+        apply->checked.barrier = id;
+        apply->checked.scope = scope;
+        apply->checked.result = selection_was_checked(&selection, store_string(store, scope));
+        selection_release(&selection);
+    }
+    return apply->checked.result;
 }
 
 /* Adds the reason from the instance's exposures that affect the barrier to a receipt. This information does not affect
@@ -562,21 +345,17 @@ static void annotate_receipt(const struct store *store, uint32_t item, uint32_t 
     selection_release(&selection);
 }
 
-/* Returns true if a point that only checks access, and terminates no sessions, may have admitted the access that the
- * barrier ends. The last result is cached, because many points have the same scope. */
-static bool was_checked(struct apply *apply, uint32_t item, string_id scope, uint32_t limit)
+/* Returns the barrier's block of receipts for writing. The block is copied first if a snapshot in progress reads it. */
+static struct receipt_block *edit_block(struct barriers *barriers, uint32_t receipt_list)
 {
-    const struct store *store = apply->store;
-    const uint64_t id = u48_get(barrier_at(&store->barriers, item)->id);
-    if (apply->checked.barrier != id || apply->checked.scope != scope) {
-        struct exposure_selection selection;
-        selection_of_barrier(store, item, limit, &selection);
-        apply->checked.barrier = id;
-        apply->checked.scope = scope;
-        apply->checked.result = selection_was_checked(&selection, store_string(store, scope));
-        selection_release(&selection);
-    }
-    return apply->checked.result;
+    struct receipt_block *block = receipt_list_at(barriers, receipt_list)->block;
+    if (!barriers->frozen || block->generation == barriers->generation)
+        return block;
+    struct receipt_block *copy = receipt_block_new(barriers, block->n);
+    memcpy(copy->entries, block->entries, block->n * sizeof block->entries[0]);
+    ((struct receipt_list *)slabs_edit(&barriers->receipt_lists, receipt_list))->block = copy;
+    retire_block(barriers, block);
+    return copy;
 }
 
 /* Records the point's receipt, if the barrier waits for it. */
@@ -589,6 +368,8 @@ static void record_receipt(struct apply *apply, uint32_t item, uint32_t point, c
     const struct receipt_entry *waiting = find_waiting_entry(store, item, u48_get(instance->revision));
     if (waiting == NULL)
         return;
+
+    /* Derive the stored receipt from the leader's decision, the point's capability and its exposures. */
     struct receipt receipt = {.level = level};
     const bool is_present = level == RECEIPT_ENFORCED || level == RECEIPT_FAILED;
     if (is_present)
@@ -606,18 +387,20 @@ static void record_receipt(struct apply *apply, uint32_t item, uint32_t point, c
     } else {
         annotate_receipt(store, item, point, &receipt);
     }
+
     uint32_t receipt_list = barrier_at(barriers, item)->receipt_list;
     uint32_t at = (uint32_t)(waiting - receipt_list_at(barriers, receipt_list)->block->entries);
     digest_sub(&store->sum, digest_of_barrier(store, item));
     struct receipt_entry *entry = &edit_block(barriers, receipt_list)->entries[at];
     struct receipt_list *receipts = slabs_edit(&barriers->receipt_lists, receipt_list);
     if (only_checks && receipt.not_ended && is_decisive)
-        ((struct barrier_item *)slabs_edit(&barriers->items, item))->check_only = true;
+        edit_barrier(barriers, item)->check_only = true;
     entry->level = (uint8_t)receipt.level;
     entry->not_ended = receipt.not_ended;
     entry->time_ms = u48_of((uint64_t)decided->time_ms);
     entry->reason = strings_intern(&store->strings, receipt.reason);
     receipt_list_count(receipts, u48_get(barrier_at(barriers, item)->id), at, store->strings.chunks, &store->sum);
+    CHECK(receipts->counts[0] > 0 && points_at(&store->points, point)->waits > 0);
     receipts->counts[0]--;
     points_at(&store->points, point)->waits--;
     update_barrier(apply, item);
@@ -638,10 +421,225 @@ void barriers_record_departure(struct apply *apply, uint32_t point, enum receipt
     const uint32_t deferred =
         store->level >= LEVEL_SECOND && waits > LIMIT_DEPARTURE_RECEIPTS ? waits - LIMIT_DEPARTURE_RECEIPTS : 0;
     while (points_at(&store->points, point)->waits > deferred) {
+        CHECK(item != 0); /* Only open barriers wait for a point. */
         uint32_t newer = barrier_at(&store->barriers, item)->newer;
         record_receipt(apply, item, point, &(struct receipt){.level = level, .time_ms = apply->now_ms});
         item = newer;
     }
+}
+
+/* Completion */
+
+/* Moves the barrier from the list of open barriers to that of completed barriers. `revision` is that of its final
+ * event, or the revision after which there is nothing to wait for. */
+static void mark_completed(struct apply *apply, uint32_t item, uint64_t revision)
+{
+    struct barriers *barriers = &apply->store->barriers;
+    const struct barrier_item *stored = barrier_at(barriers, item);
+    struct receipt_list *receipts = slabs_edit(&barriers->receipt_lists, stored->receipt_list);
+    CHECK(u48_get(receipts->done_revision) == 0 && barriers->open.n > 0);
+    CHECK(receipts->counts[0] == 0); /* P7: each point in the barrier's scope has a receipt. */
+    receipts->done_ms = u48_of((uint64_t)apply->now_ms);
+    receipts->done_revision = u48_of(revision);
+    barriers->n_open_entries -= receipt_list_weight(receipts);
+
+    if (receipts->older == 0)
+        barriers->open.oldest = stored->newer;
+    else
+        barrier_at(barriers, receipts->older)->newer = stored->newer;
+    if (stored->newer == 0)
+        barriers->open.newest = receipts->older;
+    else
+        receipt_list_at(barriers, barrier_at(barriers, stored->newer)->receipt_list)->older = receipts->older;
+    barriers->open.n--;
+    barriers_append(barriers, &barriers->completed, item);
+}
+
+static int compare_positions(const void *a, const void *b)
+{
+    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+    return x < y ? -1 : x > y;
+}
+
+/* Emits the barrier's `n` receipts that no event contains yet, in events of up to LIMIT_RECEIPTS_PER_COMMAND. */
+static void emit_receipts(struct apply *apply, uint32_t item, struct receipt_list *receipts, uint32_t n)
+{
+    struct store *store = apply->store;
+    struct barrier barrier;
+    barrier_read(&store->barriers, item, store->strings.chunks, &barrier);
+    /* Sort the receipts, because a restored store does not have their order of arrival. */
+    qsort(receipts->unemitted, n, sizeof receipts->unemitted[0], compare_positions);
+    for (uint32_t first = 0; first < n; first += LIMIT_RECEIPTS_PER_COMMAND) {
+        struct wire_writer writer = wire_writer(&store->receipts);
+        buf_clear(&store->receipts);
+        for (uint32_t i = first; i < n && i < first + LIMIT_RECEIPTS_PER_COMMAND; i++) {
+            struct receipt_entry *entry = &receipts->block->entries[receipts->unemitted[i]];
+            const struct point_item *point = points_at(&store->points, entry->point);
+            CHECK(entry->level != 0 && !entry->emitted);
+            entry->emitted = true; /* The block was just written, so no snapshot in progress shares it. */
+            receipt_put(&writer, FIELD_EVENT_RECEIPTS,
+                        &(struct receipt){
+                            .barrier = barrier.id,
+                            .instance = point->instance,
+                            .level = (enum receipt_level)entry->level,
+                            .time_ms = (int64_t)u48_get(entry->time_ms),
+                            .reason = store_string(store, entry->reason),
+                            .point = store_string(store, point->id),
+                            .not_ended = entry->not_ended,
+                        });
+        }
+        CHECK(!writer.failed);
+        events_emit(apply, &(struct store_event){.type = STORE_EVENT_RECEIPTS,
+                                                 .barrier = &barrier,
+                                                 .receipts = buf_slice(&store->receipts)});
+    }
+}
+
+struct verdict {
+    enum outcome outcome;
+    uint32_t exposures;
+    struct wire_writer *summaries; /* NULL if no summaries are needed. */
+};
+
+static void visit_exposures(const struct store *store, uint32_t item, store_exposure_cb visit, void *arg)
+{
+    struct exposure_selection selection;
+    const struct exposure *exposure;
+    if (exposure_at(store, 0) == NULL)
+        return;
+    selection_of_barrier(store, item, LIMIT_EXPOSURE_SCAN, &selection);
+    for (uint32_t i = 0; (exposure = exposure_at(store, i)) != NULL; i++)
+        if (exposure_matches(&selection, exposure) &&
+            !visit(arg, exposure, store_object_at(store, OBJECT_EXPOSURE, i)->name))
+            break;
+    selection_release(&selection);
+}
+
+static bool count_exposure(void *arg, const struct exposure *exposure, struct slice cursor)
+{
+    (void)cursor;
+    struct verdict *verdict = arg;
+    if (exposure_outcome(exposure->kind) > verdict->outcome)
+        verdict->outcome = exposure_outcome(exposure->kind);
+    if (++verdict->exposures <= LIMIT_EXPOSURES_PER_EVENT && verdict->summaries != NULL &&
+        verdict->summaries->out->len < LIMIT_OBJECT_BYTES / 4)
+        exposure_put_summary(verdict->summaries, FIELD_EVENT_EXPOSURES, exposure);
+    return true;
+}
+
+/* Decides whether the revocation or lock of a completed barrier has succeeded, based on the open exposures (E7). */
+static struct verdict decide_outcome(const struct store *store, uint32_t item, struct wire_writer *summaries)
+{
+    struct verdict verdict = {barrier_at(&store->barriers, item)->check_only ? OUTCOME_NOT_ENDED : OUTCOME_ENFORCED, 0,
+                              summaries};
+    visit_exposures(store, item, count_exposure, &verdict);
+    return verdict;
+}
+
+/* Commits the outcome of a barrier that has just completed. The event BARRIER_COMPLETED is omitted only if no point was
+ * in scope and the command has succeeded. */
+static void complete_barrier(struct apply *apply, uint32_t item)
+{
+    struct store *store = apply->store;
+    struct wire_writer summaries = wire_writer(&store->receipts);
+    buf_clear(&store->receipts);
+    const struct verdict verdict = decide_outcome(store, item, &summaries);
+    CHECK(!summaries.failed);
+    CHECK(barrier_at(&store->barriers, item)->outcome == OUTCOME_PENDING); /* A barrier completes only once. */
+    edit_barrier(&store->barriers, item)->outcome = verdict.outcome & 3;
+    digest_add(&store->sum, digest_of_barrier(store, item));
+
+    struct barrier barrier;
+    barrier_read(&store->barriers, item, store->strings.chunks, &barrier);
+    barrier.exposures = verdict.exposures;
+    if (barrier.points == 0 && verdict.outcome == OUTCOME_ENFORCED)
+        return;
+    struct grant grant;
+    bool has_grant = !grant_id_is_zero(barrier.grant) && store_get(store, barrier.grant, &grant);
+    events_emit(apply, &(struct store_event){.type = STORE_EVENT_BARRIER_COMPLETED,
+                                             .barrier = &barrier,
+                                             .grant = has_grant ? &grant : NULL,
+                                             .exposures = buf_slice(&store->receipts)});
+}
+
+/* Called when a barrier was opened or has received a receipt, while its hash is subtracted from the store's digest.
+ * Emits the receipts that are due, completes the barrier if it waits for no point, and adds its hash to the digest
+ * again. */
+static void update_barrier(struct apply *apply, uint32_t item)
+{
+    struct store *store = apply->store;
+    struct barriers *barriers = &store->barriers;
+    uint32_t receipt_list = barrier_at(barriers, item)->receipt_list;
+    struct receipt_list *receipts = receipt_list == 0 ? NULL : slabs_edit(&barriers->receipt_lists, receipt_list);
+    const bool has_points = receipts != NULL && receipts->unemitted != NULL;
+    const bool is_waiting = has_points && receipts->counts[0] > 0;
+    const uint32_t n = has_points ? receipt_list_count_unemitted(receipts) : 0;
+    if (is_waiting && n >= LIMIT_RECEIPTS_PER_COMMAND) {
+        receipts->emitted += n;
+        emit_receipts(apply, item, receipts, n);
+    } else if (has_points && !is_waiting) {
+        /* The event BARRIER_COMPLETED follows the events with the remaining receipts. */
+        const uint32_t n_events = (n + LIMIT_RECEIPTS_PER_COMMAND - 1) / LIMIT_RECEIPTS_PER_COMMAND;
+        mark_completed(apply, item, store->revision + n_events + 1);
+        receipts->emitted = 0;
+        emit_receipts(apply, item, receipts, n);
+        free(receipts->unemitted);
+        receipts->unemitted = NULL;
+    }
+    if (is_waiting || barrier_at(barriers, item)->untracked)
+        digest_add(&store->sum, digest_of_barrier(store, item));
+    else
+        complete_barrier(apply, item);
+}
+
+/* Removal */
+
+static void drop_oldest(struct store *store, struct barrier_list *list)
+{
+    struct barriers *barriers = &store->barriers;
+    uint32_t item = list->oldest;
+    const struct barrier_item *stored = barrier_at(barriers, item);
+    digest_sub(&store->sum, digest_of_barrier(store, item));
+    list->oldest = stored->newer;
+    list->n--;
+    if (stored->receipt_list != 0) {
+        const struct receipt_list *receipts = receipt_list_at(barriers, stored->receipt_list);
+        barriers->n_entries -= receipt_list_weight(receipts);
+        digest_sub(&store->sum, receipts->receipts_sum);
+        for (uint32_t i = 0; receipts->block != NULL && i < receipts->block->n; i++) {
+            const struct receipt_entry *entry = &receipts->block->entries[i];
+            struct point_item *point = points_at(&store->points, entry->point);
+            CHECK(entry->level != 0 && point->refs > 0);
+            strings_unref(&store->strings, entry->reason);
+            /* A deregistered point remains in the table until the last of its receipts is removed. */
+            if (--point->refs == 0 && point->state == POINT_DEREGISTERED) {
+                digest_sub(&store->sum, point_digest(point, store->strings.chunks));
+                strings_unref(&store->strings, point->id);
+                points_erase(&store->points, entry->point);
+            }
+        }
+        strings_unref(&store->strings, receipts->selector);
+        retire_block(barriers, receipts->block);
+        slabs_release(&barriers->receipt_lists, stored->receipt_list);
+    }
+    strings_unref(&store->strings, stored->scope);
+    table_remove(&barriers->table, item, u48_get(stored->id));
+    slabs_release(&barriers->items, item);
+}
+
+void barriers_evict(struct store *store, uint32_t max, int64_t now_ms)
+{
+    struct barriers *barriers = &store->barriers;
+    struct barrier_list *lists[] = {&barriers->without_points, &barriers->completed};
+    for (size_t i = 0; i < ARRAY_LEN(lists); i++)
+        for (uint32_t n = 0; n < max && lists[i]->n > 0; n++) {
+            const struct barrier_item *oldest = barrier_at(barriers, lists[i]->oldest);
+            const struct u48 done_ms =
+                oldest->receipt_list == 0 ? oldest->time_ms : receipt_list_at(barriers, oldest->receipt_list)->done_ms;
+            if ((int64_t)u48_get(done_ms) + store->retention_ms > now_ms)
+                break;
+            drop_oldest(store, lists[i]);
+        }
 }
 
 /* Queries */
@@ -668,15 +666,10 @@ bool store_barrier_next_open(const struct store *store, uint64_t after, struct b
     return true;
 }
 
-static bool is_unsuccessful(const struct barrier_item *barrier)
-{
-    return barrier->outcome == OUTCOME_NOT_ENDED || barrier->outcome == OUTCOME_FAILED;
-}
-
 static void read_with_outcome(const struct store *store, uint32_t item, struct barrier *barrier)
 {
     barrier_read(&store->barriers, item, store->strings.chunks, barrier);
-    if (!is_unsuccessful(barrier_at(&store->barriers, item)))
+    if (barrier->outcome != OUTCOME_NOT_ENDED && barrier->outcome != OUTCOME_FAILED)
         return;
     const struct verdict verdict = decide_outcome(store, item, NULL);
     barrier->exposures = verdict.exposures;

@@ -107,7 +107,7 @@ static bool selects_person(const struct selector *selector)
 }
 
 /* Returns true if the command also terminates the sessions that its person has opened with other subjects' grants. */
-static bool selects_callers(const struct selector *selector)
+static bool terminates_by_principal(const struct selector *selector)
 {
     return selector->kind == SELECT_SUBJECT_LOCK || selector->kind == SELECT_LOGOUT || selects_person(selector);
 }
@@ -242,7 +242,8 @@ bool selection_covers(const struct exposure_selection *selection, uint32_t slot)
 
 /* Returns true if the command terminates a session because of the principal that opened it, regardless of its grant.
  * These are the conditions of lock_denies(). */
-static bool selects_caller(const struct exposure_selection *selection, const struct unverified_session *session)
+static bool matches_session_principal(const struct exposure_selection *selection,
+                                      const struct unverified_session *session)
 {
     const struct selector *selector = &selection->selector;
     const bool is_caller = has_name(selection, session->subject) || has_name(selection, session->presenter);
@@ -261,7 +262,7 @@ bool selection_covers_use(const struct exposure_selection *selection, uint32_t s
     const struct selector *selector = &selection->selector;
     if (selector->kind == SELECT_RESOURCE_LOCK)
         return resource_overlaps(selection->scope, store_string(store, store_record(store, slot)->resource));
-    if (selects_callers(selector)) {
+    if (terminates_by_principal(selector)) {
         struct grant grant;
         slot_read(store, slot, &grant);
         if (has_name(selection, grant.subject) || has_name(selection, grant.binding.spiffe_id) ||
@@ -323,7 +324,8 @@ bool exposure_matches(const struct exposure_selection *selection, const struct e
         (selection->is_unlisted && !exposure->widened) || !scope_overlaps(exposure->scope, selection->scope) ||
         (session->resource.len > 0 && !resource_overlaps(session->resource, selection->scope)))
         return false;
-    if (is_session && (selection->selector.kind == SELECT_RESOURCE_LOCK || selects_caller(selection, session)))
+    if (is_session &&
+        (selection->selector.kind == SELECT_RESOURCE_LOCK || matches_session_principal(selection, session)))
         return true;
     if (selection->revision < exposure->first_revision ||
         (exposure->widened && exposure->until_ms != 0 && selection->started_ms > exposure->until_ms))
@@ -332,7 +334,7 @@ bool exposure_matches(const struct exposure_selection *selection, const struct e
         const struct exposure_window window = window_of_exposure(selection->store, exposure);
         /* A registered instance has not confirmed the command, and the person may have presented any bearer token. */
         return selection_overlaps_window(selection, exposure->scope, window) ||
-               (exposure->kind == EXPOSURE_UNCONFIRMED && selects_callers(&selection->selector) &&
+               (exposure->kind == EXPOSURE_UNCONFIRMED && terminates_by_principal(&selection->selector) &&
                 selection_finds_bearer_token(selection, exposure->scope, window));
     }
     if (exposure->widened)

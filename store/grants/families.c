@@ -26,8 +26,8 @@ static void end_family(struct apply *apply, struct family *family, struct slice 
         return;
     }
     uint32_t below[LIMIT_CASCADE], n = parent_index_live_below(store, slot, below);
-    const bool is_confirmed = n > 0 || family->transition->next == GRANT_REVOKED || task_scope.len > 0;
-    if (is_confirmed)
+    const bool needs_barrier = n > 0 || family->transition->next == GRANT_REVOKED || task_scope.len > 0;
+    if (needs_barrier)
         barrier_announce(apply, store->revision + 1 + n,
                          task_scope.len > 0 ? task_scope : store_string(store, store_record(store, slot)->resource));
     transition_end(apply, slot, family->transition, apply->command->principal, reason);
@@ -37,7 +37,7 @@ static void end_family(struct apply *apply, struct family *family, struct slice 
     if (task_scope.len > 0) {
         family->barrier = store->revision;
         barrier_begin_grant(apply, slot, task_scope);
-    } else if (is_confirmed) {
+    } else if (needs_barrier) {
         barrier_open(apply, slot, family->grants);
     }
 }
