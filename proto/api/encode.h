@@ -1,6 +1,6 @@
 /* Encodes the server's responses directly from plain data in one pass, without a nanopb struct.
  *
- * The output is identical to that of the nanopb codec; tests/unit/proto/test_convert.c compares them. All functions
+ * The output is identical to that of the nanopb codec; tests/unit/proto/api/test_convert.c compares them. All functions
  * append to `out`. Their only error is RESOURCE_EXHAUSTED if the buffer is full; `out` then holds a fragment that the
  * caller must discard. */
 #ifndef LAPSE_PROTO_API_ENCODE_H

@@ -12,7 +12,7 @@ fuzz_targets = {
   'messages': [proto_dep],
   'h2_server': [json_dep, files('../e2e/grpc_echo/echo_service.c')],
   'h2_client': [proto_dep],
-  'agent': [agent_dep, files('../unit/agent/fake_guard.c')],
+  'agent': [agent_dep, files('../unit/client/enforce/fake_guard.c')],
   'policy_yaml': [cli_dep],
   'mcp': [mcp_dep],
   'postgres': [postgres_dep],
@@ -42,7 +42,7 @@ endforeach
 # Regenerates the seed corpus: make-corpus tests/fuzz/corpus.
 make_corpus = executable('make-corpus',
   'seeds/make_corpus.c', 'seeds/make_corpus_agent.c', 'seeds/make_corpus_scim.c', 'seeds/make_corpus_events.c', 'seeds/make_corpus_h2.c', 'seeds/make_corpus_issuer.c', 'seeds/make_corpus_lease.c', 'seeds/make_corpus_mcp.c', 'seeds/make_corpus_messages.c', 'seeds/make_corpus_peers.c', 'seeds/make_corpus_policy.c', 'seeds/make_corpus_postgres.c', 'seeds/make_corpus_store.c',
-  lease_frame_sources, files('../e2e/grpc_echo/echo_service.c', '../sim/virtual_disk.c', '../unit/store/governance/governed_fixture.c', '../unit/raft/log_fixture.c', '../unit/store/store_fixture.c'),
+  lease_frame_sources, files('../e2e/grpc_echo/echo_service.c', '../sim/virtual_disk.c', '../unit/store/governed_fixture.c', '../unit/raft/log/log_fixture.c', '../unit/store/store_fixture.c'),
   implicit_include_directories: false, build_by_default: false, dependencies: [json_dep, postgres_dep, replica_dep])
 alias_target('make-corpus', make_corpus)
 

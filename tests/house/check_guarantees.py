@@ -9,6 +9,7 @@ import sys
 ROOT = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else __file__).resolve()
 ROOT = ROOT if ROOT.is_dir() else ROOT.parents[2]
 PAGE = "docs/guarantees.md"
+LIBRAFT_TESTS = "tests/unit/raft/consensus/test_libraft.c"
 GUARANTEES = [f"G{number}" for number in range(1, 12)]
 
 
@@ -36,10 +37,9 @@ def faults(text):
 
 wrong = list(faults((ROOT / PAGE).read_text(encoding="utf-8")))
 libraft = set(re.findall(r"`(\w+)` \|$", (ROOT / "docs/internals/libraft.md").read_text(encoding="utf-8"), flags=re.M))
-tested = set(re.findall(r"Test\(libraft, (\w+)", (ROOT / "tests/unit/raft/test_libraft.c").read_text(encoding="utf-8")))
+tested = set(re.findall(r"Test\(libraft, (\w+)", (ROOT / LIBRAFT_TESTS).read_text(encoding="utf-8")))
 wrong += [
-    f"docs/internals/libraft.md and tests/unit/raft/test_libraft.c: {name} is only in one of them"
-    for name in sorted(libraft ^ tested)
+    f"docs/internals/libraft.md and {LIBRAFT_TESTS}: {name} is only in one of them" for name in sorted(libraft ^ tested)
 ]
 print("\n".join(wrong) or "each guarantee's tests exist")
 sys.exit(1 if wrong else 0)

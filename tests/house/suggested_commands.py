@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Prints the `lapse` commands that are suggested in messages, help, the console, alerts and the prose of documents.
-tests/unit/client/test_cli_words.c passes each one to the parser. With the argument "lapsed", prints the commands of
-that program.
+tests/unit/client/cli/test_suggested_commands.c passes each one to the parser. With the argument "lapsed", prints the
+commands of that program.
 
 Each line contains the file, a kind and the command's words, separated by tabs. "?" is a value that the program or the
 reader fills in. The kinds are:

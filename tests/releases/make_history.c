@@ -10,7 +10,7 @@
 #include "raft/log/log.h"
 #include "raft/replica/entry.h"
 #include "raft/replica/replica.h"
-#include "tests/unit/store/random/random_commands.h"
+#include "tests/unit/store/random_commands.h"
 
 #define CLUSTER "recorded-0000000000000001"
 #define OPERATOR "user:ops" /* The generator issues administrative commands as this principal. */

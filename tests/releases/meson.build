@@ -1,6 +1,6 @@
 # Checks the current programs against the recordings of earlier releases (docs/internals/release.md).
 make_history = executable('make-history', 'make_history.c',
-  files('../unit/store/random/random_commands.c', '../unit/store/random/random_logins.c', '../unit/store/store_fixture.c'),
+  files('../unit/store/random_commands.c', '../unit/store/random_logins.c', '../unit/store/store_fixture.c'),
   implicit_include_directories: false, dependencies: node_dep)
 # The tests use faketime, which cannot be combined with the sanitizers.
 foreach name : ['interfaces', 'recordings']

@@ -1,4 +1,5 @@
-# Each directory declares its Criterion programs in unit_programs: name -> [sources, dependencies, optional C arguments].
+# The directories mirror the source tree. Each of unit_directories declares its Criterion programs in unit_programs:
+# name -> [sources, dependencies, optional C arguments].
 # A test that replaces a part of the product needs a program of its own. The suite "unit" runs them with sanitizers, and "quick" without.
 #
 #   ninja -C build tests/unit/test-store && build/tests/unit/test-store --filter 'locks/*'
@@ -11,9 +12,10 @@ unit_dep = declare_dependency(dependencies: criterion_dep,
 virtual_disk = files('../sim/virtual_disk.c')
 echo_service = files('../e2e/grpc_echo/echo_service.c')
 
-foreach room : ['base', 'net', 'proto', 'store', 'raft', 'node', 'client', 'agent', 'proxy'] + (features['bench'] ? ['bench'] : [])
+unit_directories = ['base', 'net', 'proto', 'store', 'raft', 'node', 'client', 'client/enforce']
+foreach directory : unit_directories + (features['bench'] ? ['bench'] : [])
   unit_programs = {}
-  subdir(room)
+  subdir(directory)
   foreach name, what : unit_programs
     program = executable('test-' + name, what[0], dependencies: [what[1], unit_dep], c_args: what.get(2, []),
         # Tests compile faster without optimization. The core-* programs include product sources, for which gcc gives false warnings at -O0.

@@ -19,7 +19,7 @@
 #include "store/policy/limits.h"
 #include "tests/fuzz/fuzz_command.h"
 #include "tests/fuzz/seeds/make_corpus.h"
-#include "tests/unit/store/governance/governed_fixture.h"
+#include "tests/unit/store/governed_fixture.h"
 
 #define HOUR_MS (3600LL * 1000)
 #define DAY_MS (24 * HOUR_MS)

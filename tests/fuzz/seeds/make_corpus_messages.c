@@ -6,7 +6,7 @@
 #include "proto/lapse/v1/enforcement.pb.h"
 #include "tests/fuzz/fuzz_messages.h"
 #include "tests/fuzz/seeds/make_corpus.h"
-#include "tests/unit/client/watch_event.h"
+#include "tests/unit/watch_event.h"
 
 #define GRANT_ID "01KDVM8W0001000000000000G0"
 #define PRINCIPAL "spiffe://example.org/user/dev1"

@@ -1,7 +1,7 @@
 /* Seeds of fuzz_policy: encoded documents, and pairs of a pattern and a value to match. */
 #include "base/check.h"
 #include "tests/fuzz/seeds/make_corpus.h"
-#include "tests/unit/proto/policy_fixture.h"
+#include "tests/unit/proto/policy/policy_fixture.h"
 
 enum { DOCUMENT = 0, TEXT = 1, PRINCIPAL = 2 };
 

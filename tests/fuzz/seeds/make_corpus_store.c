@@ -8,8 +8,8 @@
 #include "raft/replica/entry.h"
 #include "tests/fuzz/fuzz_command.h"
 #include "tests/fuzz/seeds/make_corpus.h"
-#include "tests/unit/raft/log_fixture.h"
-#include "tests/unit/store/governance/governed_fixture.h"
+#include "tests/unit/raft/log/log_fixture.h"
+#include "tests/unit/store/governed_fixture.h"
 #include "tests/unit/store/store_fixture.h"
 
 /* --- Commands ----------------------------------------------------------------------------------------------------- */

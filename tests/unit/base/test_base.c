@@ -38,7 +38,7 @@ Test(result, a_long_message_is_truncated_at_a_character_boundary)
     expect(slice_is_text(slice_str(error.message), false));
 }
 
-Test(result, codes_have_the_names_of_grpc)
+Test(result, codes_have_the_grpc_names)
 {
     expect_str_eq(lapse_code_name(LAPSE_OK), "OK");
     expect_str_eq(lapse_code_name(LAPSE_UNAUTHENTICATED), "UNAUTHENTICATED");
@@ -87,7 +87,7 @@ Test(bytes, only_well_formed_utf8_without_controls_is_text)
     expect_not(is_text("\x7F"));
 }
 
-Test(bytes, a_buffer_never_passes_its_bound)
+Test(bytes, a_buffer_never_exceeds_its_limit)
 {
     struct buf buf;
     buf_init(&buf, 100);
@@ -402,7 +402,7 @@ static bool is_spiffe_id(const char *text)
     return lapse_is_ok(spiffe_id_parse(slice_str(text), &domain, &path, NULL));
 }
 
-Test(spiffe, a_good_id_is_split)
+Test(spiffe, a_valid_id_is_parsed)
 {
     struct slice domain, path;
     expect(lapse_is_ok(spiffe_id_parse(slice_str("spiffe://example.org/lapse/node/1"), &domain, &path, NULL)));
@@ -411,7 +411,7 @@ Test(spiffe, a_good_id_is_split)
     expect(is_spiffe_id("spiffe://a/B..c/_-.x"));
 }
 
-Test(spiffe, everything_else_is_refused)
+Test(spiffe, invalid_ids_are_rejected)
 {
     static const char *const bad[] = {"",
                                       "spiffe:",
@@ -440,7 +440,7 @@ Test(spiffe, everything_else_is_refused)
         lapse_is_ok(spiffe_id_parse(slice_of("spiffe://a/b\0c", 14), &(struct slice){0}, &(struct slice){0}, NULL)));
 }
 
-Test(spiffe, an_id_is_bounded)
+Test(spiffe, the_length_of_an_id_is_limited)
 {
     char text[LIMIT_PRINCIPAL + 2];
     memset(text, 'a', sizeof text);
@@ -537,7 +537,7 @@ Test(stream_pair, an_error_close_drops_what_was_not_delivered)
     expect_eq(a.why, LAPSE_ABORTED);
 }
 
-Test(stream_pair, a_paused_end_fills_the_other_until_it_resumes)
+Test(stream_pair, a_paused_side_applies_backpressure_until_it_resumes)
 {
     static uint8_t block[LIMIT_STREAM_SEND / 2 + 1];
     make_pair(0);
@@ -583,7 +583,7 @@ static void *draw_one(void *out)
     return NULL;
 }
 
-Test(random, threads_draw_from_pools_of_their_own)
+Test(random, each_thread_has_its_own_pool)
 {
     uint8_t ids[2][16];
     for (int i = 0; i < 2; i++) {
@@ -594,7 +594,7 @@ Test(random, threads_draw_from_pools_of_their_own)
     expect(memcmp(ids[0], ids[1], sizeof ids[0]) != 0);
 }
 
-Test(random, a_child_does_not_repeat_what_its_parent_draws)
+Test(random, a_child_process_does_not_repeat_the_bytes_of_its_parent)
 {
     uint8_t ours[64], theirs[64];
     int ends[2];
@@ -667,7 +667,7 @@ static void on_wake_closed(struct async_notify *notify)
     CONTAINER_OF(notify, struct woken_loop, wake)->closed = true;
 }
 
-Test(wake, no_wake_up_is_lost_and_none_comes_after_the_end)
+Test(async_notify, no_notification_is_lost_and_none_arrives_after_the_close)
 {
     static struct woken_loop woken;
     pthread_t senders[SENDERS];
@@ -708,7 +708,7 @@ Test(thread, the_kernel_shows_the_truncated_thread_name)
 
 /* ---- fair queue ---- */
 
-Test(fair_queue, every_owner_has_its_turn_however_many_entries_the_others_have)
+Test(fair_queue, owners_are_served_in_round_robin_order_regardless_of_their_entry_count)
 {
     struct fair_queue queue;
     struct fair_entry greedy[5] = {0}, modest = {0}, late = {0};
@@ -728,7 +728,7 @@ Test(fair_queue, every_owner_has_its_turn_however_many_entries_the_others_have)
     expect(fair_queue_is_empty(&queue));
 }
 
-Test(fair_queue, owners_in_one_hash_bucket_have_separate_turns)
+Test(fair_queue, owners_in_one_hash_bucket_are_scheduled_separately)
 {
     struct fair_queue queue;
     struct fair_entry greedy[3] = {0}, modest = {0};

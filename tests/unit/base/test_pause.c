@@ -77,7 +77,7 @@ Test(pause, no_run_of_short_pauses_makes_the_clock_slow_by_more_than_one_percent
     expect_leq(missing_us, machine.true_us / 100, "%.0f us in %.0f", missing_us, machine.true_us);
 }
 
-Test(pause, a_machine_that_runs_has_missed_nothing)
+Test(pause, a_running_machine_reports_no_missed_time)
 {
     struct machine machine = machine_started();
     for (int i = 0; i < 2000; i++) {
@@ -109,7 +109,7 @@ Test(pause, a_counter_that_becomes_faster_is_soon_trusted_again)
     expect_lt(fabs((double)(machine.mark.missed_us - before_us) - (SECOND)), 1000);
 }
 
-Test(pause, a_reading_that_was_interrupted_is_not_taken_for_a_pause)
+Test(pause, an_interrupted_reading_is_not_mistaken_for_a_pause)
 {
     struct machine machine = machine_started();
     struct pause_reading now = read_both(&machine);
@@ -118,7 +118,7 @@ Test(pause, a_reading_that_was_interrupted_is_not_taken_for_a_pause)
     expect_eq(pause_since_us(&machine.mark, now), 0);
 }
 
-Test(pause, a_counter_that_goes_back_is_noticed)
+Test(pause, a_counter_that_decreases_is_detected)
 {
     struct machine machine = machine_started();
     struct pause_reading now = read_both(&machine);
@@ -139,7 +139,7 @@ static void *watch_clock(void *arg)
     return NULL;
 }
 
-Test(clock, many_threads_read_a_clock_that_never_goes_back_and_misses_nothing)
+Test(clock, the_clock_is_monotonic_and_misses_no_time_with_many_threads)
 {
     pthread_t threads[8];
     int64_t went_back[ARRAY_LEN(threads)] = {0};

@@ -226,7 +226,7 @@ Test(bench, a_process_that_was_killed_on_purpose_is_no_failure)
 
 /* --- items -------------------------------------------------------------------------------------------------------- */
 
-Test(bench, an_item_is_recognised_by_its_ticket_and_no_other_run_s)
+Test(bench, an_item_is_recognised_only_by_a_ticket_of_the_same_run)
 {
     struct cluster cluster = {.run = "0a1b2c3d"};
     char ticket[CLUSTER_TEXT_SIZE];
@@ -241,7 +241,7 @@ Test(bench, an_item_is_recognised_by_its_ticket_and_no_other_run_s)
     expect_eq(item, 1234567, "untouched");
 }
 
-Test(bench, ids_stay_where_they_are_when_more_items_are_reserved)
+Test(bench, ids_do_not_move_when_more_items_are_reserved)
 {
     struct cluster cluster = {0};
     struct lapse_error error;

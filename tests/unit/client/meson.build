@@ -1,19 +1,26 @@
 unit_programs += {
   # Tests the command, and tests liblapse and the guard against fake nodes that misbehave on demand.
   'client': [files(
-    'fake_enforcement.c', 'fake_node.c', 'test_cli_parse.c', 'test_cli_words.c', 'test_client.c', 'test_client_watch.c', 'test_console_methods.c', 'test_guard.c',
-    'test_guard_batches.c', 'test_guard_cache.c', 'test_guard_exposures.c', 'test_guard_fork.c', 'test_guard_history.c', 'test_guard_locks.c', 'test_guard_moves.c', 'test_guard_refusals.c',
-    'test_guard_sessions.c', 'test_guard_state.c', 'test_guard_tally.c', 'test_issuer_yaml.c', 'test_membership.c', 'test_policy_yaml.c', 'test_profile.c', 'test_review_analysis.c'), [client_dep, cli_dep, console_dep]],
+    'audit/records/test_review_analysis.c', 'cli/policy/test_issuer_yaml.c', 'cli/policy/test_policy_yaml.c',
+    'cli/test_parse.c', 'cli/test_profile.c', 'cli/test_suggested_commands.c', 'console/test_methods.c',
+    'lib/fake_enforcement.c', 'lib/fake_node.c', 'lib/guard/test_guard.c', 'lib/guard/test_guard_batches.c',
+    'lib/guard/test_guard_cache.c', 'lib/guard/test_guard_exposures.c', 'lib/guard/test_guard_fork.c',
+    'lib/guard/test_guard_history.c', 'lib/guard/test_guard_locks.c', 'lib/guard/test_guard_moves.c',
+    'lib/guard/test_guard_refusals.c', 'lib/guard/test_guard_sessions.c', 'lib/guard/test_guard_state.c',
+    'lib/guard/test_guard_tally.c', 'lib/test_client.c', 'lib/test_membership.c', 'lib/test_watch.c'),
+    [client_dep, cli_dep, console_dep]],
   # The test controls the latency of each node.
-  'nearest': [files('fake_enforcement.c', 'fake_node.c', 'test_nearest.c'), [client_dep]],
-  # The messages that AI agents and MCP servers send to the MCP gateway.
-  'mcp-message': [files('test_mcp_mapping.c', 'test_mcp_message.c'), [mcp_dep]],
+  'nearest': [files('lib/fake_enforcement.c', 'lib/fake_node.c', 'lib/test_link_near.c'), [client_dep]],
   # The test replaces the DNS resolver.
-  'login-nodes': [files('test_login_nodes.c', '../../../client/cli/login/login_targets.c'), [http_client_dep]],
+  'login-nodes': [files(
+    '../../../client/cli/login/login_targets.c', 'cli/login/test_login_targets.c'), [http_client_dep]],
   # Offline verification and reports of audit records. A real store produces the events, and the test signs single records in place of a node.
   'records': [files(
-    'export_fixture.c', 'test_audit_archive.c', 'test_audit_verify.c', 'test_evidence.c', 'test_grant_evidence.c', 'test_html.c', 'test_ocsf.c', 'test_report.c',
-    'test_report_probes.c', 'test_signed_records.c', 'test_undo.c', 'test_use_gaps.c', 'test_who.c',
-    '../../../client/audit/records/signed_records.c') + store_fixture,
+    '../../../client/audit/records/signed_records.c', 'audit/auditor/test_audit_archive.c',
+    'audit/auditor/test_audit_ocsf.c', 'audit/auditor/test_audit_verify.c', 'audit/export_fixture.c',
+    'audit/records/test_signed_records.c', 'audit/reports/test_audit_evidence.c',
+    'audit/reports/test_audit_evidence_document.c', 'audit/reports/test_html_page.c', 'audit/reports/test_report.c',
+    'audit/reports/test_report_probes.c', 'audit/reports/test_undo.c', 'audit/reports/test_use_gaps.c',
+    'audit/reports/test_who.c') + store_fixture,
     [audit_dep, store_dep]],
 }

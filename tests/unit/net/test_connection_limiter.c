@@ -44,7 +44,7 @@ static bool is_out(const struct client *client)
     return recv(client->far, &byte, 1, MSG_DONTWAIT) == 0;
 }
 
-Test(limiter, silent_connections_of_one_network_evict_each_other)
+Test(connection_limiter, silent_connections_of_one_network_evict_each_other)
 {
     connection_limiter_init(&limiter, MAX, MAX);
     struct client honest = connect_from(1), waits = connect_from(1), silent[2 * MAX];
@@ -59,7 +59,7 @@ Test(limiter, silent_connections_of_one_network_evict_each_other)
         connection_limiter_remove(&limiter, silent[i].connection);
 }
 
-Test(limiter, one_network_leaves_active_slots_to_others)
+Test(connection_limiter, one_network_leaves_active_slots_to_others)
 {
     int n = 0;
     connection_limiter_init(&limiter, MAX, MAX);
@@ -76,7 +76,7 @@ static uint32_t network_of(const char *address)
     return peer_network((const struct sockaddr *)&in6);
 }
 
-Test(limiter, an_ipv6_site_is_one_client)
+Test(connection_limiter, an_ipv6_site_is_one_client)
 {
     expect_eq(network_of("2001:db8:1:1::1"), network_of("2001:db8:1:ffff::2"));
     expect_neq(network_of("2001:db8:1::1"), network_of("2001:db8:2::1"));

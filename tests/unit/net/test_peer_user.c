@@ -49,7 +49,7 @@ static bool find_peer_user(int family, uid_t uid, bool closes, uid_t *found)
     return known;
 }
 
-Test(peer_user, is_the_user_who_connected)
+Test(peer_user, returns_the_user_who_connected)
 {
     uid_t found = 1;
     expect(find_peer_user(AF_INET, getuid(), false, &found));
@@ -62,7 +62,7 @@ Test(peer_user, is_the_user_who_connected)
     expect_eq(found, SOMEBODY);
 }
 
-Test(peer_user, is_not_root_when_the_socket_was_closed)
+Test(peer_user, does_not_return_root_when_the_socket_was_closed)
 {
     uid_t found;
     expect_not(find_peer_user(AF_INET, getuid() == 0 ? SOMEBODY : getuid(), true, &found),
@@ -80,7 +80,7 @@ static int bound_to(struct sockaddr_in *address)
 }
 
 /* The peer chooses its port, closes the socket, and makes the kernel discard it after a second. */
-Test(peer_user, is_not_the_user_who_listens_on_the_former_port_of_the_peer)
+Test(peer_user, does_not_return_the_user_who_listens_on_the_former_port_of_the_peer)
 {
     const int forget_s = 1;
     uid_t found;
@@ -99,7 +99,7 @@ Test(peer_user, is_not_the_user_who_listens_on_the_former_port_of_the_peer)
     (void)close(fd), (void)close(listener), (void)close(service);
 }
 
-Test(peer_user, is_known_on_unix_sockets)
+Test(peer_user, returns_the_user_of_a_unix_socket)
 {
     int ends[2];
     uid_t found = 1;

@@ -287,7 +287,7 @@ void refuse_crafted(struct fixture_leaf leaf, const char *message)
     expect_not(server.opened);
 }
 
-void print_of(const char *name, char out[65])
+void thumbprint_of(const char *name, char out[65])
 {
     uint8_t digest[32];
     unsigned len = 0;

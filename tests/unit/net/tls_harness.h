@@ -69,7 +69,7 @@ void refuse_crafted(struct fixture_leaf leaf, const char *message);
 /* Expects the client to reject a server whose certificate is created from `leaf`. `expect` is as in tls_connect. */
 void refuse_server(struct fixture_leaf leaf, const char *expect, const char *message);
 /* Writes the thumbprint of the first certificate of DIR/NAME to `out`. */
-void print_of(const char *name, char out[65]);
+void thumbprint_of(const char *name, char out[65]);
 /* Writes a deny list that contains `word` and returns its path. */
 const char *write_deny_list(const char *word);
 

@@ -1,8 +1,13 @@
 # Tests the data directory on a virtual and a real disk, and the replica in complete scenarios with a virtual clock.
 unit_programs += {'raft': [files(
-    'log_fixture.c', 'replica_fixture.c', 'test_backup_file.c', 'test_directory_ids.c', 'test_disk_thread.c', 'test_log.c', 'test_log_crash.c',
-    'test_log_damage.c', 'test_message.c', 'test_peer_frame.c', 'test_peers.c', 'test_replica.c', 'test_replica_backup.c', 'test_replica_disk.c', 'test_replica_space.c', 'test_replica_early.c',
-    'test_replica_election.c', 'test_replica_lease.c', 'test_replica_load.c', 'test_replica_parts.c',
-    'test_replica_read.c', 'test_replica_resend.c', 'test_replica_recovery.c', 'test_replica_turns.c', 'test_replica_prefer.c', 'test_replica_silence.c', 'test_replica_time.c', 'test_replica_trust.c', 'test_replica_yield.c', 'test_throttle.c') + virtual_disk, replica_dep],
+    'consensus/test_consensus_early_election.c', 'consensus/test_consensus_election.c', 'log/log_fixture.c',
+    'log/test_backup_file.c', 'log/test_disk_thread.c', 'log/test_log.c', 'log/test_log_crash.c',
+    'log/test_log_damage.c', 'peers/test_directory_ids.c', 'peers/test_message.c', 'peers/test_peer_frame.c',
+    'peers/test_peers.c', 'replica/test_replica.c', 'replica/test_replica_backup.c', 'replica/test_replica_disk.c',
+    'replica/test_replica_lease.c', 'replica/test_replica_log.c', 'replica/test_replica_peer_auth.c',
+    'replica/test_replica_prefer.c', 'replica/test_replica_read.c', 'replica/test_replica_recovery.c',
+    'replica/test_replica_resend.c', 'replica/test_replica_silence.c', 'replica/test_replica_snapshot.c',
+    'replica/test_replica_space.c', 'replica/test_replica_time.c', 'replica/test_replica_yield.c',
+    'replica_fixture.c', 'test_replica_parts.c', 'time/test_throttle.c') + virtual_disk, replica_dep],
   # This is a separate program, because it replaces libraft's allocator.
-  'libraft': [files('test_libraft.c'), replica_dep]}
+  'libraft': [files('consensus/test_libraft.c'), replica_dep]}

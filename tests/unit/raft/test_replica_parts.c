@@ -31,7 +31,7 @@ static void deliver_sample(struct cluster_clock *clock, uint64_t from, bool lead
     (void)cluster_clock_observe(clock, &sample, now_us, WALL + now_us);
 }
 
-Test(cluster_clock, a_follower_knows_two_bounds_and_the_truth_lies_between)
+Test(cluster_clock, the_true_time_is_between_the_two_bounds_of_a_follower)
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
@@ -301,7 +301,7 @@ Test(cluster_clock, a_cold_start_takes_the_median_and_begins_an_era)
     expect_eq(cluster_clock_era(&clock), 9);
 }
 
-Test(cluster_clock, of_two_wall_clocks_the_later_counts_so_that_no_grant_is_prolonged)
+Test(cluster_clock, the_later_of_two_wall_clocks_counts_so_that_no_grant_is_prolonged)
 {
     struct cluster_clock clock;
     cluster_clock_init(&clock);
@@ -403,7 +403,7 @@ Test(cluster_clock, a_slowed_clock_runs_at_half_speed_however_often_it_is_read)
 
 /* --- Evidence --- */
 
-Test(evidence, the_oldest_response_of_a_majority_dates_the_evidence)
+Test(quorum_evidence, the_oldest_response_of_a_majority_dates_the_evidence)
 {
     struct quorum_evidence evidence = {0};
     static const uint64_t five[] = {1, 2, 3, 4, 5};
@@ -421,7 +421,7 @@ Test(evidence, the_oldest_response_of_a_majority_dates_the_evidence)
     expect_eq(quorum_evidence_since(&evidence, 1), 70, "a non-voter does not count");
 }
 
-Test(evidence, a_leader_that_does_not_vote_does_not_count_itself)
+Test(quorum_evidence, a_leader_that_does_not_vote_does_not_count_itself)
 {
     struct quorum_evidence evidence = {0};
     quorum_evidence_set_voters(&evidence, trio, 3);
@@ -431,7 +431,7 @@ Test(evidence, a_leader_that_does_not_vote_does_not_count_itself)
     expect_eq(quorum_evidence_since(&evidence, 9), 10);
 }
 
-Test(evidence, a_sole_voter_is_a_majority_and_an_empty_set_is_not)
+Test(quorum_evidence, a_sole_voter_is_a_majority_and_an_empty_set_is_not)
 {
     struct quorum_evidence evidence = {0};
     expect_eq(quorum_evidence_since(&evidence, 1), 0);
@@ -439,7 +439,7 @@ Test(evidence, a_sole_voter_is_a_majority_and_an_empty_set_is_not)
     expect_eq(quorum_evidence_since(&evidence, 1), UINT64_MAX);
 }
 
-Test(evidence, remaining_voters_keep_their_responses)
+Test(quorum_evidence, remaining_voters_keep_their_responses)
 {
     struct quorum_evidence evidence = {0};
     static const uint64_t others[] = {2, 3, 4};
@@ -461,7 +461,7 @@ static void append_entry(struct consensus_tail *tail, uint64_t term, size_t byte
     tail_append(tail, (struct log_entry){.term = term, .type = 1, .data = data});
 }
 
-Test(tail, it_knows_terms_and_sums_through_appends_truncations_and_snapshots)
+Test(tail, tracks_terms_and_sums_through_appends_truncations_and_snapshots)
 {
     struct consensus_tail tail;
     tail_init(&tail, 1);
@@ -630,7 +630,7 @@ Test(sender, a_commit_is_announced_once_and_only_as_far_as_it_was_acknowledged)
 
 /* --- Members --- */
 
-Test(members, libraft_and_we_read_the_same_bytes)
+Test(members, libraft_and_lapse_decode_the_same_bytes)
 {
     struct members members = {.n = 0}, read;
     struct replica_member one = {1, "n1:7402", REPLICA_VOTER}, two = {2, "n2:7402", REPLICA_SPARE};

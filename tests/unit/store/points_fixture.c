@@ -30,7 +30,8 @@ static void on_event(void *arg, const struct store_event *event)
         log->grant = event->grant->id;
 }
 
-struct store_outcome points_told(struct store *store, struct command command, int64_t time_ms, struct points_log *log)
+struct store_outcome points_apply_logged(struct store *store, struct command command, int64_t time_ms,
+                                         struct points_log *log)
 {
     struct store_outcome outcome;
     memset(log, 0, sizeof *log);

@@ -30,7 +30,8 @@ struct points_log {
 };
 
 /* Applies a command that must succeed, and records its events in `log`. */
-struct store_outcome points_told(struct store *store, struct command command, int64_t time_ms, struct points_log *log);
+struct store_outcome points_apply_logged(struct store *store, struct command command, int64_t time_ms,
+                                         struct points_log *log);
 struct command points_bind(const char *member, uint32_t roles, const char *scope);
 /* Requests and approves the grant `number`. */
 void points_activate_on(struct store *store, uint64_t number, const char *resource);

@@ -58,7 +58,7 @@ Test(store, a_grant_for_later_waits_for_its_not_before)
     store_free(store);
 }
 
-Test(store, G3_past_its_deadline_a_grant_is_over_whether_advanced_or_not)
+Test(store, G3_a_grant_is_expired_after_its_deadline_even_without_an_advance)
 {
     static const enum command_type commands[] = {COMMAND_USE, COMMAND_COMPLETE, COMMAND_REVOKE};
     static const char *const by[] = {"user:ep", "user:req1", "user:ops"};
@@ -202,7 +202,7 @@ Test(store, the_oldest_request_ids_are_forgotten_first)
     store_free(store);
 }
 
-Test(store, the_last_operator_stays)
+Test(store, the_last_operator_cannot_be_removed)
 {
     struct store *store = fixture_store(NULL);
     struct command bind = {
@@ -369,7 +369,7 @@ Test(store, children_beyond_one_command_end_with_the_next_advances_and_allow_not
     store_free(restored);
 }
 
-Test(store, ended_grants_leave_after_their_retention_without_an_event)
+Test(store, ended_grants_are_dropped_after_their_retention_without_an_event)
 {
     struct store *store = fixture_store(&(struct store_options){.ended_retention_ms = 1000});
     fixture_must(store, fixture_request(1), T0);
@@ -604,7 +604,7 @@ Test(store, children_are_listed_by_their_parent)
     store_free(store);
 }
 
-Test(store, a_made_up_cursor_does_no_harm)
+Test(store, an_arbitrary_cursor_is_harmless)
 {
     struct store *store = listed_store(100);
     struct fixture_random random = {5};

@@ -14,7 +14,7 @@
 #include "store/exposures.h"
 #include "store/points.h"
 #include "store/remaining_access.h"
-#include "tests/unit/store/governance/admin_roles_fixture.h"
+#include "tests/unit/store/admin_roles_fixture.h"
 #include "tests/unit/unit.h"
 
 #define SMALL 40u
@@ -219,7 +219,7 @@ static struct command log_workload_in(enum command_type type, uint64_t number, b
         login.key = key(1);
         login.new_key = true;
     }
-    return word_of_issuer(type, login);
+    return issuer_command(type, login);
 }
 
 static struct command log_workload_out(uint64_t number)
@@ -664,7 +664,7 @@ static void run_governance_commands(struct run *run)
     measure(run, "", command);
     measure(run, "", by_operator(COMMAND_CLOSE_CAMPAIGN, "quarter"));
     measure(run, "", by_operator(COMMAND_REMOVE_ELIGIBILITY, "on-call"));
-    measure(run, "", give_term(USER, ROLE_AUDITOR, T0 + DAY_MS));
+    measure(run, "", give_roles_until(USER, ROLE_AUDITOR, T0 + DAY_MS));
     command = give_roles("user:dev4", ROLE_APPROVER);
     measure(run, "", fixture_changes(run->store, &command, 1));
     measure(run, "",

@@ -5,7 +5,7 @@
 
 #include "proto/policy/issuer.h"
 #include "store/state/limits.h"
-#include "tests/unit/store/governance/governed_fixture.h"
+#include "tests/unit/store/governed_fixture.h"
 #include "tests/unit/store/store_model.h"
 #include "tests/unit/unit.h"
 

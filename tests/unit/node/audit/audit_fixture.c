@@ -13,13 +13,13 @@
 
 /* --- the chain ---------------------------------------------------------------------------------------------------- */
 
-struct grant_id made_grant_id(uint32_t i)
+struct grant_id chain_grant_id(uint32_t i)
 {
     const uint8_t random[10] = {1, 2, 3, 4, 5, 6, 7, 8, (uint8_t)(i >> 8), (uint8_t)i};
     return grant_id_make(AUDIT_TIME_MS, random);
 }
 
-void chain_add(struct made_chain *chain, struct event_message *words)
+void chain_add(struct event_chain *chain, struct event_message *words)
 {
     struct buf bytes;
     if (chain->n + 1 >= chain->capacity) {
@@ -41,14 +41,14 @@ void chain_add(struct made_chain *chain, struct event_message *words)
     buf_free(&bytes);
 }
 
-void chain_grow(struct made_chain *chain, uint32_t n)
+void chain_grow(struct event_chain *chain, uint32_t n)
 {
     while (chain->n < n) {
         char subject[32], resource[32];
         uint32_t i = chain->n % 10;
         (void)snprintf(subject, sizeof subject, "user:dev%u", i);
         (void)snprintf(resource, sizeof resource, "db/prod/%u", i);
-        const struct grant grant = {.id = made_grant_id(i),
+        const struct grant grant = {.id = chain_grant_id(i),
                                     .state = GRANT_ACTIVE,
                                     .subject = slice_str(subject),
                                     .resource = slice_str(resource),
@@ -62,7 +62,7 @@ void chain_grow(struct made_chain *chain, uint32_t n)
     }
 }
 
-void chain_free(struct made_chain *chain)
+void chain_free(struct event_chain *chain)
 {
     for (uint32_t i = 0; i < chain->n; i++)
         blob_unref(chain->events[i]);
@@ -165,16 +165,16 @@ void audit_node_stop(struct audit_node *node)
     audit_close(audit);
 }
 
-void audit_node_tell(struct audit_node *node, uint64_t revision)
+void audit_node_deliver(struct audit_node *node, uint64_t revision)
 {
-    struct made_chain *chain = &node->world->chain;
+    struct event_chain *chain = &node->world->chain;
     while (node->told < revision) {
         node->told++;
         audit_event(node->audit, &chain->places[node->told], chain->events[node->told - 1],
                     blob_slice(chain->events[node->told - 1]));
     }
     while (!audit_flush(node->audit))
-        audit_nap();
+        audit_sleep();
 }
 
 void audit_connect(struct audit_world *world)
@@ -197,7 +197,7 @@ struct audit_status audit_now(const struct audit_node *node)
     return status;
 }
 
-void audit_nap(void)
+void audit_sleep(void)
 {
     (void)usleep(1000);
 }
@@ -210,7 +210,7 @@ static void on_answer(struct mail *mail)
     mailbox_close(job->reply_to);
 }
 
-void audit_node_ask(struct audit_node *node, struct audit_job *job)
+void audit_node_run_job(struct audit_node *node, struct audit_job *job)
 {
     uv_loop_t loop;
     struct mailbox mailbox;

@@ -14,17 +14,17 @@
 #define AUDIT_TIME_MS INT64_C(1700000000000)
 
 /* Events 1 to n. Event r has the time AUDIT_TIME_MS + 1000 * r. */
-struct made_chain {
+struct event_chain {
     uint32_t n, capacity;
     struct blob **events;          /* Index 0 holds revision 1. */
     struct audit_position *places; /* Index 0 is the start of the chain. */
 };
 /* Appends events that cycle through ten grants: grant i % 10 of "user:dev(i % 10)" on "db/prod/(i % 10)", by
  * "user:oncall". */
-void chain_grow(struct made_chain *chain, uint32_t n);
-void chain_add(struct made_chain *chain, struct event_message *words); /* Fills in the revision and the time. */
-void chain_free(struct made_chain *chain);
-struct grant_id made_grant_id(uint32_t i);
+void chain_grow(struct event_chain *chain, uint32_t n);
+void chain_add(struct event_chain *chain, struct event_message *words); /* Fills in the revision and the time. */
+void chain_free(struct event_chain *chain);
+struct grant_id chain_grant_id(uint32_t i);
 
 struct audit_world;
 struct audit_node {
@@ -36,7 +36,7 @@ struct audit_node {
 };
 struct audit_world {
     char dir[48];
-    struct made_chain chain;
+    struct event_chain chain;
     struct audit_node nodes[AUDIT_NODES];
     pthread_mutex_t lock;   /* Protects the nodes' `audit` pointers during frame delivery. */
     _Atomic(uint64_t) liar; /* ID of the node whose records are altered in transit. */
@@ -57,7 +57,7 @@ void audit_world_free(struct audit_world *world);
 void audit_node_start(struct audit_world *world, uint32_t i, uint64_t revision);
 void audit_node_stop(struct audit_node *node);
 /* Delivers the events that the node has not received yet, up to `revision`. */
-void audit_node_tell(struct audit_node *node, uint64_t revision);
+void audit_node_deliver(struct audit_node *node, uint64_t revision);
 /* Allows all running nodes to send requests to each other. */
 void audit_connect(struct audit_world *world);
 
@@ -67,12 +67,12 @@ struct audit_status audit_now(const struct audit_node *node);
     do {                                                                                                               \
         bool holds_ = false;                                                                                           \
         for (int tries_ = 0; tries_ < 60000 && !(holds_ = (condition)); tries_++)                                      \
-            audit_nap();                                                                                               \
+            audit_sleep();                                                                                             \
         expect(holds_, "never: " #condition);                                                                          \
     } while (0)
-void audit_nap(void);
+void audit_sleep(void);
 /* Submits the job and waits for its result. */
-void audit_node_ask(struct audit_node *node, struct audit_job *job);
+void audit_node_run_job(struct audit_node *node, struct audit_job *job);
 /* Pass this value as `revision` to the functions below to open the catalog of segments. For any other value, they open
  * the segment that contains that revision. The node may be up or down. */
 #define AUDIT_CATALOG 0u

@@ -43,13 +43,13 @@ Test(audit, records_are_written_and_survive_a_restart)
     struct audit_world *world = world_with(5000);
     struct audit_node *node = &world->nodes[0];
     audit_node_start(world, 0, 0);
-    audit_node_tell(node, 5000);
+    audit_node_deliver(node, 5000);
     AUDIT_EVENTUALLY(has_all(node, 5000));
     audit_node_stop(node);
     expect_eq(audit_count(node), 5000);
     /* The store starts from its snapshot, and the Raft log replays the later events. */
     audit_node_start(world, 0, 3000);
-    audit_node_tell(node, 5000);
+    audit_node_deliver(node, 5000);
     AUDIT_EVENTUALLY(has_all(node, 5000) && audit_head_revision(node->audit) > 0);
     expect_eq(audit_now(node).corrupt, 0);
     audit_node_stop(node);
@@ -63,10 +63,10 @@ Test(audit, the_log_may_be_dropped_once_everything_is_on_the_disk)
     struct audit_node *node = &world->nodes[0];
     audit_node_start(world, 0, 0);
     expect_not(audit_is_durable(node->audit, 100));
-    audit_node_tell(node, 99);
+    audit_node_deliver(node, 99);
     AUDIT_EVENTUALLY(has_all(node, 99));
     expect_not(audit_is_durable(node->audit, 100));
-    audit_node_tell(node, 100);
+    audit_node_deliver(node, 100);
     AUDIT_EVENTUALLY(audit_is_durable(node->audit, 100));
     expect_eq(audit_count(node), 100);
     audit_world_free(world);
@@ -84,7 +84,7 @@ static struct audit_world *gathering_world(void)
     struct audit_world *world = world_with(5000);
     world->gather_us = AN_HOUR_US;
     audit_node_start(world, 0, 0);
-    audit_node_tell(&world->nodes[0], 1);
+    audit_node_deliver(&world->nodes[0], 1);
     AUDIT_EVENTUALLY(has_all(&world->nodes[0], 1));
     return world;
 }
@@ -93,7 +93,7 @@ Test(audit, records_are_batched_in_one_transaction_until_the_node_stops)
 {
     struct audit_world *world = gathering_world();
     struct audit_node *node = &world->nodes[0];
-    audit_node_tell(node, 50);
+    audit_node_deliver(node, 50);
     (void)usleep(NAP_US);
     expect_eq(audit_now(node).newest, 1);
     audit_node_stop(node);
@@ -109,12 +109,12 @@ Test(audit, a_query_flushes_the_batch_only_if_it_needs_its_records)
     audit_job_init(&job, AUDIT_QUERY);
     job.page = 100;
     job.up_to = 1;
-    audit_node_tell(node, 50);
-    audit_node_ask(node, &job);
+    audit_node_deliver(node, 50);
+    audit_node_run_job(node, &job);
     expect_eq(job.error.code, LAPSE_OK);
     expect_eq(audit_now(node).newest, 1);
     job.up_to = 50;
-    audit_node_ask(node, &job);
+    audit_node_run_job(node, &job);
     expect_eq(job.error.code, LAPSE_OK);
     AUDIT_EVENTUALLY(audit_now(node).newest == 50);
     audit_job_clear(&job);
@@ -131,8 +131,8 @@ Test(audit, a_tailing_reader_does_not_flush_the_batch)
     job.up_to = 1;
     job.head_seen = audit_head_revision(node->audit);
     job.deadline_us = clock_boot_us() + NAP_US;
-    audit_node_tell(node, 50);
-    audit_node_ask(node, &job);
+    audit_node_deliver(node, 50);
+    audit_node_run_job(node, &job);
     expect_eq(audit_now(node).newest, 1);
     audit_job_clear(&job);
     audit_world_free(world);
@@ -142,7 +142,7 @@ Test(audit, pending_log_compaction_flushes_the_batch)
 {
     struct audit_world *world = gathering_world();
     struct audit_node *node = &world->nodes[0];
-    audit_node_tell(node, 50);
+    audit_node_deliver(node, 50);
     AUDIT_EVENTUALLY(audit_is_durable(node->audit, 50));
     audit_world_free(world);
 }
@@ -151,7 +151,7 @@ Test(audit, enough_records_are_written_without_waiting_for_more)
 {
     struct audit_world *world = gathering_world();
     struct audit_node *node = &world->nodes[0];
-    audit_node_tell(node, 5000);
+    audit_node_deliver(node, 5000);
     AUDIT_EVENTUALLY(audit_now(node).newest == 5000);
     audit_world_free(world);
 }
@@ -161,12 +161,12 @@ Test(audit, a_record_that_contradicts_the_log_quarantines_the_file)
     struct audit_world *world = world_with(200);
     struct audit_node *node = &world->nodes[0];
     audit_node_start(world, 0, 0);
-    audit_node_tell(node, 200);
+    audit_node_deliver(node, 200);
     AUDIT_EVENTUALLY(has_all(node, 200));
     audit_node_stop(node);
     audit_execute(node, 150, "UPDATE records SET hash = zeroblob(32) WHERE revision = 150");
     audit_node_start(world, 0, 100);
-    audit_node_tell(node, 200);
+    audit_node_deliver(node, 200);
     AUDIT_EVENTUALLY(audit_now(node).corrupt == 1);
     AUDIT_EVENTUALLY(audit_now(node).newest == 200);
     expect_eq(count_aside(node), 1);
@@ -180,12 +180,12 @@ Test(audit, a_new_node_gets_everything_from_the_others)
     struct audit_world *world = world_with(6000);
     for (uint32_t i = 0; i < 2; i++) {
         audit_node_start(world, i, 0);
-        audit_node_tell(&world->nodes[i], 6000);
+        audit_node_deliver(&world->nodes[i], 6000);
         AUDIT_EVENTUALLY(has_all(&world->nodes[i], 6000));
     }
     audit_node_start(world, 2, 5500); /* The node starts at a later revision, as after a snapshot from the leader. */
     audit_connect(world);
-    audit_node_tell(&world->nodes[2], 6000);
+    audit_node_deliver(&world->nodes[2], 6000);
     AUDIT_EVENTUALLY(has_all(&world->nodes[2], 6000));
     expect_geq(audit_now(&world->nodes[2]).gaps_total, 1);
     for (uint32_t i = 0; i < AUDIT_NODES; i++)
@@ -198,18 +198,18 @@ Test(audit, a_gap_is_still_known_after_a_restart)
 {
     struct audit_world *world = world_with(3000);
     audit_node_start(world, 2, 0);
-    audit_node_tell(&world->nodes[2], 1000);
+    audit_node_deliver(&world->nodes[2], 1000);
     AUDIT_EVENTUALLY(has_all(&world->nodes[2], 1000));
     audit_replaced(world->nodes[2].audit, &world->chain.places[2000]);
     world->nodes[2].told = 2000;
-    audit_node_tell(&world->nodes[2], 2500);
+    audit_node_deliver(&world->nodes[2], 2500);
     AUDIT_EVENTUALLY(audit_now(&world->nodes[2]).newest == 2500);
     expect_eq(audit_now(&world->nodes[2]).revision, 1000);
     audit_node_stop(&world->nodes[2]);
     audit_node_start(world, 2, 2400);
-    audit_node_tell(&world->nodes[2], 3000);
+    audit_node_deliver(&world->nodes[2], 3000);
     audit_node_start(world, 0, 0);
-    audit_node_tell(&world->nodes[0], 3000);
+    audit_node_deliver(&world->nodes[0], 3000);
     audit_connect(world);
     AUDIT_EVENTUALLY(has_all(&world->nodes[2], 3000));
     expect_eq(audit_now(&world->nodes[2]).corrupt, 0);
@@ -224,19 +224,19 @@ Test(audit, a_lone_node_fills_a_gap_from_its_log_after_a_restart)
     struct audit_world *world = world_with(300);
     struct audit_node *node = &world->nodes[0];
     audit_node_start(world, 0, 0);
-    audit_node_tell(node, 100);
+    audit_node_deliver(node, 100);
     audit_replaced(node->audit, &world->chain.places[200]);
     node->told = 200;
-    audit_node_tell(node, 300);
+    audit_node_deliver(node, 300);
     AUDIT_EVENTUALLY(audit_now(node).newest == 300);
     audit_node_stop(node);
     audit_node_start(world, 0, 150);
-    audit_node_tell(node, 300);
+    audit_node_deliver(node, 300);
     AUDIT_EVENTUALLY(audit_count(node) == 250);
     AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT last FROM gaps") == 150);
     audit_node_stop(node);
     audit_node_start(world, 0, 0);
-    audit_node_tell(node, 300);
+    audit_node_deliver(node, 300);
     AUDIT_EVENTUALLY(has_all(node, 300));
     expect_eq(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM gaps"), 0);
     audit_world_free(world);
@@ -247,7 +247,7 @@ Test(audit, unverifiable_records_are_discarded_and_fetched_from_another_node)
     struct audit_world *world = world_with(2000);
     for (uint32_t i = 0; i < 2; i++) {
         audit_node_start(world, i, 0);
-        audit_node_tell(&world->nodes[i], 2000);
+        audit_node_deliver(&world->nodes[i], 2000);
         AUDIT_EVENTUALLY(has_all(&world->nodes[i], 2000));
     }
     atomic_store(&world->liar, 1);
@@ -273,7 +273,7 @@ Test(audit, a_full_queue_causes_a_gap_and_never_blocks)
     char reason[1000];
     memset(reason, 'r', sizeof reason);
     const struct grant grant = {
-        .id = made_grant_id(1), .state = GRANT_REVOKED, .reason = slice_of(reason, sizeof reason)};
+        .id = chain_grant_id(1), .state = GRANT_REVOKED, .reason = slice_of(reason, sizeof reason)};
     struct event_message words = {.type = 6, .grant = &grant};
     while (world->chain.n < n)
         chain_add(&world->chain, &words);
@@ -282,7 +282,7 @@ Test(audit, a_full_queue_causes_a_gap_and_never_blocks)
     /* Deliver the events to the other node slowly, so that its queue does not overflow. */
     for (uint32_t told = 0; told < n;) {
         told = n - told > 10000 ? told + 10000 : n;
-        audit_node_tell(&world->nodes[1], told);
+        audit_node_deliver(&world->nodes[1], told);
         AUDIT_EVENTUALLY(has_all(&world->nodes[1], told));
     }
     for (uint32_t i = 0; i < n; i++) {
@@ -307,7 +307,7 @@ static void expect_repaired(uint64_t revision, const char *damage)
     struct audit_world *world = world_with(3000);
     for (uint32_t i = 0; i < 2; i++) {
         audit_node_start(world, i, 0);
-        audit_node_tell(&world->nodes[i], 3000);
+        audit_node_deliver(&world->nodes[i], 3000);
         AUDIT_EVENTUALLY(has_all(&world->nodes[i], 3000));
     }
     audit_node_stop(&world->nodes[0]);
@@ -357,7 +357,7 @@ Test(audit, a_file_that_is_not_a_database_is_quarantined)
                    world->nodes[0].dir, world->nodes[0].dir);
     CHECK(system(command) == 0);
     audit_node_start(world, 0, 0);
-    audit_node_tell(&world->nodes[0], 10);
+    audit_node_deliver(&world->nodes[0], 10);
     AUDIT_EVENTUALLY(has_all(&world->nodes[0], 10));
     expect_eq(count_aside(&world->nodes[0]), 1);
     audit_world_free(world);
@@ -368,21 +368,21 @@ Test(audit, a_file_that_is_not_a_database_is_quarantined)
 static void expect_other_history_put_aside(uint64_t start)
 {
     struct audit_world *world = world_with(300), *fork = audit_world_new();
-    const struct grant grant = {.id = made_grant_id(3), .state = GRANT_ACTIVE, .subject = slice_str("user:mallory")};
+    const struct grant grant = {.id = chain_grant_id(3), .state = GRANT_ACTIVE, .subject = slice_str("user:mallory")};
     struct event_message words = {.type = 3, .grant = &grant, .actor = slice_str("user:mallory")};
     char command[256];
     chain_grow(&fork->chain, 50);
     chain_add(&fork->chain, &words);
     chain_grow(&fork->chain, 300);
     audit_node_start(fork, 0, 0);
-    audit_node_tell(&fork->nodes[0], 300);
+    audit_node_deliver(&fork->nodes[0], 300);
     AUDIT_EVENTUALLY(has_all(&fork->nodes[0], 300));
     audit_node_stop(&fork->nodes[0]);
     (void)snprintf(command, sizeof command, "cp -r %s/* %s/", fork->nodes[0].dir, world->nodes[0].dir);
     expect_eq(system(command), 0);
     audit_node_start(world, 0, start);
     AUDIT_EVENTUALLY(start == 0 || audit_now(&world->nodes[0]).corrupt == 1);
-    audit_node_tell(&world->nodes[0], 300);
+    audit_node_deliver(&world->nodes[0], 300);
     AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).corrupt == 1 && audit_now(&world->nodes[0]).newest == 300);
     expect_eq(count_aside(&world->nodes[0]), 1);
     audit_world_free(fork);
@@ -412,7 +412,7 @@ static struct audit_world *world_with_closed(uint32_t nodes)
     struct audit_world *world = world_with(3500);
     for (uint32_t i = 0; i < nodes; i++) {
         audit_node_start(world, i, 0);
-        audit_node_tell(&world->nodes[i], 3500);
+        audit_node_deliver(&world->nodes[i], 3500);
         AUDIT_EVENTUALLY(has_all(&world->nodes[i], 3500));
         AUDIT_EVENTUALLY(n_closed(&world->nodes[i]) == 3);
     }
@@ -511,7 +511,7 @@ Test(audit, records_past_retention_are_removed_and_not_fetched_again)
     for (uint32_t i = 0; i < 2; i++) {
         audit_node_start(world, i, 0);
         audit_set_time(world->nodes[i].audit, AUDIT_TIME_MS + 3500 * 1000);
-        audit_node_tell(&world->nodes[i], 3500);
+        audit_node_deliver(&world->nodes[i], 3500);
         AUDIT_EVENTUALLY(audit_number(&world->nodes[i], AUDIT_CATALOG, "SELECT oldest FROM about") == 2001);
         expect_eq(audit_count(&world->nodes[i]), 1500);
     }
@@ -519,14 +519,14 @@ Test(audit, records_past_retention_are_removed_and_not_fetched_again)
     audit_job_init(&job, AUDIT_TAIL);
     job.page = 10;
     job.cursor = 1999;
-    audit_node_ask(&world->nodes[0], &job);
+    audit_node_run_job(&world->nodes[0], &job);
     expect_eq(job.error.code, LAPSE_OUT_OF_RANGE);
     expect_eq(job.revision, 2000, "queries work from this revision on");
     audit_job_clear(&job);
     audit_job_init(&job, AUDIT_TAIL);
     job.page = 10;
     job.cursor = job.last = 2000;
-    audit_node_ask(&world->nodes[0], &job);
+    audit_node_run_job(&world->nodes[0], &job);
     expect_eq(job.error.code, LAPSE_OK, "an export begins with the hash before it: %s", job.error.message);
     expect(job.response.len > 0 && job.cursor == 2001);
     audit_job_clear(&job);
@@ -547,7 +547,7 @@ Test(audit, retention_keeps_a_segment_whose_last_record_has_no_backup)
     world->keep_from = 2000;
     audit_node_start(world, 0, 0);
     audit_set_time(node->audit, AUDIT_TIME_MS + 3500 * 1000);
-    audit_node_tell(node, 3500);
+    audit_node_deliver(node, 3500);
     AUDIT_EVENTUALLY(has_all(node, 3500) && audit_number(node, AUDIT_CATALOG, "SELECT oldest FROM about") > 1);
     audit_node_stop(node);
     expect_eq(audit_count(node), 2500);
@@ -590,7 +590,7 @@ Test(audit, a_full_disk_uses_the_reserve_and_recovers_when_space_is_freed)
      * written one at a time. */
     world->reserve_bytes = 4 * 1024 * 1024;
     audit_node_start(world, 0, 0);
-    audit_node_tell(node, 100);
+    audit_node_deliver(node, 100);
     AUDIT_EVENTUALLY(has_all(node, 100));
     /* The node reserves the disk space after it has written the first records. */
     AUDIT_EVENTUALLY(has_reserve(node->dir, world->reserve_bytes));
@@ -604,11 +604,11 @@ Test(audit, a_full_disk_uses_the_reserve_and_recovers_when_space_is_freed)
     /* SQLite's files may contain free space, so more records may be needed before the node uses its reserved disk
      * space. */
     for (uint64_t told = 300; !audit_now(node).full; told += 200) {
-        audit_node_tell(node, told);
+        audit_node_deliver(node, told);
         AUDIT_EVENTUALLY(has_all(node, told));
     }
     fill_disk(node->dir);
-    audit_node_tell(node, 20000); /* There is no space, so the records wait. */
+    audit_node_deliver(node, 20000); /* There is no space, so the records wait. */
     expect_lt(audit_now(node).revision, 20000);
     expect_not(audit_is_durable(node->audit, 20000));
     (void)snprintf(filler, sizeof filler, "mount -o remount,size=128m %s", node->dir);

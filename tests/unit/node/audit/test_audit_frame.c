@@ -11,7 +11,7 @@
 #include "tests/unit/node/audit/audit_fixture.h"
 #include "tests/unit/unit.h"
 
-static struct buf records_frame(struct made_chain *chain, uint32_t first, uint32_t last)
+static struct buf records_frame(struct event_chain *chain, uint32_t first, uint32_t last)
 {
     struct buf out;
     struct audit_frame frame = {
@@ -29,7 +29,7 @@ static struct buf records_frame(struct made_chain *chain, uint32_t first, uint32
 
 Test(audit_frame, records_survive_a_round_trip)
 {
-    struct made_chain chain = {.n = 0};
+    struct event_chain chain = {.n = 0};
     struct audit_frame frame;
     struct audit_frame_record record;
     uint32_t n = 0;
@@ -51,7 +51,7 @@ Test(audit_frame, records_survive_a_round_trip)
 
 Test(audit_frame, truncated_or_corrupted_frames_never_crash)
 {
-    struct made_chain chain = {.n = 0};
+    struct event_chain chain = {.n = 0};
     struct audit_frame frame;
     chain_grow(&chain, 3);
     struct buf bytes = records_frame(&chain, 1, 3);
@@ -117,7 +117,7 @@ static struct audit_fields fields_of(struct event_message *words, struct buf *by
 Test(audit_frame, a_grants_record_is_found_by_grant_subject_resource_and_actor)
 {
     struct buf bytes;
-    struct grant_id id = made_grant_id(4);
+    struct grant_id id = chain_grant_id(4);
     const struct grant grant = {.id = id,
                                 .state = GRANT_PENDING,
                                 .subject = slice_str("user:dev1"),
@@ -205,7 +205,7 @@ Test(audit_frame, a_review_is_found_by_its_grant)
 {
     struct buf bytes, value;
     char text[GRANT_ID_TEXT_SIZE];
-    struct grant_id id = made_grant_id(6);
+    struct grant_id id = chain_grant_id(6);
     struct wire_writer writer = wire_writer(&value);
     buf_init(&value, 4096);
     grant_id_format(id, text);

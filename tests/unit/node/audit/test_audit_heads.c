@@ -28,7 +28,7 @@ static enum audit_head_verdict check_head(struct audit_node *node, const struct 
     job.claim = *claim;
     job.epoch = AUDIT_EPOCH;
     job.up_to = up_to;
-    audit_node_ask(node, &job);
+    audit_node_run_job(node, &job);
     expect_eq(job.error.code, LAPSE_OK, "%s", job.error.message);
     audit_job_clear(&job);
     return job.verdict;
@@ -39,10 +39,10 @@ Test(audit, a_returned_head_is_compared_with_the_local_records)
     struct audit_world *world = world_with(500);
     struct audit_node *node = &world->nodes[0];
     audit_node_start(world, 0, 0);
-    audit_node_tell(node, 100);
+    audit_node_deliver(node, 100);
     AUDIT_EVENTUALLY(audit_head_revision(node->audit) > 0);
     struct audit_claim claim = claim_of(node), other;
-    audit_node_tell(node, 500);
+    audit_node_deliver(node, 500);
     AUDIT_EVENTUALLY(has_all(node, 500));
     expect_eq(check_head(node, &claim, 400), AUDIT_AGREES);
     expect_eq(check_head(node, &claim, claim.revision), AUDIT_AGREES);
@@ -62,17 +62,17 @@ Test(audit, a_head_of_another_history_is_a_rollback)
 {
     struct audit_world *world = world_with(300), *fork = audit_world_new();
     char command[256];
-    const struct grant grant = {.id = made_grant_id(3), .state = GRANT_ACTIVE, .subject = slice_str("user:mallory")};
+    const struct grant grant = {.id = chain_grant_id(3), .state = GRANT_ACTIVE, .subject = slice_str("user:mallory")};
     struct event_message words = {.type = 3, .grant = &grant, .actor = slice_str("user:mallory")};
     chain_grow(&fork->chain, 50);
     chain_add(&fork->chain, &words);
     chain_grow(&fork->chain, 300);
     audit_node_start(world, 0, 0);
-    audit_node_tell(&world->nodes[0], 300);
+    audit_node_deliver(&world->nodes[0], 300);
     AUDIT_EVENTUALLY(has_all(&world->nodes[0], 300) && audit_head_revision(world->nodes[0].audit) > 0);
     struct audit_job job;
     audit_job_init(&job, AUDIT_HEAD);
-    audit_node_ask(&world->nodes[0], &job);
+    audit_node_run_job(&world->nodes[0], &job);
     expect_eq(job.revision, 300);
     /* The head is the first field of a HeadResponse: a tag, then a two-byte length. */
     struct audit_claim claim;
@@ -84,7 +84,7 @@ Test(audit, a_head_of_another_history_is_a_rollback)
     expect_eq(system(command), 0);
     audit_node_start(fork, 0, 0);
     chain_grow(&fork->chain, 400);
-    audit_node_tell(&fork->nodes[0], 400);
+    audit_node_deliver(&fork->nodes[0], 400);
     AUDIT_EVENTUALLY(has_all(&fork->nodes[0], 400));
     expect_eq(check_head(&fork->nodes[0], &claim, 400), AUDIT_ROLLBACK);
     expect_eq(check_head(&fork->nodes[0], &claim, 200), AUDIT_ROLLBACK);
@@ -99,13 +99,13 @@ Test(audit, nodes_learn_each_others_keys_and_accept_each_others_heads)
     struct audit_world *world = world_with(200);
     for (uint32_t i = 0; i < 2; i++) {
         audit_node_start(world, i, 0);
-        audit_node_tell(&world->nodes[i], 200);
+        audit_node_deliver(&world->nodes[i], 200);
         AUDIT_EVENTUALLY(audit_head_revision(world->nodes[i].audit) > 0);
     }
     struct audit_claim claim = claim_of(&world->nodes[0]);
     chain_grow(&world->chain, 300); /* Adds a point's registration after the signed head. */
     for (uint32_t i = 0; i < 2; i++)
-        audit_node_tell(&world->nodes[i], 300);
+        audit_node_deliver(&world->nodes[i], 300);
     expect_eq(check_head(&world->nodes[1], &claim, 300), AUDIT_UNKNOWN, "its key is not known yet");
     audit_connect(world);
     AUDIT_EVENTUALLY(audit_number(&world->nodes[1], AUDIT_CATALOG, "SELECT count(*) FROM keys") == 1);
@@ -174,10 +174,10 @@ Test(audit, the_public_key_that_auditors_collect_is_that_of_the_key)
 static uint64_t signed_now(struct audit_node *node)
 {
     struct audit_job job;
-    const struct grant_id id = made_grant_id(1);
+    const struct grant_id id = chain_grant_id(1);
     audit_job_init(&job, AUDIT_EVIDENCE);
     memcpy(job.filter.grant, &id, sizeof id);
-    audit_node_ask(node, &job);
+    audit_node_run_job(node, &job);
     expect_eq(job.error.code, LAPSE_OK, "%s", job.error.message);
     audit_job_clear(&job);
     return job.revision;
@@ -189,16 +189,16 @@ Test(audit, signs_no_record_of_an_earlier_run_before_the_log_confirms_it)
 {
     struct audit_world *world = world_with(200);
     audit_node_start(world, 0, 0);
-    audit_node_tell(&world->nodes[0], 200);
+    audit_node_deliver(&world->nodes[0], 200);
     AUDIT_EVENTUALLY(has_all(&world->nodes[0], 200));
     audit_node_stop(&world->nodes[0]);
     audit_node_start(world, 0, 150);
-    audit_node_tell(&world->nodes[0], 160);
+    audit_node_deliver(&world->nodes[0], 160);
     uint64_t signed_to = 0;
     AUDIT_EVENTUALLY((signed_to = signed_now(&world->nodes[0])) >= 160);
     expect_eq(signed_to, 160u, "record %llu was signed", (unsigned long long)signed_to);
     expect_eq(audit_head_revision(world->nodes[0].audit), 0u);
-    audit_node_tell(&world->nodes[0], 200);
+    audit_node_deliver(&world->nodes[0], 200);
     AUDIT_EVENTUALLY(signed_now(&world->nodes[0]) == 200);
     audit_world_free(world);
 }
@@ -207,7 +207,7 @@ Test(audit, a_node_that_keeps_generating_keys_evicts_no_keys_of_others)
 {
     struct audit_world *world = world_with(20);
     audit_node_start(world, 0, 0);
-    audit_node_tell(&world->nodes[0], 20);
+    audit_node_deliver(&world->nodes[0], 20);
     AUDIT_EVENTUALLY(has_all(&world->nodes[0], 20));
     audit_node_stop(&world->nodes[0]);
     struct audit_db *db = NULL;
@@ -236,23 +236,23 @@ Test(audit, a_rolled_back_file_is_filled_again)
     struct audit_world *world = world_with(400);
     char command[256];
     audit_node_start(world, 0, 0);
-    audit_node_tell(&world->nodes[0], 100);
+    audit_node_deliver(&world->nodes[0], 100);
     AUDIT_EVENTUALLY(has_all(&world->nodes[0], 100));
     audit_node_stop(&world->nodes[0]);
     (void)snprintf(command, sizeof command, "cp -r %s/audit %s/old", world->nodes[0].dir, world->nodes[0].dir);
     expect_eq(system(command), 0);
     audit_node_start(world, 0, 100);
-    audit_node_tell(&world->nodes[0], 300);
+    audit_node_deliver(&world->nodes[0], 300);
     AUDIT_EVENTUALLY(has_all(&world->nodes[0], 300));
     audit_node_stop(&world->nodes[0]);
     (void)snprintf(command, sizeof command, "cd %s && rm -r audit && mv old audit", world->nodes[0].dir);
     expect_eq(system(command), 0);
     audit_node_start(world, 0, 250);
-    audit_node_tell(&world->nodes[0], 400);
+    audit_node_deliver(&world->nodes[0], 400);
     AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).newest == 400);
     expect_eq(audit_now(&world->nodes[0]).revision, 100u, "the revisions in between are a known gap");
     audit_node_start(world, 1, 0);
-    audit_node_tell(&world->nodes[1], 400);
+    audit_node_deliver(&world->nodes[1], 400);
     audit_connect(world);
     AUDIT_EVENTUALLY(has_all(&world->nodes[0], 400));
     expect_eq(audit_now(&world->nodes[0]).corrupt, 0u);
@@ -270,7 +270,7 @@ Test(audit, recovers_after_a_directory_blocked_the_path_of_the_file)
     (void)snprintf(path, sizeof path, "%s/audit/catalog.db", world->nodes[0].dir);
     expect_eq(mkdir(path, 0700), 0);
     audit_node_start(world, 0, 0);
-    audit_node_tell(&world->nodes[0], 100);
+    audit_node_deliver(&world->nodes[0], 100);
     expect_eq(audit_now(&world->nodes[0]).newest, 0u);
     expect(!audit_is_durable(world->nodes[0].audit, 100), "the log must not be dropped");
     expect_eq(rmdir(path), 0);

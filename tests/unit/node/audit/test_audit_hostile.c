@@ -15,7 +15,7 @@
 static void start_with(struct audit_world *world, uint32_t i, uint64_t revision)
 {
     audit_node_start(world, i, 0);
-    audit_node_tell(&world->nodes[i], revision);
+    audit_node_deliver(&world->nodes[i], revision);
     AUDIT_EVENTUALLY(has_all(&world->nodes[i], revision));
 }
 
@@ -40,7 +40,7 @@ static int64_t oldest(const struct audit_node *node)
 
 static void send_records(struct audit_node *asker, uint64_t from, uint64_t sequence, uint64_t first, uint64_t last)
 {
-    const struct made_chain *chain = &asker->world->chain;
+    const struct event_chain *chain = &asker->world->chain;
     const struct audit_frame answer = {
         .kind = AUDIT_RECORDS,
         .records = {.sequence = sequence,
@@ -101,7 +101,7 @@ Test(audit_hostile, a_node_with_zero_retention_does_not_affect_the_others)
     world->puppet = one_forgets;
     start_with(world, 0, 500);
     install_snapshot(node, 1000);
-    audit_node_tell(node, 1500);
+    audit_node_deliver(node, 1500);
     audit_set_peers(node->audit, (const uint64_t[]){2, 3}, 2);
     uint64_t frames = atomic_load(&world->frames);
     AUDIT_EVENTUALLY(atomic_load(&world->frames) >= frames + 5);
@@ -125,7 +125,7 @@ Test(audit_hostile, a_response_from_a_node_that_has_left_is_accepted)
     struct audit_node *node = &world->nodes[0];
     world->puppet = leaves_and_answers;
     audit_node_start(world, 0, 500);
-    audit_node_tell(node, 900);
+    audit_node_deliver(node, 900);
     audit_set_peers(node->audit, (const uint64_t[]){2}, 1);
     AUDIT_EVENTUALLY(has_all(node, 900));
     expect_eq(oldest(node), 1);
@@ -142,7 +142,7 @@ Test(audit_hostile, records_that_only_this_node_has_are_not_removed_on_reports_f
     world->puppet = one_forgets;
     start_with(world, 0, 2500);
     install_snapshot(node, 3000);
-    audit_node_tell(node, 3500);
+    audit_node_deliver(node, 3500);
     AUDIT_EVENTUALLY(audit_now(node).newest == 3500);
     audit_set_peers(node->audit, (const uint64_t[]){2}, 1);
     AUDIT_EVENTUALLY(has_all(node, 3500));
@@ -165,13 +165,13 @@ Test(audit_hostile, the_retention_limit_of_others_can_be_learned_indirectly)
     world->keep_ms = 499 * 1000;
     audit_node_start(world, 0, 0);
     audit_set_time(world->nodes[0].audit, AUDIT_TIME_MS + 2500 * 1000);
-    audit_node_tell(&world->nodes[0], 2500);
+    audit_node_deliver(&world->nodes[0], 2500);
     AUDIT_EVENTUALLY(oldest(&world->nodes[0]) == 2001);
     audit_node_start(world, 2, 2500);
     AUDIT_EVENTUALLY(audit_now(&world->nodes[2]).newest == 2500);
     audit_job_init(&job, AUDIT_QUERY); /* After this query, the node's reader has the catalog open. */
     job.page = 1;
-    audit_node_ask(&world->nodes[2], &job);
+    audit_node_run_job(&world->nodes[2], &job);
     expect_eq(job.error.code, LAPSE_UNAVAILABLE);
     audit_job_clear(&job);
     audit_connect(world);
@@ -195,7 +195,7 @@ Test(audit_hostile, untracked_gaps_are_all_closed_without_new_records)
     start_with(world, 0, 5);
     for (uint64_t at = 10; at <= EVENTS; at += 10) {
         install_snapshot(node, at - 1);
-        audit_node_tell(node, at);
+        audit_node_deliver(node, at);
     }
     AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM gaps") == LIMIT_AUDIT_GAPS);
     start_with(world, 1, EVENTS);
@@ -206,19 +206,19 @@ Test(audit_hostile, untracked_gaps_are_all_closed_without_new_records)
 }
 
 /* Each node lacks the record just before the other node's missing range, but has that record's hash. */
-Test(audit_hostile, two_nodes_complete_each_other_though_their_gaps_touch)
+Test(audit_hostile, two_nodes_fill_the_adjacent_gaps_of_each_other)
 {
     struct audit_world *world = world_with(500);
     struct audit_node *a = &world->nodes[0], *b = &world->nodes[1];
     start_with(world, 0, 100);
     start_with(world, 1, 50);
     install_snapshot(a, 200);
-    audit_node_tell(a, 500);
+    audit_node_deliver(a, 500);
     install_snapshot(b, 100);
-    audit_node_tell(b, 200);
+    audit_node_deliver(b, 200);
     AUDIT_EVENTUALLY(audit_now(b).newest == 200);
     install_snapshot(b, 300);
-    audit_node_tell(b, 500);
+    audit_node_deliver(b, 500);
     AUDIT_EVENTUALLY(audit_now(a).newest == 500 && audit_now(b).newest == 500);
     audit_connect(world);
     AUDIT_EVENTUALLY(has_all(a, 500) && has_all(b, 500));
@@ -235,7 +235,7 @@ Test(audit_hostile, adjacent_gaps_merge_and_are_not_corruption)
     AUDIT_EVENTUALLY(((void)audit_flush(node->audit), audit_now(node).newest == 100));
     install_snapshot(node, 300);
     AUDIT_EVENTUALLY(((void)audit_flush(node->audit), audit_now(node).newest == 300));
-    audit_node_tell(node, 500);
+    audit_node_deliver(node, 500);
     start_with(world, 1, 500);
     audit_connect(world);
     AUDIT_EVENTUALLY(has_all(node, 500));
@@ -252,14 +252,14 @@ Test(audit_hostile, active_grants_are_not_reported_if_their_end_may_be_in_a_gap)
     struct audit_job job;
     start_with(world, 0, 50);
     install_snapshot(node, 100);
-    audit_node_tell(node, 200);
+    audit_node_deliver(node, 200);
     AUDIT_EVENTUALLY(audit_now(node).newest == 200);
     audit_job_init(&job, AUDIT_QUERY);
     job.page = 10;
     job.descending = job.in_force = true;
     job.filter.from_ms = AUDIT_TIME_MS + 150 * 1000;
     job.cursor = 40;
-    audit_node_ask(node, &job);
+    audit_node_run_job(node, &job);
     expect_eq(job.error.code, LAPSE_UNAVAILABLE);
     audit_job_clear(&job);
     audit_world_free(world);
@@ -271,23 +271,23 @@ Test(audit_hostile, records_removed_between_two_pages_are_reported)
     struct audit_world *world = world_with(EVENTS);
     struct audit_node *node = &world->nodes[0];
     struct audit_job page, timeline;
-    const struct grant_id id = made_grant_id(1);
+    const struct grant_id id = chain_grant_id(1);
     start_with(world, 0, EVENTS);
     AUDIT_EVENTUALLY(n_closed(node) == 9);
     audit_job_init(&page, AUDIT_QUERY);
     page.page = 100;
     audit_job_init(&timeline, AUDIT_EVIDENCE);
     memcpy(timeline.filter.grant, &id, sizeof id);
-    audit_node_ask(node, &page);
-    audit_node_ask(node, &timeline);
+    audit_node_run_job(node, &page);
+    audit_node_run_job(node, &timeline);
     expect(page.more && timeline.more);
     audit_node_stop(node);
     world->keep_ms = 499 * 1000;
     audit_node_start(world, 0, EVENTS);
     audit_set_time(node->audit, AUDIT_TIME_MS + EVENTS * 1000);
     AUDIT_EVENTUALLY(oldest(node) == 9001 && has_all(node, EVENTS));
-    audit_node_ask(node, &page);
-    audit_node_ask(node, &timeline);
+    audit_node_run_job(node, &page);
+    audit_node_run_job(node, &timeline);
     expect_eq(page.error.code, LAPSE_OUT_OF_RANGE);
     expect_eq(timeline.error.code, LAPSE_OUT_OF_RANGE);
     audit_job_clear(&page);
@@ -301,16 +301,16 @@ Test(audit_hostile, a_caller_limited_to_its_own_records_also_sees_a_gap)
     struct audit_world *world = world_with(200);
     struct audit_node *node = &world->nodes[0];
     struct audit_job job;
-    const struct grant_id id = made_grant_id(1);
+    const struct grant_id id = chain_grant_id(1);
     start_with(world, 0, 1);
     install_snapshot(node, 100);
-    audit_node_tell(node, 200);
+    audit_node_deliver(node, 200);
     AUDIT_EVENTUALLY(audit_now(node).newest == 200);
     audit_job_init(&job, AUDIT_QUERY);
     job.page = 10;
     job.viewer = slice_str("user:dev1");
     memcpy(job.filter.grant, &id, sizeof id);
-    audit_node_ask(node, &job);
+    audit_node_run_job(node, &job);
     expect_eq(job.error.code, LAPSE_UNAVAILABLE);
     audit_job_clear(&job);
     audit_world_free(world);
@@ -427,11 +427,11 @@ static void expect_found_by_reader(const char *table)
     job.page = 1000;
     job.cursor = 1001;
     job.filter.subject = slice_str("user:dev3");
-    audit_node_ask(node, &job);
+    audit_node_run_job(node, &job);
     expect_eq(job.error.code, LAPSE_UNAVAILABLE);
     AUDIT_EVENTUALLY(audit_now(node).corrupt == 1 && has_all(node, 3500));
     job.cursor = 1001;
-    audit_node_ask(node, &job);
+    audit_node_run_job(node, &job);
     expect_eq(job.error.code, LAPSE_OK, "%s", job.error.message);
     audit_job_clear(&job);
     audit_world_free(world);
@@ -448,13 +448,13 @@ Test(audit_hostile, a_corrupt_index_found_by_a_reader_is_repaired)
 }
 
 /* A node that has stopped fetching a range of expired records has a segment that lacks its beginning. */
-Test(audit_hostile, a_segment_whose_beginning_is_forgotten_is_closed_and_removed_like_others)
+Test(audit_hostile, a_segment_without_its_first_records_is_closed_and_removed_like_others)
 {
     struct audit_world *world = world_with(3500);
     struct audit_node *node = &world->nodes[0];
     world->puppet = one_forgets;
     audit_node_start(world, 0, 500);
-    audit_node_tell(node, 3500);
+    audit_node_deliver(node, 3500);
     audit_set_peers(node->audit, (const uint64_t[]){2}, 1);
     AUDIT_EVENTUALLY(has_all(node, 3500));
     expect_eq(oldest(node), 501);
@@ -515,7 +515,7 @@ Test(audit_hostile, an_external_reader_of_a_full_segment_does_not_block_writes)
     expect_eq(sqlite3_exec(reader, "BEGIN; SELECT count(*) FROM records", NULL, NULL, NULL), SQLITE_OK);
     int64_t began_us = clock_boot_us();
     for (uint64_t told = 1000; told <= 2900; told += 100) {
-        audit_node_tell(node, told);
+        audit_node_deliver(node, told);
         AUDIT_EVENTUALLY(has_all(node, told));
     }
     expect_lt(clock_boot_us() - began_us, 10ll * 1000 * 1000, "it waits for the reader");

@@ -16,7 +16,7 @@ static struct audit_world *running_world_with(uint32_t events)
     struct audit_world *world = audit_world_new();
     chain_grow(&world->chain, events);
     audit_node_start(world, 0, 0);
-    audit_node_tell(&world->nodes[0], events);
+    audit_node_deliver(&world->nodes[0], events);
     AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).revision == events);
     return world;
 }
@@ -61,7 +61,7 @@ static void expect_pages(struct audit_node *node, bool descending, bool of_one)
     job.filter.subject = slice_str(of_one ? "user:dev3" : "");
     job.descending = descending;
     do {
-        audit_node_ask(node, &job);
+        audit_node_run_job(node, &job);
         expect_eq(job.error.code, LAPSE_OK);
         uint32_t found = collect_revisions(&job, got, 7);
         for (uint32_t i = 0; i < found; i++, n++) {
@@ -83,9 +83,9 @@ Test(audit_query, pages_hold_every_record_that_matches_once_in_both_directions)
 }
 
 /* Appends an event about a grant of `subject` on "db/a", requested by user:req1, at revision `chain->n + 1`. */
-static void add_event(struct made_chain *chain, uint32_t id, uint32_t type, const char *subject, int64_t deadline_ms)
+static void add_event(struct event_chain *chain, uint32_t id, uint32_t type, const char *subject, int64_t deadline_ms)
 {
-    const struct grant grant = {.id = made_grant_id(id),
+    const struct grant grant = {.id = chain_grant_id(id),
                                 .state = type == 3 ? GRANT_ACTIVE : GRANT_REVOKED,
                                 .subject = slice_str(subject),
                                 .resource = slice_str("db/a"),
@@ -99,7 +99,7 @@ static void add_event(struct made_chain *chain, uint32_t id, uint32_t type, cons
 static struct audit_world *world_of_grants(void)
 {
     struct audit_world *world = audit_world_new(); /* revision 1 */
-    struct made_chain *chain = &world->chain;
+    struct event_chain *chain = &world->chain;
     int64_t far = AUDIT_TIME_MS + 100000;
     add_event(chain, 50, 1, "user:dev1", 0);                        /* 2 */
     add_event(chain, 50, 3, "user:dev1", far);                      /* 3: in force for a long time */
@@ -111,7 +111,7 @@ static struct audit_world *world_of_grants(void)
     add_event(chain, 53, 6, "user:dev4", far);                      /* 21 */
     add_event(chain, 50, 6, "user:dev1", far);                      /* 22 */
     audit_node_start(world, 0, 0);
-    audit_node_tell(&world->nodes[0], chain->n);
+    audit_node_deliver(&world->nodes[0], chain->n);
     AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).revision == chain->n);
     return world;
 }
@@ -121,7 +121,7 @@ static void expect_revisions(struct audit_world *world, struct audit_job *job, c
     uint64_t got[8];
     uint32_t at = 0;
     do {
-        audit_node_ask(&world->nodes[0], job);
+        audit_node_run_job(&world->nodes[0], job);
         expect_eq(job->error.code, LAPSE_OK, "%s", job->error.message);
         uint32_t found = collect_revisions(job, got, 8);
         for (uint32_t i = 0; i < found; i++, at++)
@@ -159,7 +159,7 @@ Test(audit_query, a_caller_limited_to_its_own_grants_sees_no_others)
     job.viewer = of_one.viewer = slice_str("user:dev1");
     job.filter.resource = slice_str("db/a");
     expect_revisions(world, &job, (const uint64_t[]){2, 3, 22}, 3);
-    struct grant_id mine = made_grant_id(50);
+    struct grant_id mine = chain_grant_id(50);
     memcpy(of_one.filter.grant, &mine, sizeof mine);
     expect_revisions(world, &of_one, (const uint64_t[]){2, 3, 22}, 3);
     foreign.viewer = slice_str("user:dev2");
@@ -169,7 +169,7 @@ Test(audit_query, a_caller_limited_to_its_own_grants_sees_no_others)
     timeline.op = AUDIT_EVIDENCE;
     timeline.viewer = slice_str("user:dev2");
     memcpy(timeline.filter.grant, &mine, sizeof mine);
-    audit_node_ask(&world->nodes[0], &timeline);
+    audit_node_run_job(&world->nodes[0], &timeline);
     expect_eq(timeline.error.code, LAPSE_NOT_FOUND);
     audit_job_clear(&timeline);
     audit_world_free(world);
@@ -185,7 +185,7 @@ static void expect_each_tenth(struct audit_node *node, struct audit_filter filte
     job.filter = filter;
     job.descending = descending;
     do {
-        audit_node_ask(node, &job);
+        audit_node_run_job(node, &job);
         expect_eq(job.error.code, LAPSE_OK);
         uint32_t found = collect_revisions(&job, got, LIMIT_PAGE);
         for (uint32_t i = 0; i < found; i++, n++, expected += descending ? (uint64_t)-10 : 10)
@@ -215,7 +215,7 @@ Test(audit_query, all_conditions_of_a_filter_must_match)
 {
     struct audit_world *world = running_world_with(1000);
     struct audit_job job = build_query(1000);
-    struct grant_id grant = made_grant_id(3);
+    struct grant_id grant = chain_grant_id(3);
     uint64_t got[1000];
     memcpy(job.filter.grant, &grant, 16);
     job.filter.resource = slice_str("db/prod/*");
@@ -223,17 +223,17 @@ Test(audit_query, all_conditions_of_a_filter_must_match)
     job.filter.types = (struct event_types){{1 << 3}};
     job.filter.from_ms = AUDIT_TIME_MS + 500 * 1000;
     job.filter.to_ms = AUDIT_TIME_MS + 534 * 1000; /* Exactly the time of revision 534. */
-    audit_node_ask(&world->nodes[0], &job);
+    audit_node_run_job(&world->nodes[0], &job);
     expect_eq(collect_revisions(&job, got, 1000), 3);
     expect_eq(got[0], 504);
     expect_eq(got[2], 524);
     job.filter.actor = slice_str("user:nobody");
     job.cursor = 0;
-    audit_node_ask(&world->nodes[0], &job);
+    audit_node_run_job(&world->nodes[0], &job);
     expect_eq(collect_revisions(&job, got, 1000), 0);
     job.filter.actor = slice_str("user:oncall");
     job.filter.types = (struct event_types){{1 << 4}};
-    audit_node_ask(&world->nodes[0], &job);
+    audit_node_run_job(&world->nodes[0], &job);
     expect_eq(collect_revisions(&job, got, 1000), 0);
     audit_job_clear(&job);
     audit_world_free(world);
@@ -245,7 +245,7 @@ Test(audit_query, a_query_waits_for_its_minimum_revision_until_its_deadline)
     struct audit_job job = build_query(10);
     job.up_to = 101;
     job.deadline_us = clock_boot_us() + 50 * 1000;
-    audit_node_ask(&world->nodes[0], &job);
+    audit_node_run_job(&world->nodes[0], &job);
     expect_eq(job.error.code, LAPSE_UNAVAILABLE);
     expect(strstr(job.error.message, "is lagging") != NULL);
     audit_job_clear(&job);
@@ -261,13 +261,13 @@ Test(audit_query, a_gap_is_reported_and_not_skipped)
     chain_grow(&world->chain, 300);
     audit_replaced(node->audit, &world->chain.places[200]);
     node->told = 200;
-    audit_node_tell(node, 300);
+    audit_node_deliver(node, 300);
     AUDIT_EVENTUALLY(audit_now(node).newest == 300);
-    audit_node_ask(node, &job);
+    audit_node_run_job(node, &job);
     expect_eq(job.error.code, LAPSE_UNAVAILABLE);
     expect(strstr(job.error.message, "is missing records") != NULL);
     job.filter.from_ms = AUDIT_TIME_MS + 202 * 1000;
-    audit_node_ask(node, &job);
+    audit_node_run_job(node, &job);
     expect_eq(job.error.code, LAPSE_OK, "%s", job.error.message);
     expect_eq(collect_revisions(&job, got, 1000), 99);
     audit_job_clear(&job);
@@ -285,9 +285,9 @@ Test(audit_query, a_tail_resumes_at_its_position_and_ends_at_its_last_revision)
     job.page = 30;
     job.cursor = 1;
     job.last = 115;
-    audit_node_tell(node, 120);
+    audit_node_deliver(node, 120);
     while (job.cursor <= job.last) {
-        audit_node_ask(node, &job);
+        audit_node_run_job(node, &job);
         expect_eq(job.error.code, LAPSE_OK, "%s", job.error.message);
         uint32_t n = collect_revisions(&job, got, 100);
         for (uint32_t i = 0; i < n; i++)
@@ -298,7 +298,7 @@ Test(audit_query, a_tail_resumes_at_its_position_and_ends_at_its_last_revision)
     audit_world_free(world);
 }
 
-static uint64_t add_bulk_revocation(struct made_chain *chain)
+static uint64_t add_bulk_revocation(struct event_chain *chain)
 {
     const uint64_t id = chain->n + 1;
     const struct bulk_revocation bulk = {.id = id, .by = slice_str("user:oncall"), .reason = slice_str("leaked")};
@@ -311,8 +311,8 @@ Test(audit_query, evidence_has_any_number_of_sessions_and_then_the_end)
 {
     static uint64_t got[16384];
     struct audit_world *world = audit_world_new();
-    struct made_chain *chain = &world->chain;
-    const struct session session = {.grant = made_grant_id(50), .point = slice_str("web1")};
+    struct event_chain *chain = &world->chain;
+    const struct session session = {.grant = chain_grant_id(50), .point = slice_str("web1")};
     uint64_t last = chain->n;
     world->segment_records = 16384;
     add_event(chain, 50, 1, "user:dev1", 0);
@@ -324,7 +324,7 @@ Test(audit_query, evidence_has_any_number_of_sessions_and_then_the_end)
     audit_node_start(world, 0, 0);
     for (uint64_t revision = 0; revision < chain->n;) {
         revision = revision + 10000 < chain->n ? revision + 10000 : chain->n;
-        audit_node_tell(&world->nodes[0], revision);
+        audit_node_deliver(&world->nodes[0], revision);
         AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).revision == revision);
     }
     struct audit_job job;
@@ -332,7 +332,7 @@ Test(audit_query, evidence_has_any_number_of_sessions_and_then_the_end)
     job.up_to = chain->n;
     memcpy(job.filter.grant, &session.grant, 16);
     do {
-        audit_node_ask(&world->nodes[0], &job);
+        audit_node_run_job(&world->nodes[0], &job);
         expect_eq(job.error.code, LAPSE_OK, "%s", job.error.message);
         const uint32_t n = collect_revisions(&job, got, ARRAY_LEN(got));
         for (uint32_t i = 0; i < n; i++)
@@ -348,7 +348,7 @@ Test(audit_query, evidence_has_any_number_of_sessions_and_then_the_end)
 Test(audit_query, evidence_has_the_bulk_revocation_that_was_in_progress_and_not_earlier_ones)
 {
     struct audit_world *world = audit_world_new();
-    struct made_chain *chain = &world->chain;
+    struct event_chain *chain = &world->chain;
     for (uint32_t i = 0; i < LIMIT_BULK_REVOCATIONS + 5; i++) {
         const struct bulk_revocation bulk = {.id = add_bulk_revocation(chain)};
         struct event_message ended = {.type = 21, .bulk_revocation = &bulk};
@@ -357,7 +357,7 @@ Test(audit_query, evidence_has_the_bulk_revocation_that_was_in_progress_and_not_
     chain_grow(chain, 1500);
     add_event(chain, 50, 1, "user:dev1", 0);
     uint64_t id = add_bulk_revocation(chain);
-    const struct grant grant = {.id = made_grant_id(50),
+    const struct grant grant = {.id = chain_grant_id(50),
                                 .state = GRANT_REVOKED,
                                 .subject = slice_str("user:dev1"),
                                 .resource = slice_str("db/a"),
@@ -367,7 +367,7 @@ Test(audit_query, evidence_has_the_bulk_revocation_that_was_in_progress_and_not_
     struct event_message revoked = {.type = 6, .grant = &grant};
     chain_add(chain, &revoked);
     audit_node_start(world, 0, 0);
-    audit_node_tell(&world->nodes[0], chain->n);
+    audit_node_deliver(&world->nodes[0], chain->n);
     struct audit_job job;
     audit_job_init(&job, AUDIT_EVIDENCE);
     job.up_to = chain->n;

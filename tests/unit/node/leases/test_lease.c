@@ -222,7 +222,7 @@ Test(lease, distant_nodes_renew_once_all_know_the_distance)
     finish_scenario(world);
 }
 
-Test(lease, a_pause_of_the_others_does_not_make_them_far)
+Test(lease, paused_nodes_are_not_classified_as_distant)
 {
     struct world *world = new_distant_world(LEASE_BROKEN_NOTHING, 1 * MS);
     for (int i = 0; i < 10; i++) {
@@ -244,7 +244,7 @@ static enum lease_loss lease_loss_reason(struct world *world, int64_t ms)
     return status.lack;
 }
 
-Test(lease, a_node_that_may_not_renew_knows_the_reason)
+Test(lease, a_node_that_may_not_renew_reports_the_reason)
 {
     struct world *world = new_distant_world(LEASE_BROKEN_NOTHING, 650 * MS);
     world->refuse = true;
@@ -256,7 +256,7 @@ Test(lease, a_node_that_may_not_renew_knows_the_reason)
     finish_scenario(world);
 }
 
-Test(lease, a_node_that_is_behind_or_too_far_from_the_leader_knows_that)
+Test(lease, a_node_reports_that_it_lags_or_is_too_far_from_the_leader)
 {
     struct world *world = new_distant_world(LEASE_BROKEN_NOTHING, 1 * MS);
     world_point(world, 1)->deaf = true;
@@ -393,7 +393,7 @@ Test(lease, a_returning_node_does_not_renew_a_point_that_was_already_decided)
     finish_scenario(world);
 }
 
-Test(lease, a_cut_point_that_responds_late_needs_another_admission_for_a_renewal)
+Test(lease, a_suspended_point_that_responds_late_needs_another_admission_for_a_renewal)
 {
     struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
@@ -533,7 +533,7 @@ Test(lease, a_point_gets_no_renewal_once_its_node_has_applied_its_end)
 
 /* --- Other ways in which an instance ends ------------------------------------------------------------------------- */
 
-Test(lease, a_goodbye_ends_the_waiting_immediately)
+Test(lease, a_deregistration_ends_the_wait_immediately)
 {
     struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
@@ -612,7 +612,7 @@ Test(lease, a_reported_session_fails_its_revocation_as_soon_as_the_point_confirm
     finish_scenario(world);
 }
 
-Test(lease, a_goodbye_does_not_hide_a_reported_session)
+Test(lease, a_deregistration_does_not_hide_a_reported_session)
 {
     struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
@@ -629,7 +629,7 @@ Test(lease, a_goodbye_does_not_hide_a_reported_session)
 
 /* The leader has decided the receipt for the first revocation, but the instance ends before that receipt is
  * committed. */
-Test(lease, a_goodbye_with_open_sessions_affects_only_the_unconfirmed_revocation)
+Test(lease, a_deregistration_with_open_sessions_affects_only_the_unconfirmed_revocation)
 {
     struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);

@@ -193,7 +193,7 @@ Test(lease_node, a_response_to_an_earlier_admission_request_admits_nothing)
     desk_free(desk);
 }
 
-Test(lease_node, an_unanswered_admission_request_is_retried_with_a_new_number)
+Test(lease_node, an_admission_request_without_a_response_is_retried_with_a_new_number)
 {
     struct desk *desk = in_session();
     struct answer first = valid_response(desk);
@@ -319,7 +319,7 @@ Test(lease_node, G6_the_edge_renews_no_longer_than_the_node_lease_and_reports_a_
     desk_free(desk);
 }
 
-Test(lease_node, G5_a_cut_closes_the_gate_and_its_report_has_the_last_renewal_of_the_edge)
+Test(lease_node, G5_a_suspension_closes_the_gate_and_its_report_has_the_last_renewal_of_the_edge)
 {
     struct desk *desk = with_open_gate();
     expect_eq(on_edge(desk, START_US + 100000).ttl_ms, 3000);
@@ -406,7 +406,7 @@ Test(lease_node, an_acknowledgement_in_time_opens_the_gate_again)
     desk_free(desk);
 }
 
-Test(lease_node, G5_whatever_ends_an_admission_closes_the_gate)
+Test(lease_node, G5_every_event_that_ends_an_admission_closes_the_gate)
 {
     for (int way = 0; way < 6; way++) {
         struct desk *desk = with_open_gate();
@@ -458,7 +458,7 @@ Test(lease_node, G5_a_report_covers_every_renewal_of_a_concurrent_edge)
     }
 }
 
-Test(lease_node, confirmations_of_many_points_share_frames_and_none_is_reported_as_cut)
+Test(lease_node, confirmations_of_many_points_share_frames_and_none_is_reported_as_suspended)
 {
     struct desk *desk = with_open_gate();
     struct lease_stream *streams[200];

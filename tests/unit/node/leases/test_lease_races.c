@@ -254,7 +254,7 @@ Test(lease_races, progress_is_not_reported_before_all_points_were_scanned)
     desk_free(desk);
 }
 
-Test(lease_races, a_barrier_that_was_received_is_not_forgotten_when_a_newer_one_is_over)
+Test(lease_races, a_received_barrier_is_not_forgotten_when_a_newer_one_completes)
 {
     struct desk *desk = desk_new(1);
     report_one(desk, item_of(1, LEASE_REQUESTED, 5, 0));
@@ -367,7 +367,7 @@ static void begin_bulk_revocation(struct world *world)
     world_commit(world, &bulk_revocation);
 }
 
-Test(lease_races, of_a_bulk_revocation_and_a_revocation_within_it_the_later_end_counts)
+Test(lease_races, a_bulk_revocation_and_a_revocation_within_it_complete_with_the_later_confirmation)
 {
     struct world *world = world_new(3, LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);

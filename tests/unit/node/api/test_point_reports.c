@@ -1,0 +1,347 @@
+/* Tests a point's reports of sessions and uses, which the store decides on. */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "net/grpc/grpc_client.h"
+#include "node/api/limits.h"
+#include "node/api/point_stream.h"
+#include "tests/unit/node/exposure_report.h"
+#include "tests/unit/node/api/point_stream_fixture.h"
+#include "tests/unit/unit.h"
+
+#define KIND(name) lapse_v1_SubscribeResponse_##name##_tag
+#define SAYS(name) lapse_v1_SubscribeRequest_##name##_tag
+
+TestSuite(point_reports, .init = fixture_begin, .fini = fixture_end);
+
+static void send_session(bool begins, unsigned id)
+{
+    lapse_v1_SubscribeRequest message = {.which_kind = begins ? SAYS(session_started) : SAYS(session_ended)};
+    lapse_v1_SessionStarted *began = &message.kind.session_started;
+    if (begins) {
+        began->session.size = 16;
+        memcpy(began->session.bytes, &id, sizeof id);
+        grant_id_format(some_grant(), began->grant_id);
+        (void)snprintf(began->description, sizeof began->description, "sshd pts/%u", id);
+    } else {
+        message.kind.session_ended.session.size = 16;
+        memcpy(message.kind.session_ended.session.bytes, &id, sizeof id);
+    }
+    send_message(&message);
+}
+
+static void send_use(const char *request_id, const char *grant, uint32_t count)
+{
+    lapse_v1_SubscribeRequest message = {.which_kind = SAYS(use), .kind.use.count = count};
+    (void)snprintf(message.kind.use.request_id, sizeof message.kind.use.request_id, "%s", request_id);
+    (void)snprintf(message.kind.use.grant_id, sizeof message.kind.use.grant_id, "%s", grant);
+    send_message(&message);
+}
+
+static void send_exposures(uint64_t version)
+{
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_MESSAGE_IN);
+    struct wire_writer writer = wire_writer(&bytes);
+    size_t mark = wire_begin(&writer, SAYS(exposures));
+    encode_exposure_report(&bytes, version, some_grant(), "pts/3 is still running");
+    wire_end(&writer, mark);
+    (void)grpc_request_send(f.request, buf_slice(&bytes));
+    buf_free(&bytes);
+    fixture_run();
+}
+
+static const char *grant_text(void)
+{
+    static char text[GRANT_ID_TEXT_SIZE];
+    grant_id_format(some_grant(), text);
+    return text;
+}
+
+Test(point_reports, a_session_is_written_in_the_name_of_its_instance)
+{
+    static const uint8_t instance[16] = {1, 2, 3, 4};
+    register_and_admit();
+    send_session(true, 5);
+    send_session(false, 5);
+    expect_eq(f.n_written, 3);
+    expect_eq(f.written[1].type, COMMAND_REPORT_SESSION_START);
+    expect_str_eq(f.strings[1], "sshd pts/5");
+    expect_arr_eq(f.written[1].report_session_start.instance.bytes, instance, 16);
+    expect_eq(grant_id_compare(f.written[1].report_session_start.grant, some_grant()), 0);
+    expect_eq(f.written[2].type, COMMAND_REPORT_SESSION_END);
+    expect_arr_eq(f.written[2].report_session_end.session.bytes, f.written[1].report_session_start.session.bytes, 16);
+}
+
+Test(point_reports, the_end_of_a_session_never_overtakes_its_beginning)
+{
+    register_and_admit();
+    f.holds_writes = true;
+    send_session(true, 1);
+    send_session(true, 2);
+    send_session(false, 1);
+    expect_eq(f.n_asked, 2, "two beginnings at once, but the end waits");
+    respond_to_call(f.asked[1], &f.write);
+    fixture_run();
+    expect_eq(f.n_asked, 1, "for its own beginning");
+    respond_to_call(f.asked[0], &f.write);
+    fixture_run();
+    expect_eq(f.n_asked, 1);
+    expect_eq(f.written[f.n_written - 1].type, COMMAND_REPORT_SESSION_END);
+}
+
+Test(point_reports, an_unrecorded_session_is_counted_and_the_stream_continues)
+{
+    int64_t refused = metric_get(METRIC_POINT_REPORTS_REFUSED);
+    register_and_admit();
+    (void)lapse_fail(&f.write, LAPSE_FAILED_PRECONDITION, "the grant has ended");
+    send_session(true, 1);
+    expect_eq(metric_get(METRIC_POINT_REPORTS_REFUSED), refused + 1);
+    expect_not(f.ended);
+    /* A report that the store would reject does not close the stream. */
+    lapse_v1_SubscribeRequest odd = {.which_kind = SAYS(session_started),
+                                     .kind.session_started = {.session.size = 16, .grant_id = "no id"}};
+    odd.kind.session_started.session.bytes[0] = 1;
+    send_message(&odd);
+    expect_eq(metric_get(METRIC_POINT_REPORTS_REFUSED), refused + 2);
+    expect_not(f.ended);
+}
+
+Test(point_reports, a_session_without_16_bytes_ends_the_stream)
+{
+    register_and_admit();
+    send_message(
+        &(lapse_v1_SubscribeRequest){.which_kind = SAYS(session_ended), .kind.session_ended.session.size = 15});
+    expect(f.ended);
+    expect_eq(f.code, LAPSE_INVALID_ARGUMENT);
+}
+
+Test(point_reports, G8_bounded_reports_are_queued_and_few_reach_the_core_at_once)
+{
+    register_and_admit();
+    f.holds_writes = true;
+    for (unsigned i = 1; i <= LIMIT_POINT_WRITES + LIMIT_POINT_WRITES_WAITING; i++)
+        send_session(true, i);
+    expect_eq(f.n_asked, LIMIT_POINT_WRITES);
+    expect_not(f.ended);
+    respond_to_call(f.asked[0], &f.write);
+    fixture_run();
+    expect_eq(f.n_asked, LIMIT_POINT_WRITES, "the next one's turn");
+    send_session(true, 10001);
+    expect_not(f.ended);
+    send_session(true, 10002);
+    expect(f.ended);
+    expect_eq(f.code, LAPSE_RESOURCE_EXHAUSTED);
+}
+
+Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_fairly)
+{
+    lapse_v1_SubscribeRequest other = registration();
+    other.kind.registration.instance.bytes[0] = 9;
+    register_and_admit();
+    f.holds_writes = true;
+    /* Simulate other streams that occupy all but two of the node's slots for pending reports. */
+    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES - 2;
+    for (unsigned i = 1; i <= 5; i++)
+        send_session(true, i);
+    expect_eq(f.n_asked, 2);
+    subscribe(&other); /* A second stream on the same node. */
+    expect_eq(f.n_asked, 2, "all slots are taken");
+    respond_to_call(f.asked[0], &f.write);
+    respond_to_call(f.asked[0], &f.write);
+    fixture_run();
+    expect_eq(f.n_asked, 2);
+    expect_eq(f.written[f.n_written - 2].type, COMMAND_REPORT_SESSION_START, "the earliest report goes first");
+    expect_eq(f.written[f.n_written - 1].type, COMMAND_REGISTER_POINT, "and not all that he has before the next one");
+    f.edge.reports.n_submitted = 2;
+}
+
+Test(point_reports, a_returning_point_does_not_wait_for_reports_of_others)
+{
+    /* Simulate other streams that occupy all of the node's slots for pending reports. */
+    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES;
+    f.registered = true;
+    register_and_admit();
+    expect_eq(f.edge.reports.n_submitted, LIMIT_EDGE_POINT_WRITES);
+    send_session(true, 1);
+    expect_eq(f.n_written, 1, "its own reports wait as all do");
+    f.edge.reports.n_submitted = 0;
+}
+
+Test(point_reports, a_pong_reports_the_reconnect_window_of_the_node)
+{
+    register_and_admit();
+    metric_add(METRIC_POINT_STREAMS, 6699);
+    f.point->on_pong(f.owner, 1, (struct lease_renewal){3000, 1});
+    fixture_run();
+    metric_add(METRIC_POINT_STREAMS, -6699);
+    expect_eq(last_seen(KIND(pong))->reconnect_window_ms, 16750);
+}
+
+/* The fixture's principal is limited to 1000 requests per second. */
+Test(point_reports, G8_bounded_reports_are_requests_of_their_principal)
+{
+    register_and_admit();
+    for (unsigned i = 0; i < 1000; i++) {
+        char request_id[LIMIT_REQUEST_ID + 1];
+        (void)snprintf(request_id, sizeof request_id, "u-%u", i);
+        send_use(request_id, grant_text(), 1);
+    }
+    unsigned written = f.n_written;
+    send_use("one-more", grant_text(), 1);
+    expect_str_eq(last_seen(KIND(write_result))->text, "one-more");
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_RESOURCE_EXHAUSTED);
+    send_session(true, 1);
+    expect_eq(f.n_written, written, "nothing of it reaches the log");
+    expect_not(f.ended);
+    for (unsigned i = 0; i < LIMIT_POINT_URGENT_REPORTS; i++)
+        send_exposures(2 + i);
+    expect_eq(f.n_written, written + LIMIT_POINT_URGENT_REPORTS, "exposure reports have their own budget");
+    send_exposures(100);
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_RESOURCE_EXHAUSTED);
+    expect_eq(f.n_written, written + LIMIT_POINT_URGENT_REPORTS);
+}
+
+Test(point_reports, the_response_to_a_use_has_its_request_id)
+{
+    register_and_admit();
+    send_use("u-1", grant_text(), 0);
+    expect_eq(f.written[1].type, COMMAND_USE);
+    expect_eq(f.written[1].use.count, 1, "0 means one");
+    expect_str_eq(last_seen(KIND(write_result))->text, "u-1");
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_OK);
+    (void)lapse_fail(&f.write, LAPSE_FAILED_PRECONDITION, "it is used up");
+    send_use("u-2", grant_text(), 5);
+    expect_eq(f.written[2].use.count, 5);
+    expect_str_eq(last_seen(KIND(write_result))->text, "u-2");
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_FAILED_PRECONDITION);
+    send_use("u-3", "no id", 1);
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_INVALID_ARGUMENT, "malformed, and answered all the same");
+    expect_not(f.ended);
+}
+
+Test(point_reports, a_use_that_cannot_get_a_response_ends_the_stream)
+{
+    register_and_admit();
+    send_use("", grant_text(), 1);
+    expect(f.ended);
+    expect_eq(f.code, LAPSE_INVALID_ARGUMENT);
+}
+
+Test(point_reports, no_principal_can_name_the_key_of_a_registration)
+{
+    register_and_admit();
+    send_use("register 01020304000000000000000000000000", grant_text(), 1);
+    expect_arr_neq(&f.written[0].key, &f.written[1].key, sizeof f.written[0].key);
+    send_use("\x01register 01020304000000000000000000000000", grant_text(), 1);
+    expect(f.ended, "a control character is refused");
+}
+
+Test(point_reports, G8_bounded_unread_results_pause_the_queue)
+{
+    char request_id[LIMIT_REQUEST_ID + 1];
+    register_and_admit();
+    grpc_request_pause(f.request, true);
+    first_subscription()->writable = false; /* Simulate a stream with 64 KiB of unsent output. */
+    for (int i = 0; i < 100; i++) {
+        (void)snprintf(request_id, sizeof request_id, "u-%d", i);
+        send_use(request_id, grant_text(), 1);
+    }
+    expect_eq(f.n_written, 1 + LIMIT_POINT_WRITES, "no more than may be answered");
+    grpc_request_pause(f.request, false);
+    first_subscription()->writable = true;
+    /* The node makes this call when the connection becomes writable. */
+    point_writes_resume(CONTAINER_OF(first_subscription(), struct point_stream, subscription));
+    fixture_run();
+    expect_eq(f.n_written, 1 + 100, "until they are read");
+}
+
+Test(point_reports, a_stream_that_closes_with_reports_in_flight_leaks_nothing)
+{
+    register_and_admit();
+    f.holds_writes = true;
+    for (unsigned i = 1; i <= 100; i++)
+        send_session(true, i);
+    grpc_request_cancel(f.request);
+    fixture_run();
+    expect(f.ended);
+    expect_eq(f.n_closed, 1);
+    expect_eq(f.n_asked, LIMIT_POINT_WRITES, "the results arrive, and are dropped");
+}
+
+Test(point_reports, G8_user_triggered_refusals_do_not_use_the_report_budget_of_a_point)
+{
+    lapse_v1_SubscribeRequest message = {.which_kind = SAYS(refusal),
+                                         .kind.refusal = {.reason = "NO_GRANT", .count = 1}};
+    register_and_admit();
+    for (unsigned i = 0; i < 2000; i++) {
+        (void)snprintf(message.kind.refusal.subject, sizeof message.kind.refusal.subject, "user:dev%u", i);
+        send_message(&message);
+    }
+    expect_eq(f.n_refusals, 2 * LIMIT_GUARD_REFUSAL_SETS, "a second's worth, and the rest is forgotten");
+    send_session(true, 5);
+    expect_eq(f.n_written, 2, "earlier reports exceeded the principal's requests per second");
+    expect_eq(f.written[1].type, COMMAND_REPORT_SESSION_START);
+}
+
+Test(point_reports, a_session_report_gets_its_result_only_after_the_commit)
+{
+    lapse_v1_SubscribeRequest message = {.which_kind = SAYS(session_ended),
+                                         .kind.session_ended = {.session = {16, {1}}, .sequence = 7}};
+    register_and_admit();
+    send_session(true, 1);
+    expect_eq(count_seen(KIND(write_result)), 0, "a report without a sequence number has no result");
+    f.holds_writes = true;
+    send_message(&message);
+    expect_eq(count_seen(KIND(write_result)), 0);
+    respond_to_call(f.asked[0], &(struct lapse_error){LAPSE_UNAVAILABLE, "no leader"});
+    fixture_run();
+    expect_str_eq(last_seen(KIND(write_result))->text, "session report 7");
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_UNAVAILABLE);
+    send_message(&message);
+    respond_to_call(f.asked[0], &f.write);
+    fixture_run();
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_OK);
+}
+
+Test(point_reports, an_exposure_report_overtakes_other_reports_and_gets_its_result_after_the_commit)
+{
+    register_and_admit();
+    f.holds_writes = true;
+    for (unsigned i = 1; i <= 2 * LIMIT_POINT_WRITES; i++)
+        send_session(true, i);
+    send_exposures(2);
+    expect_eq(f.written[f.n_written - 1].type, COMMAND_REPORT_EXPOSURES);
+    expect_arr_eq(f.written[f.n_written - 1].report_exposures.instance.bytes,
+                  f.written[0].register_point.instance.bytes, 16);
+    expect_eq(count_seen(KIND(write_result)), 0);
+    respond_to_call(f.asked[f.n_asked - 1], &f.write);
+    fixture_run();
+    expect_str_eq(last_seen(KIND(write_result))->text, EXPOSURE_REPORT_ID);
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_OK);
+}
+
+Test(point_reports, G8_bounded_a_flood_of_exposure_reports_is_queued)
+{
+    register_and_admit();
+    /* Other streams occupy all of the node's slots for pending reports. */
+    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES;
+    for (unsigned i = 0; i <= LIMIT_POINT_URGENT_REPORTS; i++)
+        send_exposures(2 + i);
+    expect_eq(f.n_written, 1 + LIMIT_POINT_URGENT_REPORTS);
+    f.edge.reports.n_submitted = 0;
+}
+
+Test(point_reports, a_stream_has_one_exposure_report_at_a_time)
+{
+    register_and_admit();
+    send_exposures(0);
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_INVALID_ARGUMENT, "0 is not a version");
+    f.holds_writes = true;
+    send_exposures(2);
+    expect_not(f.ended);
+    send_exposures(3);
+    expect(f.ended);
+    expect_eq(f.code, LAPSE_INVALID_ARGUMENT);
+}

@@ -1,0 +1,385 @@
+/* Tests fair scheduling of subscriptions (node/edge/subscription_scheduler.h). Uses real gRPC, a real event ring, and
+ * more real subscriptions than one time slice can serve. The test replaces the thread that owns the store, and runs the
+ * loop one iteration at a time. */
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/wire.h"
+#include "net/grpc/grpc_client.h"
+#include "net/grpc/grpc_server.h"
+#include "net/stream_pair.h"
+#include "node/api/services.h"
+#include "node/core/core_internal.h"
+#include "node/core/core_point.h"
+#include "node/edge/subscription.h"
+#include "proto/api/codec.h"
+#include "proto/lapse/v1/grants.pb.h"
+#include "tests/unit/watch_event.h"
+#include "tests/unit/unit.h"
+
+#define EPOCH 7
+#define FIRST 100 /* The ring's initial revision. */
+#define WATCHES 200
+#define TURNS_MAX 1000
+
+struct watcher {
+    struct edge_connection server;
+    struct grpc_channel *channel;
+    struct grpc_request *request;
+    bool closed, opened;
+    uint64_t newest;  /* Revision of the last event. Revisions must be consecutive. */
+    uint32_t told_at; /* Loop iteration in which the last event arrived. */
+};
+
+static struct {
+    uv_loop_t loop;
+    struct edge edge;
+    struct ring *ring;
+    struct watcher watchers[WATCHES];
+    struct watcher asker; /* A client that has no watch, but makes the unary call `question`. */
+    struct grpc_call *question;
+    struct mail mail;
+    bool answered;
+    uint32_t turn;
+} f;
+
+/* --- replacements for the edge's connections and the core --------------------------------------------------------- */
+
+struct edge_connection *edge_connection_of(const struct grpc_call *call)
+{
+    return grpc_connection_owner(grpc_call_connection(call));
+}
+
+void edge_log_call(const struct core_call *call, const struct lapse_error *error)
+{
+    (void)call, (void)error;
+}
+
+struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t timeout_ms)
+{
+    return core_call_new(op, grpc_connection_peer(grpc_call_connection(call))->principal, timeout_ms);
+}
+
+void core_points_wake(struct core *core)
+{
+    (void)core;
+}
+
+struct ring *core_ring(struct core *core)
+{
+    (void)core;
+    return f.ring;
+}
+
+int64_t core_time_ms(const struct core *core)
+{
+    (void)core;
+    return 1000000;
+}
+
+const struct store *core_call_store(const struct core_call *call)
+{
+    (void)call;
+    return NULL;
+}
+
+static uint64_t newest_revision(void)
+{
+    uint64_t epoch = 0, oldest = 0, revision = 0;
+    ring_bounds(f.ring, &epoch, &oldest, &revision);
+    return revision;
+}
+
+bool core_submit(struct core *core, struct core_call *call)
+{
+    (void)core;
+    CHECK(call->op == CORE_WATCH_OPEN);
+    call->epoch = EPOCH;
+    call->revision = newest_revision();
+    call->roles = ROLE_OPERATOR;
+    call->on_response(call);
+    return true;
+}
+
+/* Appends an event of about `bytes` at the next revision. */
+static void append_event(size_t bytes)
+{
+    uint8_t *text = mem_calloc(1, bytes + 1);
+    memset(text, 'x', bytes);
+    const struct grant grant = {.state = GRANT_ACTIVE, .justification = slice_of(text, bytes)};
+    const struct store_event event = {
+        .type = STORE_EVENT_ACTIVATED, .revision = newest_revision() + 1, .grant = &grant};
+    const struct event_message words = {.revision = event.revision, .type = (uint32_t)event.type, .grant = &grant};
+    struct buf encoded;
+    buf_init(&encoded, LIMIT_MESSAGE_OUT);
+    CHECK(lapse_is_ok(encode_watch_event(EPOCH, &words, &encoded)));
+    ring_append(f.ring, ring_event_new(&event, blob_new(buf_slice(&encoded))));
+    buf_free(&encoded);
+    free(text);
+    subscription_scheduler_ring_grew(&f.edge);
+}
+
+/* --- the unary call ----------------------------------------------------------------------------------------------- */
+
+static void on_question(struct grpc_call *call, struct slice message)
+{
+    (void)message;
+    f.question = call;
+}
+
+static void on_answer_mail(struct mail *mail)
+{
+    (void)mail;
+    grpc_call_reply(f.question, slice_of(NULL, 0));
+}
+
+/* Responds through the mailbox, as the core does from its thread. */
+static void answer_question(void)
+{
+    f.mail.run = on_answer_mail;
+    mailbox_post_response(&f.edge.mailbox, &f.mail);
+}
+
+/* --- the watchers ------------------------------------------------------------------------------------------------- */
+
+static struct slice field_of(struct slice message, uint32_t number, uint64_t *value)
+{
+    struct wire_reader reader = wire_reader(message);
+    struct wire_field field;
+    while (wire_next(&reader, &field))
+        if (field.number == number) {
+            *value = field.value;
+            return field.bytes;
+        }
+    return slice_of(NULL, 0);
+}
+
+static void on_message(struct grpc_request *request, struct slice message)
+{
+    struct watcher *watcher = grpc_request_owner(request);
+    uint64_t revision = 0;
+    struct slice event = field_of(message, lapse_v1_WatchResponse_event_tag, &revision);
+    if (event.len == 0) {
+        watcher->opened = true; /* A message without an event only reports the position. */
+        return;
+    }
+    (void)field_of(event, lapse_v1_Event_revision_tag, &revision);
+    expect_eq(revision, watcher->newest + 1, "expected once and in order, but %llu follows %llu",
+              (unsigned long long)revision, (unsigned long long)watcher->newest);
+    watcher->newest = revision;
+    watcher->told_at = f.turn;
+}
+
+static void on_end(struct grpc_request *request, enum lapse_code code, const char *message, bool sent)
+{
+    struct watcher *watcher = grpc_request_owner(request);
+    (void)code, (void)message, (void)sent;
+    watcher->request = NULL;
+    if (watcher == &f.asker)
+        f.answered = true;
+}
+
+static void on_channel_close(struct grpc_channel *channel, const struct lapse_error *why)
+{
+    struct watcher *watcher = grpc_channel_owner(channel);
+    (void)why;
+    watcher->closed = true;
+    watcher->channel = NULL;
+}
+
+static void run_iteration(void)
+{
+    f.turn++;
+    ring_confirm(f.ring, clock_boot_ms());
+    (void)uv_run(&f.loop, UV_RUN_NOWAIT);
+}
+
+static void run_iterations(int n)
+{
+    for (int i = 0; i < n; i++)
+        run_iteration();
+}
+
+static void begin_connection(struct watcher *watcher, const struct grpc_method *methods, size_t n)
+{
+    static const struct stream_peer client = {.principal = "spiffe://example.org/user/a"};
+    static const struct stream_peer node = {.principal = "spiffe://example.org/lapse/node/1"};
+    static const struct grpc_server_handler server_handler = {0};
+    static const struct grpc_channel_handler client_handler = {.on_close = on_channel_close};
+    static const struct grpc_channel_options options = {.authority = "lapse.test"};
+    struct stream *a = NULL, *b = NULL;
+    watcher->server.edge = &f.edge;
+    watcher->newest = FIRST;
+    watcher->server.entry = admission_enter(f.edge.admission, client.principal);
+    stream_pair(&f.loop, &client, &node, 0, &a, &b);
+    (void)grpc_serve(&f.loop, b, methods, n, NULL, &server_handler, &watcher->server);
+    watcher->channel = grpc_channel_new(&f.loop, a, &options, &client_handler, watcher);
+}
+
+static void start_call(struct watcher *watcher, const char *path)
+{
+    static const struct grpc_request_handler handler = {.on_message = on_message, .on_end = on_end};
+    CHECK(lapse_is_ok(grpc_channel_call(watcher->channel, path, NULL, slice_of(NULL, 0), false, -1, &handler, watcher,
+                                        &watcher->request)));
+}
+
+static void setup(void)
+{
+    static const struct config config = {.node_id = 1};
+    static const struct grpc_method question = {.path = "/test/Ask", .on_message = on_question};
+    static const struct admission_limits limits = {.connections_max = 1000,
+                                                   .connections_per_principal = 1000,
+                                                   .calls_per_principal = 1000,
+                                                   .requests_per_second = 10000};
+    size_t n = 0;
+    CHECK(uv_loop_init(&f.loop) == 0);
+    f.edge = (struct edge){.loop = &f.loop, .config = &config, .admission = admission_new(&limits)};
+    f.ring = ring_new(1024, 64 << 20);
+    ring_reset(f.ring, EPOCH, FIRST, NULL);
+    mailbox_init(&f.edge.mailbox, &f.loop, 1024, METRIC_EDGE_MAIL);
+    subscription_scheduler_open(&f.edge);
+    const struct grpc_method *methods = service_watch_methods(&n);
+    for (int i = 0; i < WATCHES; i++)
+        begin_connection(&f.watchers[i], methods, n);
+    begin_connection(&f.asker, &question, 1);
+    run_iterations(10);
+    for (int i = 0; i < WATCHES; i++)
+        start_call(&f.watchers[i], "/lapse.v1.Grants/Watch");
+    run_iterations(20);
+    for (int i = 0; i < WATCHES; i++)
+        expect(f.watchers[i].opened);
+}
+
+static void end_connection(struct watcher *watcher)
+{
+    if (watcher->channel != NULL)
+        grpc_channel_close(watcher->channel);
+    run_iterations(10);
+    expect(watcher->closed);
+    admission_leave(f.edge.admission, watcher->server.entry);
+}
+
+static void teardown(void)
+{
+    for (int i = 0; i < WATCHES; i++)
+        end_connection(&f.watchers[i]);
+    end_connection(&f.asker);
+    expect(TAILQ_EMPTY(&f.edge.scheduler.watches.subscriptions), "no feed is left in the line");
+    admission_free(f.edge.admission);
+    subscription_scheduler_close(&f.edge);
+    mailbox_close(&f.edge.mailbox);
+    CHECK(uv_run(&f.loop, UV_RUN_DEFAULT) == 0);
+    expect_eq(uv_loop_close(&f.loop), 0);
+    ring_free(f.ring);
+}
+
+TestSuite(subscription_scheduler, .init = setup, .fini = teardown);
+
+static uint32_t count_at(uint64_t revision)
+{
+    uint32_t n = 0;
+    for (int i = 0; i < WATCHES; i++)
+        n += f.watchers[i].newest >= revision;
+    return n;
+}
+
+/* Runs until all watchers are at `revision`, and returns the number of iterations. */
+static uint32_t until_all_are_at(uint64_t revision)
+{
+    uint32_t before = f.turn;
+    while (count_at(revision) < WATCHES) {
+        expect_lt(f.turn - before, TURNS_MAX, "%u of %u are notified", count_at(revision), WATCHES);
+        run_iteration();
+    }
+    return f.turn - before;
+}
+
+Test(subscription_scheduler, G7_every_subscriber_is_notified_once_in_order_in_slices)
+{
+    append_event(10);
+    uint32_t n = until_all_are_at(FIRST + 1);
+    expect_geq(n, 5, "not all in one turn");
+    expect_leq(n, 40);
+    run_iterations(50);
+    expect_eq(uv_is_active((uv_handle_t *)&f.edge.scheduler.awake), 0, "and then there is rest");
+    expect_eq(uv_is_active((uv_handle_t *)&f.edge.scheduler.slice), 0);
+}
+
+Test(subscription_scheduler, a_response_does_not_wait_for_a_fan_out)
+{
+    start_call(&f.asker, "/test/Ask");
+    run_iterations(10);
+    expect_not_null(f.question);
+    append_event(10);
+    run_iteration();
+    answer_question();
+    while (!f.answered)
+        run_iteration();
+    expect_leq(count_at(FIRST + 1), WATCHES / 2, "%u were notified earlier", count_at(FIRST + 1));
+    (void)until_all_are_at(FIRST + 1);
+}
+
+Test(subscription_scheduler, G7_events_during_a_fan_out_reach_every_subscriber)
+{
+    append_event(10);
+    run_iterations(2);
+    append_event(10);
+    run_iterations(3);
+    append_event(10);
+    (void)until_all_are_at(FIRST + 3);
+}
+
+Test(subscription_scheduler, no_subscriber_starves_under_continuous_events)
+{
+    uint32_t gap_max = 0;
+    append_event(10);
+    (void)until_all_are_at(FIRST + 1);
+    for (int round = 0; round < 300; round++) {
+        append_event(10); /* One event per iteration, before the previous one is delivered. */
+        run_iteration();
+        for (int i = 0; i < WATCHES; i++)
+            gap_max = f.turn - f.watchers[i].told_at > gap_max ? f.turn - f.watchers[i].told_at : gap_max;
+    }
+    expect_leq(gap_max, 20, "a watcher received nothing for %u turns", gap_max);
+    (void)until_all_are_at(FIRST + 301);
+}
+
+Test(subscription_scheduler, a_slice_is_bounded_in_bytes_too)
+{
+    append_event(48 * 1024);
+    uint32_t n = until_all_are_at(FIRST + 1);
+    expect_geq(n, WATCHES / 4, "%u turns for %u MB", n, WATCHES * 48 / 1024);
+}
+
+Test(subscription_scheduler, watchers_that_leave_during_a_fan_out_keep_the_order_of_the_others)
+{
+    append_event(10);
+    run_iterations(2);
+    for (int i = 0; i < WATCHES; i += 3)
+        grpc_request_cancel(f.watchers[i].request);
+    append_event(10);
+    for (int i = 0; i < 100; i++)
+        run_iteration();
+    for (int i = 0; i < WATCHES; i++)
+        expect(i % 3 == 0 ? f.watchers[i].request == NULL : f.watchers[i].newest == FIRST + 2, "watcher %d", i);
+}
+
+Test(subscription_scheduler, G8_a_subscriber_that_does_not_read_blocks_no_other)
+{
+    enum { SLOW = 3 };
+    for (int i = 0; i < SLOW; i++)
+        grpc_request_pause(f.watchers[i].request, true);
+    for (int k = 0; k < 200; k++) {
+        append_event(48 * 1024); /* 9 MB in all, which exceeds the flow-control window plus the send queue. */
+        run_iterations(2);
+    }
+    for (int k = 0; k < TURNS_MAX && count_at(FIRST + 200) < WATCHES - SLOW; k++)
+        run_iteration();
+    expect_eq(count_at(FIRST + 200), WATCHES - SLOW);
+    for (int i = 0; i < SLOW; i++) {
+        expect_lt(f.watchers[i].newest, FIRST + 200);
+        grpc_request_pause(f.watchers[i].request, false);
+    }
+    (void)until_all_are_at(FIRST + 200);
+}

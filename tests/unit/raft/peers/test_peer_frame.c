@@ -1,0 +1,71 @@
+/* Tests of the reader of peer frames. */
+#include "raft/limits.h"
+#include "raft/peers/peer_frame.h"
+#include "tests/unit/unit.h"
+
+static unsigned collected_count;
+static struct buf collected;
+
+static bool collect_frame(void *arg, struct slice frame)
+{
+    (void)arg;
+    collected_count++;
+    expect(lapse_is_ok(buf_append(&collected, frame.data, frame.len)));
+    return true;
+}
+
+Test(peer_frame, frames_are_the_same_however_the_bytes_are_split)
+{
+    static const uint8_t input[] = {0, 0, 0, 1, 'a', 0, 0, 0, 3, 'b', 'c', 'd', 0, 0, 0, 2, 'e', 'f'};
+    for (size_t chunk = 1; chunk <= sizeof input; chunk++) {
+        struct peer_frame_reader reader;
+        struct lapse_error error;
+        peer_frame_reader_init(&reader, 3);
+        buf_init(&collected, 100);
+        collected_count = 0;
+        for (size_t at = 0; at < sizeof input; at += chunk) {
+            size_t len = sizeof input - at < chunk ? sizeof input - at : chunk;
+            expect(
+                lapse_is_ok(peer_frame_reader_feed(&reader, slice_of(input + at, len), collect_frame, NULL, &error)));
+        }
+        expect_eq(collected_count, 3);
+        expect(slice_equal(buf_slice(&collected), slice_str("abcdef")));
+        expect_eq(reader.partial.len, 0);
+        buf_free(&collected);
+        peer_frame_reader_free(&reader);
+    }
+}
+
+Test(peer_frame, a_claimed_length_allocates_nothing)
+{
+    struct peer_frame_reader reader;
+    struct lapse_error error;
+    peer_frame_reader_init(&reader, LIMIT_PEER_FRAME);
+    expect(lapse_is_ok(
+        peer_frame_reader_feed(&reader, slice_of((uint8_t[]){0, 0x80, 0, 0, 1}, 5), collect_frame, NULL, &error)));
+    expect_leq(reader.partial.capacity, 64);
+    peer_frame_reader_free(&reader);
+}
+
+Test(peer_frame, a_valid_hello_survives_a_round_trip_and_invalid_ones_are_rejected)
+{
+    struct buf bytes;
+    struct peer_hello hello = {
+        .version = PEER_PROTOCOL_VERSION, .cluster = slice_str("lab-1"), .node = 2, .instance = 99};
+    struct peer_hello read;
+    struct lapse_error error;
+    buf_init(&bytes, 4096);
+    hello.refusal = slice_str("no");
+    expect(lapse_is_ok(peer_hello_encode(&hello, &bytes)));
+    expect(lapse_is_ok(peer_hello_decode(buf_slice(&bytes), &read, &error)));
+    expect(read.version == PEER_PROTOCOL_VERSION && read.node == 2 && read.instance == 99);
+    expect(slice_equal(read.cluster, hello.cluster) && slice_equal(read.refusal, hello.refusal));
+    for (size_t len = 0; len < bytes.len; len++)
+        if (lapse_is_ok(peer_hello_decode(slice_of(bytes.data, len), &read, &error)))
+            expect_gt(len, 9, "cut to %zu bytes it is a Hello without a node", len);
+    hello.cluster = slice_str("evil\ncluster");
+    buf_clear(&bytes);
+    expect(lapse_is_ok(peer_hello_encode(&hello, &bytes)));
+    expect_not(lapse_is_ok(peer_hello_decode(buf_slice(&bytes), &read, &error)));
+    buf_free(&bytes);
+}

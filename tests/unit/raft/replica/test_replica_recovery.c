@@ -1,0 +1,267 @@
+/* Scenarios for the replica's snapshots, restarts, faults and membership changes. */
+#include <stdio.h>
+
+#include "base/check.h"
+#include "store/operations/limits.h"
+#include "store/state/limits.h"
+#include "tests/sim/virtual_disk.h"
+#include "tests/unit/raft/replica_fixture.h"
+#include "tests/unit/unit.h"
+
+/* --- Snapshots and restarts --- */
+
+Test(replica, a_cluster_restarts_with_everything_acknowledged)
+{
+    struct fixture *fixture = three();
+    fixture_fill(fixture_leader(fixture), 100, 1);
+    uint64_t revision = store_revision(replica_store(fixture_leader(fixture)->replica));
+    for (uint32_t i = 0; i < 3; i++)
+        fixture_kill(&fixture->nodes[i]);
+    fixture_start_all(fixture);
+    (void)fixture_leader(fixture);
+    fixture_run(fixture, 100);
+    expect_eq(store_revision(replica_store(fixture_leader(fixture)->replica)), revision);
+    assert_equal_stores(fixture);
+    fixture_free(fixture);
+}
+
+Test(replica, snapshots_bound_the_log_and_a_restart_resumes_from_one)
+{
+    struct fixture *fixture = with_snapshots(3, 3);
+    for (uint32_t i = 0; i < 20; i++)
+        fixture_fill(fixture_leader(fixture), 1, i + 1);
+    fixture_run(fixture, 100);
+    struct replica_status status = fixture_status(fixture_leader(fixture));
+    expect_geq(status.snapshots_taken, 3);
+    expect_gt(status.snapshot_index, status.last_index - 10);
+    for (uint32_t i = 0; i < 3; i++)
+        fixture_kill(&fixture->nodes[i]);
+    fixture_start_all(fixture);
+    (void)fixture_leader(fixture);
+    fixture_run(fixture, 100);
+    assert_equal_stores(fixture);
+    fixture_free(fixture);
+}
+
+Test(replica, a_follower_that_fell_behind_gets_a_snapshot)
+{
+    struct fixture *fixture = with_snapshots(3, 3);
+    struct fixture_node *behind = fixture_follower(fixture);
+    fixture_run(fixture, 50);
+    fixture_kill(behind);
+    for (uint32_t i = 0; i < 30; i++)
+        fixture_fill(fixture_leader(fixture), 1, i + 1);
+    fixture_start(behind);
+    fixture_run(fixture, 3000);
+    expect_eq(behind->stores, 1);
+    expect_eq(fixture_status(behind).snapshots_installed, 1);
+    assert_equal_stores(fixture);
+    /* The state also survives a restart of the node that was behind. */
+    fixture_kill(behind);
+    fixture_start(behind);
+    fixture_run(fixture, 300);
+    assert_equal_stores(fixture);
+    fixture_free(fixture);
+}
+
+/* The leader continues after the last entry that was acknowledged, which the follower has compacted meanwhile. */
+Test(replica, a_follower_catches_up_after_it_compacted_entries_whose_acknowledgements_were_lost)
+{
+    struct fixture *fixture = with_snapshots(3, 3);
+    struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
+    leader->hold_log = true;
+    fixture_fill(leader, 1, 1);
+    fixture_run(fixture, 20);
+    follower->is_mute = true;
+    for (uint32_t i = 0; i < 8; i++)
+        fixture_fill(leader, 1, 10 + i);
+    fixture_run(fixture, 1000);
+    expect_gt(fixture_status(follower).snapshots_taken, 0);
+    expect_eq(fixture_status(leader).snapshots_taken, 0);
+    fixture_fill(leader, 1, 100);
+
+    follower->is_mute = false;
+    fixture_run(fixture, 2000);
+    assert_equal_stores(fixture);
+    fixture_free(fixture);
+}
+
+/* One node that takes a snapshot every 4 KB of log, as long as its state is small. */
+static struct fixture *with_snapshots_by_length(void)
+{
+    struct fixture *fixture = fixture_new(1, 1);
+    fixture->options.snapshot_bytes = 4096;
+    fixture->options.trailing_entries = 2;
+    fixture_start_all(fixture);
+    (void)fixture_leader(fixture);
+    return fixture;
+}
+
+/* The snapshot threshold is small here, and so is the amount of log whose compaction may be delayed. */
+Test(replica, the_driver_can_delay_log_compaction_up_to_a_limit)
+{
+    struct fixture *fixture = with_snapshots_by_length();
+    struct fixture_node *node = &fixture->nodes[0];
+    node->hold_log = true;
+    for (uint32_t i = 0; i < 100; i++)
+        fixture_fill(node, 1, i + 1);
+    expect_eq(fixture_status(node).snapshots_taken, 0);
+    node->hold_log = false;
+    fixture_run(fixture, 100);
+    expect_eq(fixture_status(node).snapshots_taken, 1);
+    node->hold_log = true;
+    for (uint32_t i = 0; i < 1000; i++)
+        fixture_fill(node, 1, i + 1);
+    expect_gt(fixture_status(node).snapshots_taken, 1);
+    fixture_free(fixture);
+}
+
+/* 2,000 grants produce about 300 KB of log. By log size alone, there would be a snapshot every 4 KB. */
+Test(replica, a_large_state_is_written_less_often)
+{
+    struct fixture *fixture = with_snapshots_by_length();
+    struct fixture_node *node = &fixture->nodes[0];
+    for (uint32_t i = 0; i < 2000; i++)
+        fixture_fill(node, 1, i + 1);
+    expect_gt(fixture_status(node).snapshots_taken, 2);
+    expect_lt(fixture_status(node).snapshots_taken, 20);
+    fixture_free(fixture);
+}
+
+Test(replica, a_delayed_local_snapshot_is_superseded_by_that_of_the_leader)
+{
+    struct fixture *fixture = with_snapshots(3, 3);
+    struct fixture_node *behind = fixture_follower(fixture);
+    behind->hold_log = true;
+    for (uint32_t i = 0; i < 10; i++)
+        fixture_fill(fixture_leader(fixture), 1, i + 1);
+    fixture_run(fixture, 50);
+    expect_eq(fixture_status(behind).snapshots_taken, 0);
+    behind->cut_off = true;
+    for (uint32_t i = 10; i < 40; i++)
+        fixture_fill(fixture_leader(fixture), 1, i + 1);
+    behind->cut_off = false;
+    fixture_run(fixture, 3000);
+    expect_eq(fixture_status(behind).snapshots_installed, 1);
+    assert_equal_stores(fixture);
+    fixture_free(fixture);
+}
+
+/* --- Faults --- */
+
+Test(replica, a_failed_write_of_the_log_stops_the_node)
+{
+    struct fixture *fixture = three();
+    struct fixture_node *leader = fixture_leader(fixture);
+    struct fixture_write write;
+    fixture_run(fixture, 50);
+    virtual_disk_fail_sync(leader->disk, 1);
+    fixture_write(leader, &write, 1, 1, 5000);
+    fixture_run(fixture, 10);
+    expect_eq(leader->fatals, 1);
+    expect_eq(fixture_status(leader).state, REPLICA_STOPPED);
+    expect_eq(write.done, 1);
+    /* The other nodes may or may not have received the entry. */
+    expect(write.outcome.error.code == LAPSE_UNKNOWN || write.outcome.error.code == LAPSE_OK);
+    fixture_kill(leader);
+    virtual_disk_heal(leader->disk);
+    fixture_fill(fixture_leader(fixture), 3, 10);
+    fixture_free(fixture);
+}
+
+Test(replica, freeing_completes_pending_requests)
+{
+    struct fixture *fixture = fixture_new(3, 3);
+    struct fixture_write write;
+    struct fixture_read read;
+    fixture_start(&fixture->nodes[0]);
+    fixture_write(&fixture->nodes[0], &write, 1, 1, 1000);
+    fixture_read(&fixture->nodes[0], &read, 1000);
+    fixture_kill(&fixture->nodes[0]);
+    expect_eq(write.done, 1);
+    expect_eq(write.outcome.error.code, LAPSE_UNAVAILABLE);
+    expect_eq(read.done, 1);
+    expect_eq(read.result.code, LAPSE_UNAVAILABLE);
+    fixture_free(fixture);
+}
+
+/* --- Members --- */
+
+Test(replica, a_new_node_is_added_catches_up_and_votes)
+{
+    struct fixture *fixture = with_snapshots(4, 3);
+    struct fixture_node *newcomer = &fixture->nodes[3];
+    struct lapse_error error;
+    for (uint32_t i = 0; i < 20; i++)
+        fixture_fill(fixture_leader(fixture), 1, i + 1);
+    expect(lapse_is_ok(replica_add(fixture_leader(fixture)->replica, 4, "n4:1", &error)), "%s", error.message);
+    expect_eq(replica_add(fixture_leader(fixture)->replica, 5, "n5:1", &error).code, LAPSE_FAILED_PRECONDITION);
+    fixture_run(fixture, 50);
+    expect_eq(fixture->nodes[0].n_members, 4);
+    expect_eq(fixture->nodes[0].n_voters, 3);
+    expect(lapse_is_ok(replica_promote(fixture_leader(fixture)->replica, 4, &error)), "%s", error.message);
+    fixture_run(fixture, 3000);
+    expect_eq(newcomer->n_voters, 4);
+    expect_eq(newcomer->stores, 1);
+    assert_equal_stores(fixture);
+    fixture_free(fixture);
+}
+
+Test(replica, a_second_node_that_has_missed_its_promotion_still_elects_the_first)
+{
+    struct fixture *fixture = fixture_new(2, 1);
+    struct fixture_node *first = &fixture->nodes[0], *second = &fixture->nodes[1];
+    struct lapse_error error;
+    fixture->way_us = 2000;
+    fixture_start_all(fixture);
+    fixture_run(fixture, 1000);
+    expect(lapse_is_ok(replica_add(first->replica, 2, "n2:1", &error)), "%s", error.message);
+    fixture_run(fixture, 50);
+    expect(lapse_is_ok(replica_promote(first->replica, 2, &error)), "%s", error.message);
+    while (first->n_voters == 1)
+        fixture_run(fixture, 1);
+    second->cut_off = true;
+    fixture_run(fixture, 3000);
+    expect_neq(fixture_status(first).state, REPLICA_LEADER);
+    expect_eq(second->n_voters, 1);
+
+    second->cut_off = false;
+    fixture_run(fixture, 3000);
+    expect_eq(fixture_status(first).state, REPLICA_LEADER);
+    expect_eq(second->n_voters, 2);
+    fixture_free(fixture);
+}
+
+Test(replica, a_removed_leader_steps_down_and_the_others_continue)
+{
+    struct fixture *fixture = three();
+    struct fixture_node *removed = fixture_leader(fixture);
+    struct lapse_error error;
+    fixture_run(fixture, 50);
+    expect(lapse_is_ok(replica_remove(removed->replica, removed->id, &error)), "%s", error.message);
+    fixture_run(fixture, 50);
+    expect_neq(fixture_status(removed).state, REPLICA_LEADER);
+    fixture_kill(removed);
+    struct fixture_node *leader = fixture_leader(fixture);
+    expect_eq(leader->n_voters, 2);
+    fixture_fill(leader, 3, 1);
+    fixture_free(fixture);
+}
+
+Test(replica, the_last_voter_of_a_shrinking_cluster_leads_in_a_term_of_its_own)
+{
+    struct fixture *fixture = fixture_new(2, 2);
+    struct lapse_error error;
+    fixture_start_all(fixture);
+    struct fixture_node *leader = fixture_leader(fixture), *other = fixture_follower(fixture);
+    fixture_run(fixture, 50);
+    uint64_t term = fixture_status(leader).term;
+    expect(lapse_is_ok(replica_remove(leader->replica, leader->id, &error)), "%s", error.message);
+    fixture_run(fixture, 50);
+    fixture_kill(leader);
+    fixture_run(fixture, 1000);
+    expect_eq(fixture_status(other).state, REPLICA_LEADER);
+    expect_gt(fixture_status(other).term, term);
+    fixture_fill(other, 3, 1);
+    fixture_free(fixture);
+}
