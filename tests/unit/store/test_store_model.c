@@ -376,7 +376,7 @@ static void run_seed(uint64_t seed, uint32_t steps)
                 fixture_set_comment(&command, "other");
         }
         /* A change of the requester role makes the store check the live grants. The model does not describe that check
-         * (test_store_movers_random.c does), so the store completes it separately here, and must not revoke
+         * (test_movers_random.c does), so the store completes it separately here, and must not revoke
          * anything. */
         if (command.type == COMMAND_SET_ROLES) {
             catch_up(&world, twin, seed, i);

@@ -184,7 +184,7 @@ void power_loss_vfs_enable(void)
     static sqlite3_vfs vfs;
     unix_vfs = sqlite3_vfs_find(NULL);
     vfs = *unix_vfs;
-    vfs.zName = "forgetful";
+    vfs.zName = "power-loss";
     vfs.szOsFile = sizeof(struct file);
     vfs.xOpen = on_open;
     vfs.pNext = NULL;

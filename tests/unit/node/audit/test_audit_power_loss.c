@@ -25,10 +25,10 @@ struct shared {
 };
 
 /* Runs one incarnation of the node, from the last durable revision until it is killed or has all records. */
-static void run_incarnation(struct audit_world *world, struct shared *shared, bool forgetful)
+static void run_incarnation(struct audit_world *world, struct shared *shared, bool loses_power)
 {
     struct audit_node *node = &world->nodes[0];
-    if (forgetful)
+    if (loses_power)
         power_loss_vfs_enable();
     audit_node_start(world, 0, atomic_load(&shared->durable));
     while (node->told < RECORDS || atomic_load(&shared->whole) < RECORDS) {
@@ -44,7 +44,7 @@ static void run_incarnation(struct audit_world *world, struct shared *shared, bo
     audit_node_stop(node);
 }
 
-static void end_life(struct audit_world *world, pid_t pid, unsigned round, bool forgetful)
+static void kill_incarnation(struct audit_world *world, pid_t pid, unsigned round, bool loses_power)
 {
     char dir[96];
     int status = 0;
@@ -52,11 +52,11 @@ static void end_life(struct audit_world *world, pid_t pid, unsigned round, bool 
     (void)kill(pid, SIGKILL);
     CHECK(waitpid(pid, &status, 0) == pid);
     (void)snprintf(dir, sizeof dir, "%s/audit", world->nodes[0].dir);
-    if (forgetful)
+    if (loses_power)
         power_loss_vfs_discard(dir, round % 3 == 0 ? 0 : (unsigned)(rand() % 101));
 }
 
-static void expect_nothing_lost(bool forgetful)
+static void expect_nothing_lost(bool loses_power)
 {
     struct audit_world *world = audit_world_new();
     struct shared *shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -64,15 +64,15 @@ static void expect_nothing_lost(bool forgetful)
     chain_grow(&world->chain, RECORDS);
     world->segment_records = SEGMENT;
     world->gather_us = 1;
-    srand(forgetful ? 1 : 2);
+    srand(loses_power ? 1 : 2);
     for (unsigned round = 0; round < ROUNDS && atomic_load(&shared->whole) < RECORDS; round++) {
         pid_t pid = fork();
         CHECK(pid >= 0);
         if (pid == 0) {
-            run_incarnation(world, shared, forgetful);
+            run_incarnation(world, shared, loses_power);
             _exit(0);
         }
-        end_life(world, pid, round, forgetful);
+        kill_incarnation(world, pid, round, loses_power);
         expect_eq(atomic_load(&shared->bad), 0, "round %u, durable %llu", round,
                   (unsigned long long)atomic_load(&shared->durable));
     }
