@@ -15,6 +15,7 @@ fuzz_targets = {
   'agent': [agent_dep, files('../unit/client/enforce/fake_guard.c')],
   'policy_yaml': [cli_dep],
   'mcp': [mcp_dep],
+  'mcp_http': [mcp_dep],
   'postgres': [postgres_dep],
   'audit_line': [audit_dep],
   'scim': [node_dep],
@@ -22,7 +23,7 @@ fuzz_targets = {
   'json': [declare_dependency(dependencies: [node_dep, json_dep])],
   'issuer': [declare_dependency(dependencies: [json_dep, cjose_dep]), files('../../node/identity/login/token.c')],
 }
-fuzz_slow = ['mcp', 'scim', 'snapshot', 'log', 'peer_frame', 'h2_server', 'h2_client'] # These targets set up a store, a node or a connection.
+fuzz_slow = ['mcp', 'mcp_http', 'scim', 'snapshot', 'log', 'peer_frame', 'h2_server', 'h2_client'] # These targets set up a store, a node or a connection.
 fuzz_driver = get_option('fuzzer') ? [] : files('driver.c')
 fuzz_args = get_option('fuzzer') ? ['-fsanitize=fuzzer'] : []
 foreach name, what : fuzz_targets

@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <stdio.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/clock.h"
@@ -155,6 +156,10 @@ static int on_head(http_parser *parser)
     if (end_header(connection) != 0 || parser->http_major != 1 || parser->http_minor != 1 ||
         parser->method == HTTP_CONNECT)
         return -1;
+    /* The parser accepts other codings before "chunked", but does not decode them. */
+    const char *encoding = http_header(connection, "transfer-encoding");
+    if (encoding != NULL && strcasecmp(encoding, "chunked") != 0)
+        return -1;
     /* Java's client offers HTTP/2 through Upgrade. Ignore the offer. */
     parser->upgrade = 0;
     connection->method = (enum http_method)parser->method;
@@ -162,11 +167,22 @@ static int on_head(http_parser *parser)
     connection->announced = parser->flags & F_CHUNKED         ? UINT64_MAX
                             : parser->flags & F_CONTENTLENGTH ? parser->content_length
                                                               : 0;
+    connection->data_left = parser->flags & F_CHUNKED ? 0 : connection->announced;
     connection->callbacks->on_head(connection);
     const char *expect = http_header(connection, "expect");
     if (expect != NULL && strcasecmp(expect, "100-continue") == 0)
         write_bytes(connection, slice_str("HTTP/1.1 100 Continue\r\n\r\n"));
     return connection->state == HTTP_READING ? 0 : -1;
+}
+
+static int on_chunk(http_parser *parser)
+{
+    struct http_connection *connection = connection_of(parser);
+    connection->data_left = parser->content_length;
+    /* CRLF must follow the chunk's data. After the last chunk, this rejects trailers, which would change the headers
+     * on which on_head based its decision. */
+    connection->expected = "\r\n";
+    return 0;
 }
 
 static int on_body(http_parser *parser, const char *bytes, size_t len)
@@ -180,15 +196,13 @@ static void forget_request(struct http_connection *connection)
 {
     buf_free(&connection->body);
     buf_init(&connection->body, 0);
+    connection->announced = connection->n_spaces = 0;
     (void)json_object_clear(connection->headers);
 }
 
 static int on_complete(http_parser *parser)
 {
     struct http_connection *connection = connection_of(parser);
-    /* Reject trailers, which would change the headers on which on_head based its decision. */
-    if (connection->name.len > 0)
-        return -1;
     connection->state = HTTP_WAITING;
     connection->since_ms = clock_boot_ms();
     connection->callbacks->on_request(connection);
@@ -203,6 +217,37 @@ static void on_open(struct stream *stream, const struct stream_peer *peer)
     ((struct http_connection *)stream->owner)->peer = *peer;
 }
 
+/* Accepts the next byte outside a body's data, or returns false if it is invalid. http-parser alone tolerates invalid
+ * framing, so it could disagree with a proxy in front of the gateway about where a request ends. */
+static bool accept_framing(struct http_connection *connection, uint8_t byte)
+{
+    const bool is_folded = connection->last_byte == '\n' && isblank(byte);
+    connection->last_byte = byte;
+    if (*connection->expected != '\0')
+        return byte == *connection->expected++;
+    if (byte == '\r')
+        connection->expected = "\n";
+    else if (byte == ' ' && ++connection->n_spaces == 2)
+        connection->expected = "HTTP/1.1\r\n"; /* The parser accepts any bytes in place of "TTP/". */
+    /* In a chunk's size, the parser reads every byte above 127 as the digit 0. */
+    return byte != '\n' && !is_folded && (connection->announced != UINT64_MAX || isascii(byte));
+}
+
+/* Returns the length of the next part of `bytes`, or 0 if its framing is invalid. A part contains either data of a body
+ * or at most one line, so the parser's callbacks have set `data_left` before the data is scanned. */
+static size_t scan_part(struct http_connection *connection, struct slice bytes)
+{
+    size_t len = MIN(connection->data_left, bytes.len);
+    connection->data_left -= len;
+    if (len > 0)
+        return len;
+    do {
+        if (!accept_framing(connection, bytes.data[len++]))
+            return 0;
+    } while (len < bytes.len && connection->last_byte != '\n');
+    return len;
+}
+
 static void on_data(struct stream *stream, struct slice bytes)
 {
     static const http_parser_settings settings = {.on_message_begin = on_begin,
@@ -210,12 +255,18 @@ static void on_data(struct stream *stream, struct slice bytes)
                                                   .on_header_field = on_name,
                                                   .on_header_value = on_value,
                                                   .on_headers_complete = on_head,
+                                                  .on_chunk_header = on_chunk,
                                                   .on_body = on_body,
                                                   .on_message_complete = on_complete};
     struct http_connection *connection = stream->owner;
-    if (bytes.len > 0) /* The parser treats zero bytes as the end of input. */
-        (void)http_parser_execute(&connection->parser, &settings, (const char *)bytes.data, bytes.len);
-    if (HTTP_PARSER_ERRNO(&connection->parser) == HPE_OK)
+    bool is_valid = true;
+    for (size_t at = 0, len; is_valid && at < bytes.len; at += len) {
+        len = scan_part(connection, slice_of(bytes.data + at, bytes.len - at));
+        if (len > 0)
+            (void)http_parser_execute(&connection->parser, &settings, (const char *)bytes.data + at, len);
+        is_valid = len > 0 && HTTP_PARSER_ERRNO(&connection->parser) == HPE_OK;
+    }
+    if (is_valid)
         return;
     connection->keep_alive = false;
     if (connection->state == HTTP_READING)
@@ -241,8 +292,11 @@ static void on_close(struct stream *stream, const struct lapse_error *cause)
 void http_connection_init(struct http_connection *connection, struct stream *stream,
                           const struct http_callbacks *callbacks)
 {
-    *connection = (struct http_connection){
-        .stream = stream, .callbacks = callbacks, .since_ms = clock_boot_ms(), .headers = json_object()};
+    *connection = (struct http_connection){.stream = stream,
+                                           .callbacks = callbacks,
+                                           .since_ms = clock_boot_ms(),
+                                           .headers = json_object(),
+                                           .expected = ""};
     buf_init(&connection->target, LIMIT_MCP_HEAD_BYTES);
     buf_init(&connection->name, LIMIT_MCP_HEAD_BYTES);
     buf_init(&connection->value, LIMIT_MCP_HEAD_BYTES);

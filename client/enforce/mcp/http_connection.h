@@ -43,6 +43,11 @@ struct http_connection {
     http_parser parser;
     struct buf name, value;
     bool in_value, keep_alive;
+    /* The state of the framing checks, which apply to all bytes except the data of a body. */
+    uint64_t data_left;   /* Bytes of data that remain in the body, or in its current chunk. */
+    uint64_t n_spaces;    /* Number of spaces in the request so far. The second precedes the HTTP version. */
+    const char *expected; /* The bytes that must follow, or "". */
+    uint8_t last_byte;
 };
 
 /* Call it from the callback that accepts `stream`. */

@@ -32,6 +32,6 @@ void seed_policies(void); /* make_corpus_policy.c: policy */
 void seed_issuers(void);  /* make_corpus_issuer.c: issuer */
 void seed_h2(void);       /* make_corpus_h2.c: h2_server, h2_client */
 void seed_postgres(void); /* make_corpus_postgres.c: postgres */
-void seed_mcp(void);      /* make_corpus_mcp.c: mcp */
+void seed_mcp(void);      /* make_corpus_mcp.c: mcp, mcp_http */
 
 #endif

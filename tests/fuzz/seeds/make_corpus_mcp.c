@@ -1,8 +1,48 @@
-/* Seeds of fuzz_mcp: a message of each kind, and a stream. */
+/* Seeds of fuzz_mcp: a message of each kind, and a stream. Seeds of fuzz_mcp_http: valid and invalid HTTP. */
 #include "base/check.h"
 #include "tests/fuzz/seeds/make_corpus.h"
 
 #define REQUEST(method, params) "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"" method "\",\"params\":{" params "}}"
+#define GET(path) "GET " path " HTTP/1.1\r\nHost: a\r\n\r\n"
+#define POST "POST /mcp HTTP/1.1\r\n"
+#define CHUNKED "Transfer-Encoding: chunked\r\n\r\n"
+#define CHUNKS "2\r\n{}\r\n0\r\n\r\n"
+#define X64 "xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"
+/* The first 16,380 bytes of a head. The target expands each byte 0xFF to 4000 letters. */
+#define LONG_HEAD POST "A: \xFF\xFF\r\nB\xFF: \xFF" X64 X64 X64 X64 X64 "xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"
+
+static void seed_mcp_http(void)
+{
+    static const char *const seeds[][2] = {
+        {"pipeline", POST "A: 1\r\na:\r\nContent-Length: 2 \r\n\r\n{}" GET("/events") "HEAD /mcp?a HTTP/1.1\r\n\r\n"},
+        {"chunked", POST "Expect: 100-continue\r\n" CHUNKED "A;x=y\r\n\r\n0\r\n\r\n{}\n\r\n" CHUNKS GET("/mcp")},
+        {"upgrade", POST "Connection: Upgrade\r\nUpgrade: h2c\r\nContent-Length: 2\r\n\r\n{}" GET("/mcp")},
+        {"close", POST "Connection: close\r\n\r\n" GET("/mcp")},
+        {"rejected", "POST /rejected HTTP/1.1\r\n" CHUNKED CHUNKS GET("/mcp")},
+        {"waiting", GET("/waiting") GET("/mcp")},
+        {"streaming", GET("/streaming") GET("/mcp")},
+        {"unread", GET("/unread") GET("/mcp")},
+        {"long-body", POST CHUNKED "fa0\r\n\xFF\r\n" CHUNKS GET("/mcp")},
+        {"longest-head", LONG_HEAD "\r\n\r\n" GET("/mcp")},
+        {"bad-long-head", LONG_HEAD "x\r\n\r\n" GET("/mcp")},
+        {"bad-early-close", POST "Content-Length: 3\r\n\r\n{}"},
+        {"bad-connect", "CONNECT a:1 HTTP/1.1\r\n\r\n" GET("/mcp")},
+        {"bad-length-and-chunks", POST "Content-Length: 2\r\n" CHUNKED CHUNKS GET("/mcp")},
+        {"bad-two-lengths", POST "Content-Length: 0\r\nContent-Length: 2\r\n\r\n{}" GET("/mcp")},
+        {"bad-two-encodings", POST "Transfer-Encoding: gzip\r\n" CHUNKED CHUNKS GET("/mcp")},
+        {"bad-space-in-name", POST "Content-Length : 2\r\n\r\n{}" GET("/mcp")},
+        {"bad-folded-header", POST "A: 1\r\n Content-Length: 2\r\n\r\n" GET("/mcp")},
+        {"bad-cr-in-header", POST "A:\rxContent-Length: 2\r\n\r\n{}" GET("/mcp")},
+        {"bad-cr-after-head", POST "\rx" GET("/mcp")},
+        {"bad-lf-in-extension", POST CHUNKED "2;\nxx\r\n{}\r\n0\r\n\r\n" GET("/mcp")},
+        {"bad-chunk-size", POST CHUNKED "0\xE0\r\n\r\n" GET("/mcp")},
+        {"bad-chunk-end", POST CHUNKED "2\r\n{}xx0\r\n\r\n" GET("/mcp")},
+        {"bad-version", "GET /mcp H\r\nP/1.1\r\n\r\n" GET("/mcp")},
+        {"bad-trailer", POST CHUNKED "0\r\nOrigin: a\r\n\r\n" GET("/mcp")},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(seeds); i++)
+        seed_write("mcp_http", seeds[i][0], 0, slice_str(seeds[i][1]));
+}
 
 void seed_mcp(void)
 {
@@ -19,4 +59,5 @@ void seed_mcp(void)
     };
     for (size_t i = 0; i < ARRAY_LEN(seeds); i++)
         seed_write("mcp", seeds[i][0], SEED_NO_PREFIX, slice_str(seeds[i][1]));
+    seed_mcp_http();
 }
