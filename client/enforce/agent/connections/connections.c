@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/hash_table.h"
 #include "base/log.h"
 #include "base/sha256.h"
 #include "base/thread.h"
@@ -15,9 +16,9 @@
 #include "client/enforce/agent/limits.h"
 #include "client/enforce/common/location.h"
 #include "client/lib/guard/wide_sessions.h"
-#include "proto/grant/hash.h"
 
-#define BUCKETS 16384u
+/* Number of counters of exact bindings. Subjects whose hashes collide share a counter. */
+#define SHARES 16384u
 /* Number of old connections checked for each new one. With two, closed connections never outnumber the open ones plus
  * one second's arrivals. */
 #define CHECKED_PER_INSERT 2
@@ -47,12 +48,16 @@ struct binding {
     TAILQ_ENTRY(binding) in_ending;
 };
 
+struct connection_key {
+    uint64_t family, cookie;
+};
+
 struct connection {
-    struct connection *next; /* The next connection in the same hash bucket. */
+    struct connection_key key;
+    UT_hash_handle hh;
     TAILQ_ENTRY(connection) by_age;
     /* Family 0 marks the placeholder for all requests of one grant whose TCP connection is unknown. */
     struct agent_connection where;
-    uint64_t cookie;
     int64_t checked_us;
     /* The hashes of the first request's subject and client address. */
     uint64_t subject_hash, address_hash;
@@ -74,11 +79,11 @@ struct connections {
     pthread_mutex_t lock; /* Protects the members up to `ending_lock`, and everything reachable from them. */
     uint64_t last_binding_id;
     uint32_t n_exact_bindings;
-    uint32_t shares[BUCKETS]; /* The numbers of exact bindings, by the hash of their subject. */
+    uint32_t shares[SHARES]; /* The numbers of exact bindings, by the hash of their subject. */
     /* The directory that was passed to point_location; "" if there is none, or if the location has been discarded. */
     const char *directory;
     struct sockets sockets;
-    struct connection *buckets[BUCKETS];
+    struct connection *by_key;
     TAILQ_HEAD(, connection) by_age; /* Known connections, least recently checked first. */
     /* This lock is acquired last. It is never held during a call into the guard, because the guard's callback acquires
      * it too. */
@@ -148,12 +153,12 @@ static struct binding *find_binding(const struct connection *connection, uint64_
 
 /* ---- Connections */
 
-static struct connection **find_slot(struct connections *connections, int family, uint64_t cookie)
+static struct connection *lookup_connection(const struct connections *connections, int family, uint64_t cookie)
 {
-    struct connection **slot = &connections->buckets[hash_chain(0, &cookie, sizeof cookie) % BUCKETS];
-    while (*slot != NULL && ((*slot)->cookie != cookie || (*slot)->where.family != family))
-        slot = &(*slot)->next;
-    return slot;
+    const struct connection_key key = {.family = (uint64_t)family, .cookie = cookie};
+    struct connection *connection;
+    HASH_FIND(hh, connections->by_key, &key, sizeof key, connection);
+    return connection;
 }
 
 static bool is_known(const struct connection *connection)
@@ -167,7 +172,7 @@ static void drop_if_unused(struct connections *connections, struct connection *c
         return;
     if (is_known(connection))
         TAILQ_REMOVE(&connections->by_age, connection, by_age);
-    *find_slot(connections, connection->where.family, connection->cookie) = connection->next;
+    HASH_DEL(connections->by_key, connection);
     free(connection);
 }
 
@@ -192,7 +197,7 @@ static void check_oldest(struct connections *connections)
     for (int i = 0; i < CHECKED_PER_INSERT && (oldest = TAILQ_FIRST(&connections->by_age)) != NULL; i++) {
         if (oldest->checked_us + OLD_US > clock_boot_us())
             return;
-        if (sockets_is_gone(&connections->sockets, &oldest->where, oldest->cookie))
+        if (sockets_is_gone(&connections->sockets, &oldest->where, oldest->key.cookie))
             drop_all(connections, oldest);
         else
             mark_checked(connections, oldest);
@@ -202,7 +207,7 @@ static void check_oldest(struct connections *connections)
 static struct connection *get_connection(struct connections *connections, const struct agent_connection *where,
                                          uint64_t cookie)
 {
-    struct connection *connection = *find_slot(connections, where->family, cookie);
+    struct connection *connection = lookup_connection(connections, where->family, cookie);
     if (connection != NULL) {
         if (is_known(connection))
             mark_checked(connections, connection);
@@ -210,9 +215,10 @@ static struct connection *get_connection(struct connections *connections, const 
     }
     check_oldest(connections);
     connection = mem_calloc(1, sizeof *connection);
-    *connection = (struct connection){.where = *where, .cookie = cookie, .checked_us = clock_boot_us()};
+    *connection = (struct connection){
+        .key = {.family = (uint64_t)where->family, .cookie = cookie}, .where = *where, .checked_us = clock_boot_us()};
     LIST_INIT(&connection->bindings);
-    *find_slot(connections, where->family, cookie) = connection; /* Append the connection to its hash bucket. */
+    HASH_ADD(hh, connections->by_key, key, sizeof connection->key, connection);
     if (is_known(connection))
         TAILQ_INSERT_TAIL(&connections->by_age, connection, by_age);
     return connection;
@@ -277,7 +283,7 @@ static struct connection *get_untracked(struct connections *connections, const s
         return NULL;
     }
     connections->directory = "";
-    return get_connection(connections, &unknown, hash_chain_text(0, slice_str(admission->decision->grant)));
+    return get_connection(connections, &unknown, hash_keyed(slice_str(admission->decision->grant)));
 }
 
 /* Returns the connection that will carry the request, or denies the request and returns NULL. Sets `*is_idle` if all
@@ -304,7 +310,7 @@ static struct connection *find_connection(struct connections *connections, const
                      "wrong addresses");
         return NULL;
     }
-    const bool is_new = presence == SOCKET_OPEN && *find_slot(connections, where.family, found.cookie) == NULL;
+    const bool is_new = presence == SOCKET_OPEN && lookup_connection(connections, where.family, found.cookie) == NULL;
     if (presence != SOCKET_OPEN ||
         (is_new && sockets_find_multipath(&connections->sockets, &found, &where.mptcp_token) != 0))
         return get_untracked(connections, admission,
@@ -359,7 +365,7 @@ static struct binding *binding_begin(struct connections *connections, struct con
 {
     struct lapse_error error;
     struct lapse_guard_decision *decision = admission->decision;
-    uint32_t *share = &connections->shares[admission->subject_hash % BUCKETS];
+    uint32_t *share = &connections->shares[admission->subject_hash % SHARES];
     const bool is_exact = allows_exact_binding(connections, connection, admission, *share);
     struct binding *binding = mem_calloc(1, sizeof *binding);
     *binding = (struct binding){.owner = connections, .connection = connection, .id = ++connections->last_binding_id};
@@ -439,8 +445,8 @@ bool connections_admit(struct connections *connections, const struct agent_conne
 {
     struct admission admission = {.query = query,
                                   .is_counted = counted,
-                                  .subject_hash = hash_chain_text(0, slice_str(decision->subject)),
-                                  .address_hash = hash_chain_text(0, slice_str(query->address)),
+                                  .subject_hash = hash_keyed(slice_str(decision->subject)),
+                                  .address_hash = hash_keyed(slice_str(query->address)),
                                   .decision = decision,
                                   .detail = detail};
     hash_query(query, false, admission.key);
@@ -499,7 +505,7 @@ static bool must_close(struct binding *binding)
         drop_if_unused(connections, connection);
     } else if (!binding->is_used_up) {
         return true;
-    } else if (sockets_is_gone(&connections->sockets, &connection->where, connection->cookie)) {
+    } else if (sockets_is_gone(&connections->sockets, &connection->where, connection->key.cookie)) {
         drop_all(connections, connection);
     } else {
         binding_fail(binding, LAST_USE);
@@ -512,7 +518,7 @@ static void close_target(struct connections *connections, const struct target *t
     struct lapse_error error;
     bool closed = lapse_is_ok(helper_close_connection(connections->helper, &target->where, target->cookie, &error));
     pthread_mutex_lock(&connections->lock);
-    struct connection *connection = *find_slot(connections, target->where.family, target->cookie);
+    struct connection *connection = lookup_connection(connections, target->where.family, target->cookie);
     struct binding *binding = connection == NULL ? NULL : find_binding(connection, target->binding_id);
     if (closed && connection != NULL) {
         drop_all(connections, connection);
@@ -555,7 +561,7 @@ static void *run_closing_thread(void *arg)
         pthread_mutex_unlock(&connections->ending_lock);
         bool closes = binding != NULL && must_close(binding);
         if (closes)
-            target = (struct target){binding->connection->where, binding->connection->cookie, binding->id};
+            target = (struct target){binding->connection->where, binding->connection->key.cookie, binding->id};
         pthread_mutex_unlock(&connections->lock);
         if (closes)
             close_target(connections, &target);
@@ -653,7 +659,8 @@ void connections_stop(struct connections *connections)
          connection = next) {
         struct lapse_error error;
         next = TAILQ_NEXT(connection, by_age);
-        if (lapse_is_ok(helper_close_connection(connections->helper, &connection->where, connection->cookie, &error)))
+        if (lapse_is_ok(
+                helper_close_connection(connections->helper, &connection->where, connection->key.cookie, &error)))
             drop_all(connections, connection);
     }
 }
@@ -662,18 +669,17 @@ void connections_free(struct connections *connections)
 {
     if (connections == NULL)
         return;
-    for (uint32_t i = 0; i < BUCKETS; i++)
-        while (connections->buckets[i] != NULL) {
-            struct connection *connection = connections->buckets[i];
-            connections->buckets[i] = connection->next;
-            /* Closing the guard has already freed the sessions. */
-            while (!LIST_EMPTY(&connection->bindings)) {
-                struct binding *binding = LIST_FIRST(&connection->bindings);
-                LIST_REMOVE(binding, in_connection);
-                free(binding);
-            }
-            free(connection);
+    struct connection *connection, *next;
+    HASH_ITER (hh, connections->by_key, connection, next) {
+        HASH_DEL(connections->by_key, connection);
+        /* Closing the guard has already freed the sessions. */
+        while (!LIST_EMPTY(&connection->bindings)) {
+            struct binding *binding = LIST_FIRST(&connection->bindings);
+            LIST_REMOVE(binding, in_connection);
+            free(binding);
         }
+        free(connection);
+    }
     free(connections->leftovers);
     sockets_close(&connections->sockets);
     helper_stop(connections->helper);

@@ -7,6 +7,7 @@
 #include "client/enforce/agent/http/ext_authz.h"
 
 #include <stdlib.h>
+#include <sys/queue.h>
 
 #include "base/check.h"
 #include "client/limits.h"
@@ -21,7 +22,7 @@
 struct connection {
     struct grpc_connection *grpc;
     struct ext_authz *owner;
-    struct connection *next, **link;
+    LIST_ENTRY(connection) entry;
 };
 
 struct waiting {
@@ -39,7 +40,7 @@ struct ext_authz {
     struct worker_pool *pool;
     struct grpc_method method;
     struct tcp_listener *listener;
-    struct connection *connections;
+    LIST_HEAD(, connection) connections;
     uint32_t n_connections;
     uv_async_t done;
     uv_mutex_t lock; /* Protects done_first. */
@@ -131,9 +132,7 @@ static void on_connection_closed(struct grpc_connection *grpc, const struct laps
 {
     struct connection *connection = grpc_connection_owner(grpc);
     (void)cause;
-    *connection->link = connection->next;
-    if (connection->next != NULL)
-        connection->next->link = connection->link;
+    LIST_REMOVE(connection, entry);
     connection->owner->n_connections--;
     free(connection);
 }
@@ -163,11 +162,7 @@ static bool on_accept(void *arg, struct stream *stream)
         return false;
     struct connection *connection = mem_calloc(1, sizeof *connection);
     connection->owner = owner;
-    connection->next = owner->connections;
-    connection->link = &owner->connections;
-    if (connection->next != NULL)
-        connection->next->link = &connection->next;
-    owner->connections = connection;
+    LIST_INSERT_HEAD(&owner->connections, connection, entry);
     owner->n_connections++;
     connection->grpc = grpc_serve(owner->done.loop, stream, &owner->method, 1, &limits, &handler, connection);
     return true;
@@ -219,8 +214,9 @@ void ext_authz_shutdown(struct ext_authz *ext_authz)
         return;
     tcp_listener_close(ext_authz->listener);
     ext_authz->listener = NULL;
-    for (struct connection *at = ext_authz->connections; at != NULL; at = at->next)
-        grpc_connection_shutdown(at->grpc, GRACE_MS);
+    struct connection *connection;
+    LIST_FOREACH (connection, &ext_authz->connections, entry)
+        grpc_connection_shutdown(connection->grpc, GRACE_MS);
 }
 
 bool ext_authz_is_idle(const struct ext_authz *ext_authz)

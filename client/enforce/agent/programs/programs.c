@@ -9,15 +9,14 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/hash_table.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "client/enforce/agent/limits.h"
 #include "client/enforce/agent/programs/program_files.h"
 #include "client/lib/guard/deferred_sessions.h"
-#include "proto/grant/hash.h"
 #include "proto/grant/identifiers.h"
 
-#define BUCKETS 16384u
 /* Delay before a disconnected program is logged. A restarted program has reconnected by then. */
 #define DISCONNECTED_US 5000000
 /* Time from a request to close a connection until a missing confirmation is logged. It exceeds the guard's timeout, so
@@ -33,15 +32,14 @@
 struct program;
 
 struct connection {
-    /* Links the connection into its program's list or, after its removal, into a list of connections to release. */
-    LIST_ENTRY(connection) in_program;
-    LIST_ENTRY(connection) in_bucket;
+    UT_hash_handle hh;
+    LIST_ENTRY(connection) in_released; /* Links a removed connection into a list of connections to release. */
     struct programs *owner;
     struct program *program;
     char description[LIMIT_POLICY + LIMIT_PROGRAM_CONNECTION_NAME + 3]; /* "PROGRAM: NAME" */
     const char *name;                                                   /* Points to NAME in `description`. */
     struct lapse_guard_session *session; /* NULL while the connection's access check is in progress. */
-    /* The connection has been removed from its program's lists. If its access check is in progress, the checking thread
+    /* The connection has been removed from its program's table. If its access check is in progress, the checking thread
      * frees it. */
     bool over;
     /* The reason, detail and grant of the termination, or NULL while the connection may stay open. Connections that
@@ -61,8 +59,7 @@ struct program {
     bool needs_id, pings;           /* The stream has to send the ID, or a keepalive. */
     bool is_draining;               /* Connections that another agent admitted may still be open. */
     bool has_warned;
-    uint32_t n;
-    struct connection_list connections;
+    struct connection *connections;  /* Hash table by name. */
     TAILQ_HEAD(, connection) ending; /* The connections that the program must close, oldest first. */
     struct connection *next_unsent;  /* First entry of `ending` that this stream has not sent, or NULL. */
     json_t *last_cause;              /* The cause of the latest termination since the last tick, or NULL. */
@@ -80,23 +77,15 @@ struct programs {
     bool is_scanning; /* the guard has requested a scan, and it is not complete */
     LIST_HEAD(, program) all;
     uint32_t n, n_unconfirmed;
-    struct connection_list buckets[BUCKETS];
 };
 
 /* ---- Connections */
 
-static struct connection_list *bucket_of(struct programs *programs, const struct program *program, const char *name)
-{
-    return &programs->buckets[hash_chain_text(hash_chain(0, &program, sizeof program), slice_str(name)) % BUCKETS];
-}
-
-static struct connection *find_connection(struct programs *programs, const struct program *program, const char *name)
+static struct connection *find_connection(const struct program *program, const char *name)
 {
     struct connection *connection;
-    LIST_FOREACH (connection, bucket_of(programs, program, name), in_bucket)
-        if (connection->program == program && strcmp(connection->name, name) == 0)
-            return connection;
-    return NULL;
+    HASH_FIND_STR(program->connections, name, connection);
+    return connection;
 }
 
 /* Unlinks a connection under the lock. Pass `over` to release_connections after unlocking. */
@@ -112,20 +101,18 @@ static void unlink_connection(struct connection *connection, struct connection_l
         connection->owner->n_unconfirmed--;
         program->has_warned = program->has_warned && !TAILQ_EMPTY(&program->ending);
     }
-    LIST_REMOVE(connection, in_program);
-    LIST_REMOVE(connection, in_bucket);
-    connection->program->n--;
+    HASH_DEL(program->connections, connection);
     connection->program = NULL;
     connection->over = true;
     if (connection->session != NULL)
-        LIST_INSERT_HEAD(over, connection, in_program);
+        LIST_INSERT_HEAD(over, connection, in_released);
 }
 
 static void release_connections(struct connection_list *over)
 {
     struct connection *connection;
     while ((connection = LIST_FIRST(over)) != NULL) {
-        LIST_REMOVE(connection, in_program);
+        LIST_REMOVE(connection, in_released);
         lapse_guard_session_close(connection->session, NULL);
         free(connection);
     }
@@ -165,7 +152,6 @@ static struct program *add_program(struct programs *programs, const char *name)
     struct program *program = mem_calloc(1, sizeof *program);
     CHECK(slice_to_cstr(slice_str(name), program->name, sizeof program->name));
     program->disconnected_us = clock_boot_us();
-    LIST_INIT(&program->connections);
     TAILQ_INIT(&program->ending);
     LIST_INSERT_HEAD(&programs->all, program, entry);
     programs->n++;
@@ -175,7 +161,7 @@ static struct program *add_program(struct programs *programs, const char *name)
 /* Frees a disconnected program that has no connections left to wait for. */
 static void drop_if_unused(struct programs *programs, struct program *program)
 {
-    if (program->stream != NULL || program->n > 0 || program->id[0] == '\0' || program->is_draining)
+    if (program->stream != NULL || program->connections != NULL || program->id[0] == '\0' || program->is_draining)
         return;
     program_file_remove(programs->directory, program->name);
     LIST_REMOVE(program, entry);
@@ -231,14 +217,15 @@ static lapse_result begin_run(struct programs *programs, const char *name, bool 
         return result;
     const struct lapse_guard_termination ending = {
         .reason = "ENDED", .detail = "the program has started a new run", .grant = ""};
-    struct connection *connection;
+    struct connection *connection, *next;
     if (is_draining) {
         log_warn("program registered before closing the connections of its earlier run", LOG_STR("program", name));
-        LIST_FOREACH (connection, &(*program)->connections, in_program)
+        HASH_ITER (hh, (*program)->connections, connection, next)
             request_termination(connection, &ending);
     } else {
-        log_info("program registered", LOG_STR("program", name), LOG_U64("ended_connections", (*program)->n));
-        while ((connection = LIST_FIRST(&(*program)->connections)) != NULL)
+        log_info("program registered", LOG_STR("program", name),
+                 LOG_U64("ended_connections", HASH_COUNT((*program)->connections)));
+        HASH_ITER (hh, (*program)->connections, connection, next)
             unlink_connection(connection, over);
     }
     (*program)->is_draining = is_draining;
@@ -399,7 +386,8 @@ void programs_detach(struct programs *programs, struct program_stream *stream)
     pthread_mutex_lock(&programs->lock);
     struct program *program = find_stream(programs, stream);
     if (program != NULL) {
-        log_info("program disconnected", LOG_STR("program", program->name), LOG_U64("connections", program->n));
+        log_info("program disconnected", LOG_STR("program", program->name),
+                 LOG_U64("connections", HASH_COUNT(program->connections)));
         program->stream = NULL;
         program->disconnected_us = clock_boot_us();
         drop_if_unused(programs, program);
@@ -430,7 +418,7 @@ static struct connection *reserve_connection(struct programs *programs, const st
                   "/v1/connections";
     } else if (program == NULL || program->stream == NULL) {
         *reason = "no program with an open event stream has this ID";
-    } else if (find_connection(programs, program, check->program_connection) != NULL) {
+    } else if (find_connection(program, check->program_connection) != NULL) {
         *reason = "the program already has a connection with this name; use a new name for each check";
     } else {
         struct connection *connection = mem_calloc(1, sizeof *connection);
@@ -439,9 +427,7 @@ static struct connection *reserve_connection(struct programs *programs, const st
         int len = snprintf(connection->description, sizeof connection->description, "%s: %s", program->name,
                            check->program_connection);
         connection->name = connection->description + len - strlen(check->program_connection);
-        LIST_INSERT_HEAD(&program->connections, connection, in_program);
-        LIST_INSERT_HEAD(bucket_of(programs, program, check->program_connection), connection, in_bucket);
-        program->n++;
+        HASH_ADD_KEYPTR(hh, program->connections, connection->name, strlen(connection->name), connection);
         return connection;
     }
     return NULL;
@@ -500,7 +486,7 @@ lapse_result programs_record(struct programs *programs, const char *id, const ch
 {
     pthread_mutex_lock(&programs->lock);
     const struct program *program = find_id(programs, id);
-    const struct connection *connection = program == NULL ? NULL : find_connection(programs, program, name);
+    const struct connection *connection = program == NULL ? NULL : find_connection(program, name);
     const bool is_open = connection != NULL && connection->session != NULL;
     if (is_open)
         guard_session_record(connection->session);
@@ -518,7 +504,7 @@ lapse_result programs_ended(struct programs *programs, const char *id, const cha
     lapse_result result = lapse_ok();
     pthread_mutex_lock(&programs->lock);
     struct program *program = find_id(programs, id);
-    struct connection *connection = program == NULL ? NULL : find_connection(programs, program, name);
+    struct connection *connection = program == NULL ? NULL : find_connection(program, name);
     if (program == NULL)
         result = lapse_fail(error, LAPSE_NOT_FOUND, UNKNOWN_ID);
     if (connection != NULL) {
@@ -594,7 +580,7 @@ static bool expects_confirmations(struct programs *programs)
     bool expects = false;
     pthread_mutex_lock(&programs->lock);
     LIST_FOREACH (program, &programs->all, entry)
-        expects = expects || (program->stream != NULL && program->n > 0);
+        expects = expects || (program->stream != NULL && program->connections != NULL);
     pthread_mutex_unlock(&programs->lock);
     return expects;
 }
@@ -604,13 +590,13 @@ void programs_drain(struct programs *programs)
     const struct lapse_guard_termination ending = {
         .reason = "SHUTDOWN", .detail = "the agent is stopping", .grant = ""};
     struct program *program;
-    struct connection *connection;
+    struct connection *connection, *next;
     if (programs == NULL)
         return;
     pthread_mutex_lock(&programs->lock);
     programs->denies_connections = true;
     LIST_FOREACH (program, &programs->all, entry)
-        LIST_FOREACH (connection, &program->connections, in_program)
+        HASH_ITER (hh, program->connections, connection, next)
             request_termination(connection, &ending);
     pthread_mutex_unlock(&programs->lock);
     const int64_t deadline_us = clock_boot_us() + DRAIN_TIMEOUT_US;
@@ -628,7 +614,7 @@ static void warn_if_overdue(struct program *program, int64_t now_us)
         return;
     if (program->stream == NULL && now_us - program->disconnected_us > DISCONNECTED_US)
         log_warn("a program is disconnected from the agent, so its connections still count as open",
-                 LOG_STR("program", program->name), LOG_U64("connections", program->n));
+                 LOG_STR("program", program->name), LOG_U64("connections", HASH_COUNT(program->connections)));
     else if (program->stream != NULL && oldest != NULL && now_us - oldest->ending_us > OVERDUE_US)
         log_warn("a program has not confirmed that it closed a connection", LOG_STR("program", program->name),
                  LOG_STR("connection", oldest->name));
@@ -701,12 +687,12 @@ void programs_stop(struct programs *programs)
 void programs_free(struct programs *programs)
 {
     struct program *program;
-    struct connection *connection;
+    struct connection *connection, *next;
     if (programs == NULL)
         return;
     while ((program = LIST_FIRST(&programs->all)) != NULL) {
-        while ((connection = LIST_FIRST(&program->connections)) != NULL) {
-            LIST_REMOVE(connection, in_program);
+        HASH_ITER (hh, program->connections, connection, next) {
+            HASH_DEL(program->connections, connection);
             json_decref(connection->cause);
             free(connection);
         }
