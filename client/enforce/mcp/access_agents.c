@@ -5,28 +5,37 @@
 #include "base/check.h"
 #include "client/enforce/mcp/access_internal.h"
 #include "client/enforce/mcp/limits.h"
-#include "proto/grant/hash.h"
+
+static void build_key(const struct mcp_agent *agent, struct mcp_agent_key *key)
+{
+    memset(key, 0, sizeof *key);
+    key->login_signer = agent->login_signer;
+    if (agent->has_token)
+        memcpy(key->token_sha256, agent->token_sha256, sizeof key->token_sha256);
+    if (agent->has_certificate)
+        memcpy(key->key_sha256, agent->key_sha256, sizeof key->key_sha256);
+    memcpy(key->subject, agent->subject, strlen(agent->subject));
+}
 
 bool mcp_agent_is_same(const struct mcp_agent *a, const struct mcp_agent *b)
 {
-    return strcmp(a->subject, b->subject) == 0 && a->has_token == b->has_token &&
-           a->has_certificate == b->has_certificate && a->login_signer == b->login_signer &&
-           (!a->has_token || memcmp(a->token_sha256, b->token_sha256, sizeof a->token_sha256) == 0) &&
-           (!a->has_certificate || memcmp(a->key_sha256, b->key_sha256, sizeof a->key_sha256) == 0);
+    struct mcp_agent_key key_a, key_b;
+    build_key(a, &key_a);
+    build_key(b, &key_b);
+    return memcmp(&key_a, &key_b, sizeof key_a) == 0;
 }
 
 struct mcp_agent_state *mcp_agent_hold(struct mcp_access *access, const struct mcp_agent *agent)
 {
-    const uint8_t *presented = agent->has_token ? agent->token_sha256 : agent->key_sha256;
-    const size_t bucket = hash_chain(0, presented, sizeof agent->key_sha256) % MCP_AGENT_BUCKETS;
-    struct mcp_agent_state *known = LIST_FIRST(&access->agents[bucket]);
-    while (known != NULL && !mcp_agent_is_same(&known->agent, agent))
-        known = LIST_NEXT(known, in_bucket);
+    struct mcp_agent_key key;
+    struct mcp_agent_state *known;
+    build_key(agent, &key);
+    HASH_FIND(hh, access->agents, &key, sizeof key, known);
     if (known == NULL) {
         known = mem_calloc(1, sizeof *known);
-        known->agent = *agent;
+        build_key(agent, &known->key);
         TAILQ_INIT(&known->queue);
-        LIST_INSERT_HEAD(&access->agents[bucket], known, in_bucket);
+        HASH_ADD(hh, access->agents, key, sizeof key, known);
     } else if (known->n_authorizations == 0) {
         TAILQ_REMOVE(&access->idle, known, in_idle);
         access->n_idle--;
@@ -40,7 +49,7 @@ static void evict_idle(struct mcp_access *access, uint32_t n)
     for (; access->n_idle > n; access->n_idle--) {
         struct mcp_agent_state *oldest = TAILQ_FIRST(&access->idle);
         TAILQ_REMOVE(&access->idle, oldest, in_idle);
-        LIST_REMOVE(oldest, in_bucket);
+        HASH_DEL(access->agents, oldest);
         free(oldest);
     }
 }

@@ -16,6 +16,7 @@
 #include <sys/queue.h>
 
 #include "base/async_notify.h"
+#include "base/hash_table.h"
 #include "client/enforce/mcp/access.h"
 #include "client/enforce/mcp/limits.h"
 #include "base/worker_pool.h"
@@ -26,7 +27,6 @@
 #define MCP_TICKET_ARGUMENT "lapse_ticket"
 
 #define MCP_TEXT_SIZE 1536
-#define MCP_AGENT_BUCKETS 1024u
 #define MCP_LOGGED_NAMES 1024u
 /* Number of recent denials for which the gateway remembers that it has reported them to the AI agent. */
 #define MCP_AGENT_REPORTED_DENIALS 16u
@@ -39,12 +39,19 @@ struct mcp_known_grant {
 
 TAILQ_HEAD(mcp_authz_queue, mcp_authz);
 
+/* The subject and credentials of an AI agent. Unused bytes are zero, so that keys can be compared as bytes. */
+struct mcp_agent_key {
+    uint64_t login_signer;
+    uint8_t token_sha256[32], key_sha256[32];
+    char subject[LIMIT_PRINCIPAL + 1];
+};
+
 /* The state of one AI agent, identified by its certificate, its token or both. Only one of its requests to the cluster
  * is in flight at a time, so a busy AI agent occupies one worker, and its concurrent calls create one access
  * request. */
 struct mcp_agent_state {
-    struct mcp_agent agent;
-    LIST_ENTRY(mcp_agent_state) in_bucket;
+    struct mcp_agent_key key;
+    UT_hash_handle hh;
     TAILQ_ENTRY(mcp_agent_state) in_idle; /* Linked while `n_authorizations` is 0. */
     uint32_t n_authorizations;
     struct mcp_authz *querying; /* The one pending decision that may currently query the cluster, or NULL. */
@@ -159,7 +166,7 @@ struct mcp_access {
     uv_timer_t timer, renewal_timer;
     LIST_HEAD(, mcp_authz) running;
     LIST_HEAD(, mcp_uses) uses;
-    LIST_HEAD(, mcp_agent_state) agents[MCP_AGENT_BUCKETS];
+    struct mcp_agent_state *agents; /* Hash table by key. */
     TAILQ_HEAD(, mcp_agent_state) idle;
     uint32_t n_idle;
 };

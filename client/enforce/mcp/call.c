@@ -122,7 +122,7 @@ void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict
     if (session->front == NULL)
         async_notify_send(&session->core->notify);
     TAILQ_REMOVE(&session->calls, call, in_session);
-    LIST_REMOVE(call, in_bucket);
+    HASH_DEL(session->core->calls, call);
     session->share->calls--;
     session->core->n_calls--;
     drop_request(call);
@@ -275,7 +275,7 @@ static struct mcp_call *call_new(struct mcp_session *session, const struct mcp_a
     call->serial = ++core->serial;
     call->agent = *agent;
     TAILQ_INSERT_HEAD(&session->calls, call, in_session);
-    LIST_INSERT_HEAD(&core->buckets[call->serial % CALL_BUCKETS], call, in_bucket);
+    HASH_ADD(hh, core->calls, serial, sizeof call->serial, call);
     session->share->calls++;
     core->n_calls++;
     return call;

@@ -17,9 +17,7 @@ struct ending {
 struct mcp_call *mcp_core_find_call(struct mcp_core *core, uintptr_t serial)
 {
     struct mcp_call *call;
-    LIST_FOREACH (call, &core->buckets[serial % CALL_BUCKETS], in_bucket)
-        if (call->serial == serial)
-            break;
+    HASH_FIND(hh, core->calls, &serial, sizeof serial, call);
     return call;
 }
 
@@ -182,12 +180,9 @@ static void on_notify(struct async_notify *notify)
 /* `visit` may free its own call, but no other. */
 static void each_call(struct mcp_core *core, void (*visit)(struct mcp_call *call))
 {
-    for (size_t i = 0; i < CALL_BUCKETS && core->n_calls > 0; i++) {
-        for (struct mcp_call *call = LIST_FIRST(&core->buckets[i]), *next; call != NULL; call = next) {
-            next = LIST_NEXT(call, in_bucket);
-            visit(call);
-        }
-    }
+    struct mcp_call *call, *next;
+    HASH_ITER (hh, core->calls, call, next)
+        visit(call);
 }
 
 static void check_call(struct mcp_call *call)

@@ -7,6 +7,7 @@
 #include <sys/queue.h>
 
 #include "base/async_notify.h"
+#include "base/hash_table.h"
 #include "client/enforce/mcp/core.h"
 
 /* The states of a call:
@@ -25,7 +26,7 @@ enum call_state { CALL_AUTHORIZING, CALL_RUNNING, CALL_LISTING, CALL_REPEATING, 
 struct mcp_call {
     struct mcp_session *session;
     TAILQ_ENTRY(mcp_call) in_session;
-    LIST_ENTRY(mcp_call) in_bucket;
+    UT_hash_handle hh;
     /* Identifies the call in the guard's sessions. It replaces a pointer, because the guard's callback may arrive after
      * the call is freed. */
     uintptr_t serial;
@@ -94,15 +95,13 @@ struct mcp_session {
     uint32_t n_server_requests, server_requests_capacity;
 };
 
-#define CALL_BUCKETS 4096u
-
 struct ending;
 struct mcp_core {
     struct mcp_core_options options;
     TAILQ_HEAD(, mcp_session) open, closed;
     LIST_HEAD(, mcp_session) retaining;
     LIST_HEAD(, subject_usage) shares;
-    LIST_HEAD(, mcp_call) buckets[CALL_BUCKETS]; /* by serial */
+    struct mcp_call *calls; /* Hash table by serial. */
     uintptr_t serial;
     json_int_t number;
     bool stopping;
