@@ -1,26 +1,30 @@
 #include "client/enforce/db/provisioner/active_grants.h"
 
-#include <search.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/hash_table.h"
 
-static int compare_ids(const void *a, const void *b)
-{
-    return strcmp(((const struct active_grant *)a)->id, ((const struct active_grant *)b)->id);
-}
+struct active_grant_entry {
+    struct active_grant grant;
+    UT_hash_handle hh;
+};
 
 void active_grants_init(struct active_grants *grants)
 {
-    *grants = (struct active_grants){.tree = NULL};
+    *grants = (struct active_grants){.by_id = NULL};
     CHECK(pthread_mutex_init(&grants->lock, NULL) == 0);
 }
 
 void active_grants_free(struct active_grants *grants)
 {
-    tdestroy(grants->tree, free);
+    struct active_grant_entry *entry, *next;
+    HASH_ITER (hh, grants->by_id, entry, next) {
+        HASH_DEL(grants->by_id, entry);
+        free(entry);
+    }
     CHECK(pthread_mutex_destroy(&grants->lock) == 0);
 }
 
@@ -38,52 +42,42 @@ void active_grants_update(struct active_grants *grants, const struct lapse_grant
         active_grants_remove(grants, grant->id);
         return;
     }
-    struct active_grant *added = mem_calloc(1, sizeof *added);
-    (void)snprintf(added->id, sizeof added->id, "%s", grant->id);
-    (void)snprintf(added->subject, sizeof added->subject, "%s", grant->subject);
-    added->deadline_ms = grant->deadline_ms;
+    struct active_grant_entry *added = mem_calloc(1, sizeof *added), *replaced;
+    (void)snprintf(added->grant.id, sizeof added->grant.id, "%s", grant->id);
+    (void)snprintf(added->grant.subject, sizeof added->grant.subject, "%s", grant->subject);
+    added->grant.deadline_ms = grant->deadline_ms;
     for (size_t i = 0; i < grant->n_actions; i++)
-        added->actions |= active_grants_bit(grant->actions[i]);
+        added->grant.actions |= active_grants_bit(grant->actions[i]);
     CHECK(pthread_mutex_lock(&grants->lock) == 0);
-    struct active_grant **found = tsearch(added, &grants->tree, compare_ids);
-    CHECK(found != NULL);
-    if (*found == added) {
-        grants->n++;
-    } else {
-        free(*found);
-        *found = added;
-    }
+    HASH_REPLACE_STR(grants->by_id, grant.id, added, replaced);
     CHECK(pthread_mutex_unlock(&grants->lock) == 0);
+    free(replaced);
 }
 
 void active_grants_remove(struct active_grants *grants, const char *id)
 {
-    struct active_grant key;
-    (void)snprintf(key.id, sizeof key.id, "%s", id);
+    struct active_grant_entry *entry;
     CHECK(pthread_mutex_lock(&grants->lock) == 0);
-    struct active_grant **found = tfind(&key, &grants->tree, compare_ids);
-    if (found != NULL) {
-        struct active_grant *grant = *found;
-        (void)tdelete(&key, &grants->tree, compare_ids);
-        free(grant);
-        grants->n--;
-    }
+    HASH_FIND_STR(grants->by_id, id, entry);
+    if (entry != NULL)
+        HASH_DEL(grants->by_id, entry);
     CHECK(pthread_mutex_unlock(&grants->lock) == 0);
+    free(entry);
 }
 
-static void copy_one(const void *node, VISIT visit, void *next)
+static int compare_ids(const struct active_grant_entry *a, const struct active_grant_entry *b)
 {
-    struct active_grant **to = next;
-    if (visit == postorder || visit == leaf)
-        *(*to)++ = **(struct active_grant *const *)node;
+    return strcmp(a->grant.id, b->grant.id);
 }
 
 struct active_grant *active_grants_copy(struct active_grants *grants, size_t *n)
 {
     CHECK(pthread_mutex_lock(&grants->lock) == 0);
-    struct active_grant *all = grants->n == 0 ? NULL : mem_calloc(grants->n, sizeof *all), *next = all;
-    twalk_r(grants->tree, copy_one, &next);
-    *n = grants->n;
+    HASH_SORT(grants->by_id, compare_ids);
+    *n = HASH_COUNT(grants->by_id);
+    struct active_grant *all = *n == 0 ? NULL : mem_calloc(*n, sizeof *all), *copy = all;
+    for (const struct active_grant_entry *entry = grants->by_id; entry != NULL; entry = entry->hh.next)
+        *copy++ = entry->grant;
     CHECK(pthread_mutex_unlock(&grants->lock) == 0);
     return all;
 }

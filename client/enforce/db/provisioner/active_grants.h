@@ -16,9 +16,8 @@ struct active_grant {
 };
 
 struct active_grants {
-    pthread_mutex_t lock; /* Protects the members below. */
-    void *tree;           /* struct active_grant, by id */
-    size_t n;
+    pthread_mutex_t lock; /* Protects `by_id`. */
+    struct active_grant_entry *by_id;
 };
 
 void active_grants_init(struct active_grants *grants);
@@ -29,7 +28,7 @@ void active_grants_remove(struct active_grants *grants, const char *id);
 /* Hashes an action to one of 64 bits, so actions may collide. With these bits, the provisioner skips the check for an
  * action that was never granted. Each skipped check would have recorded a denial that operators see. */
 uint64_t active_grants_bit(const char *action);
-/* Returns a snapshot, which the caller frees, or NULL if there are no grants. Thread-safe. */
+/* Returns a snapshot sorted by ID, which the caller frees, or NULL if there are no grants. Thread-safe. */
 struct active_grant *active_grants_copy(struct active_grants *grants, size_t *n);
 
 #endif
