@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <sys/queue.h>
 
 #include "base/check.h"
 #include "base/wire.h"
@@ -18,27 +19,28 @@ enum serving_status { STATUS_SERVING = 1, STATUS_NOT_SERVING = 2, STATUS_SERVICE
 enum { REQUEST_SERVICE = 1, RESPONSE_STATUS = 1 };
 
 struct watcher {
-    struct watcher *next, **link;
+    LIST_ENTRY(watcher) entry; /* Not linked if the service is unknown. */
     struct grpc_call *call;
     enum serving_status sent_status; /* The last status that was sent. */
 };
 
 struct health {
     uv_async_t changed;
-    struct watcher *watchers;
-    struct health *next; /* Next entry in the process-wide list. */
+    LIST_HEAD(, watcher) watchers;
+    LIST_ENTRY(health) entry; /* Entry in the process-wide list. */
 };
 
 static _Atomic bool serving_now;
 static pthread_mutex_t list_lock = PTHREAD_MUTEX_INITIALIZER;
-static struct health *list;
+static LIST_HEAD(, health) list;
 
 void health_set(bool serving)
 {
+    struct health *health;
     if (atomic_exchange(&serving_now, serving) == serving)
         return;
     CHECK(pthread_mutex_lock(&list_lock) == 0);
-    for (struct health *health = list; health != NULL; health = health->next)
+    LIST_FOREACH (health, &list, entry)
         CHECK(uv_async_send(&health->changed) == 0);
     CHECK(pthread_mutex_unlock(&list_lock) == 0);
 }
@@ -121,11 +123,7 @@ static void on_watch(struct grpc_call *call, struct slice request)
         send_status(watcher, STATUS_SERVICE_UNKNOWN);
         return;
     }
-    watcher->next = health->watchers;
-    watcher->link = &health->watchers;
-    if (watcher->next != NULL)
-        watcher->next->link = &watcher->next;
-    health->watchers = watcher;
+    LIST_INSERT_HEAD(&health->watchers, watcher, entry);
     send_status(watcher, current_status());
 }
 
@@ -134,18 +132,16 @@ static void on_watch_close(struct grpc_call *call)
     struct watcher *watcher = grpc_call_data(call);
     if (watcher == NULL)
         return;
-    if (watcher->link != NULL) {
-        *watcher->link = watcher->next;
-        if (watcher->next != NULL)
-            watcher->next->link = watcher->link;
-    }
+    if (watcher->sent_status != STATUS_SERVICE_UNKNOWN)
+        LIST_REMOVE(watcher, entry);
     free(watcher);
 }
 
 static void on_changed(uv_async_t *changed)
 {
     struct health *health = CONTAINER_OF(changed, struct health, changed);
-    for (struct watcher *watcher = health->watchers; watcher != NULL; watcher = watcher->next)
+    struct watcher *watcher;
+    LIST_FOREACH (watcher, &health->watchers, entry)
         send_status(watcher, current_status());
 }
 
@@ -154,8 +150,7 @@ struct health *health_new(uv_loop_t *loop)
     struct health *health = mem_calloc(1, sizeof *health);
     CHECK(uv_async_init(loop, &health->changed, on_changed) == 0);
     CHECK(pthread_mutex_lock(&list_lock) == 0);
-    health->next = list;
-    list = health;
+    LIST_INSERT_HEAD(&list, health, entry);
     CHECK(pthread_mutex_unlock(&list_lock) == 0);
     return health;
 }
@@ -179,12 +174,9 @@ void health_free(struct health *health)
 {
     if (health == NULL)
         return;
-    CHECK(health->watchers == NULL); /* The loop's connections must be closed. */
+    CHECK(LIST_EMPTY(&health->watchers)); /* The loop's connections must be closed. */
     CHECK(pthread_mutex_lock(&list_lock) == 0);
-    struct health **link = &list;
-    while (*link != health)
-        link = &(*link)->next;
-    *link = health->next;
+    LIST_REMOVE(health, entry);
     CHECK(pthread_mutex_unlock(&list_lock) == 0);
     uv_close((uv_handle_t *)&health->changed, on_async_closed);
 }

@@ -4,20 +4,19 @@
 #include <sys/queue.h>
 
 #include "base/check.h"
+#include "base/hash_table.h"
 #include "base/minmax.h"
-#include "proto/grant/hash.h"
 #include "proto/limits.h"
 #include "proto/model.h"
 
 #define QUEUES 11u
 _Static_assert(LIMIT_USE_PAUSE_MS_MIN << (QUEUES - 1) == LIMIT_USE_PAUSE_MS_MAX,
                "the last queue must have the longest pause");
-#define BUCKETS_MIN 16u
 #define VISITS_MAX (8 * LIMIT_USE_BATCH)
 
 struct item {
-    struct item *next; /* Next item in the same bucket. */
     TAILQ_ENTRY(item) in_queue;
+    UT_hash_handle hh;
     struct grant_id grant;
     uint64_t count; /* Number of uses that have not been reported. */
     int64_t first_ms, last_ms;
@@ -27,54 +26,38 @@ struct item {
 };
 
 struct use_ledger {
-    struct item **buckets;
-    uint32_t n_buckets, n, waiting;
+    struct item *by_grant;
+    uint32_t waiting;
     TAILQ_HEAD(, item) queues[QUEUES];
 };
 
 struct use_ledger *use_ledger_new(void)
 {
     struct use_ledger *ledger = mem_calloc(1, sizeof *ledger);
-    ledger->n_buckets = BUCKETS_MIN;
-    ledger->buckets = mem_calloc(BUCKETS_MIN, sizeof *ledger->buckets);
     for (uint32_t i = 0; i < QUEUES; i++)
         TAILQ_INIT(&ledger->queues[i]);
     return ledger;
 }
 
+static void remove_item(struct use_ledger *ledger, struct item *item)
+{
+    TAILQ_REMOVE(&ledger->queues[item->queue], item, in_queue);
+    HASH_DEL(ledger->by_grant, item);
+    free(item);
+}
+
 void use_ledger_free(struct use_ledger *ledger)
 {
-    if (ledger == NULL)
-        return;
-    for (uint32_t i = 0; i < QUEUES; i++)
-        for (struct item *item = TAILQ_FIRST(&ledger->queues[i]), *next; item != NULL; item = next) {
-            next = TAILQ_NEXT(item, in_queue);
-            free(item);
-        }
-    free(ledger->buckets);
+    while (ledger != NULL && ledger->by_grant != NULL)
+        remove_item(ledger, ledger->by_grant);
     free(ledger);
 }
 
-/* Returns the link that points to the grant's item, or the bucket's final NULL link. Nodes generate grant IDs, so an
- * attacker cannot choose IDs that collide. */
-static struct item **find_link(const struct use_ledger *ledger, struct grant_id grant)
+static struct item *find_item(const struct use_ledger *ledger, struct grant_id grant)
 {
-    struct item **slot = &ledger->buckets[XXH3_64bits(grant.bytes, sizeof grant.bytes) & (ledger->n_buckets - 1)];
-    while (*slot != NULL && grant_id_compare((*slot)->grant, grant) != 0)
-        slot = &(*slot)->next;
-    return slot;
-}
-
-static void grow_buckets(struct use_ledger *ledger)
-{
-    free(ledger->buckets);
-    ledger->n_buckets *= 2;
-    ledger->buckets = mem_calloc(ledger->n_buckets, sizeof *ledger->buckets);
-    for (uint32_t i = 0; i < QUEUES; i++)
-        for (struct item *item = TAILQ_FIRST(&ledger->queues[i]); item != NULL; item = TAILQ_NEXT(item, in_queue)) {
-            item->next = NULL;
-            *find_link(ledger, item->grant) = item;
-        }
+    struct item *item;
+    HASH_FIND(hh, ledger->by_grant, &grant, sizeof grant, item);
+    return item;
 }
 
 static void move_to_queue(struct use_ledger *ledger, struct item *item, uint32_t queue)
@@ -84,25 +67,16 @@ static void move_to_queue(struct use_ledger *ledger, struct item *item, uint32_t
     TAILQ_INSERT_TAIL(&ledger->queues[queue], item, in_queue);
 }
 
-static void remove_item(struct use_ledger *ledger, struct item *item)
-{
-    TAILQ_REMOVE(&ledger->queues[item->queue], item, in_queue);
-    *find_link(ledger, item->grant) = item->next;
-    ledger->n--;
-    free(item);
-}
-
 bool use_ledger_add(struct use_ledger *ledger, struct grant_id grant, uint64_t count, int64_t first_ms, int64_t last_ms)
 {
-    struct item *item = *find_link(ledger, grant);
+    struct item *item = find_item(ledger, grant);
     CHECK(count > 0 && first_ms <= last_ms);
-    if (item == NULL && ledger->n == LIMIT_USE_LEDGER)
+    if (item == NULL && HASH_COUNT(ledger->by_grant) == LIMIT_USE_LEDGER)
         return false;
     if (item == NULL) {
-        if (ledger->n++ == ledger->n_buckets)
-            grow_buckets(ledger);
-        item = *find_link(ledger, grant) = mem_calloc(1, sizeof *item);
+        item = mem_calloc(1, sizeof *item);
         item->grant = grant;
+        HASH_ADD(hh, ledger->by_grant, grant, sizeof grant, item);
         TAILQ_INSERT_TAIL(&ledger->queues[0], item, in_queue);
     }
     ledger->waiting += item->count == 0;
@@ -114,7 +88,7 @@ bool use_ledger_add(struct use_ledger *ledger, struct grant_id grant, uint64_t c
 
 void use_ledger_finish(struct use_ledger *ledger, struct grant_id grant)
 {
-    struct item *item = *find_link(ledger, grant);
+    struct item *item = find_item(ledger, grant);
     if (item != NULL && item->count == 0) {
         remove_item(ledger, item);
     } else if (item != NULL) {
