@@ -3,10 +3,11 @@
 #define LAPSE_BENCH_HARNESS_GRPC_CALL_H
 
 #include <nghttp2/nghttp2.h>
+#include <sys/queue.h>
 
+#include "base/hash_table.h"
 #include "bench/harness/grpc_link.h"
 
-#define GRPC_BUCKETS 64
 #define GRPC_PREFIX 5
 #define H2_HEAD 9
 #define H2_WINDOW 0x7fffffff
@@ -27,9 +28,10 @@ enum h2_type {
 enum h2_flag { H2_ACK = 1, H2_END_STREAM = 1, H2_END_HEADERS = 4, H2_PADDED = 8, H2_PRIORITY = 0x20 };
 
 struct grpc_call {
-    struct grpc_call *next; /* Next call in its bucket, or in the waiting, failed or spare list. */
-    uint32_t id;            /* The HTTP/2 stream ID; 0 until the call is sent. */
-    bool open;              /* The client's side of the stream stays open. */
+    UT_hash_handle hh;
+    STAILQ_ENTRY(grpc_call) entry; /* Entry in the waiting, failed or spare list. */
+    uint32_t id;                   /* The HTTP/2 stream ID; 0 until the call is sent. */
+    bool open;                     /* The client's side of the stream stays open. */
     const char *path;
     grpc_response_callback answer; /* The response callback of a unary call; NULL for a stream. */
     struct grpc_stream_handler handler;
@@ -63,13 +65,12 @@ struct grpc_link {
     struct buf block;              /* A header block that CONTINUATION frames extend. */
     uint8_t block_flags;
     bool corked;
-    uint32_t next_id, n_open, open_max;
+    uint32_t next_id, open_max;
     int64_t window; /* The server's remaining flow-control window. */
     uint64_t received;
 
-    struct grpc_call *buckets[GRPC_BUCKETS];
-    struct grpc_call *waiting, **waiting_end;
-    struct grpc_call *failed, *spare;
+    struct grpc_call *sent; /* Hash table by stream ID. */
+    STAILQ_HEAD(grpc_call_list, grpc_call) waiting, failed, spare;
 };
 
 /* grpc_link.c */

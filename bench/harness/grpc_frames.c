@@ -69,7 +69,6 @@ void grpc_frames_begin(struct grpc_link *link)
     buf_init(&link->block, GRPC_MESSAGE_MAX);
     CHECK(nghttp2_hd_deflate_new(&link->deflater, 4096) == 0);
     link->next_id = 1;
-    link->n_open = 0;
     link->open_max = OPEN_INITIAL;
     link->window = WINDOW_DEFAULT;
     link->received = 0;

@@ -14,28 +14,22 @@ static void dial_target(struct grpc_link *link);
 
 /* --- calls -------------------------------------------------------------------------------------------------------- */
 
-static struct grpc_call **bucket_of(struct grpc_link *link, uint32_t id)
-{
-    return &link->buckets[(id >> 1) % GRPC_BUCKETS];
-}
-
 struct grpc_call *grpc_call_find(struct grpc_link *link, uint32_t id)
 {
-    struct grpc_call *call = *bucket_of(link, id);
-    while (call != NULL && call->id != id)
-        call = call->next;
+    struct grpc_call *call;
+    HASH_FIND(hh, link->sent, &id, sizeof id, call);
     return call;
 }
 
 static struct grpc_call *call_new(struct grpc_link *link)
 {
-    struct grpc_call *call = link->spare;
+    struct grpc_call *call = STAILQ_FIRST(&link->spare);
     if (call == NULL) {
         call = mem_calloc(1, sizeof *call);
         buf_init(&call->message, GRPC_MESSAGE_MAX);
         return call;
     }
-    link->spare = call->next;
+    STAILQ_REMOVE_HEAD(&link->spare, entry);
     struct buf kept = call->message;
     buf_clear(&kept);
     *call = (struct grpc_call){.message = kept};
@@ -52,23 +46,29 @@ static void report_completion(struct grpc_link *link, struct grpc_call *call, co
         call->answer(call->arg, slice_of(NULL, 0), why);
     if (call->message.capacity > MESSAGE_KEPT)
         buf_free(&call->message);
-    call->next = link->spare;
-    link->spare = call;
+    STAILQ_INSERT_HEAD(&link->spare, call, entry);
+}
+
+/* Reports the failure of the calls in `list`. Calls that the callbacks add to the list remain in it. */
+static void fail_calls(struct grpc_link *link, struct grpc_call_list *list, const struct lapse_error *why)
+{
+    struct grpc_call *call = STAILQ_FIRST(list), *next;
+    STAILQ_INIT(list);
+    for (; call != NULL; call = next) {
+        next = STAILQ_NEXT(call, entry);
+        report_completion(link, call, why);
+    }
 }
 
 void grpc_call_end(struct grpc_link *link, struct grpc_call *call, const struct lapse_error *why)
 {
-    struct grpc_call **at = bucket_of(link, call->id);
-    while (*at != call)
-        at = &(*at)->next;
-    *at = call->next;
-    link->n_open--;
+    HASH_DEL(link->sent, call);
     report_completion(link, call, why);
 }
 
 static bool may_send(const struct grpc_link *link, size_t bytes)
 {
-    return link->up && !link->dropping && link->n_open < link->open_max &&
+    return link->up && !link->dropping && HASH_COUNT(link->sent) < link->open_max &&
            link->window >= (int64_t)(bytes + GRPC_PREFIX);
 }
 
@@ -76,21 +76,16 @@ static void send_call(struct grpc_link *link, struct grpc_call *call, struct sli
 {
     call->id = link->next_id;
     link->next_id += 2;
-    link->n_open++;
     link->window -= (int64_t)(message.len + GRPC_PREFIX);
-    struct grpc_call **bucket = bucket_of(link, call->id);
-    call->next = *bucket;
-    *bucket = call;
+    HASH_ADD(hh, link->sent, id, sizeof call->id, call);
     grpc_frames_request(link, call, message);
 }
 
 void grpc_calls_resume(struct grpc_link *link)
 {
-    while (link->waiting != NULL && may_send(link, link->waiting->message.len)) {
-        struct grpc_call *call = link->waiting;
-        link->waiting = call->next;
-        if (link->waiting == NULL)
-            link->waiting_end = &link->waiting;
+    struct grpc_call *call;
+    while ((call = STAILQ_FIRST(&link->waiting)) != NULL && may_send(link, call->message.len)) {
+        STAILQ_REMOVE_HEAD(&link->waiting, entry);
         struct buf request = call->message;
         buf_init(&call->message, GRPC_MESSAGE_MAX);
         send_call(link, call, buf_slice(&request));
@@ -102,13 +97,7 @@ static void on_later(uv_timer_t *timer)
 {
     static const struct lapse_error down = {LAPSE_UNAVAILABLE, "not connected"};
     struct grpc_link *link = timer->data;
-    struct grpc_call *call = link->failed;
-    link->failed = NULL;
-    while (call != NULL) {
-        struct grpc_call *next = call->next;
-        report_completion(link, call, &down);
-        call = next;
-    }
+    fail_calls(link, &link->failed, &down);
 }
 
 static void on_tick(uv_timer_t *timer)
@@ -116,18 +105,15 @@ static void on_tick(uv_timer_t *timer)
     static const struct lapse_error late = {LAPSE_DEADLINE_EXCEEDED, "timed out waiting for the response"};
     struct grpc_link *link = timer->data;
     int64_t now = bench_now_ns();
-    bool more = link->waiting != NULL;
-    for (int i = 0; i < GRPC_BUCKETS; i++)
-        for (struct grpc_call *call = link->buckets[i], *next; call != NULL; call = next) {
-            next = call->next;
-            more |= call->deadline_ns != INT64_MAX;
-            if (call->deadline_ns > now)
-                continue;
-            grpc_frames_reset(link, call->id);
-            grpc_call_end(link, call, &late);
-            /* Restart at the head of the bucket, because the callback may have started other calls. */
-            next = link->buckets[i];
-        }
+    bool more = !STAILQ_EMPTY(&link->waiting);
+    struct grpc_call *call, *next;
+    HASH_ITER (hh, link->sent, call, next) {
+        more |= call->deadline_ns != INT64_MAX;
+        if (call->deadline_ns > now)
+            continue;
+        grpc_frames_reset(link, call->id);
+        grpc_call_end(link, call, &late);
+    }
     if (!more)
         CHECK(uv_timer_stop(timer) == 0);
 }
@@ -140,21 +126,18 @@ static void start_call(struct grpc_link *link, struct grpc_call *call, const cha
     call->timeout_ms = timeout_ms;
     call->deadline_ns = timeout_ms == 0 ? INT64_MAX : bench_now_ns() + (int64_t)timeout_ms * 1000000;
     if (!link->up || link->dropping || link->closing) {
-        call->next = link->failed;
-        link->failed = call;
+        STAILQ_INSERT_HEAD(&link->failed, call, entry);
         CHECK(uv_timer_start(&link->later, on_later, 0, 0) == 0);
         return;
     }
     if (timeout_ms != 0 && !uv_is_active((uv_handle_t *)&link->tick))
         CHECK(uv_timer_start(&link->tick, on_tick, TICK_MS, TICK_MS) == 0);
-    if (link->waiting == NULL && may_send(link, message.len)) {
+    if (STAILQ_EMPTY(&link->waiting) && may_send(link, message.len)) {
         send_call(link, call, message);
         return;
     }
     CHECK(lapse_is_ok(buf_append(&call->message, message.data, message.len)));
-    call->next = NULL;
-    *link->waiting_end = call;
-    link->waiting_end = &call->next;
+    STAILQ_INSERT_TAIL(&link->waiting, call, entry);
 }
 
 void grpc_link_call(struct grpc_link *link, const char *path, struct slice message, uint32_t timeout_ms,
@@ -178,30 +161,14 @@ void grpc_link_stream(struct grpc_link *link, const char *path, struct slice mes
 
 /* --- Connecting and closing --------------------------------------------------------------------------------------- */
 
-static void end_all(struct grpc_link *link, const struct lapse_error *why)
-{
-    struct grpc_call *waiting = link->waiting, *next;
-    link->waiting = NULL;
-    link->waiting_end = &link->waiting;
-    for (; waiting != NULL; waiting = next) {
-        next = waiting->next;
-        report_completion(link, waiting, why);
-    }
-    for (int i = 0; i < GRPC_BUCKETS; i++)
-        while (link->buckets[i] != NULL)
-            grpc_call_end(link, link->buckets[i], why);
-}
-
 static void on_handle_closed(uv_handle_t *handle)
 {
     struct grpc_link *link = handle->data;
-    struct grpc_call *next;
     if (--link->handles > 0)
         return;
-    for (; link->spare != NULL; link->spare = next) {
-        next = link->spare->next;
-        buf_free(&link->spare->message);
-        free(link->spare);
+    for (struct grpc_call *call; (call = STAILQ_FIRST(&link->spare)) != NULL; free(call)) {
+        STAILQ_REMOVE_HEAD(&link->spare, entry);
+        buf_free(&call->message);
     }
     if (link->closed != NULL)
         link->closed(link->closed_arg);
@@ -247,7 +214,9 @@ static void on_socket_close(void *arg, const struct lapse_error *why)
     link->socket = NULL;
     link->why.code = LAPSE_OK;
     grpc_frames_end(link);
-    end_all(link, &failure);
+    fail_calls(link, &link->waiting, &failure);
+    while (link->sent != NULL)
+        grpc_call_end(link, link->sent, &failure);
     if (link->closing) {
         close_handles(link);
         return;
@@ -272,7 +241,9 @@ struct grpc_link *grpc_link_new(struct bench_loop *loop, const struct socket_tar
     link->target = *target;
     link->handler = *handler;
     link->arg = arg;
-    link->waiting_end = &link->waiting;
+    STAILQ_INIT(&link->waiting);
+    STAILQ_INIT(&link->failed);
+    STAILQ_INIT(&link->spare);
     link->handles = 3;
     CHECK(uv_timer_init(link->loop, &link->redial) == 0 && uv_timer_init(link->loop, &link->tick) == 0 &&
           uv_timer_init(link->loop, &link->later) == 0);

@@ -1,6 +1,7 @@
 #include "bench/harness/writer_pool.h"
 
 #include <stdlib.h>
+#include <sys/queue.h>
 
 #include "base/bytes.h"
 #include "base/check.h"
@@ -25,7 +26,8 @@ struct attempt {
 
 /* An incomplete write. It stays in the list until it is acknowledged, and is freed after its last attempt. */
 struct operation {
-    struct operation *next, **link; /* `link` is NULL if the write is not in the list. */
+    LIST_ENTRY(operation) entry;
+    bool is_linked;
     struct writer_pool *pool;
     struct writer_pool_write *write;
     struct attempt attempts[SYSTEM_NODES_MAX];
@@ -56,7 +58,7 @@ struct writer_pool {
     void (*prepare)(void *arg, struct writer_pool_write *write);
     void *arg;
 
-    struct operation *operations;
+    LIST_HEAD(, operation) operations;
     struct write_counts counts;
     struct lapse_error refusal; /* The first permanent error; until there is one, the latest error. */
 };
@@ -67,12 +69,9 @@ static void on_done(void *arg, const struct lapse_error *error);
 
 static void operation_unlink(struct operation *operation)
 {
-    if (operation->link == NULL)
-        return;
-    *operation->link = operation->next;
-    if (operation->next != NULL)
-        operation->next->link = operation->link;
-    operation->link = NULL;
+    if (operation->is_linked)
+        LIST_REMOVE(operation, entry);
+    operation->is_linked = false;
 }
 
 /* Sends the write to the next node that has no attempt in flight, or to the next node if the pool resends. */
@@ -107,11 +106,8 @@ static void start_next(struct writer_pool *pool)
     operation->node = pool->stays ? pool->turn : pool->turn++ % pool->system->n_nodes;
     for (uint32_t i = 0; i < SYSTEM_NODES_MAX; i++)
         operation->attempts[i].operation = operation;
-    operation->next = pool->operations;
-    if (operation->next != NULL)
-        operation->next->link = &operation->next;
-    operation->link = &pool->operations;
-    pool->operations = operation;
+    LIST_INSERT_HEAD(&pool->operations, operation, entry);
+    operation->is_linked = true;
     if (pool->prepare != NULL)
         pool->prepare(pool->arg, write);
     write->sent_ns = bench_now_ns();
@@ -170,7 +166,7 @@ static void on_done(void *arg, const struct lapse_error *error)
     CHECK(attempt->n_open > 0 && operation->n_open > 0);
     attempt->n_open--;
     operation->n_open--;
-    if (operation->link != NULL && !pool->closing) {
+    if (operation->is_linked && !pool->closing) {
         if (error == NULL && pool->stays)
             pool->turn = (uint32_t)(attempt - operation->attempts);
         if (error == NULL)
@@ -178,7 +174,7 @@ static void on_done(void *arg, const struct lapse_error *error)
         else
             handle_failure(pool, operation, error);
     }
-    if (operation->link == NULL && operation->n_open == 0)
+    if (!operation->is_linked && operation->n_open == 0)
         free(operation);
 }
 
@@ -193,7 +189,8 @@ static void on_tick(uv_timer_t *tick)
 {
     struct writer_pool *pool = tick->data;
     int64_t now_ns = bench_now_ns();
-    for (struct operation *operation = pool->operations; operation != NULL; operation = operation->next)
+    struct operation *operation;
+    LIST_FOREACH (operation, &pool->operations, entry)
         if (now_ns - operation->asked_ns >= retry_interval_ns(operation, now_ns)) {
             operation->failures = 0;
             send_attempt(operation, now_ns);
@@ -220,8 +217,8 @@ static void open_handles(void *arg)
 static void on_tick_closed(uv_handle_t *handle)
 {
     struct writer_pool *pool = handle->data;
-    while (pool->operations != NULL) {
-        struct operation *operation = pool->operations;
+    while (!LIST_EMPTY(&pool->operations)) {
+        struct operation *operation = LIST_FIRST(&pool->operations);
         CHECK(operation->n_open == 0);
         operation_unlink(operation);
         free(operation);
@@ -308,7 +305,7 @@ static void start_order(void *arg)
 {
     struct order *order = arg;
     struct writer_pool *pool = order->pool;
-    CHECK(pool->operations == NULL && pool->next == pool->n);
+    CHECK(LIST_EMPTY(&pool->operations) && pool->next == pool->n);
     pool->writes = order->writes;
     pool->n = order->n;
     pool->next = 0;

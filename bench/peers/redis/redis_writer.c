@@ -13,6 +13,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/queue.h>
 
 #include "base/check.h"
 
@@ -23,7 +24,7 @@
 struct redis_op {
     struct system_writer *writer;
     struct redis_connection *on;
-    struct redis_op *next;
+    STAILQ_ENTRY(redis_op) entry;
     uint32_t item;
     int64_t ttl_ms; /* The item's TTL; -1 deletes the item. */
     uint32_t replies_left;
@@ -42,9 +43,9 @@ struct redis_connection {
 struct system_writer {
     struct redis_system *redis;
     struct bench_loop *loop;
-    char replicas[16];                  /* The argument of WAIT. */
-    struct redis_op *first, **last;     /* Operations that wait for a connection. */
-    struct redis_op *ended, **ended_at; /* Failed operations whose callbacks have yet to run. */
+    char replicas[16];              /* The argument of WAIT. */
+    STAILQ_HEAD(, redis_op) queued; /* Operations that wait for a connection. */
+    STAILQ_HEAD(, redis_op) failed; /* Failed operations whose callbacks have yet to run. */
     uv_timer_t *turn;
     struct bench_gate *opening; /* Set while writer_open waits. */
     struct lapse_error lost;    /* Why the connection was lost; LAPSE_OK while connected. */
@@ -63,11 +64,10 @@ static void op_finish(struct redis_op *op)
 
 static void report_failed(struct system_writer *writer)
 {
-    struct redis_op *op = writer->ended;
-    writer->ended = NULL;
-    writer->ended_at = &writer->ended;
+    struct redis_op *op = STAILQ_FIRST(&writer->failed);
+    STAILQ_INIT(&writer->failed);
     while (op != NULL) {
-        struct redis_op *next = op->next;
+        struct redis_op *next = STAILQ_NEXT(op, entry);
         op_finish(op);
         op = next;
     }
@@ -83,9 +83,7 @@ static void op_fail_later(struct redis_op *op, const struct lapse_error *error)
 {
     struct system_writer *writer = op->writer;
     op->error = *error;
-    op->next = NULL;
-    *writer->ended_at = op;
-    writer->ended_at = &op->next;
+    STAILQ_INSERT_TAIL(&writer->failed, op, entry);
     if (!writer->closing)
         CHECK(uv_timer_start(writer->turn, on_turn, 0, 0) == 0);
 }
@@ -198,12 +196,11 @@ static void send_on(struct redis_connection *connection, struct redis_op *op)
 
 static void fail_queued(struct system_writer *writer, const struct lapse_error *error)
 {
-    while (writer->first != NULL) {
-        struct redis_op *op = writer->first;
-        writer->first = op->next;
+    while (!STAILQ_EMPTY(&writer->queued)) {
+        struct redis_op *op = STAILQ_FIRST(&writer->queued);
+        STAILQ_REMOVE_HEAD(&writer->queued, entry);
         op_fail_later(op, error);
     }
-    writer->last = &writer->first;
 }
 
 static void opening_step(struct system_writer *writer)
@@ -258,11 +255,10 @@ static struct redis_connection *find_free(struct system_writer *writer)
 static void start_queued(struct system_writer *writer)
 {
     struct redis_connection *connection;
-    while (writer->first != NULL && writer->lost.code == LAPSE_OK && (connection = find_free(writer)) != NULL) {
-        struct redis_op *op = writer->first;
-        writer->first = op->next;
-        if (writer->first == NULL)
-            writer->last = &writer->first;
+    while (!STAILQ_EMPTY(&writer->queued) && writer->lost.code == LAPSE_OK &&
+           (connection = find_free(writer)) != NULL) {
+        struct redis_op *op = STAILQ_FIRST(&writer->queued);
+        STAILQ_REMOVE_HEAD(&writer->queued, entry);
         send_on(connection, op);
     }
     if (writer->lost.code != LAPSE_OK)
@@ -275,8 +271,7 @@ static void op_begin(struct system_writer *writer, uint32_t item, int64_t ttl_ms
 {
     struct redis_op *op = mem_calloc(1, sizeof *op);
     *op = (struct redis_op){.writer = writer, .item = item, .ttl_ms = ttl_ms, .done = done, .arg = arg};
-    *writer->last = op;
-    writer->last = &op->next;
+    STAILQ_INSERT_TAIL(&writer->queued, op, entry);
     start_queued(writer);
 }
 
@@ -317,8 +312,8 @@ lapse_result redis_writer_open(struct system *system, struct bench_loop *loop, u
     (void)node; /* Only the primary accepts writes. */
     writer->redis = redis_of(system);
     writer->loop = loop;
-    writer->last = &writer->first;
-    writer->ended_at = &writer->ended;
+    STAILQ_INIT(&writer->queued);
+    STAILQ_INIT(&writer->failed);
     writer->opening = gate;
     snprintf(writer->replicas, sizeof writer->replicas, "%u", writer->redis->replicas_needed);
     bench_loop_call(loop, open_work, writer);
