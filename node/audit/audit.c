@@ -232,9 +232,7 @@ bool audit_submit(struct audit *audit, struct audit_job *job)
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     bool taken = !audit->closing && audit->n_jobs < LIMIT_AUDIT_JOBS;
     if (taken) {
-        job->next = NULL;
-        *audit->jobs_last = job;
-        audit->jobs_last = &job->next;
+        TAILQ_INSERT_TAIL(&audit->jobs, job, entry);
         audit->n_jobs++;
         CHECK(pthread_cond_broadcast(&audit->reader_work) == 0);
         if (audit->writer_sleeps == AUDIT_GATHERING)
@@ -278,7 +276,7 @@ static void init_shared(struct audit *audit)
     STAILQ_INIT(&audit->writer.batch);
     STAILQ_INIT(&audit->for_writer.frames);
     STAILQ_INIT(&audit->for_reader.frames);
-    audit->jobs_last = &audit->jobs;
+    TAILQ_INIT(&audit->jobs);
 }
 
 lapse_result audit_open(const struct audit_options *options, const struct audit_handler *handler, void *arg,

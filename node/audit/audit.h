@@ -18,6 +18,7 @@
 #define LAPSE_NODE_AUDIT_AUDIT_H
 
 #include <stdatomic.h>
+#include <sys/queue.h>
 
 #include "base/bytes.h"
 #include "node/audit/db/audit_catalog.h"
@@ -191,7 +192,7 @@ struct audit_job {
     /* Private. */
     struct audit_evidence *evidence; /* EVIDENCE: the progress of the job; NULL before its first response. */
     _Atomic(bool) abandoned;
-    struct audit_job *next;
+    TAILQ_ENTRY(audit_job) entry;
 };
 void audit_job_init(struct audit_job *job, enum audit_op op);
 /* Frees the job's buffers, but not the job. */

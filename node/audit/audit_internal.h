@@ -178,7 +178,7 @@ struct audit {
     struct audit_items queue;
     struct audit_items written; /* Items returned to the core for reuse. */
     struct audit_inbox for_writer, for_reader;
-    struct audit_job *jobs, **jobs_last;
+    TAILQ_HEAD(, audit_job) jobs;
     uint32_t n_jobs;
     /* The reader's copy of the gap tracker. It covers only committed records that the core has reported since this
      * process started. Its `head` need not be the hash of its `newest`. */

@@ -45,13 +45,11 @@ static bool is_runnable(const struct audit *audit, const struct audit_job *job, 
 
 static struct audit_job *take_job(struct audit *audit, int64_t now_us)
 {
-    for (struct audit_job **at = &audit->jobs; *at != NULL; at = &(*at)->next) {
-        struct audit_job *job = *at;
+    struct audit_job *job;
+    TAILQ_FOREACH (job, &audit->jobs, entry) {
         if (!is_runnable(audit, job, now_us))
             continue;
-        *at = job->next;
-        if (job->next == NULL)
-            audit->jobs_last = at;
+        TAILQ_REMOVE(&audit->jobs, job, entry);
         audit->n_jobs--;
         return job;
     }
@@ -74,8 +72,8 @@ static bool wait_for_work(struct audit *audit, struct reader_work *work)
         if (work->frame != NULL || work->job != NULL || audit->closing)
             break;
         struct timespec until = clock_moment_after(DEADLINE_CHECK_MS);
-        int status = audit->jobs == NULL ? pthread_cond_wait(&audit->reader_work, &audit->lock)
-                                         : pthread_cond_timedwait(&audit->reader_work, &audit->lock, &until);
+        int status = TAILQ_EMPTY(&audit->jobs) ? pthread_cond_wait(&audit->reader_work, &audit->lock)
+                                               : pthread_cond_timedwait(&audit->reader_work, &audit->lock, &until);
         CHECK(status == 0 || status == ETIMEDOUT);
     }
     work->tracker = audit->published;

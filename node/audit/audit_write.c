@@ -124,7 +124,7 @@ void audit_publish(struct audit *audit)
         visible.n_gaps--;
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     audit->published = visible;
-    if (audit->jobs != NULL)
+    if (!TAILQ_EMPTY(&audit->jobs))
         CHECK(pthread_cond_broadcast(&audit->reader_work) == 0);
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
     atomic_store(&audit->whole, audit_gaps_complete_revision(tracker));
@@ -340,7 +340,8 @@ static bool is_awaited(const struct audit *audit)
 {
     if (atomic_load(&audit->durable_wanted) > atomic_load(&audit->durable))
         return true;
-    for (const struct audit_job *job = audit->jobs; job != NULL; job = job->next)
+    const struct audit_job *job;
+    TAILQ_FOREACH (job, &audit->jobs, entry)
         if (job->up_to > audit->published.newest)
             return true;
     return false;

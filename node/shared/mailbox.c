@@ -7,11 +7,9 @@
 
 static void take_all(struct mailbox *mailbox)
 {
-    CHECK(mailbox->taken == NULL);
+    CHECK(STAILQ_EMPTY(&mailbox->taken));
     CHECK(pthread_mutex_lock(&mailbox->lock) == 0);
-    mailbox->taken = mailbox->head;
-    mailbox->head = NULL;
-    mailbox->tail = &mailbox->head;
+    STAILQ_CONCAT(&mailbox->taken, &mailbox->posted);
     metric_add(mailbox->gauge, -(int64_t)mailbox->waiting);
     mailbox->waiting = 0;
     mailbox->is_woken = false;
@@ -20,8 +18,8 @@ static void take_all(struct mailbox *mailbox)
 
 static void run_first(struct mailbox *mailbox)
 {
-    struct mail *mail = mailbox->taken;
-    mailbox->taken = mail->next; /* Running the mail may free it. */
+    struct mail *mail = STAILQ_FIRST(&mailbox->taken);
+    STAILQ_REMOVE_HEAD(&mailbox->taken, entry); /* Running the mail may free it. */
     mail->run(mail);
 }
 
@@ -29,14 +27,14 @@ static void on_wake(struct async_notify *notify)
 {
     struct mailbox *mailbox = CONTAINER_OF(notify, struct mailbox, wake);
     uint64_t until_ns = uv_hrtime() + LIMIT_ITERATION_NS;
-    bool was_left = mailbox->taken != NULL;
+    bool was_left = !STAILQ_EMPTY(&mailbox->taken);
     if (!was_left)
         take_all(mailbox);
-    while (mailbox->taken != NULL && uv_hrtime() < until_ns)
+    while (!STAILQ_EMPTY(&mailbox->taken) && uv_hrtime() < until_ns)
         run_first(mailbox);
     /* Wake the loop again if mails remain. Do so also if this run only finished the mails left over from the previous
      * iteration, because the wake-up that it consumed may have been for newer mails. */
-    if (was_left || mailbox->taken != NULL)
+    if (was_left || !STAILQ_EMPTY(&mailbox->taken))
         async_notify_send(notify);
 }
 
@@ -44,25 +42,22 @@ void mailbox_init(struct mailbox *mailbox, uv_loop_t *loop, uint32_t max, enum m
 {
     CHECK(async_notify_init(&mailbox->wake, loop, on_wake));
     CHECK(pthread_mutex_init(&mailbox->lock, NULL) == 0);
-    mailbox->head = NULL;
-    mailbox->tail = &mailbox->head;
+    STAILQ_INIT(&mailbox->posted);
     mailbox->waiting = 0;
     mailbox->max = max;
     mailbox->is_woken = false;
     mailbox->gauge = gauge;
-    mailbox->taken = NULL;
+    STAILQ_INIT(&mailbox->taken);
 }
 
 static bool post_mail(struct mailbox *mailbox, struct mail *mail, bool bounded, bool wakes)
 {
-    mail->next = NULL;
     CHECK(pthread_mutex_lock(&mailbox->lock) == 0);
     bool taken = !bounded || mailbox->waiting < mailbox->max;
     wakes = wakes && taken && !mailbox->is_woken;
     mailbox->is_woken |= wakes;
     if (taken) {
-        *mailbox->tail = mail;
-        mailbox->tail = &mail->next;
+        STAILQ_INSERT_TAIL(&mailbox->posted, mail, entry);
         mailbox->waiting++;
         metric_add(mailbox->gauge, 1);
     }
@@ -100,10 +95,10 @@ static void on_closed(struct async_notify *notify)
 
 void mailbox_close(struct mailbox *mailbox)
 {
-    while (mailbox->taken != NULL)
+    while (!STAILQ_EMPTY(&mailbox->taken))
         run_first(mailbox);
     take_all(mailbox);
-    while (mailbox->taken != NULL)
+    while (!STAILQ_EMPTY(&mailbox->taken))
         run_first(mailbox);
     async_notify_close(&mailbox->wake, on_closed);
 }

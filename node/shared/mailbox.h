@@ -10,25 +10,26 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "base/async_notify.h"
 #include "node/shared/metrics.h"
 
 struct mail {
     void (*run)(struct mail *mail); /* Called on the receiving loop. */
-    struct mail *next;              /* Private to the mailbox. */
+    STAILQ_ENTRY(mail) entry;       /* Private to the mailbox. */
 };
 
 struct mailbox {
     struct async_notify wake;
     pthread_mutex_t lock;
-    struct mail *head, **tail;
+    STAILQ_HEAD(, mail) posted;
     uint32_t waiting, max;
-    bool is_woken;     /* A wake-up was sent for the mails in `head`. */
+    bool is_woken;     /* A wake-up was sent for the mails in `posted`. */
     enum metric gauge; /* Counts the waiting mails in all mailboxes of this kind. */
-    /* Mails that the loop has dequeued but not run yet. They run before those in `head`, and do not count against the
+    /* Mails that the loop has dequeued but not run yet. They run before those in `posted`, and do not count against the
      * limit. Only the loop accesses this list. */
-    struct mail *taken;
+    STAILQ_HEAD(, mail) taken;
 };
 
 /* Initializes a mailbox, which keeps the loop alive until mailbox_close. Call it on the loop's thread, or before the
