@@ -14,6 +14,7 @@
 #include "node/limits.h"
 
 #include "base/check.h"
+#include "base/minmax.h"
 
 /* Limits on the deregistrations of points that are decided but not applied. A node may apply them all in one step, so
  * further deregistrations wait. Applying one takes a few microseconds plus 130 ns per open barrier, which is at most 13
@@ -23,45 +24,31 @@
 
 /* --- Scheduled checks --------------------------------------------------------------------------------------------- */
 
-static void put_check(struct lease_leader *leader, uint32_t index, struct lease_check check)
+static bool is_due_before(void *arg, const void *a, const void *b)
 {
-    leader->check_heap[index] = check;
-    check.point->check_index = index;
+    (void)arg;
+    return ((const struct lease_check *)a)->due_us < ((const struct lease_check *)b)->due_us;
 }
 
-/* Inserts a check at the empty heap position `index`, and sifts it up or down. */
-static void sift_check(struct lease_leader *leader, uint32_t index, struct lease_check check)
+static void set_check_index(void *arg, const void *item, uint32_t position)
 {
-    const struct lease_check *heap = leader->check_heap;
-    for (; index > 1 && check.due_us < heap[index / 2].due_us; index /= 2)
-        put_check(leader, index, heap[index / 2]);
-    for (uint32_t child; (child = 2 * index) <= leader->n_checks; index = child) {
-        child += child < leader->n_checks && heap[child + 1].due_us < heap[child].due_us;
-        if (heap[child].due_us >= check.due_us)
-            break;
-        put_check(leader, index, heap[child]);
-    }
-    put_check(leader, index, check);
+    (void)arg;
+    ((const struct lease_check *)item)->point->check_index = position;
 }
+
+static const struct priority_queue_type checks_type = {.item_size = sizeof(struct lease_check),
+                                                       .n_children = 2,
+                                                       .is_before = is_due_before,
+                                                       .set_position = set_check_index};
 
 void lease_schedule_check(struct lease_leader *leader, struct lease_point *point, int64_t due_us)
 {
-    if (point->check_index == 0) {
-        point->check_index = ++leader->n_checks;
-        leader->check_heap =
-            lease_grow(leader->check_heap, leader->n_checks, &leader->checks_capacity, sizeof *leader->check_heap);
-    }
-    sift_check(leader, point->check_index, (struct lease_check){due_us, point});
+    priority_queue_put(&leader->checks, &checks_type, NULL, point->check_index, &(struct lease_check){due_us, point});
 }
 
 void lease_cancel_check(struct lease_leader *leader, struct lease_point *point)
 {
-    if (point->check_index == 0)
-        return;
-    const struct lease_check last = leader->check_heap[leader->n_checks--];
-    if (last.point != point)
-        sift_check(leader, point->check_index, last);
-    point->check_index = 0;
+    priority_queue_remove(&leader->checks, &checks_type, NULL, point->check_index);
 }
 
 /* --- Deregistration ----------------------------------------------------------------------------------------------- */
@@ -201,16 +188,15 @@ static void evaluate_point(struct lease_leader *leader, struct lease_point *poin
 
 int64_t lease_decide_due_us(const struct lease_leader *leader)
 {
-    if (leader->n_checks == 0)
-        return INT64_MAX;
-    return leader->check_heap[1].due_us > leader->checks_pause_until_us ? leader->check_heap[1].due_us
-                                                                        : leader->checks_pause_until_us;
+    const struct lease_check *first = leader->checks.items;
+    return leader->checks.n == 0 ? INT64_MAX : max_i64(first->due_us, leader->checks_pause_until_us);
 }
 
 void lease_decide_tick(struct lease_leader *leader, int64_t now_us)
 {
     for (uint32_t n = 1; lease_decide_due_us(leader) <= now_us; n++) {
-        evaluate_point(leader, leader->check_heap[1].point, now_us);
+        const struct lease_check *first = leader->checks.items;
+        evaluate_point(leader, first->point, now_us);
         if (n == POINTS_AT_ONCE)
             leader->checks_pause_until_us = now_us + RECHECK_US;
     }

@@ -38,9 +38,8 @@ static void clear_term_state(struct lease_leader *leader)
     while (!TAILQ_EMPTY(&leader->all))
         lease_table_remove(leader, TAILQ_FIRST(&leader->all));
     lease_index_free(&leader->points);
-    free(leader->check_heap);
-    leader->check_heap = NULL;
-    leader->checks_capacity = 0;
+    free(leader->checks.items);
+    leader->checks = (struct priority_queue){0};
     for (uint32_t i = 0; i < LIMIT_PEERS; i++)
         lease_slot_clear(&leader->slots[i]);
     free(leader->requests);

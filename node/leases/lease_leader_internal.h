@@ -11,6 +11,7 @@
 
 #include <sys/queue.h>
 
+#include "base/priority_queue.h"
 #include "node/leases/lease_frame.h"
 #include "node/leases/lease_index.h"
 #include "node/leases/lease_leader.h"
@@ -93,7 +94,7 @@ struct lease_point {
      * proposal may still commit. The point is not admitted again. */
     enum point_end decided;
     int64_t proposed_us;  /* When DEREGISTER_POINT was proposed, or NEVER. */
-    uint32_t check_index; /* Index in the leader's `check_heap` heap, or 0. */
+    uint32_t check_index; /* Position in the leader's `checks`, or 0. */
 };
 
 struct lease_check {
@@ -201,8 +202,7 @@ struct lease_leader {
     uint64_t synced_point, synced_change;
     uint64_t synced_revision; /* The store's revision at the last complete synchronization. */
 
-    struct lease_check *check_heap; /* A heap ordered by due_us, starting at index 1. */
-    uint32_t n_checks, checks_capacity;
+    struct priority_queue checks; /* Items of struct lease_check, ordered by due_us. */
     int64_t checks_pause_until_us;
     int64_t refused_us; /* When a proposal was last refused, or NEVER. */
     uint32_t n_ending;  /* Number of deregistrations that are decided but not applied. */

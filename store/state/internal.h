@@ -15,6 +15,7 @@
 #ifndef LAPSE_STORE_STATE_INTERNAL_H
 #define LAPSE_STORE_STATE_INTERNAL_H
 
+#include "base/priority_queue.h"
 #include "store/limits.h"
 #include "store/memory/item_pool.h"
 #include "store/memory/strings.h"
@@ -47,7 +48,8 @@ enum index_kind {
 /* The index links and flags of a grant. Snapshots do not read this derived data, so it is never copied. */
 struct links {
     uint32_t next_id;                 /* Link in the hash chain of IDs, or in the free list. */
-    uint32_t timer : 28;              /* Position in a heap (see timers.c). */
+    uint32_t timer : 27;              /* Position in a heap (see timers.c), or 0 if the grant has no timer. */
+    uint32_t timer_heap : 1;          /* The enum heap_kind of that heap. */
     uint32_t has_responsible : 1;     /* The grant has a responsible person. */
     uint32_t has_relatives : 1;       /* The grant has a struct parent_entry. */
     uint32_t has_extra_approvals : 1; /* See extra_approvals.h. */
@@ -83,12 +85,6 @@ struct parent_entry {
 struct timer {
     uint16_t due[3]; /* Time in milliseconds: 48 bits, least significant part first. */
     uint16_t slot[2];
-};
-
-/* A 4-ary heap, ordered by (due, ID). */
-struct heap {
-    struct timer *timers;
-    uint32_t n, capacity;
 };
 
 enum heap_kind {
@@ -155,7 +151,7 @@ struct store {
     struct item_pool parent_index;
     struct table parent_index_slots;
     uint32_t extension_counts[4096]; /* The number of stored extensions, by a hash of their subject and resource. */
-    struct heap heaps[2];
+    struct priority_queue heaps[2];  /* Items of struct timer, by enum heap_kind. */
     uint32_t states[GRANT_TIMED_OUT + 1]; /* Number of grants in each state. */
     uint32_t locked_logins;
     struct login_quotas *login_quotas; /* NULL before the first login. */

@@ -66,7 +66,7 @@ void object_table_free(struct object_table *table)
             release_object(table->kinds[kind].held[i]);
         free(table->kinds[kind].held);
     }
-    free(table->heap);
+    free(table->heap.items);
     *table = (struct object_table){0};
 }
 
@@ -105,8 +105,10 @@ const struct object *object_find(const struct object_table *table, enum object_k
 
 /* --- The heap of due times ---------------------------------------------------------------------------------------- */
 
-static bool is_due_before(const struct held_object *a, const struct held_object *b)
+static bool is_due_before(void *arg, const void *item_a, const void *item_b)
 {
+    const struct held_object *a = *(struct held_object *const *)item_a, *b = *(struct held_object *const *)item_b;
+    (void)arg;
     if (a->object.due_ms != b->object.due_ms)
         return a->object.due_ms < b->object.due_ms;
     if (a->object.kind != b->object.kind)
@@ -115,48 +117,20 @@ static bool is_due_before(const struct held_object *a, const struct held_object 
     return slice_compare(a->object.name, b->object.name) > 0;
 }
 
-static void heap_set(struct object_table *table, uint32_t position, struct held_object *held)
+static void set_position(void *arg, const void *item, uint32_t position)
 {
-    table->heap[position] = held;
-    held->position = position;
+    (void)arg;
+    (*(struct held_object *const *)item)->position = position;
 }
 
-static void heap_up(struct object_table *table, uint32_t position, struct held_object *held)
-{
-    for (; position > 1 && is_due_before(held, table->heap[position / 2]); position /= 2)
-        heap_set(table, position, table->heap[position / 2]);
-    heap_set(table, position, held);
-}
-
-static void heap_down(struct object_table *table, uint32_t position, struct held_object *held)
-{
-    for (uint32_t child = 2 * position; child <= table->n_heap; child = 2 * position) {
-        if (child < table->n_heap && is_due_before(table->heap[child + 1], table->heap[child]))
-            child++;
-        if (!is_due_before(table->heap[child], held))
-            break;
-        heap_set(table, position, table->heap[child]);
-        position = child;
-    }
-    heap_set(table, position, held);
-}
-
-static void heap_remove(struct object_table *table, struct held_object *held)
-{
-    uint32_t position = held->position;
-    struct held_object *last = table->heap[table->n_heap--];
-    held->position = 0;
-    if (last == held)
-        return;
-    if (position > 1 && is_due_before(last, table->heap[position / 2]))
-        heap_up(table, position, last);
-    else
-        heap_down(table, position, last);
-}
+static const struct priority_queue_type heap_type = {.item_size = sizeof(struct held_object *),
+                                                     .n_children = 2,
+                                                     .is_before = is_due_before,
+                                                     .set_position = set_position};
 
 const struct object *object_next_due(const struct object_table *table)
 {
-    return table->n_heap == 0 ? NULL : &table->heap[1]->object;
+    return table->heap.n == 0 ? NULL : &(*(struct held_object **)table->heap.items)->object;
 }
 
 /* --- Changes ------------------------------------------------------------------------------------------------------ */
@@ -216,8 +190,7 @@ static void unlink_object(struct object_table *table, struct store_digest *sum, 
     journal_change(table->journal, held, true);
     digest_sub(sum, digest_of_object(held));
     table->held_bytes -= held_size(&held->object);
-    if (held->position != 0)
-        heap_remove(table, held);
+    priority_queue_remove(&table->heap, &heap_type, NULL, held->position);
     release_object(held);
 }
 
@@ -240,13 +213,8 @@ const struct object *object_put(struct object_table *table, struct store_digest 
     }
     digest_add(sum, digest_of_object(held));
     table->held_bytes += held_size(&held->object);
-    if (held->object.due_ms != 0) {
-        if (table->n_heap + 1 >= table->heap_capacity) {
-            table->heap_capacity = table->heap_capacity == 0 ? 16 : table->heap_capacity * 2;
-            table->heap = mem_realloc(table->heap, table->heap_capacity * sizeof(struct held_object *));
-        }
-        heap_up(table, ++table->n_heap, held);
-    }
+    if (held->object.due_ms != 0)
+        priority_queue_put(&table->heap, &heap_type, NULL, 0, &held);
     return &held->object;
 }
 
@@ -263,7 +231,7 @@ void object_remove(struct object_table *table, struct store_digest *sum, enum ob
 
 size_t object_table_bytes(const struct object_table *table)
 {
-    size_t bytes = table->held_bytes + table->heap_capacity * sizeof(struct held_object *);
+    size_t bytes = table->held_bytes + table->heap.capacity * sizeof(struct held_object *);
     for (int kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++)
         bytes += table->kinds[kind].capacity * sizeof(struct held_object *);
     return bytes;

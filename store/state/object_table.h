@@ -3,6 +3,7 @@
 #ifndef LAPSE_STORE_STATE_OBJECT_TABLE_H
 #define LAPSE_STORE_STATE_OBJECT_TABLE_H
 
+#include "base/priority_queue.h"
 #include "base/wire.h"
 #include "store/store.h"
 
@@ -32,8 +33,7 @@ struct object_journal {
 
 struct object_table {
     struct object_list kinds[OBJECT_KINDS];
-    struct held_object **heap; /* Ordered by due_ms, kind and descending name. Positions start at 1. */
-    uint32_t n_heap, heap_capacity;
+    struct priority_queue heap; /* Pointers to held objects, ordered by due_ms, kind and descending name. */
     size_t held_bytes;
     struct object_journal *journal; /* Records each change so that it can be rolled back; may be NULL. */
 };

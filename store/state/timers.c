@@ -19,9 +19,7 @@
 #include "store/state/internal.h"
 
 #define CHILDREN 4u
-/* links.timer is the position in the heap + 1, with this bit set for HEAP_ENDED. It is 0 if the grant has no timer. */
-#define ENDED_BIT 0x8000000u
-_Static_assert(LIMIT_LIVE_GRANTS + LIMIT_ENDED_GRANTS < ENDED_BIT, "each heap position must be below ENDED_BIT");
+_Static_assert(LIMIT_LIVE_GRANTS + LIMIT_ENDED_GRANTS < 1u << 27, "each heap position must fit in links.timer");
 
 static int64_t due_of(const struct timer *timer)
 {
@@ -50,7 +48,7 @@ static bool id_before(struct grant_id a, struct grant_id b)
     return be64toh(x[high]) < be64toh(y[high]);
 }
 
-static bool is_due_before(const struct store *store, const struct timer *a, const struct timer *b)
+static bool is_due_before(void *store, const void *a, const void *b)
 {
     int64_t due_a = due_of(a), due_b = due_of(b);
     if (due_a != due_b)
@@ -58,77 +56,20 @@ static bool is_due_before(const struct store *store, const struct timer *a, cons
     return id_before(store_record(store, slot_of(a))->id, store_record(store, slot_of(b))->id);
 }
 
-static void put_timer(struct store *store, enum heap_kind kind, uint32_t position, struct timer timer)
+static void set_position(void *store, const void *timer, uint32_t position)
 {
-    store->heaps[kind].timers[position] = timer;
-    links_at(store, slot_of(&timer))->timer = (position + 1) | (kind == HEAP_ENDED ? ENDED_BIT : 0);
+    links_at(store, slot_of(timer))->timer = position;
 }
 
-static void sift_up(struct store *store, enum heap_kind kind, uint32_t position, struct timer timer)
-{
-    struct timer *timers = store->heaps[kind].timers;
-    while (position > 0) {
-        uint32_t above = (position - 1) / CHILDREN;
-        if (!is_due_before(store, &timer, &timers[above]))
-            break;
-        put_timer(store, kind, position, timers[above]);
-        position = above;
-    }
-    put_timer(store, kind, position, timer);
-}
-
-/* Ties are broken by IDs, which are scattered in memory, so this prefetches the IDs of all children of a heap node at
- * once. */
-static void prefetch_ids(const struct store *store, const struct timer *timers, uint32_t first, uint32_t end)
-{
-    if (end - first < 2 || due_of(&timers[first]) != due_of(&timers[first + 1]))
-        return;
-    for (uint32_t child = first; child < end; child++)
-        __builtin_prefetch(store_record(store, slot_of(&timers[child])));
-}
-
-static void sift_down(struct store *store, enum heap_kind kind, uint32_t position, struct timer timer)
-{
-    struct heap *heap = &store->heaps[kind];
-    for (;;) {
-        uint32_t first = position * CHILDREN + 1, best = first;
-        uint32_t end = first + CHILDREN < heap->n ? first + CHILDREN : heap->n;
-        if (first >= heap->n)
-            break;
-        prefetch_ids(store, heap->timers, first, end);
-        for (uint32_t child = first + 1; child < end; child++)
-            if (is_due_before(store, &heap->timers[child], &heap->timers[best]))
-                best = child;
-        if (!is_due_before(store, &heap->timers[best], &timer))
-            break;
-        put_timer(store, kind, position, heap->timers[best]);
-        position = best;
-    }
-    put_timer(store, kind, position, timer);
-}
-
-/* Replaces the outdated timer at `position` with `timer`, and restores the heap order. */
-static void reposition_timer(struct store *store, enum heap_kind kind, uint32_t position, struct timer timer)
-{
-    struct timer *timers = store->heaps[kind].timers;
-    if (position > 0 && is_due_before(store, &timer, &timers[(position - 1) / CHILDREN]))
-        sift_up(store, kind, position, timer);
-    else
-        sift_down(store, kind, position, timer);
-}
+static const struct priority_queue_type heap_type = {.item_size = sizeof(struct timer),
+                                                     .n_children = CHILDREN,
+                                                     .is_before = is_due_before,
+                                                     .set_position = set_position};
 
 void timers_disarm(struct store *store, uint32_t slot)
 {
-    uint32_t mark = links_at(store, slot)->timer;
-    if (mark == 0)
-        return;
-    enum heap_kind kind = (mark & ENDED_BIT) != 0 ? HEAP_ENDED : HEAP_LIVE;
-    struct heap *heap = &store->heaps[kind];
-    uint32_t position = (mark & ~ENDED_BIT) - 1;
-    links_at(store, slot)->timer = 0;
-    struct timer last = heap->timers[--heap->n];
-    if (position < heap->n)
-        reposition_timer(store, kind, position, last);
+    const struct links *links = links_at(store, slot);
+    priority_queue_remove(&store->heaps[links->timer_heap], &heap_type, store, links->timer);
 }
 
 /* Determines the timer that the grant's state requires. Returns false if it requires none. */
@@ -162,19 +103,15 @@ void timers_arm(struct store *store, uint32_t slot)
 {
     enum heap_kind kind;
     int64_t due_ms;
-    uint32_t mark = links_at(store, slot)->timer;
-    bool armed = compute_timer(store, slot, &kind, &due_ms);
-    bool stays = armed && mark != 0 && ((mark & ENDED_BIT) != 0) == (kind == HEAP_ENDED);
-    if (stays) {
-        reposition_timer(store, kind, (mark & ~ENDED_BIT) - 1, new_timer(due_ms, slot));
+    struct links *links = links_at(store, slot);
+    const bool is_armed = compute_timer(store, slot, &kind, &due_ms);
+    if (!is_armed || links->timer_heap != kind)
+        timers_disarm(store, slot);
+    if (!is_armed)
         return;
-    }
-    timers_disarm(store, slot);
-    if (armed) {
-        struct heap *heap = &store->heaps[kind];
-        ARRAY_GROW(heap->timers, heap->n, heap->capacity);
-        sift_up(store, kind, heap->n++, new_timer(due_ms, slot));
-    }
+    const struct timer timer = new_timer(due_ms, slot);
+    links->timer_heap = kind;
+    priority_queue_put(&store->heaps[kind], &heap_type, store, links->timer, &timer);
 }
 
 static int64_t removal_time(const struct store *store, int64_t ended_ms)
@@ -191,10 +128,10 @@ static int64_t removal_time(const struct store *store, int64_t ended_ms)
 /* Returns the time at which the heap's first timer is due, or INT64_MAX if the heap is empty. */
 static int64_t heap_due(const struct store *store, enum heap_kind kind)
 {
-    const struct heap *heap = &store->heaps[kind];
+    const struct priority_queue *heap = &store->heaps[kind];
     if (heap->n == 0)
         return INT64_MAX;
-    return kind == HEAP_ENDED ? removal_time(store, due_of(&heap->timers[0])) : due_of(&heap->timers[0]);
+    return kind == HEAP_ENDED ? removal_time(store, due_of(heap->items)) : due_of(heap->items);
 }
 
 int64_t timers_next_due(const struct store *store)
@@ -207,30 +144,27 @@ uint32_t timers_due(const struct store *store, int64_t now_ms, enum heap_kind *k
     int64_t live = heap_due(store, HEAP_LIVE), ended = heap_due(store, HEAP_ENDED);
     if (live > now_ms && ended > now_ms)
         return 0;
-    /* An empty heap may have no array, so only a timer that is due is dereferenced. */
-    const struct timer *const *first =
-        (const struct timer *const[]){store->heaps[HEAP_LIVE].timers, store->heaps[HEAP_ENDED].timers};
     if (live != ended) {
         *kind = live < ended ? HEAP_LIVE : HEAP_ENDED;
     } else {
-        struct grant_id live_id = store_record(store, slot_of(first[HEAP_LIVE]))->id;
-        struct grant_id ended_id = store_record(store, slot_of(first[HEAP_ENDED]))->id;
+        struct grant_id live_id = store_record(store, slot_of(store->heaps[HEAP_LIVE].items))->id;
+        struct grant_id ended_id = store_record(store, slot_of(store->heaps[HEAP_ENDED].items))->id;
         *kind = grant_id_compare(live_id, ended_id) < 0 ? HEAP_LIVE : HEAP_ENDED;
     }
-    return slot_of(first[*kind]);
+    return slot_of(store->heaps[*kind].items);
 }
 
 void timers_prefetch(const struct store *store)
 {
-    const struct heap *heap = &store->heaps[HEAP_LIVE];
-    for (uint32_t position = 1; position <= CHILDREN && position < heap->n; position++)
-        slot_prefetch(store, slot_of(&heap->timers[position]));
+    const struct priority_queue *heap = &store->heaps[HEAP_LIVE];
+    for (uint32_t position = 2; position <= CHILDREN + 1 && position <= heap->n; position++)
+        slot_prefetch(store, slot_of(priority_queue_at(heap, &heap_type, position)));
 }
 
 uint32_t timers_oldest_ended(const struct store *store)
 {
-    const struct heap *heap = &store->heaps[HEAP_ENDED];
-    return heap->n == 0 ? 0 : slot_of(&heap->timers[0]);
+    const struct priority_queue *heap = &store->heaps[HEAP_ENDED];
+    return heap->n == 0 ? 0 : slot_of(heap->items);
 }
 
 bool store_may_have_trimmed(const struct store *store)
@@ -246,6 +180,6 @@ bool store_may_have_trimmed_after(const struct store *store, uint64_t revision)
 
 void timers_free(struct store *store)
 {
-    free(store->heaps[HEAP_LIVE].timers);
-    free(store->heaps[HEAP_ENDED].timers);
+    free(store->heaps[HEAP_LIVE].items);
+    free(store->heaps[HEAP_ENDED].items);
 }

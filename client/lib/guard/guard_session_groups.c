@@ -4,74 +4,44 @@
 #include "base/check.h"
 #include "client/lib/guard/guard_sessions.h"
 
-/* --- The heap: the group at [i] is due no later than those at [2i] and [2i + 1] ----------------------------------- */
+/* --- The heap ----------------------------------------------------------------------------------------------------- */
 
-static void heap_put(struct guard_sessions *sessions, size_t position, struct session_group *group)
+static bool is_due_before(void *arg, const void *a, const void *b)
 {
-    sessions->heap[position] = group;
-    group->heap_index = position;
+    (void)arg;
+    return (*(struct session_group *const *)a)->due_ms < (*(struct session_group *const *)b)->due_ms;
 }
 
-static void sift_up(struct guard_sessions *sessions, size_t position, struct session_group *group)
+static void set_heap_index(void *arg, const void *item, uint32_t position)
 {
-    for (; position > 1 && sessions->heap[position / 2]->due_ms > group->due_ms; position /= 2)
-        heap_put(sessions, position, sessions->heap[position / 2]);
-    heap_put(sessions, position, group);
+    (void)arg;
+    (*(struct session_group *const *)item)->heap_index = position;
 }
 
-static void sift_down(struct guard_sessions *sessions, size_t position, struct session_group *group)
-{
-    for (;;) {
-        size_t child = position * 2;
-        if (child > sessions->heap_n)
-            break;
-        if (child < sessions->heap_n && sessions->heap[child + 1]->due_ms < sessions->heap[child]->due_ms)
-            child++;
-        if (sessions->heap[child]->due_ms >= group->due_ms)
-            break;
-        heap_put(sessions, position, sessions->heap[child]);
-        position = child;
-    }
-    heap_put(sessions, position, group);
-}
-
-/* Stores `group` at index `position`, and moves it up or down to restore the heap order. */
-static void restore_heap_order(struct guard_sessions *sessions, size_t position, struct session_group *group)
-{
-    if (position > 1 && sessions->heap[position / 2]->due_ms > group->due_ms)
-        sift_up(sessions, position, group);
-    else
-        sift_down(sessions, position, group);
-}
+static const struct priority_queue_type heap_type = {.item_size = sizeof(struct session_group *),
+                                                     .n_children = 2,
+                                                     .is_before = is_due_before,
+                                                     .set_position = set_heap_index};
 
 void session_group_set_due(struct guard_sessions *sessions, struct session_group *group, int64_t due_ms)
 {
     group->due_ms = due_ms;
-    if (group->heap_index == 0) {
-        if (sessions->heap_n + 1 >= sessions->heap_capacity) {
-            sessions->heap_capacity = sessions->heap_capacity == 0 ? 64 : sessions->heap_capacity * 2;
-            sessions->heap = mem_realloc(sessions->heap, sessions->heap_capacity * sizeof *sessions->heap);
-        }
-        sift_up(sessions, ++sessions->heap_n, group);
-    } else {
-        restore_heap_order(sessions, group->heap_index, group);
-    }
+    priority_queue_put(&sessions->heap, &heap_type, NULL, group->heap_index, &group);
 }
 
 void session_group_rest(struct guard_sessions *sessions, struct session_group *group)
 {
-    size_t position = group->heap_index;
-    if (position == 0)
-        return;
-    struct session_group *last = sessions->heap[sessions->heap_n--];
-    group->heap_index = 0;
-    if (last != group)
-        restore_heap_order(sessions, position, last);
+    priority_queue_remove(&sessions->heap, &heap_type, NULL, group->heap_index);
+}
+
+struct session_group *session_group_first_due(const struct guard_sessions *sessions)
+{
+    return sessions->heap.n == 0 ? NULL : *(struct session_group **)sessions->heap.items;
 }
 
 int64_t guard_sessions_due_ms(const struct guard_sessions *sessions)
 {
-    return sessions->heap_n == 0 ? INT64_MAX : sessions->heap[1]->due_ms;
+    return sessions->heap.n == 0 ? INT64_MAX : session_group_first_due(sessions)->due_ms;
 }
 
 /* --- Groups ------------------------------------------------------------------------------------------------------- */

@@ -40,7 +40,7 @@ void guard_sessions_free(struct guard_sessions *sessions)
         }
     session_reports_free(sessions);
     guard_exposures_free(&sessions->exposures);
-    free(sessions->heap);
+    free(sessions->heap.items);
 }
 
 /* --- Callbacks ---------------------------------------------------------------------------------------------------- */
@@ -320,8 +320,8 @@ void guard_sessions_end_one(struct guard_sessions *sessions, struct lapse_guard_
 void guard_sessions_end_all(struct guard_sessions *sessions, const struct session_end *end,
                             const struct session_time *now)
 {
-    while (sessions->heap_n > 0)
-        end_group(sessions, sessions->heap[1], end, now);
+    while (sessions->heap.n > 0)
+        end_group(sessions, session_group_first_due(sessions), end, now);
 }
 
 /* Terminates the group's sessions whose token has expired before the grant. */
@@ -340,8 +340,8 @@ static void end_expired_tokens(struct guard_sessions *sessions, struct session_g
 void guard_sessions_end_due(struct guard_sessions *sessions, const struct session_time *now)
 {
     const struct session_end end = {.reason = "EXPIRED", .detail = "", .moves = true};
-    while (sessions->heap_n > 0 && sessions->heap[1]->due_ms <= now->ms) {
-        struct session_group *group = sessions->heap[1];
+    struct session_group *group;
+    while ((group = session_group_first_due(sessions)) != NULL && group->due_ms <= now->ms) {
         if (group->deadline_ms <= now->ms) {
             end_group(sessions, group, &end, now);
         } else {

@@ -26,6 +26,7 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
+#include "base/priority_queue.h"
 #include "client/lib/guard/guard_exposures.h"
 #include "client/lib/include/lapse_guard.h"
 #include "proto/grant/grant.h"
@@ -38,8 +39,8 @@ struct session_group {
     struct session_group *next; /* Next group in the hash bucket. */
     struct grant_id grant;
     int64_t deadline_ms;
-    int64_t due_ms;    /* Cluster time of the deadline, or of the next warning before it. */
-    size_t heap_index; /* Index in the heap, from 1; 0 if the group has no open session. */
+    int64_t due_ms;      /* Cluster time of the deadline, or of the next warning before it. */
+    uint32_t heap_index; /* Index in the heap, from 1; 0 if the group has no open session. */
     uint32_t n_open;
     TAILQ_HEAD(, lapse_guard_session) sessions;
     /* Sessions that have moved to another grant, but must still be terminated if this grant turns out to be revoked. */
@@ -172,8 +173,7 @@ struct guard_sessions {
     struct session_options options;
     uint32_t n, n_recorded; /* `n_recorded` includes the deferred sessions. */
     struct session_group *buckets[SESSION_BUCKETS];
-    struct session_group **heap; /* The groups, ordered by their next deadline or warning. Indexes start at 1. */
-    size_t heap_n, heap_capacity;
+    struct priority_queue heap; /* Pointers to the groups, ordered by their next deadline or warning. */
     TAILQ_HEAD(, lapse_guard_session) calls;
     TAILQ_HEAD(, lapse_guard_session) ending; /* The sessions in the state ENDING, oldest first. */
     uint64_t received; /* The latest revision that was applied to the cache, as in guard_state. */
@@ -262,6 +262,8 @@ void session_group_enter(struct guard_sessions *sessions, const struct session_g
 /* Frees the group if it has no sessions, and no moved session still awaits its grant's final event. */
 void session_group_drop(struct guard_sessions *sessions, struct session_group *group);
 void session_group_set_due(struct guard_sessions *sessions, struct session_group *group, int64_t due_ms);
+/* Returns the group that is due first, or NULL if no group has an open session. */
+struct session_group *session_group_first_due(const struct guard_sessions *sessions);
 /* Removes the group from the heap, so that its deadline is no longer tracked. */
 void session_group_rest(struct guard_sessions *sessions, struct session_group *group);
 void session_link_add(struct lapse_guard_session *session, struct session_group *group);
