@@ -41,9 +41,8 @@ class Contents(unittest.TestCase):
             {file["name"]: file["hashes"][0]["content"] for package in packages for file in package["components"]},
             checksums(TREE / "lib"),
         )
-        self.assertIn(
-            "libnanopb-dev", [package["name"] for package in packages], "statically linked code must be listed too"
-        )
+        for name in ("libnanopb-dev", "uthash-dev"):
+            self.assertIn(name, [package["name"] for package in packages], "statically linked code must be listed too")
         for package in packages:
             name = package["name"]
             self.assertEqual(package["version"], query(name, "${Version}"))
