@@ -1,4 +1,5 @@
 /* Bytes, the wire format, log lines, results, SPIFFE IDs, and stream pairs. */
+#include <ctype.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -68,6 +69,28 @@ Test(bytes, a_string_that_does_not_fit_is_not_copied)
 static bool is_text(const char *bytes)
 {
     return slice_is_text(slice_str(bytes), false);
+}
+
+Test(bytes, an_append_that_does_not_fit_is_truncated_and_reported)
+{
+    char text[] = "ab\0xxxxxx"; /* Only the first 6 bytes are the buffer. */
+    expect(cstr_append(text, 6, "%d", 1));
+    expect_str_eq(text, "ab1");
+    expect(cstr_append(text, 6, "%s", "cd"), "the text fits exactly");
+    expect(cstr_append(text, 6, "%s", ""));
+    expect_not(cstr_append(text, 6, "e"));
+    expect_str_eq(text, "ab1cd");
+    text[2] = '\0';
+    expect_not(cstr_append(text, 6, "%s", "wxyz"));
+    expect_arr_eq(text, "abwxy\0xxx", sizeof text);
+}
+
+Test(bytes, only_hexadecimal_digits_have_a_value)
+{
+    for (int c = 0; c <= UINT8_MAX; c++) {
+        const int expected = isxdigit(c) ? (int)strtol((char[]){(char)c, '\0'}, NULL, 16) : -1;
+        expect_eq(hex_digit_value((uint8_t)c), expected, "for byte %d", c);
+    }
 }
 
 Test(bytes, only_well_formed_utf8_without_controls_is_text)
