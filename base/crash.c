@@ -21,9 +21,11 @@
 #include <unistd.h>
 #include <unwind.h>
 
+#include "base/bytes.h"
 #include "base/check.h"
 #include "base/fatal.h"
 #include "base/log_queue.h"
+#include "base/minmax.h"
 
 /* Time limit for the report. It is short, because the other threads continue to serve requests. */
 #define REPORT_TIMEOUT_S 1
@@ -220,8 +222,8 @@ static int read_build_id(struct dl_phdr_info *file, size_t size, void *arg)
             const ElfW(Nhdr) *note = (const void *)next;
             const uint8_t *name = next + sizeof *note, *id = name + (note->n_namesz + 3) / 4 * 4;
             if (note->n_type == NT_GNU_BUILD_ID && note->n_namesz == 4 && memcmp(name, "GNU", 4) == 0)
-                for (size_t i = 0; i < note->n_descsz && i < sizeof program.build_id / 2; i++)
-                    (void)snprintf(program.build_id + 2 * i, 3, "%02x", id[i]);
+                slice_to_hex(slice_of(id, min_u64(note->n_descsz, (sizeof program.build_id - 1) / 2)),
+                             program.build_id);
             next = id + (note->n_descsz + 3) / 4 * 4;
         }
     }

@@ -158,20 +158,12 @@ uint32_t text_escape_next(struct slice *text, char escaped[TEXT_ESCAPED_SIZE])
     return code;
 }
 
-static int hex_value(uint8_t c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 struct slice text_unescape(struct slice text, uint8_t *out)
 {
     size_t n = 0;
     for (size_t i = 0; i < text.len; i++) {
-        int high = text.data[i] == '%' && text.len - i > 2 ? hex_value(text.data[i + 1]) : -1;
-        int low = high < 0 ? -1 : hex_value(text.data[i + 2]);
+        int high = text.data[i] == '%' && text.len - i > 2 ? hex_digit_value(text.data[i + 1]) : -1;
+        int low = high < 0 ? -1 : hex_digit_value(text.data[i + 2]);
         out[n++] = low < 0 ? text.data[i] : (uint8_t)(high << 4 | low);
         i += low < 0 ? 0 : 2;
     }

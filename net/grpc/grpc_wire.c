@@ -96,20 +96,12 @@ size_t grpc_message_encode(const char *message, char *out, size_t size)
     return n;
 }
 
-static int hex_value(uint8_t digit)
-{
-    if (digit >= '0' && digit <= '9')
-        return digit - '0';
-    digit |= 0x20;
-    return digit >= 'a' && digit <= 'f' ? digit - 'a' + 10 : -1;
-}
-
 /* Decodes the byte at `*i` and advances `*i` past it. */
 static uint8_t next_decoded(struct slice encoded, size_t *i)
 {
     uint8_t byte = encoded.data[*i];
     if (byte == '%' && encoded.len - *i > 2) {
-        int high = hex_value(encoded.data[*i + 1]), low = hex_value(encoded.data[*i + 2]);
+        int high = hex_digit_value(encoded.data[*i + 1]), low = hex_digit_value(encoded.data[*i + 2]);
         if (high >= 0 && low >= 0) {
             *i += 3;
             return (uint8_t)(high << 4 | low);

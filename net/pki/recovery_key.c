@@ -104,8 +104,7 @@ static size_t format_statement(const struct epoch_statement *statement, char out
     char hash[2 * EPOCH_HASH_BYTES + 1], cluster[LIMIT_CLUSTER + 1];
     if (!slice_to_cstr(statement->cluster, cluster, sizeof cluster) || strchr(cluster, '\n') != NULL)
         return 0;
-    for (size_t i = 0; i < EPOCH_HASH_BYTES; i++)
-        (void)snprintf(hash + 2 * i, 3, "%02x", statement->hash[i]);
+    slice_to_hex(slice_of(statement->hash, EPOCH_HASH_BYTES), hash);
     int len = snprintf(out, STATEMENT_SIZE, "lapse epoch 1\n%s\n%" PRIu64 "\n%" PRIu64 "\n%s\n", cluster,
                        statement->epoch, statement->revision, hash);
     CHECK(len > 0 && len < STATEMENT_SIZE);

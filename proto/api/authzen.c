@@ -97,14 +97,6 @@ static lapse_result read_action(const json_t *root, struct authzen_request *requ
 
 /* --- Context ------------------------------------------------------------------------------------------------------ */
 
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 static lapse_result read_certificate(const json_t *context, struct authzen_request *request, struct lapse_error *error)
 {
     char text[65] = "";
@@ -113,7 +105,7 @@ static lapse_result read_certificate(const json_t *context, struct authzen_reque
         return result;
     bool ok = strlen(text) == 64;
     for (size_t i = 0; i < 32 && ok; i++) {
-        int high = hex_digit(text[2 * i]), low = hex_digit(text[2 * i + 1]);
+        int high = hex_digit_value((uint8_t)text[2 * i]), low = hex_digit_value((uint8_t)text[2 * i + 1]);
         ok = high >= 0 && low >= 0;
         request->certificate_sha256[i] = (uint8_t)(ok ? high << 4 | low : 0);
     }

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/random.h"
+#include "base/replace_file.h"
 #include "client/enforce/common/location.h"
 #include "client/enforce/common/private_directory.h"
 
@@ -81,15 +82,6 @@ bool call_records_scan(const struct call_record *record, bool is_verbose)
 
 /* --- This gateway's record ---------------------------------------------------------------------------------------- */
 
-static bool sync_directory(const char *path)
-{
-    const int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    const bool is_synced = fd >= 0 && fsync(fd) == 0;
-    if (fd >= 0)
-        (void)close(fd);
-    return is_synced;
-}
-
 lapse_result call_record_open(struct call_record *record, const char *directory, struct lapse_error *error)
 {
     struct content content = {.state = STATE_IDLE};
@@ -105,8 +97,8 @@ lapse_result call_record_open(struct call_record *record, const char *directory,
     record->fd = private_directory_create(directory) ? open(draft, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;
     /* The file must survive a power failure, because a scan takes a missing record as evidence. */
     if (record->fd < 0 || flock(record->fd, LOCK_EX) != 0 ||
-        write(record->fd, &content, sizeof content) != (ssize_t)sizeof content || rename(draft, path) != 0 ||
-        !sync_directory(directory))
+        !file_write_all(record->fd, slice_of(&content, sizeof content)) ||
+        !replace_file_commit(record->fd, draft, path))
         return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot write %s: %s", path,
                           strerror(errno));
     (void)remove_records(record, true, false);

@@ -1,23 +1,22 @@
 #include "client/lib/text/value.h"
 
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
+#include "base/bytes.h"
 #include "base/duration.h"
 
 bool value_parse_hex(const char *text, uint8_t *bytes, size_t size)
 {
     for (size_t i = 0; i < size; i++) {
-        char pair[3] = {0};
         if (i > 0 && *text == ':')
             text++;
-        if (!isxdigit((unsigned char)text[0]) || !isxdigit((unsigned char)text[1]))
+        const int high = hex_digit_value((uint8_t)text[0]), low = high < 0 ? -1 : hex_digit_value((uint8_t)text[1]);
+        if (low < 0)
             return false;
-        memcpy(pair, text, 2);
-        bytes[i] = (uint8_t)strtoul(pair, NULL, 16);
+        bytes[i] = (uint8_t)(high << 4 | low);
         text += 2;
     }
     return *text == '\0';

@@ -23,14 +23,6 @@ static const struct lookalike {
     {"\u20A9", "/"},
 };
 
-static int hex_digit(uint8_t c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 bool agent_percent_decode(struct slice text, bool form, char *out, size_t size, size_t *len)
 {
     size_t n = 0;
@@ -39,8 +31,8 @@ bool agent_percent_decode(struct slice text, bool form, char *out, size_t size, 
         if (n == size)
             return false;
         if (c == '%') {
-            int high = i + 2 < text.len ? hex_digit(text.data[i + 1]) : -1;
-            int low = i + 2 < text.len ? hex_digit(text.data[i + 2]) : -1;
+            int high = i + 2 < text.len ? hex_digit_value(text.data[i + 1]) : -1;
+            int low = i + 2 < text.len ? hex_digit_value(text.data[i + 2]) : -1;
             if (high < 0 || low < 0)
                 return false;
             c = (uint8_t)(high << 4 | low);
@@ -82,8 +74,9 @@ static struct slice decode_repeatedly(struct slice path, uint8_t *out)
     size_t n = 0;
     for (size_t i = 0; i < path.len; i++) {
         out[n++] = path.data[i];
-        for (; n >= 3 && out[n - 3] == '%' && hex_digit(out[n - 2]) >= 0 && hex_digit(out[n - 1]) >= 0; n -= 2)
-            out[n - 3] = (uint8_t)(hex_digit(out[n - 2]) << 4 | hex_digit(out[n - 1]));
+        for (; n >= 3 && out[n - 3] == '%' && hex_digit_value(out[n - 2]) >= 0 && hex_digit_value(out[n - 1]) >= 0;
+             n -= 2)
+            out[n - 3] = (uint8_t)(hex_digit_value(out[n - 2]) << 4 | hex_digit_value(out[n - 1]));
     }
     return slice_of(out, n);
 }
@@ -96,8 +89,8 @@ static bool has_nonstandard_encoding(struct slice path)
         const uint8_t c = path.data[i], next = path.data[i + 1];
         if (c == 0xC0 || c == 0xC1 || ((c == 0xE0 || c == 0xF0 || c == 0xF8 || c == 0xFC) && (next & 0xFE) == 0x80))
             return true;
-        if (c == '%' && (next | 0x20) == 'u' && i + 3 < path.len && hex_digit(path.data[i + 2]) >= 0 &&
-            hex_digit(path.data[i + 3]) >= 0)
+        if (c == '%' && (next | 0x20) == 'u' && i + 3 < path.len && hex_digit_value(path.data[i + 2]) >= 0 &&
+            hex_digit_value(path.data[i + 3]) >= 0)
             return true;
     }
     return false;
@@ -131,7 +124,7 @@ static bool has_second_escape(struct slice path)
 {
     for (size_t i = 0; i + 1 < path.len; i++) {
         uint8_t next = path.data[i + 1] | 0x20;
-        if (path.data[i] == '%' && ((next >= 'a' && next <= 'z') || hex_digit(next) >= 0))
+        if (path.data[i] == '%' && ((next >= 'a' && next <= 'z') || hex_digit_value(next) >= 0))
             return true;
     }
     return false;
