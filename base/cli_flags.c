@@ -276,13 +276,13 @@ static void print_flag(FILE *out, const struct cli_flag *flag)
     if (n > column)
         fprintf(out, "\n%*s", column, "");
     char help[512];
-    int len = snprintf(help, sizeof help, "%s", flag->help);
+    snprintf(help, sizeof help, "%s", flag->help);
     if (flag->choices != NULL)
-        len += snprintf(help + len, sizeof help - (size_t)len, " (%s)", flag->choices);
+        cstr_append(help, sizeof help, " (%s)", flag->choices);
     if (flag->environment != NULL)
-        len += snprintf(help + len, sizeof help - (size_t)len, " [%s]", flag->environment);
+        cstr_append(help, sizeof help, " [%s]", flag->environment);
     if (flag->fallback != NULL)
-        snprintf(help + len, sizeof help - (size_t)len, "; default %s", flag->fallback);
+        cstr_append(help, sizeof help, "; default %s", flag->fallback);
     cli_print_wrapped(out, help, column, column);
 }
 

@@ -103,8 +103,7 @@ lapse_result setting_switch(const struct setting *setting, const char *value, vo
 
 static void append_word(char *text, size_t size, const char *separator, const char *word)
 {
-    size_t len = strlen(text);
-    (void)snprintf(text + len, size - len, "%s%s", len == 0 ? "" : separator, word);
+    cstr_append(text, size, "%s%s", *text == '\0' ? "" : separator, word);
 }
 
 void setting_format_bytes(uint64_t bytes, char text[SETTING_BYTES_SIZE])

@@ -32,7 +32,7 @@ static uint32_t find_line(const struct reading *reading, const struct setting *s
 static const struct settings_part *find_part(const struct reading *reading, const char *section,
                                              struct lapse_error *error)
 {
-    char known[LAPSE_ERROR_MESSAGE_SIZE / 2] = "", *end = known;
+    char known[LAPSE_ERROR_MESSAGE_SIZE / 2] = "";
     const char *last = "";
     for (const struct settings_part *part = reading->parts; part < reading->parts + reading->n; part++) {
         if (part->prefix != NULL && strncmp(section, part->prefix, strlen(part->prefix)) == 0)
@@ -40,12 +40,12 @@ static const struct settings_part *find_part(const struct reading *reading, cons
         for (const struct setting *setting = part->table; part->prefix == NULL && setting->key != NULL; setting++) {
             if (strcmp(setting->section, section) == 0)
                 return part;
-            if (strcmp(setting->section, last) != 0 && end < known + sizeof known)
-                end += snprintf(end, (size_t)(known + sizeof known - end), "%s, ", setting->section);
+            if (strcmp(setting->section, last) != 0)
+                cstr_append(known, sizeof known, "%s, ", setting->section);
             last = setting->section;
         }
-        if (part->prefix != NULL && end < known + sizeof known)
-            end += snprintf(end, (size_t)(known + sizeof known - end), "%sNAME, ", part->prefix);
+        if (part->prefix != NULL)
+            cstr_append(known, sizeof known, "%sNAME, ", part->prefix);
     }
     (void)lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there is no section [%s]; accepted: %.*s", section,
                      (int)strlen(known) - 2, known);

@@ -403,7 +403,7 @@ static const char *join_values(const struct cli_flags *flags, const char *name, 
 {
     for (const struct cli_value *value = flags->values; value < flags->values + flags->n_values; value++)
         if (strcmp(value->flag->name, name) == 0)
-            snprintf(out + strlen(out), LIST_SIZE - strlen(out), "%s,", value->text);
+            cstr_append(out, LIST_SIZE, "%s,", value->text);
     return out[0] != '\0' ? out : NULL;
 }
 
@@ -657,8 +657,7 @@ int main(int argc, char **argv)
     if (code != 0)
         return code;
     for (int i = 0; i < argc; i++)
-        snprintf(line.command + strlen(line.command), COMMAND_SIZE - strlen(line.command), "%s%s", i == 0 ? "" : " ",
-                 i == 0 ? "lapse-bench" : argv[i]);
+        cstr_append(line.command, COMMAND_SIZE, "%s%s", i == 0 ? "" : " ", i == 0 ? "lapse-bench" : argv[i]);
     line.bench.command = line.command;
     bench_catch_signals();
     return run_command_line(&line);

@@ -101,13 +101,14 @@ const char *http_client_fault(struct http_client *client, CURLcode code)
 static struct curl_slist *format_addresses(const char *host, const char *port, const struct resolver_addresses *found)
 {
     char entry[LIMIT_RESOLVER_NAME + 16 + LIMIT_RESOLVER_ADDRESSES * (RESOLVER_ADDRESS_SIZE + 3)];
-    size_t len = (size_t)snprintf(entry, sizeof entry, "+%s:%s", host, port);
+    (void)snprintf(entry, sizeof entry, "+%s:%s", host, port);
     for (unsigned i = 0; i < found->count; i++) {
         const char *address = found->items[i];
         if (strchr(address, '%') != NULL)
             return NULL; /* CURLOPT_RESOLVE accepts no interface name. */
-        len += (size_t)snprintf(entry + len, sizeof entry - len, strchr(address, ':') != NULL ? "%c[%s]" : "%c%s",
-                                i == 0 ? ':' : ',', address);
+        if (!cstr_append(entry, sizeof entry, strchr(address, ':') != NULL ? "%c[%s]" : "%c%s", i == 0 ? ':' : ',',
+                         address))
+            return NULL;
     }
     return curl_slist_append(NULL, entry);
 }

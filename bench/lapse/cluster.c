@@ -89,12 +89,11 @@ static void list_endpoints(const struct cluster *cluster, uint32_t node, uint32_
     CHECK(distance == 0 || cluster->relay != NULL);
     user->endpoints[0] = '\0';
     for (uint32_t i = 0; i < cluster->system.n_nodes; i++) {
-        size_t len = strlen(user->endpoints);
         bool is_ipv6 = strchr(cluster->host[i], ':') != NULL;
         if (node == 0 || node == i + 1)
-            snprintf(user->endpoints + len, sizeof user->endpoints - len, "%s%s%s%s:%u", len == 0 ? "" : ",",
-                     is_ipv6 ? "[" : "", cluster->host[i], is_ipv6 ? "]" : "",
-                     distance == 0 ? cluster->client_port[i] : cluster->distant_port[i][distance]);
+            cstr_append(user->endpoints, sizeof user->endpoints, "%s%s%s%s:%u", user->endpoints[0] == '\0' ? "" : ",",
+                        is_ipv6 ? "[" : "", cluster->host[i], is_ipv6 ? "]" : "",
+                        distance == 0 ? cluster->client_port[i] : cluster->distant_port[i][distance]);
     }
 }
 

@@ -205,10 +205,8 @@ static void flags_note(struct cluster *cluster)
     struct system *system = &cluster->system;
     format_checked(system->flags, sizeof system->flags,
                    "lapsed --log-level=warn, mutual TLS, no request limit per principal, otherwise default settings");
-    for (char *const *flag = cluster->flags; flag != NULL && *flag != NULL; flag++) {
-        size_t len = strlen(system->flags);
-        snprintf(system->flags + len, sizeof system->flags - len, " %s", *flag);
-    }
+    for (char *const *flag = cluster->flags; flag != NULL && *flag != NULL; flag++)
+        cstr_append(system->flags, sizeof system->flags, " %s", *flag);
 }
 
 lapse_result cluster_nodes_begin(struct cluster *cluster, const struct system_options *options,

@@ -147,10 +147,8 @@ void peer_add_location_arg(struct peer_args *args, const char *format, ...)
 /* Appends a flag to the report's list, or omits it if it does not fit. */
 static void record_flag(char *flags, size_t size, const char *flag)
 {
-    size_t used = strlen(flags), len = strlen(flag);
-    if (used + len + 4 > size)
-        return;
-    snprintf(flags + used, size - used, "%s%s", used == 0 ? "" : " ", len == 0 ? "\"\"" : flag);
+    if (strlen(flags) + strlen(flag) + 4 <= size)
+        cstr_append(flags, size, "%s%s", *flags == '\0' ? "" : " ", *flag == '\0' ? "\"\"" : flag);
 }
 
 void peer_flag(struct peer_args *args, const char *format, ...)

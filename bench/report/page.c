@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/check.h"
 #include "bench/report/page_plot.h"
 #include "bench/report/result.h"
@@ -337,10 +338,8 @@ static const char *format_summary(const json_t *result, char out[TEXT_SIZE])
 {
     const json_t *sentence;
     snprintf(out, TEXT_SIZE, "%s", json_is_true(result_get(result, "brief")) ? "Not a measurement (--brief)." : "");
-    RESULT_FOREACH (result, "verdict.summary", sentence) {
-        const size_t len = strlen(out);
-        snprintf(out + len, TEXT_SIZE - len, "%s%s", len > 0 ? " " : "", result_string(sentence));
-    }
+    RESULT_FOREACH (result, "verdict.summary", sentence)
+        cstr_append(out, TEXT_SIZE, "%s%s", *out != '\0' ? " " : "", result_string(sentence));
     return out;
 }
 

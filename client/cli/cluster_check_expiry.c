@@ -162,8 +162,7 @@ static lapse_result check_role(void *arg, const void *item, int64_t now_ms, stru
     if (expiry->expires_ms == 0 || expiry->expires_ms - now_ms >= WARNING_MS)
         return lapse_ok();
     for (size_t i = 0; i < expiry->n_roles; i++)
-        (void)snprintf(roles + strlen(roles), sizeof roles - strlen(roles), "%s%s", i == 0 ? "" : ", ",
-                       expiry->roles[i]);
+        cstr_append(roles, sizeof roles, "%s%s", i == 0 ? "" : ", ", expiry->roles[i]);
     value_format_time(expiry->expires_ms, now_ms, when, sizeof when);
     cluster_check_set_target(check, "role", "%s", expiry->member);
     cluster_check_report(check, expiry->short_lived ? CLUSTER_CHECK_OK : CLUSTER_CHECK_WARNING,

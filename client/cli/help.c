@@ -26,7 +26,7 @@ static const struct cli_command *const *print_family(FILE *out, const struct cli
     char words[512] = "", title[64];
     int n = 0;
     for (; len > 0 && each[n] != NULL && strncmp(each[n]->name, name, len) == 0; n++)
-        snprintf(words + strlen(words), sizeof words - strlen(words), "%s%s", n == 0 ? "" : ", ", each[n]->name + len);
+        cstr_append(words, sizeof words, "%s%s", n == 0 ? "" : ", ", each[n]->name + len);
     if (n > 1)
         snprintf(title, sizeof title, "%.*s...", (int)len, name);
     fprintf(out, "  %-*s", NAME_WIDTH, n > 1 ? title : name);

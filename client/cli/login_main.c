@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/crash.h"
+#include "base/replace_file.h"
 #include "base/sha256.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
@@ -170,10 +171,9 @@ static lapse_result announce_login(void *arg, const struct login_announced *anno
 {
     char path[] = "/tmp/lapse-authorities-XXXXXX";
     int file = mkstemp(path);
-    size_t len = strlen(announced->ca_certificates);
     if (file < 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot create %s: %s", path, strerror(errno));
-    lapse_result result = write(file, announced->ca_certificates, len) == (ssize_t)len
+    lapse_result result = file_write_all(file, slice_str(announced->ca_certificates))
                               ? expect_at(arg, announced, path, error)
                               : lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
     (void)close(file);
@@ -198,9 +198,8 @@ static lapse_result append_address(struct slice text, char address[ADDRESSES_SIZ
                           "\"%.*s\" is not a login address: use HOST[:PORT], or https://HOST[:PORT] without a path",
                           (int)text.len, (const char *)text.data);
     const bool needs_port = is_url && (host[len - 1] == ']' || memchr(host, ':', len) == NULL);
-    const size_t used = strlen(address);
-    if ((size_t)snprintf(address + used, ADDRESSES_SIZE - used, "%s%.*s%s", used > 0 ? "," : "", (int)len, host,
-                         needs_port ? ":443" : "") >= ADDRESSES_SIZE - used)
+    if (!cstr_append(address, ADDRESSES_SIZE, "%s%.*s%s", *address != '\0' ? "," : "", (int)len, host,
+                     needs_port ? ":443" : ""))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the login addresses are longer than %d bytes",
                           ADDRESSES_SIZE - 1);
     return lapse_ok();

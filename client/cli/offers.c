@@ -19,24 +19,21 @@
 
 /* ---- The list */
 
-/* Appends to a buffer of CELL_SIZE bytes, and truncates if it is full. */
-#define APPEND(text, ...) (void)snprintf((text) + strlen(text), CELL_SIZE - strlen(text), __VA_ARGS__)
-
 /* Describes the approval steps, as in "user:lead-* or group:dba, then any 2 approvers". */
 static void describe_approval(const struct lapse_access_preview *access_preview, char text[CELL_SIZE])
 {
     if (access_preview->n_steps == 0)
-        APPEND(text, "any approver");
+        cstr_append(text, CELL_SIZE, "any approver");
     for (size_t i = 0; i < access_preview->n_steps; i++) {
         const struct lapse_grant_step *step = &access_preview->steps[i];
         struct slice patterns = slice_str(step->approvers), pattern;
-        APPEND(text, "%s", i > 0 ? ", then " : "");
+        cstr_append(text, CELL_SIZE, "%s", i > 0 ? ", then " : "");
         if (step->count > 1)
-            APPEND(text, patterns.len == 0 ? "any %u approvers" : "%u of ", step->count);
+            cstr_append(text, CELL_SIZE, patterns.len == 0 ? "any %u approvers" : "%u of ", step->count);
         else if (patterns.len == 0)
-            APPEND(text, "any approver");
+            cstr_append(text, CELL_SIZE, "any approver");
         for (const char *between = ""; scope_next(&patterns, &pattern); between = " or ")
-            APPEND(text, "%s%.*s", between, (int)pattern.len, (const char *)pattern.data);
+            cstr_append(text, CELL_SIZE, "%s%.*s", between, (int)pattern.len, (const char *)pattern.data);
     }
 }
 
@@ -68,34 +65,35 @@ static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct 
     (void)error;
     duration_format(has ? (offer->deadline_ms - now_ms) / 1000 * 1000 : longest_ms, duration, sizeof duration);
     if (has || can_request)
-        APPEND(time, has ? "%s left" : "up to %s", duration);
+        cstr_append(time, sizeof time, has ? "%s left" : "up to %s", duration);
     if (has)
-        APPEND(approval, "you have access");
+        cstr_append(approval, sizeof approval, "you have access");
     else if (access_preview->availability == LAPSE_AVAILABILITY_AUTOMATIC)
-        APPEND(approval, "none needed");
+        cstr_append(approval, sizeof approval, "none needed");
     else if (can_request || access_preview->availability == LAPSE_AVAILABILITY_PENDING)
         describe_approval(access_preview, approval);
     else
-        APPEND(notes, "; currently unavailable: %s", access_preview->refusal);
+        cstr_append(notes, sizeof notes, "; currently unavailable: %s", access_preview->refusal);
     if (access_preview->availability == LAPSE_AVAILABILITY_PENDING)
-        APPEND(notes, "; your request is pending: lapse get %s", access_preview->grant_id);
+        cstr_append(notes, sizeof notes, "; your request is pending: lapse get %s", access_preview->grant_id);
     if (access_preview->needs_ticket)
-        APPEND(notes, "; requires --ticket");
+        cstr_append(notes, sizeof notes, "; requires --ticket");
     if (!offer->connectable)
-        APPEND(notes, "; use `lapse request` and your own client");
+        cstr_append(notes, sizeof notes, "; use `lapse request` and your own client");
     if (offer->offline)
-        APPEND(notes, "; its enforcement point is down");
+        cstr_append(notes, sizeof notes, "; its enforcement point is down");
     output_table_strings(listing->table, offer->resource, offer->action, time, approval, *notes ? notes + 2 : "", NULL);
     if (listing->command[0] != '\0' || !offer->connectable || !(has || can_request) || !is_plain(offer->resource))
         return lapse_ok();
     const int64_t minutes = longest_ms / 60000;
-    APPEND(listing->command, "lapse connect %s --action %s", offer->resource, offer->action);
+    cstr_append(listing->command, sizeof listing->command, "lapse connect %s --action %s", offer->resource,
+                offer->action);
     if (can_request)
-        APPEND(listing->command, " --duration %d%s --reason \"WHY\"%s",
-               (int)(minutes == 0   ? longest_ms / 1000
-                     : minutes < 15 ? minutes
-                                    : 15),
-               minutes == 0 ? "s" : "m", access_preview->needs_ticket ? " --ticket TICKET" : "");
+        cstr_append(listing->command, sizeof listing->command, " --duration %d%s --reason \"WHY\"%s",
+                    (int)(minutes == 0   ? longest_ms / 1000
+                          : minutes < 15 ? minutes
+                                         : 15),
+                    minutes == 0 ? "s" : "m", access_preview->needs_ticket ? " --ticket TICKET" : "");
     return lapse_ok();
 }
 

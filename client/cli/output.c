@@ -97,10 +97,9 @@ void output_document(const struct cli *cli, json_t *document, layout_builder bui
 
 void output_join(const char *const *words, size_t n, const char *between, char *out, size_t size)
 {
-    size_t at = 0;
     *out = '\0';
-    for (size_t i = 0; i < n && at < size; i++)
-        at += (size_t)snprintf(out + at, size - at, "%s%s", i == 0 ? "" : between, words[i]);
+    for (size_t i = 0; i < n; i++)
+        cstr_append(out, size, "%s%s", i == 0 ? "" : between, words[i]);
 }
 
 /* Prints the name of a state, in color if `out` is a terminal. */

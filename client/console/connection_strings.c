@@ -39,14 +39,15 @@ static const char *parse_server(const char *address)
 static const char *join_servers(const struct lapse_points_found *found, char *out, size_t size)
 {
     const char *servers[SERVERS_MAX] = {NULL};
-    size_t n = 0, len = 0;
+    size_t n = 0;
+    *out = '\0';
     for (size_t i = 0; i < found->n_points && n < SERVERS_MAX; i++) {
         const char *server = parse_server(found->points[i].address);
         for (size_t j = 0; server != NULL && j < n; j++)
             server = strcmp(servers[j], server) == 0 ? NULL : server;
         if (server == NULL || strlen(server) > LIMIT_POINT_ADDRESS)
             continue;
-        len += (size_t)snprintf(out + len, size - len, "%s%s", n == 0 ? "" : ",", server);
+        cstr_append(out, size, "%s%s", n == 0 ? "" : ",", server);
         servers[n++] = server;
     }
     return servers[0];

@@ -114,8 +114,7 @@ static void finish_late(struct lapse_call *call)
     (void)lapse_fail(&error, LAPSE_DEADLINE_EXCEEDED, "timeout: no response within %" PRIu32 " ms%s%s%s",
                      call->timeout_ms, call->last_error.message[0] != '\0' ? " (last: " : "", call->last_error.message,
                      call->last_error.message[0] != '\0' ? ")" : "");
-    size_t len = strlen(error.message);
-    snprintf(error.message + len, sizeof error.message - len, "%s", advice);
+    cstr_append(error.message, sizeof error.message, "%s", advice);
     finish_call(call, &error);
 }
 

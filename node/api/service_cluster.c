@@ -242,11 +242,10 @@ static lapse_result prepare_confirm_backup(const struct unary_request *request, 
 /* Joins the point ids, separated by spaces. */
 static struct slice join_points(struct core_call *call, const lapse_v1_UpgradeRequest *message)
 {
-    char text[sizeof message->skip_points];
-    size_t len = 0;
+    char text[sizeof message->skip_points] = "";
     for (pb_size_t i = 0; i < message->skip_points_count; i++)
-        len += (size_t)snprintf(text + len, sizeof text - len, "%s%s", i == 0 ? "" : " ", message->skip_points[i]);
-    return core_call_keep(call, text, len);
+        cstr_append(text, sizeof text, "%s%s", i == 0 ? "" : " ", message->skip_points[i]);
+    return core_call_keep(call, text, strlen(text));
 }
 
 static lapse_result check_points(const lapse_v1_UpgradeRequest *message, struct lapse_error *error)

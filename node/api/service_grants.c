@@ -188,18 +188,17 @@ static lapse_result prepare_find_offer(const struct unary_request *request, stru
                                        struct lapse_error *error)
 {
     lapse_v1_FindOfferRequest message;
-    char actions[sizeof message.actions + 1];
-    size_t len = 0;
+    char actions[sizeof message.actions + 1] = "";
     lapse_result result = proto_decode(lapse_v1_FindOfferRequest_fields, request->bytes, &message, error);
     if (lapse_is_ok(result))
         result = resource_validate(slice_str(message.resource), true, error);
     for (pb_size_t i = 0; lapse_is_ok(result) && i < message.actions_count; i++) {
         result = action_validate(slice_str(message.actions[i]), error);
-        len += (size_t)snprintf(actions + len, sizeof actions - len, "%s%s", i > 0 ? " " : "", message.actions[i]);
+        cstr_append(actions, sizeof actions, "%s%s", i > 0 ? " " : "", message.actions[i]);
     }
     if (lapse_is_ok(result))
         call->offer = (struct offer_query){core_call_keep(call, message.resource, strlen(message.resource)),
-                                           core_call_keep(call, actions, len), message.connectable};
+                                           core_call_keep(call, actions, strlen(actions)), message.connectable};
     return result;
 }
 

@@ -38,21 +38,19 @@ static bool is_subtree(struct slice resource)
     return resource.len > 2 && memcmp(resource.data + resource.len - 2, "/*", 2) == 0;
 }
 
-static void add_types(struct event_types types, char *sql)
+static void add_types(struct event_types types, char sql[SQL_SIZE])
 {
     const char *comma = "";
     if (event_types_count(types) == 0)
         return;
-    strcat(sql, " AND type IN (");
+    cstr_append(sql, SQL_SIZE, " AND type IN (");
     for (unsigned type = 1; type < EVENT_TYPES_MAX; type++) {
-        char number[8];
         if (!event_types_have(types, type))
             continue;
-        (void)snprintf(number, sizeof number, "%s%u", comma, type);
-        strcat(sql, number);
+        cstr_append(sql, SQL_SIZE, "%s%u", comma, type);
         comma = ",";
     }
-    strcat(sql, ")");
+    cstr_append(sql, SQL_SIZE, ")");
 }
 
 /* Returns whether a closed segment has an index for the filter. A subtree is scanned instead, because its index entries
@@ -72,21 +70,22 @@ static void write_sql(const struct audit_job *job, struct event_types types, cha
     const struct audit_filter *filter = &job->filter;
     (void)snprintf(sql, SQL_SIZE, "SELECT " COLUMNS " FROM records WHERE revision BETWEEN ?1 AND ?2");
     if (job->viewer.len > 0 && !has_grant(filter))
-        strcat(sql, " AND (subject = ?8 OR actor = ?8)");
+        cstr_append(sql, SQL_SIZE, " AND (subject = ?8 OR actor = ?8)");
     if (has_grant(filter))
-        strcat(sql, " AND grant_id = ?3");
+        cstr_append(sql, SQL_SIZE, " AND grant_id = ?3");
     if (filter->subject.len > 0)
-        strcat(sql, " AND subject = ?4");
+        cstr_append(sql, SQL_SIZE, " AND subject = ?4");
     if (filter->resource.len > 0 && filter->covering)
-        strcat(sql, " AND resource IS NOT NULL"); /* is_wanted() compares the resource itself. */
+        cstr_append(sql, SQL_SIZE, " AND resource IS NOT NULL"); /* is_wanted() compares the resource itself. */
     else if (is_subtree(filter->resource))
-        strcat(sql, " AND +resource >= ?5 AND +resource < ?6");
+        cstr_append(sql, SQL_SIZE, " AND +resource >= ?5 AND +resource < ?6");
     else if (filter->resource.len > 0)
-        strcat(sql, " AND resource = ?5");
+        cstr_append(sql, SQL_SIZE, " AND resource = ?5");
     if (filter->actor.len > 0)
-        strcat(sql, " AND actor = ?7");
+        cstr_append(sql, SQL_SIZE, " AND actor = ?7");
     add_types(types, sql);
-    strcat(sql, job->descending ? " ORDER BY revision DESC" : " ORDER BY revision");
+    /* SQL_SIZE holds the longest statement. This append also fails if an earlier one was truncated. */
+    CHECK(cstr_append(sql, SQL_SIZE, " ORDER BY revision%s", job->descending ? " DESC" : ""));
 }
 
 static void bind_text(sqlite3_stmt *statement, int at, struct slice text)

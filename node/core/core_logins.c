@@ -52,8 +52,7 @@ static void refuse_name(struct core_call *call, const struct login *login, uint3
     char names[64] = "";
     for (uint32_t role = 1; role <= ROLE_ALL; role <<= 1)
         if ((roles & role) != 0)
-            (void)snprintf(names + strlen(names), sizeof names - strlen(names), "%s%s", names[0] == '\0' ? "" : ", ",
-                           role_name(role));
+            cstr_append(names, sizeof names, "%s%s", names[0] == '\0' ? "" : ", ", role_name(role));
     /* Record the refusal under the login's subject, by which `lapse why` finds it. */
     CHECK(slice_to_cstr(login->subject, call->principal, sizeof call->principal));
     (void)lapse_fail(&call->error, LAPSE_PERMISSION_DENIED,

@@ -124,16 +124,6 @@ bool diagnosis_reaches_majority(const struct diagnosis *diagnosis)
     return voters.responding > voters.all / 2;
 }
 
-static void append_verdict(struct diagnosis *diagnosis, const char *format, ...) LAPSE_PRINTF(2, 3);
-static void append_verdict(struct diagnosis *diagnosis, const char *format, ...)
-{
-    va_list arguments;
-    const size_t len = strlen(diagnosis->verdict);
-    va_start(arguments, format);
-    (void)vsnprintf(diagnosis->verdict + len, sizeof diagnosis->verdict - len, format, arguments);
-    va_end(arguments);
-}
-
 static void write_verdict(struct diagnosis *diagnosis)
 {
     const struct voter_counts voters = count_voters(diagnosis);
@@ -143,27 +133,28 @@ static void write_verdict(struct diagnosis *diagnosis)
     bool is_degraded = diagnosis->are_disks_full;
     for (uint32_t i = 0; i < diagnosis->n_members; i++)
         is_degraded |= diagnosis->members[i].condition != MEMBER_HEALTHY;
-    diagnosis->verdict[0] = '\0';
-    append_verdict(diagnosis, "%s: ", !is_available ? "unavailable" : is_degraded ? "degraded" : "healthy");
+    char *verdict = diagnosis->verdict;
+    const size_t size = sizeof diagnosis->verdict;
+    (void)snprintf(verdict, size, "%s: ", !is_available ? "unavailable" : is_degraded ? "degraded" : "healthy");
     for (uint32_t i = 0; i < diagnosis->n_members; i++)
         if (diagnosis->members[i].condition != MEMBER_HEALTHY)
-            append_verdict(diagnosis, "%s; ", diagnosis->members[i].problem);
+            cstr_append(verdict, size, "%s; ", diagnosis->members[i].problem);
     if (diagnosis->are_disks_full)
-        append_verdict(diagnosis, "new access is rejected because of full disks; ");
+        cstr_append(verdict, size, "new access is rejected because of full disks; ");
     if (diagnosis->n_members == 0)
-        append_verdict(diagnosis, "node %" PRIu64 " has not been added to the cluster yet", diagnosis->self);
+        cstr_append(verdict, size, "node %" PRIu64 " has not been added to the cluster yet", diagnosis->self);
     else if (!has_majority)
-        append_verdict(diagnosis, "node %" PRIu64 " reaches only %u of %u voters", diagnosis->self, voters.responding,
-                       voters.all);
+        cstr_append(verdict, size, "node %" PRIu64 " reaches only %u of %u voters", diagnosis->self, voters.responding,
+                    voters.all);
     else if (!is_available)
-        append_verdict(diagnosis, "node %" PRIu64 " reaches %u of %u voters, but %s", diagnosis->self,
-                       voters.responding, voters.all,
-                       diagnosis->leader == 0 ? "has no leader" : "cannot complete a quorum read");
+        cstr_append(verdict, size, "node %" PRIu64 " reaches %u of %u voters, but %s", diagnosis->self,
+                    voters.responding, voters.all,
+                    diagnosis->leader == 0 ? "has no leader" : "cannot complete a quorum read");
     else if (tolerated > 0)
-        append_verdict(diagnosis, "%d %sfailure%s can be tolerated", tolerated, is_degraded ? "further " : "",
-                       tolerated == 1 ? "" : "s");
+        cstr_append(verdict, size, "%d %sfailure%s can be tolerated", tolerated, is_degraded ? "further " : "",
+                    tolerated == 1 ? "" : "s");
     else
-        append_verdict(diagnosis, "no %sfailure can be tolerated", is_degraded ? "further " : "");
+        cstr_append(verdict, size, "no %sfailure can be tolerated", is_degraded ? "further " : "");
 }
 
 void diagnosis_evaluate(struct diagnosis *diagnosis)

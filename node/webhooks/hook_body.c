@@ -34,8 +34,8 @@ static json_t *cloud_event(const struct hook_record *record, const struct hook_e
     struct tm parts;
     time_t seconds = (time_t)(time_ms / 1000);
     CHECK(gmtime_r(&seconds, &parts) != NULL);
-    size_t len = strftime(time, TIME_SIZE, "%Y-%m-%dT%H:%M:%S", &parts);
-    (void)snprintf(time + len, TIME_SIZE - len, ".%03dZ", (int)(time_ms % 1000));
+    (void)strftime(time, TIME_SIZE, "%Y-%m-%dT%H:%M:%S", &parts);
+    cstr_append(time, TIME_SIZE, ".%03dZ", (int)(time_ms % 1000));
     (void)snprintf(type, sizeof type, "lapse.v1.%s", store_event_name(event->type));
     return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s*, s:s, s:O}", "specversion", "1.0", "id", id, "source",
                      record->cluster, "type", type, "time", time, "subject", *grant == '\0' ? NULL : grant,

@@ -491,10 +491,9 @@ static lapse_result add_how_to_widen(lapse_result result, const struct policy *p
     if (error == NULL)
         return result;
     const size_t len = strlen(error->message);
-    const int n = snprintf(error->message + len, sizeof error->message - len,
-                           ". To allow more, an operator can edit the policy: lapse policy show %.*s",
-                           (int)policy->name.len, (const char *)policy->name.data);
-    if ((size_t)n >= sizeof error->message - len)
+    if (!cstr_append(error->message, sizeof error->message,
+                     ". To allow more, an operator can edit the policy: lapse policy show %.*s", (int)policy->name.len,
+                     (const char *)policy->name.data))
         error->message[len] = '\0';
     return result;
 }

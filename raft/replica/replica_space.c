@@ -90,17 +90,15 @@ static bool is_refused(const struct replica *replica)
 bool replica_short_of_space(const struct replica *replica, char *nodes, size_t size)
 {
     const struct members *members = consensus_members(replica->core);
-    size_t len = 0;
     nodes[0] = '\0';
     if (!is_refused(replica))
         return false;
-    for (uint32_t i = 0; i < members->n && len < size; i++) {
+    for (uint32_t i = 0; i < members->n; i++) {
         enum space_state space_state = get_space_state(replica, members->list[i].id);
         if (members->list[i].role != REPLICA_VOTER || space_state == HAS_SPACE)
             continue;
-        len += (size_t)snprintf(nodes + len, size - len, "%snode %llu %s", len == 0 ? "" : ", ",
-                                (unsigned long long)members->list[i].id,
-                                space_state == IS_FULL ? "is low on disk space" : "is not responding");
+        cstr_append(nodes, size, "%snode %llu %s", *nodes == '\0' ? "" : ", ", (unsigned long long)members->list[i].id,
+                    space_state == IS_FULL ? "is low on disk space" : "is not responding");
     }
     return true;
 }

@@ -93,15 +93,14 @@ static lapse_result check_points(struct apply *apply)
 {
     const struct store *store = apply->store;
     char names[NAMED_MAX * (LIMIT_POINT_ID + 2) + 1] = "";
-    size_t len = 0, n = 0;
+    size_t n = 0;
     for (uint32_t i = 0; i < store->points.n; i++) {
         const struct point_item *item = points_at(&store->points, points_listed(&store->points, POINTS_BY_ID, i));
         struct slice id = store_string(store, item->id);
         if (!is_too_old(item, apply->command->set_feature_level.feature_level) ||
             is_named(apply->command->set_feature_level.points_to_fence, id) || n++ >= NAMED_MAX)
             continue;
-        len += (size_t)snprintf(names + len, sizeof names - len, "%s%.*s", len == 0 ? "" : ", ", (int)id.len,
-                                (const char *)id.data);
+        cstr_append(names, sizeof names, "%s%.*s", *names == '\0' ? "" : ", ", (int)id.len, (const char *)id.data);
     }
     if (n == 0)
         return lapse_ok();

@@ -268,13 +268,11 @@ static void describe_actions(const struct offer_query *query, struct slice actio
                              struct offer_result *response)
 {
     char list[LIMIT_CATALOG_ACTIONS * (LIMIT_ACTION + 2) + 1] = "";
-    size_t len = 0;
     for (uint32_t i = 0; i < response->n_actions; i++)
-        len += (size_t)snprintf(list + len, sizeof list - len, "%s%.*s", i == 0 ? "" : ", ",
-                                TRUNCATED(response->actions[i]));
+        cstr_append(list, sizeof list, "%s%.*s", i == 0 ? "" : ", ", TRUNCATED(response->actions[i]));
     if (is_absent)
         SET_MESSAGE(response, "%.*s has no action %.*s%s%s", TRUNCATED(query->resource), TRUNCATED(action),
-                    len > 0 ? "; you may request: " : "", list);
+                    *list != '\0' ? "; you may request: " : "", list);
     else
         SET_MESSAGE(response, "on %.*s you may request: %s", TRUNCATED(query->resource), list);
 }

@@ -119,11 +119,9 @@ static lapse_result start_node(struct etcd_system *etcd, uint32_t node, struct l
     const uint16_t *ports = peer->ports[node - 1];
     struct peer_args args = {0};
     char members[SYSTEM_NODES_MAX * 40] = "";
-    for (uint32_t i = 0; i < peer->system.n_nodes; i++) {
-        size_t len = strlen(members);
-        snprintf(members + len, sizeof members - len, "%snode%u=http://127.0.0.1:%u", i == 0 ? "" : ",", i + 1,
-                 peer->ports[i][PEER]);
-    }
+    for (uint32_t i = 0; i < peer->system.n_nodes; i++)
+        cstr_append(members, sizeof members, "%snode%u=http://127.0.0.1:%u", i == 0 ? "" : ",", i + 1,
+                    peer->ports[i][PEER]);
     peer_add_location_arg(&args, "--name=node%u", node);
     peer_add_location_arg(&args, "--data-dir=%s/node%u", peer->system.dir, node);
     peer_add_location_arg(&args, "--listen-client-urls=http://127.0.0.1:%u", ports[CLIENT]);

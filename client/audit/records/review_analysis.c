@@ -145,12 +145,12 @@ static bool has_privileged_role(const struct lapse_role_binding *binding)
 static void check_role(struct analysis *a, const struct lapse_role_binding *binding)
 {
     char roles[128] = "";
-    size_t len = strlen(binding->member), at = 0;
+    size_t len = strlen(binding->member);
     bool wide = review_member_is_wide(binding->member), prefix = len > 0 && binding->member[len - 1] == '*';
     if (!wide && !(prefix && has_privileged_role(binding)))
         return;
-    for (size_t i = 0; i < binding->n_roles && at < sizeof roles; i++)
-        at += (size_t)snprintf(roles + at, sizeof roles - at, "%s%s", i == 0 ? "" : ",", binding->roles[i]);
+    for (size_t i = 0; i < binding->n_roles; i++)
+        cstr_append(roles, sizeof roles, "%s%s", i == 0 ? "" : ",", binding->roles[i]);
     add_finding(a, (struct review_finding){.kind = REVIEW_WIDE_ROLE, .principal = binding->member, .what = roles},
                 wide ? "applies to every name with this prefix"
                      : "any certificate with a matching name has these roles");

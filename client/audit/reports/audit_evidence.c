@@ -442,8 +442,7 @@ static void handle_barrier_completed(struct grant_evidence *evidence, const stru
     snprintf(title, sizeof title, "All enforcement points deny access: %" PRId64 " of %" PRId64 " confirmed",
              audit_number(barrier, "enforced"), audit_number(barrier, "points"));
     if (audit_number(barrier, "lease_expired") > 0)
-        snprintf(title + strlen(title), sizeof title - strlen(title), ", %" PRId64 " with an expired lease",
-                 audit_number(barrier, "lease_expired"));
+        cstr_append(title, sizeof title, ", %" PRId64 " with an expired lease", audit_number(barrier, "lease_expired"));
     const char *outcome = audit_text(barrier, "outcome");
     add_entry(evidence, record, event, "enforcement", title,
               strcmp(outcome, "OUTCOME_ENFORCED") == 0 ? ""

@@ -187,8 +187,8 @@ static void check_sessions(struct checks *checks, const struct grant_evidence *e
              "%zu session%s, %zu without a recorded end, %zu outlived the grant (a point has %s to terminate them)", n,
              audit_plural((int64_t)n), open, late, audit_duration(allowed_ms, allowed));
     if (selected != NULL)
-        snprintf(detail + strlen(detail), sizeof detail - strlen(detail), "; %zu at an absent point%s %s", resolved,
-                 resolved == 1 ? ":" : ", of which one was", describe_termination(selected, text));
+        cstr_append(detail, sizeof detail, "; %zu at an absent point%s %s", resolved,
+                    resolved == 1 ? ":" : ", of which one was", describe_termination(selected, text));
     check_add(checks, "Sessions",
               n == 0                  ? "NOT_NEEDED"
               : open == 0             ? (exposure_is_attested(selected) ? "ATTESTED" : "PRESENT")
@@ -296,15 +296,15 @@ static void check_unrecorded(struct checks *checks, const struct grant_evidence 
 /* Writes the barrier's points that may have open sessions, as "edge1, edge2", as far as they fit. */
 static void name_not_ended(const struct grant_evidence *evidence, const json_t *barrier, char *names, size_t size)
 {
-    size_t i, len = 0;
+    size_t i;
     json_t *receipt;
     names[0] = '\0';
     json_array_foreach (evidence->receipts, i, receipt) {
         const char *point = audit_text(receipt, "point");
         if (audit_number(receipt, "barrier") != audit_number(barrier, "id") ||
-            !json_is_true(audit_member(receipt, "not_ended")) || len + strlen(point) + 3 > size)
+            !json_is_true(audit_member(receipt, "not_ended")) || strlen(names) + strlen(point) + 3 > size)
             continue;
-        len += (size_t)snprintf(names + len, size - len, "%s%s", len == 0 ? "" : ", ", point);
+        cstr_append(names, size, "%s%s", *names == '\0' ? "" : ", ", point);
     }
 }
 

@@ -132,15 +132,14 @@ static char *format_budget(const json_t *task, const char *path)
     static const char *const limits[][2] = {{"uses", "use"}, {"helpers", "helper"}, {"requests", "request"}};
     const json_t *budget = audit_member(task, path);
     char text[256], duration[AUDIT_CLOCK_SIZE];
-    size_t len = (size_t)snprintf(text, sizeof text, "%s", audit_duration(audit_number(budget, "time_ms"), duration));
+    snprintf(text, sizeof text, "%s", audit_duration(audit_number(budget, "time_ms"), duration));
     for (size_t i = 0; i < ARRAY_LEN(limits); i++) {
         const int64_t limit = audit_number(budget, limits[i][0]);
         char spent[32] = "";
         if (audit_number(task, "ended_ms") != 0)
             snprintf(spent, sizeof spent, "%" PRId64 " of ", audit_number(task, limits[i][0]));
         if (limit != 0)
-            len += (size_t)snprintf(text + len, sizeof text - len, ", %s%" PRId64 " %s%s", spent, limit, limits[i][1],
-                                    audit_plural(limit));
+            cstr_append(text, sizeof text, ", %s%" PRId64 " %s%s", spent, limit, limits[i][1], audit_plural(limit));
     }
     return mem_strdup(text);
 }

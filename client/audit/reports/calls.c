@@ -49,9 +49,9 @@ void call_sum_add(struct call_sum *sum, const json_t *session)
 
 const char *call_sum_text(const struct call_sum *sum, char text[CALL_SUM_SIZE])
 {
-    int len = snprintf(text, CALL_SUM_SIZE, "%zu call%s ended", sum->ended, sum->ended == 1 ? " has" : "s have");
+    (void)snprintf(text, CALL_SUM_SIZE, "%zu call%s ended", sum->ended, sum->ended == 1 ? " has" : "s have");
     if (sum->cancel_requested > 0)
-        (void)snprintf(text + len, CALL_SUM_SIZE - (size_t)len,
-                       ", %zu may still be running after a cancellation request", sum->cancel_requested);
+        cstr_append(text, CALL_SUM_SIZE, ", %zu may still be running after a cancellation request",
+                    sum->cancel_requested);
     return text;
 }

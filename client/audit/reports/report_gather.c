@@ -193,7 +193,7 @@ static char *own_actions(const struct lapse_grant *grant)
         grant->deadline_ms - grant->activated_ms > LIMIT_PROBE_GRANT_MS)
         return NULL;
     for (size_t i = 0; i < grant->n_actions; i++)
-        snprintf(text + strlen(text), sizeof text - strlen(text), "%s%s", i == 0 ? "" : " ", grant->actions[i]);
+        cstr_append(text, sizeof text, "%s%s", i == 0 ? "" : " ", grant->actions[i]);
     return mem_strdup(text);
 }
 

@@ -70,7 +70,7 @@ static void put_point(struct use_gaps *gaps, const struct lapse_point *point, in
     const json_t *index = json_object_get(gaps->by_instance, instance);
     if (index == NULL) {
         for (size_t i = 0; i < point->n_scope; i++)
-            snprintf(scope + strlen(scope), sizeof scope - strlen(scope), "%s%s", i == 0 ? "" : " ", point->scope[i]);
+            cstr_append(scope, sizeof scope, "%s%s", i == 0 ? "" : " ", point->scope[i]);
         ARRAY_GROW(gaps->points, gaps->n, gaps->capacity);
         json_object_set_new(gaps->by_instance, instance, json_integer((json_int_t)gaps->n));
         gaps->points[gaps->n++] = (struct point_usage){.id = mem_strdup(point->id), .scope = mem_strdup(scope)};

@@ -166,14 +166,14 @@ static const char *join_strings(const char *const *items, size_t n, const char *
 static void format_approval(const struct lapse_policy_rule *rule, char *out, size_t size)
 {
     char approvers[300];
-    size_t len = 0;
-    if (rule->deny || rule->automatic || rule->n_steps == 0)
+    *out = '\0';
+    if (rule->deny || rule->n_steps == 0)
         (void)snprintf(out, size, "%s", rule->deny ? "denied" : rule->automatic ? "automatic" : "1 of any approver");
-    for (size_t i = 0; !rule->deny && i < rule->n_steps && len < size; i++)
-        len += (size_t)snprintf(out + len, size - len, "%s%" PRIu32 " of %s", i > 0 ? ", then " : "",
-                                rule->steps[i].count == 0 ? 1 : rule->steps[i].count,
-                                join_strings(rule->steps[i].approvers, rule->steps[i].n_approvers, " or ",
-                                             "any approver", approvers, sizeof approvers));
+    for (size_t i = 0; !rule->deny && i < rule->n_steps; i++)
+        cstr_append(out, size, "%s%" PRIu32 " of %s", i > 0 ? ", then " : "",
+                    rule->steps[i].count == 0 ? 1 : rule->steps[i].count,
+                    join_strings(rule->steps[i].approvers, rule->steps[i].n_approvers, " or ", "any approver",
+                                 approvers, sizeof approvers));
 }
 
 static void add_rule(struct output_table *table, const struct lapse_policy *policy,

@@ -204,7 +204,7 @@ static lapse_result choose_issuer(struct login_attempt *attempt, struct lapse_er
 {
     const char *wanted = attempt->options.issuer;
     char names[300] = "";
-    size_t i, n = 0, len = 0;
+    size_t i, n = 0;
     json_t *issuer, *usual = NULL;
     json_array_foreach (json_object_get(attempt->described, "issuers"), i, issuer) {
         const char *name = text_of(issuer, "name");
@@ -214,8 +214,7 @@ static lapse_result choose_issuer(struct login_attempt *attempt, struct lapse_er
         attempt->issuer = issuer;
         if (attempt->usual != NULL && strcmp(attempt->usual, name) == 0)
             usual = issuer;
-        if (len < sizeof names)
-            len += (size_t)snprintf(names + len, sizeof names - len, "%s%s", n > 0 ? ", " : "", name);
+        cstr_append(names, sizeof names, "%s%s", n > 0 ? ", " : "", name);
         n++;
     }
     if (n > 1)
@@ -470,7 +469,7 @@ static lapse_result store_login(const struct login_attempt *attempt, struct logi
     const char *directory = attempt->options.directory, *token = attempt->options.token;
     const json_t *login = json_object_get(attempt->response, "login");
     json_t *group;
-    size_t i, len = 0;
+    size_t i;
     char path[LOGIN_PATH_SIZE], token_hash[SECRET_SIZE];
     if (token != NULL)
         hash_secret(token, token_hash);
@@ -494,9 +493,7 @@ static lapse_result store_login(const struct login_attempt *attempt, struct logi
     (void)snprintf(done->endpoints, sizeof done->endpoints, "%s", text_of(attempt->described, "endpoints"));
     (void)snprintf(done->subject, sizeof done->subject, "%s", text_of(login, "subject"));
     json_array_foreach (json_object_get(login, "groups"), i, group)
-        if (len < sizeof done->groups)
-            len += (size_t)snprintf(done->groups + len, sizeof done->groups - len, "%s%s", i > 0 ? " " : "",
-                                    json_string_value(group));
+        cstr_append(done->groups, sizeof done->groups, "%s%s", i > 0 ? " " : "", json_string_value(group));
     return lapse_ok();
 }
 

@@ -275,18 +275,16 @@ static const char *name_target(const struct selection *selection, const struct l
 static lapse_result report_failures(const struct selection *selection, struct lapse_error *error)
 {
     char list[LAPSE_ERROR_MESSAGE_SIZE] = "";
-    size_t len = 0;
     bool needs_trust = false;
-    for (size_t i = 0; i < selection->n_targets && len < sizeof list; i++) {
+    for (size_t i = 0; i < selection->n_targets; i++) {
         const struct probe *probe = &selection->probes[i];
         const char *name = name_target(selection, probe->target), *reason = probe->error.message;
         bool is_last = i + 1 == selection->n_targets;
         needs_trust = needs_trust || (probe->is_untrusted && !probe->target->is_learned);
         if (!is_last && strcmp(reason, probe[1].error.message) == 0)
-            len += (size_t)snprintf(list + len, sizeof list - len, "%s, ", name);
+            cstr_append(list, sizeof list, "%s, ", name);
         else /* Omit the advice that follows the colon in a node's message. */
-            len += (size_t)snprintf(list + len, sizeof list - len, "%s: %.*s%s", name, (int)strcspn(reason, ":"),
-                                    reason, is_last ? "" : "; ");
+            cstr_append(list, sizeof list, "%s: %.*s%s", name, (int)strcspn(reason, ":"), reason, is_last ? "" : "; ");
     }
     return lapse_fail(error, LAPSE_UNAVAILABLE, "no login port is available: %s. %s", list,
                       needs_trust ? "If the certificate is from your own CA, use --trust FILE"

@@ -227,11 +227,9 @@ static lapse_result unknown_key(const struct yaml_tree *tree, const struct yaml_
 {
     char text[DISPLAYED_MAX + 1], known[200] = "";
     struct suggestion suggestion = {.typed = scalar_cstr(key)};
-    size_t len = 0;
     for (; keys->name != NULL; keys++) {
         suggest_offer(&suggestion, keys->name);
-        if (len < sizeof known)
-            len += (size_t)snprintf(known + len, sizeof known - len, "%s%s", len == 0 ? "" : ", ", keys->name);
+        cstr_append(known, sizeof known, "%s%s", *known == '\0' ? "" : ", ", keys->name);
     }
     const char *best = suggest_name(&suggestion);
     if (best != NULL)

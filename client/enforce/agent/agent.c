@@ -171,9 +171,9 @@ static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCA
         return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot lock %s: %s", agent->directory,
                           errno == EWOULDBLOCK ? "another agent is using it. Stop that agent, or use another directory"
                                                : strerror(errno));
-    int len = sprintf(detail, "net:%" PRIu64, point_namespace("net"));
+    (void)snprintf(detail, sizeof detail, "net:%" PRIu64, point_namespace("net"));
     for (uint32_t i = 0; i < ports->n; i++)
-        len += sprintf(detail + len, ",%u", ports->ports[i]);
+        cstr_append(detail, sizeof detail, ",%u", ports->ports[i]);
     return point_location(agent->directory, detail, name, error);
 }
 

@@ -41,7 +41,7 @@ static lapse_result create_directory_id(const char *path, char id[LINE_SIZE], st
     uint8_t random[ID_BYTES];
     random_bytes(random, sizeof random);
     slice_to_hex(slice_of(random, sizeof random), id);
-    strcat(id, "\n");
+    cstr_append(id, LINE_SIZE, "\n");
     return replace_file(path, slice_str(id), (struct replace_options){0}, error);
 }
 

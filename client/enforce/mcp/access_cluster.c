@@ -68,16 +68,15 @@ static void refuse_as_cluster(struct mcp_authz *authz, const struct lapse_error 
 /* Writes a description such as "user:oncall or group:dba, then an approver". */
 static void name_approvers(const struct lapse_grant_step *steps, size_t n, char *text, size_t size)
 {
-    size_t len = (size_t)snprintf(text, size, "%s", n == 0 ? "an approver" : "");
-    for (size_t i = 0; i < n && len < size; i++) {
+    (void)snprintf(text, size, "%s", n == 0 ? "an approver" : "");
+    for (size_t i = 0; i < n; i++) {
         struct slice rest = slice_str(steps[i].approvers[0] == '\0' ? "*" : steps[i].approvers), one;
-        len += (size_t)snprintf(text + len, size - len, "%s", i > 0 ? ", then " : "");
-        if (steps[i].count > 1 && len < size)
-            len += (size_t)snprintf(text + len, size - len, "%u of ", steps[i].count);
-        while (len < size && scope_next(&rest, &one)) {
+        cstr_append(text, size, "%s", i > 0 ? ", then " : "");
+        if (steps[i].count > 1)
+            cstr_append(text, size, "%u of ", steps[i].count);
+        while (scope_next(&rest, &one)) {
             one = slice_equal(one, slice_str("*")) ? slice_str("any approver") : one;
-            len += (size_t)snprintf(text + len, size - len, "%.*s%s", (int)one.len, (const char *)one.data,
-                                    rest.len > 0 ? " or " : "");
+            cstr_append(text, size, "%.*s%s", (int)one.len, (const char *)one.data, rest.len > 0 ? " or " : "");
         }
     }
 }

@@ -88,7 +88,7 @@ static lapse_result add_suffix(const struct setting *setting, const char *value,
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the suffixes of this tool exceed %d bytes; shorten them",
                           LIMIT_PATH);
     if (*value != '\0')
-        (void)snprintf(mapping->below + len, sizeof mapping->below - len, "%s%s", len > 0 ? "\n" : "", value);
+        cstr_append(mapping->below, sizeof mapping->below, "%s%s", len > 0 ? "\n" : "", value);
     return lapse_ok();
 }
 
@@ -232,11 +232,10 @@ static lapse_result append_suffix(struct mcp_target *target, const char *templat
     lapse_result result = lapse_ok();
     struct segment segment;
     while (lapse_is_ok(result) && segment_next(&template, &segment)) {
-        const size_t len = strlen(target->resource), left = sizeof target->resource - len;
         const json_t *value;
         if (!segment.is_argument) {
-            if ((size_t)snprintf(target->resource + len, left, "/%.*s", (int)segment.text.len,
-                                 (const char *)segment.text.data) >= left)
+            if (!cstr_append(target->resource, sizeof target->resource, "/%.*s", (int)segment.text.len,
+                             (const char *)segment.text.data))
                 result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                                     "the arguments are too long for a resource name; use shorter values");
             continue;

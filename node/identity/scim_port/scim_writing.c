@@ -75,13 +75,13 @@ static void link_receipts(struct scim_exchange *exchange, struct slice external_
 {
     if (external_id.len == 0)
         return;
-    char *at = exchange->link + sprintf(exchange->link, "<%s/Receipts?externalId=", exchange->base);
+    (void)snprintf(exchange->link, sizeof exchange->link, "<%s/Receipts?externalId=", exchange->base);
     for (size_t i = 0; i < external_id.len; i++) {
         uint8_t c = external_id.data[i];
         bool is_plain = (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || c == '-';
-        at += is_plain ? sprintf(at, "%c", c) : sprintf(at, "%%%02X", c);
+        cstr_append(exchange->link, sizeof exchange->link, is_plain ? "%c" : "%%%02X", c);
     }
-    strcpy(at, ">; rel=\"monitor\"");
+    cstr_append(exchange->link, sizeof exchange->link, ">; rel=\"monitor\"");
 }
 
 /* Encodes the draft into `value`. Leaves `value` empty if nothing changes, as when authentik resends everything each

@@ -109,11 +109,12 @@ bool denial_page_url(const struct denial *denial, char url[DENIAL_PAGE_URL_SIZE]
                                          {"&action=", denial->action},
                                          {"&grant=", denial->grant}};
     char encoded[URL_ENCODED_SIZE(LIMIT_PATH)];
-    size_t len = 0;
-    for (size_t i = 0; i < ARRAY_LEN(parameters) && len < DENIAL_PAGE_URL_SIZE; i++)
-        len += (size_t)snprintf(url + len, DENIAL_PAGE_URL_SIZE - len, "%s%s", parameters[i][0],
-                                url_encode(parameters[i][1], encoded, sizeof encoded));
-    return len < DENIAL_PAGE_URL_SIZE;
+    url[0] = '\0';
+    for (size_t i = 0; i < ARRAY_LEN(parameters); i++)
+        if (!cstr_append(url, DENIAL_PAGE_URL_SIZE, "%s%s", parameters[i][0],
+                         url_encode(parameters[i][1], encoded, sizeof encoded)))
+            return false;
+    return true;
 }
 
 static const char *get_parameter(struct MHD_Connection *connection, const char *name)

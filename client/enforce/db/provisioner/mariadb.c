@@ -375,10 +375,10 @@ static lapse_result find_accounts(struct server *server, const struct server_acc
 static void quote_roles(struct server *server, char out[NAMES_SIZE])
 {
     char quoted[QUOTED_SIZE];
-    size_t len = 0;
+    out[0] = '\0';
     for (uint32_t i = 0; i < server->database->n_roles; i++) {
         quote_text(server->connection, server->database->roles[i].name, quoted);
-        len += (size_t)snprintf(out + len, NAMES_SIZE - len, "%s%s", i == 0 ? "" : ",", quoted);
+        CHECK(cstr_append(out, NAMES_SIZE, "%s%s", i == 0 ? "" : ",", quoted));
     }
 }
 
@@ -583,10 +583,8 @@ static lapse_result list_connections(struct server *server, server_connection_cb
 static void quote_servers(struct server *server, char out[STATEMENT_SIZE / 2])
 {
     char names[STATEMENT_SIZE / 4 - 2] = "";
-    size_t len = 0;
     for (uint32_t i = 0; i < server->database->n_servers; i++)
-        len += (size_t)snprintf(names + len, sizeof names - len, "%s%s", i == 0 ? "" : ",",
-                                server->database->servers[i].name);
+        CHECK(cstr_append(names, sizeof names, "%s%s", i == 0 ? "" : ",", server->database->servers[i].name));
     quote_text(server->connection, names, out);
 }
 
@@ -798,17 +796,17 @@ static lapse_result has_replayed(struct server *server, const char *position, bo
 static void describe_server(const char *address, struct server_description *description)
 {
     char path[AGENT_PATH_SIZE], line[AGENT_PATH_SIZE], key[8], value[256];
-    size_t len = (size_t)snprintf(description->text, sizeof description->text, "mariadb:%s", address);
+    (void)snprintf(description->text, sizeof description->text, "mariadb:%s", address);
     description->is_local = true;
     (void)snprintf(path, sizeof path, "%.*s", (int)strcspn(address, " "), address);
     FILE *file = fopen(path, "re");
     if (file == NULL)
         return;
-    while (len < sizeof description->text && fgets(line, sizeof line, file) != NULL) {
+    while (fgets(line, sizeof line, file) != NULL) {
         if (sscanf(line, " %7[a-z] = %255s", key, value) != 2 ||
             (strcmp(key, "host") != 0 && strcmp(key, "port") != 0 && strcmp(key, "socket") != 0))
             continue;
-        len += (size_t)snprintf(description->text + len, sizeof description->text - len, ",%s=%s", key, value);
+        cstr_append(description->text, sizeof description->text, ",%s=%s", key, value);
     }
     (void)fclose(file);
 }

@@ -305,15 +305,13 @@ static void on_access(void *arg, const struct server_access *found)
 struct names {
     const struct provisioner_database *database;
     char text[512];
-    size_t len;
 };
 
 static void append_name(void *arg, const char *name)
 {
     struct names *names = arg;
-    if (names->len < sizeof names->text && !provisioner_names_account(names->database, name))
-        names->len += (size_t)snprintf(names->text + names->len, sizeof names->text - names->len, ", %s", name);
-    if (names->len >= sizeof names->text)
+    if (!provisioner_names_account(names->database, name) &&
+        !cstr_append(names->text, sizeof names->text, ", %s", name))
         memcpy(names->text + sizeof names->text - 4, "...", 4);
 }
 
@@ -328,7 +326,7 @@ static lapse_result report_excluded_accounts(struct checking *checking, struct s
     if (kind->others == NULL || *checking->database->people != '\0')
         return lapse_ok();
     lapse_result result = kind->others(server, append_name, &names, error);
-    if (!lapse_is_ok(result) || names.len == 0)
+    if (!lapse_is_ok(result) || names.text[0] == '\0')
         return result;
     (void)snprintf(
         message, sizeof message,

@@ -46,14 +46,12 @@ lapse_result server_refuse_role(const struct server_access *access, struct lapse
 
 void server_report_fault(server_fault_cb each, void *arg, const char *sentence)
 {
-    char readable[LAPSE_ERROR_MESSAGE_SIZE + TEXT_ESCAPED_SIZE], escaped[TEXT_ESCAPED_SIZE];
+    char readable[LAPSE_ERROR_MESSAGE_SIZE + TEXT_ESCAPED_SIZE] = "", escaped[TEXT_ESCAPED_SIZE];
     struct slice rest = slice_str(sentence);
-    size_t len = 0;
-    while (rest.len > 0 && len < LAPSE_ERROR_MESSAGE_SIZE) {
+    while (rest.len > 0 && strlen(readable) < LAPSE_ERROR_MESSAGE_SIZE) {
         (void)text_escape_next(&rest, escaped);
-        len += (size_t)snprintf(readable + len, sizeof readable - len, "%s", escaped);
+        cstr_append(readable, sizeof readable, "%s", escaped);
     }
-    readable[len] = '\0';
     each(arg, readable);
 }
 

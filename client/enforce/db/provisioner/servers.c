@@ -180,8 +180,7 @@ void servers_note(struct servers *servers, uint32_t i, lapse_result result, cons
 void servers_append(void *text, const char *where)
 {
     char *all = text;
-    size_t len = strlen(all);
-    (void)snprintf(all + len, REMAINING_ACCESS_SIZE - len, "%s%s", len > 0 ? "; " : "", where);
+    cstr_append(all, REMAINING_ACCESS_SIZE, "%s%s", *all != '\0' ? "; " : "", where);
 }
 
 static void update_finding(const struct servers *servers, char stored[REMAINING_ACCESS_SIZE],

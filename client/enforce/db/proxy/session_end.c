@@ -63,15 +63,16 @@ void session_end_access(struct proxy_session *session, const char *failure)
 {
     char record[513]; /* The guard's limit for a record. */
     const char *standbys;
-    int len = snprintf(record, sizeof record, "backend=%d log-id=%s ", session->backend, session->on_server.log_id);
+    (void)snprintf(record, sizeof record, "backend=%d log-id=%s ", session->backend, session->on_server.log_id);
     if (watchdog_is_ready(session->upstream->watchdog, &standbys) && *standbys != '\0')
-        len += snprintf(record + len, sizeof record - (size_t)len, "standbys-not-looked-at=(%.150s) ", standbys);
+        cstr_append(record, sizeof record, "standbys-not-looked-at=(%.150s) ", standbys);
     if (session->on_server.accepts_passwords)
-        len += snprintf(record + len, sizeof record - (size_t)len, "passwords-valid-for=%s ", session->role->name);
+        cstr_append(record, sizeof record, "passwords-valid-for=%s ", session->role->name);
     if (session->lines != NULL) {
         uint64_t unseen = pg_trace_unseen(session->trace);
+        const size_t len = strlen(record);
         pg_trace_free(session->trace, clock_boot_us());
-        statement_lines_end(session->lines, session->grant, unseen, record + len, sizeof record - (size_t)len);
+        statement_lines_end(session->lines, session->grant, unseen, record + len, sizeof record - len);
     }
     session->trace = NULL;
     session->lines = NULL;

@@ -43,12 +43,11 @@ static lapse_result begin_access(struct proxy_session *session)
         result = lapse_guard_use(guard, &query, USE_TIMEOUT_MS, &session->decision, &session->fault);
     if (!lapse_is_ok(result) || !session->decision.permit)
         return result;
-    int len =
-        snprintf(description, sizeof description, "postgresql %s as %.*s from %s, session %s", session->database->name,
-                 LIMIT_DATABASE_NAME, session->role->name, session->peer.address, session->id);
+    (void)snprintf(description, sizeof description, "postgresql %s as %.*s from %s, session %s",
+                   session->database->name, LIMIT_DATABASE_NAME, session->role->name, session->peer.address,
+                   session->id);
     if (*session->requester != '\0')
-        (void)snprintf(description + len, sizeof description - (size_t)len, ", using a token that %s may hold",
-                       session->requester);
+        cstr_append(description, sizeof description, ", using a token that %s may hold", session->requester);
     const struct lapse_guard_session_options options = {
         .query = query, .grant = counted ? session->decision.grant : NULL, .description = description, .data = session};
     return lapse_guard_session_begin(guard, &options, &session->decision, &session->access, &session->fault);
@@ -117,7 +116,7 @@ static void deny_session(struct proxy_session *session)
         verdict, &(struct reason_case){session->database->resource, session->role->action, session->decision.grant},
         hint);
     if (session->peer.principal[0] != '\0' && strcmp(verdict, "NO_GRANT") == 0)
-        (void)strcat(hint, token_advice);
+        cstr_append(hint, sizeof hint, "%s", token_advice);
     if (counters_count(&session->host->point->counters, verdict, session->deciding_us, clock_boot_us()))
         log_info("denied", LOG_STR("subject", session->peer.principal),
                  LOG_STR("resource", session->database->resource), LOG_STR("action", session->role->action),

@@ -297,8 +297,8 @@ static bool write_object(struct statement_lines *lines, int64_t took_us, json_t 
     int64_t started_ms = clock_wall_ms() - took_us / 1000;
     time_t seconds = (time_t)(started_ms / 1000);
     CHECK(gmtime_r(&seconds, &utc) != NULL);
-    size_t len = strftime(time, 40, "%Y-%m-%dT%H:%M:%S", &utc);
-    (void)snprintf(time + len, 40 - len, ".%03dZ", (int)(started_ms % 1000));
+    (void)strftime(time, sizeof time, "%Y-%m-%dT%H:%M:%S", &utc);
+    cstr_append(time, sizeof time, ".%03dZ", (int)(started_ms % 1000));
     buf_init(&line, strlen(text) + strlen(lines->head) + 64);
     CHECK(lapse_is_ok(buf_printf(&line, "{\"time\":\"%s\",%s,%s\n", time, lines->head, text + 1)));
     bool written = write_line(lines->log, (const char *)line.data, line.len);
