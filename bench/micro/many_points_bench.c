@@ -293,7 +293,7 @@ static void start_cluster(void)
         *node = (struct node){.id = ids[i], .store = store_new(NULL)};
         STAILQ_INIT(&node->inbox);
         node->leases = lease_node_new(node->id, 1, node->store, world.now_us, &node_io, node);
-        node->leader = lease_leader_new(node->store, world.now_us, LEASE_BROKEN_NOTHING, &leader_io, node);
+        node->leader = lease_leader_new(node->store, world.now_us, &leader_io, node);
         lease_leader_set_members(node->leader, ids, NODES, world.now_us);
     }
     elect_leader(&world.nodes[0]);

@@ -115,7 +115,7 @@ void core_lease_open(struct core *core)
         lease_node_new(core->config.node_id, replica_incarnation(core->replica), NULL, now_us, &node_io, core);
     renewal_source_init(&core->points.renewals, read_clock, NULL);
     lease_node_share(core->lease->node, &core->points.renewals);
-    core->lease->leader = lease_leader_new(NULL, now_us, LEASE_BROKEN_NOTHING, &leader_io, core);
+    core->lease->leader = lease_leader_new(NULL, now_us, &leader_io, core);
 }
 
 void core_lease_close(struct core *core)

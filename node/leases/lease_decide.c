@@ -70,7 +70,7 @@ static void record_decision(struct lease_leader *leader, struct lease_point *poi
     leader->n_ending++;
     /* Start a new report session with each node that has admitted the point. That invalidates the admission, so the
      * node stops renewing the point's lease. */
-    for (uint32_t i = 0; i < LIMIT_PEERS && leader->broken != LEASE_BROKEN_ADMISSION; i++)
+    for (uint32_t i = 0; i < LIMIT_PEERS; i++)
         if (point->admitted & 1u << i)
             lease_slot_new_session(leader, &leader->slots[i]);
     for (uint32_t i = 0; i < LIMIT_PEERS; i++) {

@@ -14,14 +14,13 @@
  * has expired. */
 #define LONGEST_US drift_most_us(lease_total_us(true) + LEASE_POINT_US_MAX)
 
-struct lease_leader *lease_leader_new(const struct store *store, int64_t now_us, enum lease_broken broken,
-                                      const struct lease_leader_io *io, void *arg)
+struct lease_leader *lease_leader_new(const struct store *store, int64_t now_us, const struct lease_leader_io *io,
+                                      void *arg)
 {
     struct lease_leader *leader = mem_calloc(1, sizeof *leader);
     *leader = (struct lease_leader){.store = store,
                                     .io = *io,
                                     .arg = arg,
-                                    .broken = broken,
                                     .started_us = now_us,
                                     .removed_us = NEVER,
                                     .opened_us = NEVER,
@@ -271,16 +270,10 @@ void lease_leader_refused(struct lease_leader *leader, int64_t now_us)
 
 /* --- Admissions --- */
 
-static bool is_broken(const struct lease_leader *leader)
-{
-    return leader->broken == LEASE_BROKEN_ADMISSION;
-}
-
 static void admit_point(struct lease_leader *leader, struct lease_slot *slot, struct lease_point *point)
 {
     uint32_t i = lease_slot_index(leader, slot);
-    if (!is_broken(leader))
-        point->admitted |= (uint16_t)(1u << i);
+    point->admitted |= (uint16_t)(1u << i);
     slot->admissions =
         lease_grow(slot->admissions, slot->n_admissions, &slot->admissions_capacity, sizeof *slot->admissions);
     slot->admissions[slot->n_admissions++] = (struct lease_admission){point->link.id, point->request[i]};
@@ -302,7 +295,7 @@ static void decide_admission(struct lease_leader *leader, const struct admission
         add_end(slot, &request->instance, LEASE_END_UNKNOWN);
     else if (point->fenced || point->decided == POINT_END_FENCED)
         add_end(slot, &request->instance, LEASE_END_FENCED);
-    else if (point->decided != 0 && !is_broken(leader))
+    else if (point->decided != 0)
         add_end(slot, &request->instance, LEASE_END_EXPIRED);
     else
         admit_point(leader, slot, point);

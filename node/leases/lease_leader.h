@@ -30,22 +30,8 @@ struct lease_leader_io {
     int64_t (*time_ms)(void *arg);
 };
 
-/* Deliberate bugs, with which tests show that their checks detect a violation of the lease guarantee. Each value omits
- * one wait from the table in docs/design/leases.md: a point's last renewal, the node lease, earlier terms (entirely, or
- * the addition for distant nodes), or earlier processes. With LEASE_BROKEN_ADMISSION, the leader neither records nor
- * refuses admissions. lapsed uses LEASE_BROKEN_NOTHING. */
-enum lease_broken {
-    LEASE_BROKEN_NOTHING,
-    LEASE_BROKEN_POINT,
-    LEASE_BROKEN_NODE,
-    LEASE_BROKEN_TERM,
-    LEASE_BROKEN_FAR,
-    LEASE_BROKEN_INCARNATION,
-    LEASE_BROKEN_ADMISSION
-};
-
-struct lease_leader *lease_leader_new(const struct store *store, int64_t now_us, enum lease_broken broken,
-                                      const struct lease_leader_io *io, void *arg);
+struct lease_leader *lease_leader_new(const struct store *store, int64_t now_us, const struct lease_leader_io *io,
+                                      void *arg);
 void lease_leader_free(struct lease_leader *leader);
 
 /* Sets the effective membership, and remembers removed members. Call it on every node, from the replica's start on. */

@@ -173,7 +173,6 @@ struct lease_leader {
     const struct store *store;
     struct lease_leader_io io;
     void *arg;
-    enum lease_broken broken;
     int64_t started_us;
     int64_t removed_us; /* When this process last saw a member removed, or NEVER. */
     /* A snapshot has replaced the store, so this node may have missed the addition and removal of members. */

@@ -64,29 +64,7 @@ static bool has_far_nodes(const struct lease_leader *leader)
 static int64_t bound_of_earlier_terms(const struct lease_leader *leader, const struct lease_point *point)
 {
     bool is_far = has_far_nodes(leader) || point->of_earlier_epochs;
-    if (leader->broken == LEASE_BROKEN_TERM)
-        return leader->since_us;
-    if (leader->broken == LEASE_BROKEN_FAR)
-        is_far = false;
     return leader->since_us + drift_most_us(lease_total_us(is_far) + point->hold_us);
-}
-
-static int64_t bound_of_earlier_incarnations(const struct lease_leader *leader, const struct lease_slot *slot,
-                                             const struct lease_point *point)
-{
-    if (leader->broken == LEASE_BROKEN_INCARNATION || slot->started_us == NEVER)
-        return NEVER;
-    return slot->started_us + drift_most_us(point->hold_us);
-}
-
-static int64_t bound_of_node_lease(const struct lease_leader *leader, const struct lease_slot *slot,
-                                   const struct lease_point *point)
-{
-    if (slot->grant_us == NEVER)
-        return NEVER;
-    if (leader->broken == LEASE_BROKEN_NODE)
-        return slot->grant_us;
-    return slot->grant_us + drift_most_us(lease_node_max_us(has_far_nodes(leader)) + point->hold_us);
 }
 
 static int64_t bound_at(const struct lease_leader *leader, const struct lease_point *point, uint32_t i)
@@ -96,8 +74,15 @@ static int64_t bound_at(const struct lease_leader *leader, const struct lease_po
         return NEVER;
     if (!slot->complete)
         return bound_of_earlier_terms(leader, point);
-    int64_t bound = max_i64(bound_of_earlier_incarnations(leader, slot, point), point->bound_us[i]);
-    return point->admitted & 1u << i ? max_i64(bound, bound_of_node_lease(leader, slot, point)) : bound;
+    int64_t bound = point->bound_us[i];
+    /* An earlier process of the node may have renewed the lease until the current process started. */
+    if (slot->started_us != NEVER)
+        bound = max_i64(bound, slot->started_us + drift_most_us(point->hold_us));
+    /* A node at which the point is admitted may renew the lease until its node lease expires. */
+    const int64_t node_lease_us = lease_node_max_us(has_far_nodes(leader));
+    if (point->admitted & 1u << i && slot->grant_us != NEVER)
+        bound = max_i64(bound, slot->grant_us + drift_most_us(node_lease_us + point->hold_us));
+    return bound;
 }
 
 /* Returns the latest expiry of a lease that a node from before a restore renewed. Those nodes may keep renewing leases
@@ -246,7 +231,7 @@ static void set_unadmitted(struct lease_leader *leader, struct lease_point *poin
 {
     point->admitted &= (uint16_t)~(1u << slot);
     point->bound_us[slot] = NEVER;
-    if (left_us > 0 && leader->broken != LEASE_BROKEN_POINT)
+    if (left_us > 0)
         point->bound_us[slot] = now_us + drift_most_us((int64_t)left_us);
     if (point->check_index)
         lease_schedule_check(leader, point, now_us);

@@ -10,6 +10,9 @@ unit_dep = declare_dependency(dependencies: criterion_dep,
   link_whole: static_library('unit', 'unit.c', 'no_certificates.c', dependencies: criterion_dep),
   link_args: '-Wl,--export-dynamic-symbol=mbedtls_x509_crt_parse_file')
 virtual_disk = files('../sim/virtual_disk.c')
+break_leases_dep = declare_dependency(sources: files('../sim/break_leases.c'),
+  link_args: ['-Wl,--wrap=lease_leader_begin', '-Wl,--wrap=lease_leader_receive', '-Wl,--wrap=lease_leader_flush',
+    '-Wl,--wrap=lease_table_report'])
 echo_service = files('../e2e/grpc_echo/echo_service.c')
 
 unit_directories = ['base', 'net', 'proto', 'store', 'raft', 'node', 'client', 'client/enforce']

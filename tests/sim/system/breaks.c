@@ -17,6 +17,7 @@
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
+#include "tests/sim/break_leases.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/features.h"
@@ -29,6 +30,12 @@ static enum planted_break planted = BREAK_NOTHING;
 void breaks_plant(enum planted_break chosen)
 {
     planted = chosen;
+    break_leases(is_broken(BREAK_LEASE_POINT)  ? LEASE_BROKEN_POINT
+                 : is_broken(BREAK_LEASE_NODE) ? LEASE_BROKEN_NODE
+                 : is_broken(BREAK_LEASE_TERM) ? LEASE_BROKEN_TERM
+                 : is_broken(BREAK_LEASE_LIFE) ? LEASE_BROKEN_INCARNATION
+                 : is_broken(BREAK_ADMISSION)  ? LEASE_BROKEN_ADMISSION
+                                               : LEASE_BROKEN_NOTHING);
 }
 
 bool is_broken(enum planted_break asked)
@@ -83,19 +90,13 @@ static void propose_unless_far_nodes(void *arg, const struct command *command)
 }
 
 WRAP(struct lease_leader *, lease_leader_new,
-     (const struct store *store, int64_t now_us, enum lease_broken broken, const struct lease_leader_io *io, void *arg))
+     (const struct store *store, int64_t now_us, const struct lease_leader_io *io, void *arg))
 {
     static struct lease_leader_io broken_io;
     real_leader_io = io;
     broken_io = *io;
     broken_io.propose = propose_unless_far_nodes;
-    broken = is_broken(BREAK_LEASE_POINT)  ? LEASE_BROKEN_POINT
-             : is_broken(BREAK_LEASE_NODE) ? LEASE_BROKEN_NODE
-             : is_broken(BREAK_LEASE_TERM) ? LEASE_BROKEN_TERM
-             : is_broken(BREAK_LEASE_LIFE) ? LEASE_BROKEN_INCARNATION
-             : is_broken(BREAK_ADMISSION)  ? LEASE_BROKEN_ADMISSION
-                                           : broken;
-    return __real_lease_leader_new(store, now_us, broken, is_broken(BREAK_FAR) ? &broken_io : io, arg);
+    return __real_lease_leader_new(store, now_us, is_broken(BREAK_FAR) ? &broken_io : io, arg);
 }
 
 WRAP(struct lease_renewal, renewal_gate_issue, (struct renewal_gate * gate))

@@ -2,7 +2,7 @@
 system_sources = files(
   'runtime/loop.c', 'runtime/network.c', 'runtime/platform.c', 'runtime/scheduler.c', 'runtime/threads.c',
   'availability.c', 'breaks.c', 'catch_up.c', 'cluster.c', 'commands.c', 'exposures.c', 'faults.c', 'features.c', 'history.c', 'main.c', 'oracle.c',
-  'points.c', 'scenario.c', 'workload.c')
+  'points.c', 'scenario.c', 'workload.c', '../break_leases.c')
 system_wraps = custom_target('system simulation wraps', input: ['runtime/list_wraps.py', system_sources], output: 'wraps.rsp',
   command: [python, '@INPUT0@', '@OUTPUT@', system_sources])
 system_sim = executable('lapse-system-sim', system_sources, files('../events.c', '../virtual_disk.c'), sim_commit,

@@ -9,7 +9,7 @@ unit_programs += {
     'shared/test_forced_exit.c', 'shared/test_mailbox.c', 'shared/test_memory.c', 'shared/test_paced_queue.c',
     'shared/test_ring.c', 'webhooks/test_hook_chat.c', 'webhooks/test_hook_deliver.c',
     'webhooks/test_hooks.c') + store_fixture,
-    [node_dep, jansson_dep]],
+    [node_dep, jansson_dep, break_leases_dep]],
   # The daemon's configuration, HTTP endpoints and metrics.
   'shell': [files('config/test_config.c', 'shared/test_metrics.c', 'test_http.c'), node_dep, version_args],
   # Tests an enforcement point's stream on its edge thread. This program and the following ones replace the core with a fake.

@@ -348,7 +348,7 @@ static void start_node(struct world *world, struct world_node *node)
     static const uint64_t ids[] = {1, 2, 3};
     node->incarnation = prng_next(&world->prng) | 1;
     node->node = lease_node_new(node->id, node->incarnation, node->store, world_clock(node), &node_io, node);
-    node->leader = lease_leader_new(node->store, world_clock(node), world->broken, &leader_io, node);
+    node->leader = lease_leader_new(node->store, world_clock(node), &leader_io, node);
     lease_leader_set_members(node->leader, ids, WORLD_NODES, world_clock(node));
     lease_node_set_term(node->node, node->term, world->leader + 1, world_clock(node));
 }
@@ -528,6 +528,7 @@ int64_t world_wait(struct world *world, uint64_t id, int64_t ms_max)
 struct world *world_new(uint64_t seed, enum lease_broken broken)
 {
     struct world *world = mem_calloc(1, sizeof *world);
+    break_leases(broken);
     *world = (struct world){.prng = {seed}, .broken = broken, .now_us = 1000 * MS, .term = 1};
     for (uint32_t i = 0; i < WORLD_NODES; i++) {
         struct world_node *node = &world->nodes[i];

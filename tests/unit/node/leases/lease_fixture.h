@@ -10,6 +10,7 @@
 #include "node/leases/lease_frame.h"
 #include "node/leases/lease_leader.h"
 #include "node/leases/lease_node.h"
+#include "tests/sim/break_leases.h"
 #include "tests/sim/prng.h"
 #include "tests/unit/store/store_fixture.h"
 

@@ -135,7 +135,7 @@ static struct desk *desk_new(uint32_t points)
         (void)snprintf(id, sizeof id, "p%u", i);
         fixture_must(desk->store, fixture_register(id, i, "db/*"), T0);
     }
-    desk->leader = lease_leader_new(desk->store, 0, LEASE_BROKEN_NOTHING, &io, desk);
+    desk->leader = lease_leader_new(desk->store, 0, &io, desk);
     lease_leader_set_members(desk->leader, ids, ARRAY_LEN(ids), 0);
     lease_leader_begin(desk->leader, TERM, desk->now_us);
     run_leader(desk, 10000);
