@@ -17,7 +17,7 @@ lease_frame_sources = [files('leases/lease_frame.c'), lease_codecs]
 # Enforcement leases, which perform no I/O.
 lease_sources = [lease_frame_sources, files(
   'leases/lease_response.c', 'leases/lease_barrier.c', 'leases/lease_suspend.c', 'leases/lease_decide.c',
-  'leases/lease_index.c', 'leases/lease_leader.c', 'leases/lease_node.c',
+  'leases/lease_leader.c', 'leases/lease_node.c',
   'leases/lease_pacing.c', 'leases/lease_progress.c', 'leases/lease_report.c', 'leases/lease_table.c', 'shared/renewal_gate.c')]
 
 node_deps = [proto_dep, json_dep, authzen_dep, replica_dep, https_dep, notify_dep, cjose_dep, http_client_dep, sqlite_dep, jemalloc_dep, threads_dep]

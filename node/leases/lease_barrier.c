@@ -44,7 +44,7 @@ static void open_barrier(struct lease_leader *leader, const struct barrier *from
         lease_grow(leader->barriers, leader->n_barriers, &leader->barriers_capacity, sizeof *leader->barriers);
     leader->barriers[leader->n_barriers++] = (struct lease_barrier){
         .id = from->id, .revision = from->revision, .opened_us = now_us, .needed = from->points - given};
-    int64_t due_us = leader->points.n <= FEW_POINTS ? now_us : now_us + BARRIER_SCAN_AGE_US;
+    int64_t due_us = HASH_COUNT(leader->points) <= FEW_POINTS ? now_us : now_us + BARRIER_SCAN_AGE_US;
     if (due_us < leader->scan_due_us)
         leader->scan_due_us = due_us;
 }
@@ -136,14 +136,14 @@ static uint32_t first_above(const struct lease_leader *leader, uint64_t revision
 static bool is_waiting_for(const struct lease_leader *leader, const struct lease_barrier *barrier,
                            const struct lease_point *point)
 {
-    return store_barrier_waits_for(leader->store, barrier->id, point->link.id);
+    return store_barrier_waits_for(leader->store, barrier->id, point->instance);
 }
 
 /* Returns the number of barriers at the start of the list that are old enough to be scanned for the points that have
  * not acknowledged. */
 static uint32_t count_old_barriers(const struct lease_leader *leader, int64_t now_us)
 {
-    int64_t age_us = leader->points.n <= FEW_POINTS ? 0 : BARRIER_SCAN_AGE_US;
+    int64_t age_us = HASH_COUNT(leader->points) <= FEW_POINTS ? 0 : BARRIER_SCAN_AGE_US;
     uint32_t end = leader->n_barriers;
     while (end > 0 && leader->barriers[end - 1].opened_us + age_us > now_us)
         end--;
@@ -225,7 +225,7 @@ static void add_receipt(struct lease_leader *leader, struct lease_barrier *barri
     const bool has_window = level == RECEIPT_FAILED && store_level(leader->store) >= LEVEL_SECOND;
     leader->receipts[leader->n_receipts++] =
         (struct lease_receipt){.barrier = barrier->id,
-                               .instance = point->link.id,
+                               .instance = point->instance,
                                .level = level,
                                .time_ms = leader->time_ms,
                                .confirmed_revision = has_window ? point->enforced : 0,

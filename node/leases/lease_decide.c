@@ -57,7 +57,7 @@ void lease_cancel_check(struct lease_leader *leader, struct lease_point *point)
 static void propose_end(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
     struct command command = {.type = COMMAND_DEREGISTER_POINT,
-                              .deregister_point = {.instance = point->link.id,
+                              .deregister_point = {.instance = point->instance,
                                                    .cause = point->decided,
                                                    .confirmed_revision = point->enforced}};
     point->proposed_us = now_us;
@@ -79,7 +79,7 @@ static void record_decision(struct lease_leader *leader, struct lease_point *poi
             continue;
         slot->ends = lease_grow(slot->ends, slot->n_ends, &slot->ends_capacity, sizeof *slot->ends);
         slot->ends[slot->n_ends++] =
-            (struct lease_ending){point->link.id, end == POINT_END_FENCED ? LEASE_END_FENCED : LEASE_END_EXPIRED};
+            (struct lease_ending){point->instance, end == POINT_END_FENCED ? LEASE_END_FENCED : LEASE_END_EXPIRED};
         slot->response_due = true;
     }
     lease_schedule_check(leader, point, now_us + RECHECK_US);
@@ -138,7 +138,7 @@ static bool decide_lease_expired(struct lease_leader *leader, struct lease_point
 static void evaluate_point(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
     int64_t due_us = INT64_MAX;
-    if (lease_table_point(leader, &point->link.id, now_us) == NULL) {
+    if (lease_table_point(leader, &point->instance, now_us) == NULL) {
         lease_table_remove(leader, point);
         return;
     }

@@ -25,7 +25,6 @@ struct lease_leader *lease_leader_new(const struct store *store, int64_t now_us,
                                     .removed_us = NEVER,
                                     .opened_us = NEVER,
                                     .far_since_us = NEVER};
-    TAILQ_INIT(&leader->all);
     TAILQ_INIT(&leader->followers);
     return leader;
 }
@@ -34,9 +33,8 @@ static void clear_term_state(struct lease_leader *leader)
 {
     lease_progress_clear(leader);
     lease_barriers_clear(leader);
-    while (!TAILQ_EMPTY(&leader->all))
-        lease_table_remove(leader, TAILQ_FIRST(&leader->all));
-    lease_index_free(&leader->points);
+    while (leader->points != NULL)
+        lease_table_remove(leader, leader->points);
     free(leader->checks.items);
     leader->checks = (struct priority_queue){0};
     for (uint32_t i = 0; i < LIMIT_PEERS; i++)
@@ -127,13 +125,12 @@ void lease_leader_set_store(struct lease_leader *leader, const struct store *sto
 
 static void check_cluster_opened(struct lease_leader *leader, int64_t now_us)
 {
-    struct lease_point *point;
     bool was_closed = leader->closed;
     leader->closed = leader->store != NULL && store_is_closed(leader->store);
     if (!was_closed || leader->closed)
         return;
     leader->opened_us = now_us;
-    TAILQ_FOREACH (point, &leader->all, all)
+    for (struct lease_point *point = leader->points; point != NULL; point = point->hh.next)
         lease_schedule_check(leader, point, now_us);
 }
 
@@ -195,7 +192,7 @@ static void handle_item(struct lease_leader *leader, struct lease_slot *slot, co
         point->admission_pending |= (uint16_t)(1u << i);
         leader->requests =
             lease_grow(leader->requests, leader->n_requests, &leader->requests_capacity, sizeof *leader->requests);
-        leader->requests[leader->n_requests++] = (struct admission_request){point->link.id, i};
+        leader->requests[leader->n_requests++] = (struct admission_request){point->instance, i};
     }
 }
 
@@ -276,7 +273,7 @@ static void admit_point(struct lease_leader *leader, struct lease_slot *slot, st
     point->admitted |= (uint16_t)(1u << i);
     slot->admissions =
         lease_grow(slot->admissions, slot->n_admissions, &slot->admissions_capacity, sizeof *slot->admissions);
-    slot->admissions[slot->n_admissions++] = (struct lease_admission){point->link.id, point->request[i]};
+    slot->admissions[slot->n_admissions++] = (struct lease_admission){point->instance, point->request[i]};
     point->granted[i] = point->request[i];
     point->request[i] = 0;
     slot->response_due = true;
@@ -285,7 +282,7 @@ static void admit_point(struct lease_leader *leader, struct lease_slot *slot, st
 static void decide_admission(struct lease_leader *leader, const struct admission_request *request, int64_t now_us)
 {
     struct lease_slot *slot = &leader->slots[request->slot];
-    struct lease_point *point = lease_index_find(&leader->points, &request->instance);
+    struct lease_point *point = lease_table_get(leader, &request->instance);
     if (point != NULL)
         point->admission_pending &= (uint16_t)~(1u << request->slot);
     if (point == NULL || point->request[request->slot] == 0 || slot->id == 0)
@@ -447,7 +444,7 @@ int64_t lease_leader_next_due_us(const struct lease_leader *leader)
 
 void lease_leader_get_status(const struct lease_leader *leader, int64_t now_us, struct lease_leader_status *status)
 {
-    *status = (struct lease_leader_status){.points = leader->points.n,
+    *status = (struct lease_leader_status){.points = HASH_COUNT(leader->points),
                                            .receipts_enforced = leader->decided_levels[RECEIPT_ENFORCED],
                                            .receipts_failed = leader->decided_levels[RECEIPT_FAILED],
                                            .receipts_lease_expired = leader->decided_levels[RECEIPT_LEASE_EXPIRED],

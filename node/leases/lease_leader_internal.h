@@ -11,9 +11,9 @@
 
 #include <sys/queue.h>
 
+#include "base/hash_table.h"
 #include "base/priority_queue.h"
 #include "node/leases/lease_frame.h"
-#include "node/leases/lease_index.h"
 #include "node/leases/lease_leader.h"
 
 #define NEVER INT64_MIN
@@ -53,8 +53,8 @@
 /* The leader's state for one registered instance of a point. The bit masks and arrays are indexed by a node's slot (see
  * struct lease_slot). */
 struct lease_point {
-    struct lease_link link;
-    TAILQ_ENTRY(lease_point) all;
+    UT_hash_handle hh;
+    struct random_id instance;
     char id[LIMIT_POINT_ID + 1];
     int64_t lease_us;
     /* The point's lease plus its grace period (lease_hold_us). Every bound on the lease's expiry includes this time. */
@@ -194,8 +194,7 @@ struct lease_leader {
     uint64_t last_session;
 
     struct lease_slot slots[LIMIT_PEERS];
-    struct lease_index points;
-    TAILQ_HEAD(, lease_point) all;
+    struct lease_point *points; /* A hash table by instance. */
     /* How far the table of points is synchronized with the store: the last registration loaded, and the position in the
      * store's journal of changed points. */
     uint64_t synced_point, synced_change;
@@ -242,6 +241,8 @@ void lease_slot_clear(struct lease_slot *slot);
 /* Moves the lease expiry bounds that belong to the node in `slot` into each point's `floor_us`. Call it before the slot
  * is reused for another node. */
 void lease_table_retire(struct lease_leader *leader, uint32_t slot);
+/* Returns the instance if it is in the table, and NULL otherwise. */
+struct lease_point *lease_table_get(const struct lease_leader *leader, const struct random_id *instance);
 /* Returns a registered instance, and adds it to the table if necessary. Returns NULL if it is not in the store. */
 struct lease_point *lease_table_point(struct lease_leader *leader, const struct random_id *instance, int64_t now_us);
 /* Like lease_table_point, but skips the store if the point is in the table. The returned point may therefore just have

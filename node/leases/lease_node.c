@@ -36,7 +36,6 @@ struct lease_node *lease_node_new(uint64_t node_id, uint64_t incarnation, const 
                                 .last_lease_until_us = now_us - LEASE_POINT_US_MAX,
                                 .suspend_due_us = INT64_MAX,
                                 .ping_pause_us = LEASE_PING_US};
-    TAILQ_INIT(&node->all);
     TAILQ_INIT(&node->dirty_entries);
     for (size_t i = 0; i < ARRAY_LEN(node->in_state); i++)
         TAILQ_INIT(&node->in_state[i]);
@@ -65,8 +64,8 @@ void lease_node_free(struct lease_node *node)
         if (stream->entry == NULL)
             free(stream);
     }
-    while (!TAILQ_EMPTY(&node->all)) {
-        struct lease_entry *entry = TAILQ_FIRST(&node->all);
+    while (node->entries != NULL) {
+        struct lease_entry *entry = node->entries;
         close_gate(entry);
         free(entry->stream);
         lease_entry_free(node, entry);
@@ -76,12 +75,18 @@ void lease_node_free(struct lease_node *node)
         free(follow);
     }
     lease_report_free(node);
-    lease_index_free(&node->entries);
     free(node->barriers);
     free(node);
 }
 
 /* --- Entries ------------------------------------------------------------------------------------------------------ */
+
+struct lease_entry *lease_entry_find(const struct lease_node *node, const struct random_id *instance)
+{
+    struct lease_entry *entry;
+    HASH_FIND(hh, node->entries, instance, sizeof *instance, entry);
+    return entry;
+}
 
 void lease_entry_set(struct lease_node *node, struct lease_entry *entry, enum lease_state state)
 {
@@ -125,8 +130,7 @@ void lease_entry_request(struct lease_node *node, struct lease_entry *entry)
 void lease_entry_free(struct lease_node *node, struct lease_entry *entry)
 {
     node->n_in[entry->state]--;
-    lease_index_remove(&node->entries, &entry->link);
-    TAILQ_REMOVE(&node->all, entry, all);
+    HASH_DEL(node->entries, entry);
     TAILQ_REMOVE(&node->in_state[entry->state], entry, in_state);
     if (entry->dirty)
         TAILQ_REMOVE(&node->dirty_entries, entry, in_dirty);
@@ -135,16 +139,15 @@ void lease_entry_free(struct lease_node *node, struct lease_entry *entry)
 
 static struct lease_entry *entry_of(struct lease_node *node, struct random_id instance)
 {
-    struct lease_entry *entry = lease_index_find(&node->entries, &instance);
+    struct lease_entry *entry = lease_entry_find(node, &instance);
     if (entry != NULL)
         return entry;
     entry = mem_calloc(1, sizeof *entry);
-    entry->link.id = instance;
+    entry->instance = instance;
     entry->state = LEASE_GONE;
     entry->renewed_until_us = INT64_MIN;
     node->n_in[LEASE_GONE]++;
-    lease_index_add(&node->entries, &entry->link);
-    TAILQ_INSERT_TAIL(&node->all, entry, all);
+    HASH_ADD(hh, node->entries, instance, sizeof entry->instance, entry);
     TAILQ_INSERT_TAIL(&node->in_state[LEASE_GONE], entry, in_state);
     return entry;
 }
@@ -193,7 +196,7 @@ static void read_registration(struct lease_node *node, struct lease_entry *entry
     struct point point;
     entry->lease_ms = LIMIT_LEASE_MS_MAX;
     entry->hold_us = LEASE_POINT_US_MAX;
-    if (!store_point_get(node->store, entry->link.id, &point))
+    if (!store_point_get(node->store, entry->instance, &point))
         return; /* The point was deregistered meanwhile, which lease_suspend_check_registration handles. */
     entry->lease_ms = point.lease_ms;
     entry->hold_us = lease_hold_us(&point);
@@ -204,7 +207,7 @@ static void read_registration(struct lease_node *node, struct lease_entry *entry
 
 void *lease_node_find_owner(const struct lease_node *node, struct random_id instance)
 {
-    const struct lease_entry *entry = lease_index_find(&node->entries, &instance);
+    const struct lease_entry *entry = lease_entry_find(node, &instance);
     return entry == NULL || entry->stream == NULL ? NULL : entry->stream->owner;
 }
 
@@ -260,7 +263,7 @@ static bool allow_renewals(struct lease_node *node, struct lease_entry *entry)
 {
     struct point point;
     if (entry->state != LEASE_ADMITTED || entry->is_leaving || store_revision(node->store) < entry->revision ||
-        !store_point_get(node->store, entry->link.id, &point) || point.fenced || point.synchronizing ||
+        !store_point_get(node->store, entry->instance, &point) || point.fenced || point.synchronizing ||
         entry->received < point.activation_revision)
         return false;
     if (entry->stream->gate != NULL && !entry->stream->is_open && entry->received >= entry->awaited) {
@@ -510,7 +513,7 @@ int64_t lease_node_next_due_us(const struct lease_node *node)
     int64_t due = min_i64(node->suspend_due_us, report_due_us(node));
     if (!TAILQ_EMPTY(&node->noted))
         return 0;
-    if (!TAILQ_EMPTY(&node->all))
+    if (node->entries != NULL)
         due = min_i64(due, node->check_due_us);
     return TAILQ_EMPTY(&node->follows) ? due : min_i64(due, node->scan_due_us);
 }

@@ -5,8 +5,8 @@
 
 #include <sys/queue.h>
 
+#include "base/hash_table.h"
 #include "node/leases/lease_frame.h"
-#include "node/leases/lease_index.h"
 #include "node/leases/lease_node.h"
 
 /* Minimum time that a point has to receive a barrier before this node withdraws its admission. The time grows with the
@@ -50,7 +50,8 @@ struct applied_barrier {
 /* This node's state for one instance of a point. The entry outlives the instance's stream until the last lease renewal
  * has expired. */
 struct lease_entry {
-    struct lease_link link;
+    UT_hash_handle hh;
+    struct random_id instance;
     struct lease_stream *stream; /* NULL in state GONE. */
     enum lease_state state;
     uint64_t request;     /* REQUESTED: the request number, which the response echoes. */
@@ -74,7 +75,7 @@ struct lease_entry {
     uint64_t registered;
     uint32_t lease_ms;
     int64_t hold_us; /* The point's lease plus its grace period (lease_hold_us). */
-    TAILQ_ENTRY(lease_entry) all, in_state, in_dirty;
+    TAILQ_ENTRY(lease_entry) in_state, in_dirty;
 };
 
 struct lease_follow {
@@ -124,9 +125,8 @@ struct lease_node {
     uint64_t seen_changes;  /* Last value of store_point_changes, or UINT64_MAX after the store was replaced. */
     int64_t check_due_us, scan_due_us;
 
-    struct lease_index entries;
-    TAILQ_HEAD(entry_list, lease_entry) all;
-    struct entry_list dirty_entries;
+    struct lease_entry *entries; /* A hash table by instance. */
+    TAILQ_HEAD(entry_list, lease_entry) dirty_entries;
     struct entry_list in_state[LEASE_GONE + 1];
     /* Number of connected points that have not received their `awaited` revision. */
     uint32_t n_lagging;
@@ -138,6 +138,8 @@ struct lease_node {
 };
 
 /* --- lease_node.c --- */
+/* Returns the entry of an instance, or NULL. */
+struct lease_entry *lease_entry_find(const struct lease_node *node, const struct random_id *instance);
 /* Changes an entry's state and updates the counts. No other function changes the state. */
 void lease_entry_set(struct lease_node *node, struct lease_entry *entry, enum lease_state state);
 /* Sets `received` and `awaited`, and closes the stream's renewal gate if `received` is now below `awaited`. No other

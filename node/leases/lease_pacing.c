@@ -41,9 +41,8 @@ void lease_leader_count_paced_event(struct lease_leader *leader, uint64_t revisi
  * synchronizing or fenced, and those that have acknowledged nothing for a whole lease although `oldest` was due. */
 static uint64_t find_received_revision(struct lease_leader *leader, uint64_t oldest, int64_t now_us)
 {
-    struct lease_point *point;
     uint64_t received = UINT64_MAX;
-    TAILQ_FOREACH (point, &leader->all, all) {
+    for (struct lease_point *point = leader->points; point != NULL; point = point->hh.next) {
         if (point->received < oldest && point->stalled_us == NEVER)
             point->stalled_us = now_us;
         const bool is_stalled = point->stalled_us != NEVER && now_us - point->stalled_us >= point->lease_us;
@@ -57,13 +56,13 @@ bool lease_leader_allows_batch(struct lease_leader *leader, int64_t now_us)
 {
     struct lease_pacing *pacing = &leader->pacing;
     drop_delivered_segments(pacing, now_us);
-    if (is_window_full(pacing) && (now_us >= pacing->scan_due_us || leader->points.n == 0)) {
+    if (is_window_full(pacing) && (now_us >= pacing->scan_due_us || HASH_COUNT(leader->points) == 0)) {
         const uint64_t received =
             find_received_revision(leader, pacing->revisions[pacing->first % PACING_SEGMENTS_MAX], now_us);
         for (; pacing->first < pacing->end && pacing->revisions[pacing->first % PACING_SEGMENTS_MAX] <= received;
              pacing->first++)
             pacing->delivered_us = now_us + SEGMENT_US;
-        pacing->scan_due_us = now_us + SCAN_INTERVAL_US + leader->points.n;
+        pacing->scan_due_us = now_us + SCAN_INTERVAL_US + HASH_COUNT(leader->points);
     }
     return !is_window_full(pacing);
 }

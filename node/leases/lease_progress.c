@@ -93,7 +93,7 @@ static uint32_t left_ms_of(const struct listing *listing, const struct lease_poi
 
 static void put_point(struct listing *listing, const struct lease_point *point)
 {
-    put_waiting(listing, &(struct lease_waiting){.instance = point->link.id,
+    put_waiting(listing, &(struct lease_waiting){.instance = point->instance,
                                                  .point = slice_str(point->id),
                                                  .level = level_of(listing, point),
                                                  .left_ms = left_ms_of(listing, point)});
@@ -108,7 +108,7 @@ static void list_missing(struct listing *listing)
     uint32_t scan_position = 0, n_received = 0;
     while (listing->n < LEASE_PROGRESS_MAX &&
            store_barrier_next_waiting(leader->store, listing->barrier.id, &scan_position, &instance)) {
-        const struct lease_point *point = lease_index_find(&leader->points, &instance);
+        const struct lease_point *point = lease_table_get(leader, &instance);
         CHECK(point != NULL); /* The scan of the barrier has added the point to the table. */
         listing->n_examined++;
         if (level_of(listing, point) == LEASE_WAITING)

@@ -37,12 +37,11 @@ void lease_report_follow(struct lease_node *node, uint64_t barrier, bool begin)
 
 void lease_report_restart(struct lease_node *node, uint64_t session)
 {
-    struct lease_entry *entry;
     struct lease_follow *follow;
     node->session = session;
     node->sequence = 0;
     node->complete_due = session > 0;
-    TAILQ_FOREACH (entry, &node->all, all) {
+    for (struct lease_entry *entry = node->entries; entry != NULL; entry = entry->hh.next) {
         if (entry->state != LEASE_GONE)
             lease_entry_request(node, entry);
         lease_entry_mark_dirty(node, entry, true);
@@ -56,7 +55,7 @@ void lease_report_restart(struct lease_node *node, uint64_t session)
 
 static void put_entry(struct buf *out, struct lease_entry *entry, int64_t now_us)
 {
-    struct lease_item item = {.instance = entry->link.id,
+    struct lease_item item = {.instance = entry->instance,
                               .state = entry->state,
                               .request = entry->request,
                               .received = entry->received,

@@ -10,7 +10,7 @@ static void handle_admissions(struct lease_node *node, const struct lease_frame_
     struct slice list = frame->admissions;
     struct lease_admission admission;
     while (lease_admission_next(&list, &admission)) {
-        struct lease_entry *entry = lease_index_find(&node->entries, &admission.instance);
+        struct lease_entry *entry = lease_entry_find(node, &admission.instance);
         if (entry == NULL || entry->state != LEASE_REQUESTED || entry->request != admission.request)
             continue;
         lease_entry_set(node, entry, LEASE_ADMITTED);
@@ -44,7 +44,7 @@ static void handle_response(struct lease_node *node, const struct lease_frame_re
     struct slice list = frame->ends;
     struct lease_ending end;
     while (lease_ending_next(&list, &end)) {
-        struct lease_entry *entry = lease_index_find(&node->entries, &end.instance);
+        struct lease_entry *entry = lease_entry_find(node, &end.instance);
         if (entry != NULL && entry->stream != NULL)
             lease_entry_end(node, entry, end.reason);
     }

@@ -47,7 +47,7 @@ static int64_t report_us(const struct lease_node *node, const struct lease_entry
 static bool waits_for(const struct lease_node *node, const struct applied_barrier *barrier,
                       const struct lease_entry *entry)
 {
-    return barrier->revision > entry->received && store_barrier_waits_for(node->store, barrier->id, entry->link.id);
+    return barrier->revision > entry->received && store_barrier_waits_for(node->store, barrier->id, entry->instance);
 }
 
 /* Advances `entry->oldest` past the barriers that the point has received here or has confirmed at another node. Returns
@@ -101,7 +101,7 @@ static void mark_awaited_points(struct lease_node *node, const struct barrier *b
     struct random_id instance;
     for (uint32_t scan_position = 0;
          node->n_streams > 0 && store_barrier_next_waiting(node->store, barrier->id, &scan_position, &instance);) {
-        struct lease_entry *entry = lease_index_find(&node->entries, &instance);
+        struct lease_entry *entry = lease_entry_find(node, &instance);
         if (entry == NULL || entry->stream == NULL || barrier->revision <= entry->received)
             continue;
         await_barrier(node, entry, &applied);
@@ -134,13 +134,13 @@ static void check_registrations(struct lease_node *node, int64_t now_us)
     uint64_t number = node->seen_changes, end = store_point_changes(node->store);
     node->seen_changes = end;
     for (; number < end && store_point_change(node->store, number, &instance); number++)
-        if ((entry = lease_index_find(&node->entries, &instance)) != NULL) {
+        if ((entry = lease_entry_find(node, &instance)) != NULL) {
             entry->contact_us = now_us; /* The core receives no pings until the point's activation. */
             lease_suspend_check_registration(node, entry);
         }
     if (number == end)
         return;
-    TAILQ_FOREACH (entry, &node->all, all)
+    for (entry = node->entries; entry != NULL; entry = entry->hh.next)
         lease_suspend_check_registration(node, entry);
 }
 
@@ -198,13 +198,12 @@ void lease_suspend_lift(struct lease_node *node, int64_t now_us)
 
 void lease_suspend_report(struct lease_node *node, int64_t now_us)
 {
-    struct lease_entry *entry;
     if (now_us < node->suspend_due_us)
         return;
     node->suspend_due_us = INT64_MAX;
     if (node->n_lagging == 0)
         return;
-    TAILQ_FOREACH (entry, &node->all, all) {
+    for (struct lease_entry *entry = node->entries; entry != NULL; entry = entry->hh.next) {
         if (entry->state != LEASE_ADMITTED || !update_oldest(node, entry))
             continue;
         if (now_us < report_us(node, entry)) {
@@ -262,7 +261,7 @@ void lease_suspend_check_registration(struct lease_node *node, struct lease_entr
     struct point point;
     if (entry->stream == NULL)
         return;
-    if (!store_point_get(node->store, entry->link.id, &point))
+    if (!store_point_get(node->store, entry->instance, &point))
         lease_entry_end(node, entry, find_end_reason(node, entry));
     else if (point.fenced)
         lease_entry_end(node, entry, LEASE_END_FENCED);

@@ -112,13 +112,12 @@ int64_t lease_table_bound(const struct lease_leader *leader, const struct lease_
 
 void lease_table_retire(struct lease_leader *leader, uint32_t slot)
 {
-    struct lease_point *point;
     uint16_t others = (uint16_t)~(1u << slot);
     /* A node that never reported in this term may also have renewed the leases of points that are not in the table yet,
      * because the commits of earlier terms are not all applied. */
     if (!leader->slots[slot].complete)
         leader->unknown_nodes = true;
-    TAILQ_FOREACH (point, &leader->all, all) {
+    for (struct lease_point *point = leader->points; point != NULL; point = point->hh.next) {
         point->floor_us = max_i64(point->floor_us, bound_at(leader, point, slot));
         if (point->present == 1u << slot)
             lease_schedule_check(leader, point, leader->removed_us); /* The point now has no stream at any node. */
@@ -132,19 +131,25 @@ void lease_table_retire(struct lease_leader *leader, uint32_t slot)
 
 /* --- Points --- */
 
+struct lease_point *lease_table_get(const struct lease_leader *leader, const struct random_id *instance)
+{
+    struct lease_point *point;
+    HASH_FIND(hh, leader->points, instance, sizeof *instance, point);
+    return point;
+}
+
 void lease_table_remove(struct lease_leader *leader, struct lease_point *point)
 {
     lease_cancel_check(leader, point);
     leader->n_ending -= point->decided != 0;
-    lease_index_remove(&leader->points, &point->link);
-    TAILQ_REMOVE(&leader->all, point, all);
+    HASH_DEL(leader->points, point);
     free(point);
 }
 
 static struct lease_point *point_new(struct lease_leader *leader, const struct point *from, int64_t now_us)
 {
     struct lease_point *point = mem_calloc(1, sizeof *point);
-    point->link.id = from->instance;
+    point->instance = from->instance;
     point->lease_us = from->lease_ms * 1000ll;
     point->hold_us = lease_hold_us(from);
     point->of_earlier_epochs = slice_equal(from->principal, slice_str(RESTORE_PRINCIPAL));
@@ -154,8 +159,7 @@ static struct lease_point *point_new(struct lease_leader *leader, const struct p
         point->bound_us[i] = NEVER;
     bool fits = slice_to_cstr(from->id, point->id, sizeof point->id);
     CHECK(fits);
-    lease_index_add(&leader->points, &point->link);
-    TAILQ_INSERT_TAIL(&leader->all, point, all);
+    HASH_ADD(hh, leader->points, instance, sizeof point->instance, point);
     lease_schedule_check(leader, point, now_us + LIMIT_POINT_ABSENT_MS * 1000ll);
     return point;
 }
@@ -163,7 +167,7 @@ static struct lease_point *point_new(struct lease_leader *leader, const struct p
 /* Creates or updates the table's copy of a point in the store. */
 static struct lease_point *copy_from_store(struct lease_leader *leader, const struct point *from, int64_t now_us)
 {
-    struct lease_point *point = lease_index_find(&leader->points, &from->instance);
+    struct lease_point *point = lease_table_get(leader, &from->instance);
     if (point == NULL)
         point = point_new(leader, from, now_us);
     point->synchronizing = from->synchronizing;
@@ -184,7 +188,7 @@ struct lease_point *lease_table_point(struct lease_leader *leader, const struct 
 
 struct lease_point *lease_table_find(struct lease_leader *leader, const struct random_id *instance, int64_t now_us)
 {
-    struct lease_point *point = lease_index_find(&leader->points, instance);
+    struct lease_point *point = lease_table_get(leader, instance);
     return point != NULL ? point : lease_table_point(leader, instance, now_us);
 }
 
@@ -195,7 +199,7 @@ void lease_table_sync(struct lease_leader *leader, uint32_t max, int64_t now_us)
         return;
     struct random_id instance;
     for (; store_point_change(store, leader->synced_change, &instance); leader->synced_change++) {
-        struct lease_point *point = lease_index_find(&leader->points, &instance);
+        struct lease_point *point = lease_table_get(leader, &instance);
         if (lease_table_point(leader, &instance, now_us) == NULL && point != NULL)
             lease_table_remove(leader, point);
     }
@@ -253,8 +257,7 @@ void lease_table_report(struct lease_leader *leader, struct lease_point *point, 
 
 void lease_table_begin_report(struct lease_leader *leader, uint32_t slot)
 {
-    struct lease_point *point;
-    TAILQ_FOREACH (point, &leader->all, all) {
+    for (struct lease_point *point = leader->points; point != NULL; point = point->hh.next) {
         point->unmentioned |= (uint16_t)(1u << slot);
         /* Forget the granted request, because a node renumbers its admission requests in each report session, and
          * starts from 1 in each process. */
@@ -266,7 +269,7 @@ void lease_table_end_report(struct lease_leader *leader, uint32_t slot, int64_t 
 {
     struct lease_point *point;
     /* A point that a node's complete report omits has neither a stream nor a valid lease from that node. */
-    TAILQ_FOREACH (point, &leader->all, all) {
+    for (point = leader->points; point != NULL; point = point->hh.next) {
         if (!(point->unmentioned & 1u << slot))
             continue;
         point->unmentioned &= (uint16_t)~(1u << slot);

@@ -45,6 +45,6 @@ WRAP(void, lease_leader_flush, (struct lease_leader * leader, int64_t now_us))
         leader->slots[i].grant_us = NEVER;
     if (planted != LEASE_BROKEN_ADMISSION)
         return;
-    for (struct lease_point *point = TAILQ_FIRST(&leader->all); point != NULL; point = TAILQ_NEXT(point, all))
+    for (struct lease_point *point = leader->points; point != NULL; point = point->hh.next)
         point->admitted = 0;
 }
