@@ -33,9 +33,7 @@ bool client_post(struct lapse_client *client, struct client_task *task)
     bool fresh = !task->queued;
     if (fresh) {
         task->queued = true;
-        task->next = NULL;
-        *client->tasks_tail = task;
-        client->tasks_tail = &task->next;
+        STAILQ_INSERT_TAIL(&client->tasks, task, entry);
     }
     pthread_mutex_unlock(&client->lock);
     client_thread_schedule(client->thread, &client->deferred);
@@ -45,11 +43,9 @@ bool client_post(struct lapse_client *client, struct client_task *task)
 static struct client_task *dequeue_task(struct lapse_client *client, bool *stop)
 {
     pthread_mutex_lock(&client->lock);
-    struct client_task *task = client->tasks;
+    struct client_task *task = STAILQ_FIRST(&client->tasks);
     if (task != NULL) {
-        client->tasks = task->next;
-        if (client->tasks == NULL)
-            client->tasks_tail = &client->tasks;
+        STAILQ_REMOVE_HEAD(&client->tasks, entry);
         task->queued = false;
     }
     *stop = client->stop;
@@ -310,7 +306,7 @@ lapse_result client_new_on(struct client_thread *thread, const struct lapse_clie
     CHECK(pthread_mutex_init(&client->lock, NULL) == 0 && sem_init(&client->closed, 0, 0) == 0);
     client->deferred.run = on_deferred;
     client->timer.data = client;
-    client->tasks_tail = &client->tasks;
+    STAILQ_INIT(&client->tasks);
     client->renew_task.run = run_renew;
     client->calls_max = options->calls_max == 0 ? CALLS_MAX_DEFAULT : options->calls_max;
     TAILQ_INIT(&client->waiting);

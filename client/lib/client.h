@@ -21,7 +21,7 @@
 /* A task for the client's thread, embedded in the object that it works on. `queued` prevents it from being queued
  * twice. */
 struct client_task {
-    struct client_task *next;
+    STAILQ_ENTRY(client_task) entry;
     void (*run)(struct client_task *task);
     bool queued;
 };
@@ -65,9 +65,8 @@ struct lapse_client {
     _Atomic bool ending; /* The client is shutting down. Written by its thread, and read by any thread. */
     sem_t closed;        /* Posted when the thread no longer references the client. */
 
-    pthread_mutex_t lock; /* Protects the three members below. */
-    struct client_task *tasks;
-    struct client_task **tasks_tail;
+    pthread_mutex_t lock; /* Protects the two members below. */
+    STAILQ_HEAD(, client_task) tasks;
     bool stop;
 
     lapse_call_info_cb on_call_end; /* May be NULL. */

@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/queue.h>
 
 #include "node/core/core.h"
 #include "node/core/core_health.h"
@@ -121,8 +122,8 @@ struct core {
     struct core_refusals *refusals; /* core_refusals.c; NULL before startup and during shutdown. */
     struct core_hooks *hooks;       /* core_hooks.c; NULL until core_hooks_open. */
     struct {
-        struct core_point *first;   /* The points whose streams are open. */
-        struct core_point *waiting; /* The points admitted at a revision that this node has not applied yet. */
+        LIST_HEAD(, core_point) open;    /* The points whose streams are open. */
+        LIST_HEAD(, core_point) waiting; /* The points admitted at a revision that this node has not applied yet. */
         struct renewal_source renewals;
     } points; /* core_point.c */
 

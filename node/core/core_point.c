@@ -36,9 +36,8 @@ struct core_point {
 
     /* Owned by the core. */
     struct lease_stream *stream; /* NULL before the stream is opened and after it is closed. */
-    struct core_point *next, *prev;
+    LIST_ENTRY(core_point) in_open, in_waiting;
     bool waits; /* The point is in the waiting list, because the store has not applied revision `admitted` yet. */
-    struct core_point *next_waiting, **link_waiting;
     uint64_t admitted;
     bool was_admitted; /* The edge was already notified of an admission, so the next notification has `again` set. */
 };
@@ -47,11 +46,8 @@ struct core_point {
 
 static void stop_waiting(struct core_point *point)
 {
-    if (!point->waits)
-        return;
-    *point->link_waiting = point->next_waiting;
-    if (point->next_waiting != NULL)
-        point->next_waiting->link_waiting = point->link_waiting;
+    if (point->waits)
+        LIST_REMOVE(point, in_waiting);
     point->waits = false;
 }
 
@@ -59,13 +55,7 @@ static void stop_waiting(struct core_point *point)
 static void unlink_point(struct core_point *point)
 {
     stop_waiting(point);
-    if (point->prev != NULL)
-        point->prev->next = point->next;
-    else
-        point->core->points.first = point->next;
-    if (point->next != NULL)
-        point->next->prev = point->prev;
-    point->next = point->prev = NULL;
+    LIST_REMOVE(point, in_open);
     point->stream = NULL;
 }
 
@@ -113,13 +103,8 @@ void core_point_on_admitted(struct core_point *point, uint64_t revision)
     if (is_applied(point)) {
         send_admitted(point);
     } else {
-        struct core_point **link = &point->core->points.waiting;
         point->waits = true;
-        point->next_waiting = *link;
-        point->link_waiting = link;
-        if (*link != NULL)
-            (*link)->link_waiting = &point->next_waiting;
-        *link = point;
+        LIST_INSERT_HEAD(&point->core->points.waiting, point, in_waiting);
     }
 }
 
@@ -127,14 +112,12 @@ void core_point_on_admitted(struct core_point *point, uint64_t revision)
  * leader. */
 void core_points_applied(struct core *core)
 {
-    struct core_point *point = core->points.waiting;
-    while (point != NULL) {
-        struct core_point *next = point->next_waiting;
+    for (struct core_point *next, *point = LIST_FIRST(&core->points.waiting); point != NULL; point = next) {
+        next = LIST_NEXT(point, in_waiting);
         if (is_applied(point)) {
             stop_waiting(point);
             send_admitted(point);
         }
-        point = next;
     }
 }
 
@@ -156,8 +139,8 @@ void core_point_on_ended(struct core_point *point, enum lease_end reason)
 /* Unlinks all points at shutdown, without notification. The edges have either closed their streams or never will. */
 void core_points_end(struct core *core)
 {
-    while (core->points.first != NULL)
-        unlink_point(core->points.first);
+    while (!LIST_EMPTY(&core->points.open))
+        unlink_point(LIST_FIRST(&core->points.open));
 }
 
 /* --- Opening and closing ------------------------------------------------------------------------------------------ */
@@ -170,11 +153,7 @@ static void run_open(struct mail *mail)
         return;
     point->stream = lease_node_open(node, point->instance, point, clock_boot_us());
     lease_node_delegate(point->stream, &point->gate);
-    struct core_point **first = &point->core->points.first;
-    point->next = *first;
-    if (point->next != NULL)
-        point->next->prev = point;
-    *first = point;
+    LIST_INSERT_HEAD(&point->core->points.open, point, in_open);
 }
 
 struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, struct random_id instance,

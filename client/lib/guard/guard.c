@@ -261,8 +261,8 @@ void guard_drop_reported_cache(struct lapse_guard *guard, struct guard_cache *re
         return;
     }
     struct guard_former *former = mem_alloc(sizeof *former);
-    *former = (struct guard_former){guard->former, reported};
-    guard->former = former;
+    former->cache = reported;
+    SLIST_INSERT_HEAD(&guard->former, former, entry);
 }
 
 void guard_request_evidence(struct lapse_guard *guard, bool needs_scan)
@@ -305,10 +305,10 @@ void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
     guard_drop_reported_cache(guard, old);
     /* The cache is complete again, so report the grants that have disappeared. */
     struct guard_former *former;
-    while ((former = guard->former) != NULL) {
+    while ((former = SLIST_FIRST(&guard->former)) != NULL) {
         guard_cache_each_missing(former->cache, guard->cache, report_removed_grant, guard);
         guard_cache_retire(former->cache);
-        guard->former = former->next;
+        SLIST_REMOVE_HEAD(&guard->former, entry);
         free(former);
     }
     drop_locks(guard, old_locks);
@@ -717,12 +717,11 @@ static void guard_free(struct lapse_guard *guard)
 {
     guard_reaper_free(guard->reaper);
     guard_cache_free(guard->staging);
-    struct guard_former *former = guard->former;
-    while (former != NULL) {
-        struct guard_former *next = former->next;
+    struct guard_former *former;
+    while ((former = SLIST_FIRST(&guard->former)) != NULL) {
+        SLIST_REMOVE_HEAD(&guard->former, entry);
         guard_cache_free(former->cache);
         free(former);
-        former = next;
     }
     guard_cache_free(guard->cache);
     guard_tally_free(guard->tally);

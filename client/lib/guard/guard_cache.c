@@ -6,6 +6,7 @@
  * the old table. Checks in the old table follow links that no longer change. The next growth waits for a grace period
  * before it reuses those links. */
 #include <stdlib.h>
+#include <sys/queue.h>
 
 #include <openssl/rand.h>
 
@@ -18,7 +19,9 @@
 
 struct guard_record {
     struct guard_record *next_by_id;
-    struct guard_record *parent, *first_child, *next_sibling, *prev_sibling;
+    struct guard_record *parent;
+    LIST_HEAD(, guard_record) children;
+    LIST_ENTRY(guard_record) in_parent;
     struct guard_record *next_work; /* Link for the temporary work lists in this file. */
     /* The grant's entry; NULL if the record is only a placeholder for a parent grant that has not arrived. */
     struct guard_entry *entry;
@@ -305,35 +308,22 @@ static struct guard_record *record_of(struct guard_cache *cache, struct grant_id
 static void record_free(struct guard_cache *cache, struct guard_record *record)
 {
     struct guard_record **slot = find_slot(cache, record->id);
-    CHECK(*slot == record && record->first_child == NULL && record->parent == NULL && !record->in_sight);
+    CHECK(*slot == record && LIST_EMPTY(&record->children) && record->parent == NULL && !record->in_sight);
     *slot = record->next_by_id;
     cache->n_records--;
     free(record);
 }
 
-static void attach_child(struct guard_record *parent, struct guard_record *child)
-{
-    child->parent = parent;
-    child->prev_sibling = NULL;
-    child->next_sibling = parent->first_child;
-    if (parent->first_child != NULL)
-        parent->first_child->prev_sibling = child;
-    parent->first_child = child;
-}
-
 static void detach_child(struct guard_record *child)
 {
-    struct guard_record *parent = child->parent;
-    *(child->prev_sibling == NULL ? &parent->first_child : &child->prev_sibling->next_sibling) = child->next_sibling;
-    if (child->next_sibling != NULL)
-        child->next_sibling->prev_sibling = child->prev_sibling;
-    child->parent = child->next_sibling = child->prev_sibling = NULL;
+    LIST_REMOVE(child, in_parent);
+    child->parent = NULL;
 }
 
 /* Frees the record if it is a placeholder without children. Accepts NULL. */
 static void free_if_placeholder(struct guard_cache *cache, struct guard_record *record)
 {
-    if (record != NULL && record->entry == NULL && record->first_child == NULL)
+    if (record != NULL && record->entry == NULL && LIST_EMPTY(&record->children))
         record_free(cache, record);
 }
 
@@ -344,14 +334,14 @@ static void show_family(struct guard_cache *cache, struct guard_record *work)
 {
     work->next_work = NULL;
     while (work != NULL) {
-        struct guard_record *record = work;
+        struct guard_record *record = work, *child;
         work = record->next_work;
         if (cache->n_seen > table_of(cache)->mask)
             grow_table(cache);
         chain_in_both(table_of(cache), record);
         record->in_sight = true;
         cache->n_seen++;
-        for (struct guard_record *child = record->first_child; child != NULL; child = child->next_sibling)
+        LIST_FOREACH (child, &record->children, in_parent)
             if (!child->in_sight) {
                 child->next_work = work;
                 work = child;
@@ -374,7 +364,7 @@ static struct guard_record *hide_family(struct guard_cache *cache, struct guard_
             record->in_sight = false;
             cache->n_seen--;
         }
-        while ((child = record->first_child) != NULL) {
+        while ((child = LIST_FIRST(&record->children)) != NULL) {
             detach_child(child);
             child->next_work = NULL;
             last = last->next_work = child;
@@ -472,8 +462,10 @@ bool guard_cache_put(struct guard_cache *cache, const struct lapse_grant *grant,
         record->by_token = created.by_token;
         record->extends = extends;
         cache->n_known++;
-        if (!grant_id_is_zero(parent))
-            attach_child(record_of(cache, parent), record);
+        if (!grant_id_is_zero(parent)) {
+            record->parent = record_of(cache, parent);
+            LIST_INSERT_HEAD(&record->parent->children, record, in_parent);
+        }
         if (record->parent == NULL || record->parent->in_sight)
             show_family(cache, record);
     } else {

@@ -104,7 +104,7 @@ struct guard_settings {
 };
 
 struct guard_former {
-    struct guard_former *next;
+    SLIST_ENTRY(guard_former) entry;
     struct guard_cache *cache;
 };
 
@@ -225,7 +225,7 @@ struct lapse_guard {
     struct guard_cache *staging; /* The snapshot that is being received, or NULL. */
     /* Caches that were replaced. They are compared with the next complete snapshot to find the grants for
      * on_grant_removed. */
-    struct guard_former *former;
+    SLIST_HEAD(, guard_former) former;
     struct guard_locks *staging_locks;
     struct guard_stream stream;
     struct guard_hedge hedges[LIMIT_PEERS];

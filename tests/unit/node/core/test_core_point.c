@@ -312,7 +312,7 @@ Test(core_point, a_closed_stream_receives_nothing)
     core_point_close(point);
     deliver_mail();
     heard_is("");
-    expect_null(core.points.first);
+    expect(LIST_EMPTY(&core.points.open));
 }
 
 Test(core_point, an_ended_stream_is_notified_once_and_its_messages_are_dropped)
@@ -320,7 +320,7 @@ Test(core_point, an_ended_stream_is_notified_once_and_its_messages_are_dropped)
     struct core_point *point = open_point();
     core_point_on_admitted(point, 99);
     core_point_on_ended(point, LEASE_END_FENCED);
-    expect_null(core.points.waiting);
+    expect(LIST_EMPTY(&core.points.waiting));
     expect(send_ping(point, 1));
     expect(core_point_notify(point, &(struct core_point_notice){.type = POINT_ACK, .received = 5, .enforced = 4}));
     applied = 99;
