@@ -217,6 +217,7 @@ uint64_t lease_barriers_overdue(const struct lease_leader *leader, int64_t now_u
 static void add_receipt(struct lease_leader *leader, struct lease_barrier *barrier, struct lease_point *point,
                         enum receipt_level level, int64_t now_us)
 {
+    CHECK((level == RECEIPT_ENFORCED ? point->enforced : point->received) >= barrier->revision);
     leader->receipts =
         lease_grow(leader->receipts, leader->n_receipts, &leader->receipts_capacity, sizeof *leader->receipts);
     if (leader->time_read_us != now_us) /* The receipts of one report get the same time, so that they can be merged. */

@@ -64,31 +64,23 @@ static void propose_end(struct lease_leader *leader, struct lease_point *point, 
     leader->io.propose(leader->arg, &command);
 }
 
-static void record_decision(struct lease_leader *leader, struct lease_point *point, enum point_end end, int64_t now_us)
-{
-    point->decided = end;
-    leader->n_ending++;
-    /* Start a new report session with each node that has admitted the point. That invalidates the admission, so the
-     * node stops renewing the point's lease. */
-    for (uint32_t i = 0; i < LIMIT_PEERS; i++)
-        if (point->admitted & 1u << i)
-            lease_slot_new_session(leader, &leader->slots[i]);
-    for (uint32_t i = 0; i < LIMIT_PEERS; i++) {
-        struct lease_slot *slot = &leader->slots[i];
-        if (!(point->present & 1u << i))
-            continue;
-        slot->ends = lease_grow(slot->ends, slot->n_ends, &slot->ends_capacity, sizeof *slot->ends);
-        slot->ends[slot->n_ends++] =
-            (struct lease_ending){point->instance, end == POINT_END_FENCED ? LEASE_END_FENCED : LEASE_END_EXPIRED};
-        slot->response_due = true;
-    }
-    lease_schedule_check(leader, point, now_us + RECHECK_US);
-}
-
 static void decide_end(struct lease_leader *leader, struct lease_point *point, enum point_end end, int64_t now_us)
 {
-    record_decision(leader, point, end, now_us);
+    CHECK(point->decided == 0);
+    /* Barriers stop waiting for the instance, so it must be unable to allow access (P7). */
+    CHECK(point->is_leaving || now_us >= lease_table_bound(leader, point));
+    point->decided = end;
+    leader->n_ending++;
     leader->decided_levels[point->is_leaving ? RECEIPT_LEFT : RECEIPT_LEASE_EXPIRED]++;
+    const enum lease_end reason = end == POINT_END_FENCED ? LEASE_END_FENCED : LEASE_END_EXPIRED;
+    for (uint32_t i = 0; i < LIMIT_PEERS; i++) {
+        /* A new report session invalidates the admission, so the node stops renewing the point's lease (P8). */
+        if (point->admitted & 1u << i)
+            lease_slot_new_session(leader, &leader->slots[i]);
+        if (point->present & 1u << i)
+            lease_slot_add_end(&leader->slots[i], &point->instance, reason);
+    }
+    lease_schedule_check(leader, point, now_us + RECHECK_US);
     propose_end(leader, point, now_us);
 }
 

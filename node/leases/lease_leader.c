@@ -123,20 +123,15 @@ void lease_leader_set_store(struct lease_leader *leader, const struct store *sto
     leader->store = store;
 }
 
-static void check_cluster_opened(struct lease_leader *leader, int64_t now_us)
-{
-    bool was_closed = leader->closed;
-    leader->closed = leader->store != NULL && store_is_closed(leader->store);
-    if (!was_closed || leader->closed)
-        return;
-    leader->opened_us = now_us;
-    for (struct lease_point *point = leader->points; point != NULL; point = point->hh.next)
-        lease_schedule_check(leader, point, now_us);
-}
-
 void lease_leader_applied(struct lease_leader *leader, bool ready, int64_t now_us)
 {
-    check_cluster_opened(leader, now_us);
+    const bool was_closed = leader->closed;
+    leader->closed = leader->store != NULL && store_is_closed(leader->store);
+    if (was_closed && !leader->closed) {
+        leader->opened_us = now_us;
+        for (struct lease_point *point = leader->points; point != NULL; point = point->hh.next)
+            lease_schedule_check(leader, point, now_us);
+    }
     leader->ready = leader->leading && ready;
     leader->has_far_nodes = leader->ready && store_has_distant_nodes(leader->store);
     if (leader->ready)
@@ -162,13 +157,6 @@ static void handle_acks(struct lease_leader *leader, struct lease_point *point, 
         lease_schedule_check(leader, point, now_us);
 }
 
-static void add_end(struct lease_slot *slot, const struct random_id *instance, enum lease_end reason)
-{
-    slot->ends = lease_grow(slot->ends, slot->n_ends, &slot->ends_capacity, sizeof *slot->ends);
-    slot->ends[slot->n_ends++] = (struct lease_ending){*instance, reason};
-    slot->response_due = true;
-}
-
 static void handle_item(struct lease_leader *leader, struct lease_slot *slot, const struct lease_item *item,
                         uint64_t applied, int64_t now_us)
 {
@@ -178,7 +166,7 @@ static void handle_item(struct lease_leader *leader, struct lease_slot *slot, co
         /* Close the stream of an instance that is not registered. If the node has applied more than the leader, the
          * registration may exist, so send nothing and let the node retry. */
         if (leader->ready && item->state != LEASE_GONE && store_revision(leader->store) >= applied)
-            add_end(slot, &item->instance, LEASE_END_UNKNOWN);
+            lease_slot_add_end(slot, &item->instance, LEASE_END_UNKNOWN);
         return;
     }
     lease_table_report(leader, point, i, item, now_us);
@@ -225,19 +213,6 @@ static void handle_report(struct lease_leader *leader, struct lease_slot *slot, 
     slot->response_due = true;
 }
 
-/* Records a ping. Only the newest one is answered. */
-static void handle_ping(struct lease_slot *slot, const struct lease_frame_report *frame, int64_t now_us)
-{
-    bool counts = frame->session == slot->session;
-    if (counts == slot->echo_counts && frame->sent_us < slot->echo_us)
-        return;
-    slot->echo_us = frame->sent_us;
-    slot->applied = frame->applied;
-    slot->echo_counts = counts;
-    if (!counts || slot->response_us == NEVER || now_us - slot->response_us >= RESPONSE_INTERVAL_US)
-        slot->response_due = true;
-}
-
 void lease_leader_receive(struct lease_leader *leader, uint64_t from, uint64_t incarnation, uint64_t term,
                           struct slice bytes, int64_t now_us)
 {
@@ -246,15 +221,27 @@ void lease_leader_receive(struct lease_leader *leader, uint64_t from, uint64_t i
     if (!leader->leading || term != leader->term || slot == NULL || incarnation == 0 ||
         !lease_frame_decode(bytes, &frame) || frame.kind != LEASE_REPORT)
         return;
+    const struct lease_frame_report *report = &frame.report;
+
+    /* A new process, or a gap in the sequence, requires a complete report (P6). */
     if (incarnation != slot->incarnation) {
         slot->incarnation = incarnation;
         slot->echo_us = 0;
         lease_slot_new_session(leader, slot);
-    } else if (frame.report.session == slot->session && frame.report.sequence > slot->expected)
+    } else if (report->session == slot->session && report->sequence > slot->expected)
         lease_slot_new_session(leader, slot);
-    handle_ping(slot, &frame.report, now_us);
-    if (frame.report.session == slot->session && frame.report.sequence == slot->expected)
-        handle_report(leader, slot, &frame.report, now_us);
+
+    /* Every frame is also a ping. Only the newest ping gets a response. */
+    const bool is_current = report->session == slot->session;
+    if (is_current != slot->echo_counts || report->sent_us >= slot->echo_us) {
+        slot->echo_us = report->sent_us;
+        slot->applied = report->applied;
+        slot->echo_counts = is_current;
+        if (!is_current || slot->response_us == NEVER || now_us - slot->response_us >= RESPONSE_INTERVAL_US)
+            slot->response_due = true;
+    }
+    if (is_current && report->sequence == slot->expected)
+        handle_report(leader, slot, report, now_us);
 }
 
 void lease_leader_refused(struct lease_leader *leader, int64_t now_us)
@@ -267,35 +254,32 @@ void lease_leader_refused(struct lease_leader *leader, int64_t now_us)
 
 /* --- Admissions --- */
 
-static void admit_point(struct lease_leader *leader, struct lease_slot *slot, struct lease_point *point)
-{
-    uint32_t i = lease_slot_index(leader, slot);
-    point->admitted |= (uint16_t)(1u << i);
-    slot->admissions =
-        lease_grow(slot->admissions, slot->n_admissions, &slot->admissions_capacity, sizeof *slot->admissions);
-    slot->admissions[slot->n_admissions++] = (struct lease_admission){point->instance, point->request[i]};
-    point->granted[i] = point->request[i];
-    point->request[i] = 0;
-    slot->response_due = true;
-}
-
 static void decide_admission(struct lease_leader *leader, const struct admission_request *request, int64_t now_us)
 {
-    struct lease_slot *slot = &leader->slots[request->slot];
+    const uint32_t i = request->slot;
+    struct lease_slot *slot = &leader->slots[i];
     struct lease_point *point = lease_table_get(leader, &request->instance);
     if (point != NULL)
-        point->admission_pending &= (uint16_t)~(1u << request->slot);
-    if (point == NULL || point->request[request->slot] == 0 || slot->id == 0)
+        point->admission_pending &= (uint16_t)~(1u << i);
+    if (point == NULL || point->request[i] == 0 || slot->id == 0)
         return;
     /* The point may have been fenced or deregistered since the request. */
-    if (lease_table_point(leader, &request->instance, now_us) == NULL)
-        add_end(slot, &request->instance, LEASE_END_UNKNOWN);
-    else if (point->fenced || point->decided == POINT_END_FENCED)
-        add_end(slot, &request->instance, LEASE_END_FENCED);
-    else if (point->decided != 0)
-        add_end(slot, &request->instance, LEASE_END_EXPIRED);
-    else
-        admit_point(leader, slot, point);
+    if (lease_table_point(leader, &request->instance, now_us) == NULL) {
+        lease_slot_add_end(slot, &request->instance, LEASE_END_UNKNOWN);
+    } else if (point->fenced || point->decided == POINT_END_FENCED) {
+        lease_slot_add_end(slot, &request->instance, LEASE_END_FENCED);
+    } else if (point->decided != 0) {
+        lease_slot_add_end(slot, &request->instance, LEASE_END_EXPIRED);
+    } else {
+        CHECK(slot->reported); /* An admission belongs to a report session whose complete report has arrived. */
+        point->admitted |= (uint16_t)(1u << i);
+        slot->admissions =
+            lease_grow(slot->admissions, slot->n_admissions, &slot->admissions_capacity, sizeof *slot->admissions);
+        slot->admissions[slot->n_admissions++] = (struct lease_admission){point->instance, point->request[i]};
+        point->granted[i] = point->request[i];
+        point->request[i] = 0;
+        slot->response_due = true;
+    }
 }
 
 /* Decides the admission requests in order of arrival. A node's requests wait until its complete report of all its
@@ -338,8 +322,8 @@ static void check_distance(struct lease_leader *leader, int64_t evidence_us, int
 
 /* Returns the duration of the node lease to grant, counted from the node's ping (rule P4). If the result is 0, `lack`
  * gives the reason. */
-static int64_t lease_of(struct lease_leader *leader, const struct lease_slot *slot, int64_t now_us,
-                        enum lease_loss *lack)
+static int64_t compute_node_lease_us(struct lease_leader *leader, const struct lease_slot *slot, int64_t now_us,
+                                     enum lease_loss *lack)
 {
     *lack = LEASE_LOSS_UNSPECIFIED;
     if (!slot->reported || !slot->echo_counts || !leader->ready)
@@ -363,7 +347,7 @@ static void send_response(struct lease_leader *leader, struct lease_slot *slot, 
     /* The node always counts 500 ms from the ping time that the response echoes. A shorter or longer node lease is
      * therefore encoded by echoing an earlier or later time. */
     enum lease_loss lack;
-    int64_t lease_us = lease_of(leader, slot, now_us, &lack);
+    int64_t lease_us = compute_node_lease_us(leader, slot, now_us, &lack);
     int64_t counts_us = (int64_t)slot->echo_us + lease_us - LEASE_NODE_US;
     bool lease = lease_us > 0 && counts_us > 0;
     struct lease_frame head = {.kind = LEASE_RESPONSE,
@@ -372,12 +356,15 @@ static void send_response(struct lease_leader *leader, struct lease_slot *slot, 
                                             .session = slot->session,
                                             .incarnation = slot->incarnation,
                                             .lease = lease}};
-    if (!lease)
+    if (lease) {
+        /* lease_table_bound relies on these conditions for the renewals under this node lease. */
+        CHECK(slot->complete && lease_us <= lease_node_max_us(leader->has_far_nodes));
+        slot->grant_us = now_us;
+    } else {
         head.response.lack = lack;
+    }
     struct buf out;
     buf_init(&out, LEASE_FRAME_MAX);
-    if (head.response.lease)
-        slot->grant_us = now_us;
     do {
         buf_clear(&out);
         lease_frame_begin(&out, &head);

@@ -238,6 +238,8 @@ struct lease_leader {
 struct lease_slot *lease_slot_of(struct lease_leader *leader, uint64_t node);
 uint32_t lease_slot_index(const struct lease_leader *leader, const struct lease_slot *slot);
 void lease_slot_clear(struct lease_slot *slot);
+/* Requests, with the next response, that the node closes the instance's stream. */
+void lease_slot_add_end(struct lease_slot *slot, const struct random_id *instance, enum lease_end reason);
 /* Moves the lease expiry bounds that belong to the node in `slot` into each point's `floor_us`. Call it before the slot
  * is reused for another node. */
 void lease_table_retire(struct lease_leader *leader, uint32_t slot);

@@ -74,7 +74,7 @@ void lease_node_free(struct lease_node *node)
         TAILQ_REMOVE(&node->follows, follow, all);
         free(follow);
     }
-    lease_report_free(node);
+    lease_report_drop_follows(node);
     free(node->barriers);
     free(node);
 }
@@ -137,21 +137,6 @@ void lease_entry_free(struct lease_node *node, struct lease_entry *entry)
     free(entry);
 }
 
-static struct lease_entry *entry_of(struct lease_node *node, struct random_id instance)
-{
-    struct lease_entry *entry = lease_entry_find(node, &instance);
-    if (entry != NULL)
-        return entry;
-    entry = mem_calloc(1, sizeof *entry);
-    entry->instance = instance;
-    entry->state = LEASE_GONE;
-    entry->renewed_until_us = INT64_MIN;
-    node->n_in[LEASE_GONE]++;
-    HASH_ADD(hh, node->entries, instance, sizeof entry->instance, entry);
-    TAILQ_INSERT_TAIL(&node->in_state[LEASE_GONE], entry, in_state);
-    return entry;
-}
-
 /* --- Streams --- */
 
 static bool is_noted(const struct lease_stream *stream)
@@ -191,20 +176,6 @@ void lease_entry_end(struct lease_node *node, struct lease_entry *entry, enum le
     detach_stream(node, stream);
 }
 
-static void read_registration(struct lease_node *node, struct lease_entry *entry)
-{
-    struct point point;
-    entry->lease_ms = LIMIT_LEASE_MS_MAX;
-    entry->hold_us = LEASE_POINT_US_MAX;
-    if (!store_point_get(node->store, entry->instance, &point))
-        return; /* The point was deregistered meanwhile, which lease_suspend_check_registration handles. */
-    entry->lease_ms = point.lease_ms;
-    entry->hold_us = lease_hold_us(&point);
-    entry->registered = point.revision;
-    bool fits = slice_to_cstr(point.id, entry->point, sizeof entry->point);
-    CHECK(fits);
-}
-
 void *lease_node_find_owner(const struct lease_node *node, struct random_id instance)
 {
     const struct lease_entry *entry = lease_entry_find(node, &instance);
@@ -214,15 +185,33 @@ void *lease_node_find_owner(const struct lease_node *node, struct random_id inst
 struct lease_stream *lease_node_open(struct lease_node *node, struct random_id instance, void *owner, int64_t now_us)
 {
     lease_suspend_scan(node, now_us);
-    struct lease_entry *entry = entry_of(node, instance);
-    struct lease_stream *stream = mem_calloc(1, sizeof *stream);
-    if (entry->stream != NULL)
+    struct lease_entry *entry = lease_entry_find(node, &instance);
+    if (entry == NULL) {
+        entry = mem_alloc(sizeof *entry);
+        *entry = (struct lease_entry){.instance = instance, .state = LEASE_GONE, .renewed_until_us = INT64_MIN};
+        node->n_in[LEASE_GONE]++;
+        HASH_ADD(hh, node->entries, instance, sizeof entry->instance, entry);
+        TAILQ_INSERT_TAIL(&node->in_state[LEASE_GONE], entry, in_state);
+    } else if (entry->stream != NULL) {
         lease_entry_end(node, entry, LEASE_END_REPLACED);
+    }
+    struct lease_stream *stream = mem_alloc(sizeof *stream);
     *stream = (struct lease_stream){.entry = entry, .owner = owner};
     entry->stream = stream;
     entry->served = false;
-    read_registration(node, entry);
     node->n_streams++;
+
+    /* If the point was deregistered meanwhile, lease_suspend_check_registration closes the stream. */
+    struct point point;
+    entry->lease_ms = LIMIT_LEASE_MS_MAX;
+    entry->hold_us = LEASE_POINT_US_MAX;
+    if (store_point_get(node->store, instance, &point)) {
+        entry->lease_ms = point.lease_ms;
+        entry->hold_us = lease_hold_us(&point);
+        entry->registered = point.revision;
+        bool fits = slice_to_cstr(point.id, entry->point, sizeof entry->point);
+        CHECK(fits);
+    }
     lease_suspend_find_barriers(node, entry);
     lease_entry_request(node, entry);
     lease_suspend_check_registration(node, entry);
@@ -240,12 +229,6 @@ void lease_node_close(struct lease_node *node, struct lease_stream *stream, int6
 }
 
 /* --- Renewals ----------------------------------------------------------------------------------------------------- */
-
-static void publish_node_lease(struct lease_node *node, int64_t now_us)
-{
-    if (node->source != NULL)
-        renewal_source_set(node->source, node->lease_until_us, node->io.time_us(node->arg), now_us);
-}
 
 void lease_node_share(struct lease_node *node, struct renewal_source *source)
 {
@@ -284,6 +267,7 @@ uint32_t lease_node_renew(struct lease_node *node, struct lease_stream *stream, 
         node->refused_renewals++;
         return 0;
     }
+    CHECK(ttl_ms <= entry->lease_ms); /* The leader waits for at most one lease duration (P3). */
     /* This node reports the lease's duration on its own clock, but the lease elapses on the point's clock, so allow for
      * the drift between them. */
     int64_t until_us = now_us + drift_most_us(entry->hold_us - (entry->lease_ms - ttl_ms) * 1000ll);
@@ -444,28 +428,6 @@ static bool report_one_completed(struct lease_node *node)
     return false;
 }
 
-static void free_closed_entries(struct lease_node *node, int64_t now_us)
-{
-    struct lease_entry *next;
-    for (struct lease_entry *entry = TAILQ_FIRST(&node->in_state[LEASE_GONE]); entry != NULL; entry = next) {
-        next = TAILQ_NEXT(entry, in_state);
-        if ((!entry->dirty || node->session == 0) && entry->renewed_until_us <= now_us)
-            lease_entry_free(node, entry);
-    }
-}
-
-static void retry_requests(struct lease_node *node, int64_t now_us)
-{
-    struct lease_entry *entry;
-    if (node->leader == 0)
-        return;
-    /* Retry with a new request number, so that a response still in flight applies only to the old one. */
-    TAILQ_FOREACH (entry, &node->in_state[LEASE_REQUESTED], in_state) {
-        if (!entry->dirty && now_us - entry->requested_us >= REQUEST_AGAIN_US)
-            lease_entry_request(node, entry);
-    }
-}
-
 void lease_node_applied(struct lease_node *node, int64_t now_us)
 {
     lease_suspend_scan(node, now_us);
@@ -480,8 +442,17 @@ void lease_node_tick(struct lease_node *node, int64_t now_us)
     if (now_us >= node->check_due_us) {
         node->check_due_us = now_us + CHECK_US;
         lease_suspend_lift(node, now_us);
-        free_closed_entries(node, now_us);
-        retry_requests(node, now_us);
+        struct lease_entry *entry, *next;
+        for (entry = TAILQ_FIRST(&node->in_state[LEASE_GONE]); entry != NULL; entry = next) {
+            next = TAILQ_NEXT(entry, in_state);
+            if ((!entry->dirty || node->session == 0) && entry->renewed_until_us <= now_us)
+                lease_entry_free(node, entry);
+        }
+        /* Retry with a new request number, so that a response still in flight applies only to the old one. */
+        TAILQ_FOREACH (entry, &node->in_state[LEASE_REQUESTED], in_state) {
+            if (node->leader != 0 && !entry->dirty && now_us - entry->requested_us >= REQUEST_AGAIN_US)
+                lease_entry_request(node, entry);
+        }
     }
     if (now_us >= node->scan_due_us && !TAILQ_EMPTY(&node->follows)) {
         node->scan_due_us = now_us + CHECK_INTERVAL_US;
@@ -503,7 +474,8 @@ static int64_t report_due_us(const struct lease_node *node)
 void lease_node_flush(struct lease_node *node, int64_t now_us)
 {
     lease_node_tick(node, now_us);
-    publish_node_lease(node, now_us);
+    if (node->source != NULL) /* The edge threads renew leases under the same node lease. */
+        renewal_source_set(node->source, node->lease_until_us, node->io.time_us(node->arg), now_us);
     if (now_us >= report_due_us(node))
         lease_report_send(node, now_us);
 }

@@ -175,6 +175,7 @@ void lease_report_send(struct lease_node *node, int64_t now_us);
 /* Starts a new report session. The leader has discarded everything that this node reported in the previous session. */
 void lease_report_restart(struct lease_node *node, uint64_t session);
 void lease_report_follow(struct lease_node *node, uint64_t barrier, bool begin);
-void lease_report_free(struct lease_node *node);
+/* Discards the subscriptions and cancellations that have not been sent. */
+void lease_report_drop_follows(struct lease_node *node);
 
 #endif

@@ -12,18 +12,15 @@
 
 #include <stdlib.h>
 
-static void drop_follow_updates(struct lease_node *node)
+#include "base/check.h"
+
+void lease_report_drop_follows(struct lease_node *node)
 {
     struct follow_update *update;
     while ((update = STAILQ_FIRST(&node->follow_updates)) != NULL) {
         STAILQ_REMOVE_HEAD(&node->follow_updates, next);
         free(update);
     }
-}
-
-void lease_report_free(struct lease_node *node)
-{
-    drop_follow_updates(node);
 }
 
 void lease_report_follow(struct lease_node *node, uint64_t barrier, bool begin)
@@ -46,26 +43,35 @@ void lease_report_restart(struct lease_node *node, uint64_t session)
             lease_entry_request(node, entry);
         lease_entry_mark_dirty(node, entry, true);
     }
-    drop_follow_updates(node);
+    lease_report_drop_follows(node);
     TAILQ_FOREACH (follow, &node->follows, all) {
         if (!follow->is_reported)
             lease_report_follow(node, follow->barrier, true);
     }
 }
 
-static void put_entry(struct buf *out, struct lease_entry *entry, int64_t now_us)
+/* Adds as many of the changed entries as fit into the frame. */
+static void put_entries(struct lease_node *node, struct buf *out, int64_t now_us)
 {
-    struct lease_item item = {.instance = entry->instance,
-                              .state = entry->state,
-                              .request = entry->request,
-                              .received = entry->received,
-                              .enforced = entry->enforced,
-                              .is_leaving = entry->is_leaving,
-                              .not_ended = entry->not_ended};
-    if (entry->state != LEASE_ADMITTED && entry->renewed_until_us > now_us)
-        item.left_us = (uint64_t)(entry->renewed_until_us - now_us);
-    entry->requested_us = now_us;
-    lease_frame_put_item(out, &item);
+    struct lease_entry *entry;
+    while (!lease_frame_is_full(out) && (entry = TAILQ_FIRST(&node->dirty_entries)) != NULL) {
+        TAILQ_REMOVE(&node->dirty_entries, entry, in_dirty);
+        entry->dirty = false;
+        entry->requested_us = now_us;
+        struct lease_item item = {.instance = entry->instance,
+                                  .state = entry->state,
+                                  .request = entry->request,
+                                  .received = entry->received,
+                                  .enforced = entry->enforced,
+                                  .is_leaving = entry->is_leaving,
+                                  .not_ended = entry->not_ended};
+        if (entry->state != LEASE_ADMITTED) {
+            /* The leader relies on `left_us`, so no edge thread may be able to renew the lease (P6). */
+            CHECK(entry->stream == NULL || !entry->stream->is_open);
+            item.left_us = entry->renewed_until_us > now_us ? (uint64_t)(entry->renewed_until_us - now_us) : 0;
+        }
+        lease_frame_put_item(out, &item);
+    }
 }
 
 /* Adds the pending subscriptions to barriers (follows) and their cancellations (unfollows). A frame lists all follows
@@ -92,42 +98,31 @@ static bool has_changes(const struct lease_node *node)
     return !TAILQ_EMPTY(&node->dirty_entries) || !STAILQ_EMPTY(&node->follow_updates);
 }
 
-static void send_frame(struct lease_node *node, struct buf *out, int64_t now_us)
-{
-    struct lease_frame head = {.kind = LEASE_REPORT,
-                               .report = {.sent_us = (uint64_t)now_us,
-                                          .age_us = (uint64_t)(now_us - node->started_us),
-                                          .applied = store_revision(node->store),
-                                          .session = node->session}};
-    buf_clear(out);
-    if (node->session > 0) {
-        head.report.sequence = ++node->sequence;
-        lease_frame_begin(out, &head);
-        struct lease_entry *entry;
-        while (!lease_frame_is_full(out) && (entry = TAILQ_FIRST(&node->dirty_entries)) != NULL) {
-            TAILQ_REMOVE(&node->dirty_entries, entry, in_dirty);
-            entry->dirty = false;
-            put_entry(out, entry, now_us);
-        }
-        if (TAILQ_EMPTY(&node->dirty_entries))
-            put_follows(node, out);
-        if (node->complete_due && !has_changes(node)) {
-            lease_frame_put_complete(out);
-            node->complete_due = false;
-        }
-    } else {
-        lease_frame_begin(out, &head);
-    }
-    node->io.send(node->arg, node->leader, buf_slice(out));
-}
-
 void lease_report_send(struct lease_node *node, int64_t now_us)
 {
     struct buf out;
     buf_init(&out, LEASE_FRAME_MAX);
-    do
-        send_frame(node, &out, now_us);
-    while (node->session > 0 && has_changes(node));
+    do {
+        /* Without a report session, the frame is only a ping. */
+        const struct lease_frame head = {.kind = LEASE_REPORT,
+                                         .report = {.sent_us = (uint64_t)now_us,
+                                                    .age_us = (uint64_t)(now_us - node->started_us),
+                                                    .applied = store_revision(node->store),
+                                                    .session = node->session,
+                                                    .sequence = node->session > 0 ? ++node->sequence : 0}};
+        buf_clear(&out);
+        lease_frame_begin(&out, &head);
+        if (node->session > 0) {
+            put_entries(node, &out, now_us);
+            if (TAILQ_EMPTY(&node->dirty_entries))
+                put_follows(node, &out);
+            if (node->complete_due && !has_changes(node)) {
+                lease_frame_put_complete(&out);
+                node->complete_due = false;
+            }
+        }
+        node->io.send(node->arg, node->leader, buf_slice(&out));
+    } while (node->session > 0 && has_changes(node));
     node->urgent = node->collects = false;
     node->sent_us = now_us;
     node->ping_due_us = now_us + node->ping_pause_us;

@@ -5,22 +5,6 @@
 
 #include <stdlib.h>
 
-static void handle_admissions(struct lease_node *node, const struct lease_frame_response *frame, int64_t now_us)
-{
-    struct slice list = frame->admissions;
-    struct lease_admission admission;
-    while (lease_admission_next(&list, &admission)) {
-        struct lease_entry *entry = lease_entry_find(node, &admission.instance);
-        if (entry == NULL || entry->state != LEASE_REQUESTED || entry->request != admission.request)
-            continue;
-        lease_entry_set(node, entry, LEASE_ADMITTED);
-        entry->revision = frame->applied;
-        lease_note_admitted(node, entry->stream, entry->served);
-        lease_suspend_restart_delay(node, entry, now_us);
-        entry->served = true;
-    }
-}
-
 static void handle_response(struct lease_node *node, const struct lease_frame_response *frame, int64_t now_us)
 {
     if (frame->incarnation != node->incarnation || frame->session < node->session)
@@ -40,10 +24,23 @@ static void handle_response(struct lease_node *node, const struct lease_frame_re
     /* If the leader is far from this node or from the others, ping more often, so that the next node lease arrives
      * before the current one expires. */
     node->ping_pause_us = node->lease_until_us < now_us + 2 * LEASE_PING_US ? LEASE_PING_FAR_US : LEASE_PING_US;
-    handle_admissions(node, frame, now_us);
-    struct slice list = frame->ends;
+
+    struct slice admissions = frame->admissions;
+    struct lease_admission admission;
+    while (lease_admission_next(&admissions, &admission)) {
+        struct lease_entry *entry = lease_entry_find(node, &admission.instance);
+        if (entry == NULL || entry->state != LEASE_REQUESTED || entry->request != admission.request)
+            continue;
+        lease_entry_set(node, entry, LEASE_ADMITTED);
+        entry->revision = frame->applied;
+        lease_note_admitted(node, entry->stream, entry->served);
+        lease_suspend_restart_delay(node, entry, now_us);
+        entry->served = true;
+    }
+
+    struct slice ends = frame->ends;
     struct lease_ending end;
-    while (lease_ending_next(&list, &end)) {
+    while (lease_ending_next(&ends, &end)) {
         struct lease_entry *entry = lease_entry_find(node, &end.instance);
         if (entry != NULL && entry->stream != NULL)
             lease_entry_end(node, entry, end.reason);

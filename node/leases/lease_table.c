@@ -40,6 +40,13 @@ void lease_slot_clear(struct lease_slot *slot)
     *slot = (struct lease_slot){.id = slot->id, .grant_us = NEVER, .started_us = NEVER, .response_us = NEVER};
 }
 
+void lease_slot_add_end(struct lease_slot *slot, const struct random_id *instance, enum lease_end reason)
+{
+    slot->ends = lease_grow(slot->ends, slot->n_ends, &slot->ends_capacity, sizeof *slot->ends);
+    slot->ends[slot->n_ends++] = (struct lease_ending){*instance, reason};
+    slot->response_due = true;
+}
+
 void lease_slot_new_session(struct lease_leader *leader, struct lease_slot *slot)
 {
     slot->session = ++leader->last_session;

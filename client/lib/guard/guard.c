@@ -361,6 +361,7 @@ static void run_session_callbacks(struct lapse_guard *guard)
         const struct lapse_guard_callbacks *callbacks = &guard->callbacks;
         char grant[GRANT_ID_TEXT_SIZE];
         bool ends = what == SESSION_CALL_TERMINATE;
+        CHECK(!ends || session->phase != SESSION_OPEN); /* The session delays `enforced`, or is an exposure (E2). */
         char *detail = ends ? mem_strdup(session->detail) : NULL; /* The callback may free the session. */
         const struct lapse_guard_termination ending = {
             .grant = grant,

@@ -28,7 +28,7 @@ struct guard_record {
     struct guard_entry *by_token; /* NULL if the grant has no token. */
     struct grant_id id;
     struct grant_id extends; /* The grant that this grant extends, or zero. */
-    bool in_sight;
+    bool is_visible;
 };
 
 /* --- The table ---------------------------------------------------------------------------------------------------- */
@@ -100,7 +100,7 @@ static void grow_table(struct guard_cache *cache)
         guard_grace_wait();
     for (uint32_t i = 0; i <= cache->id_mask; i++)
         for (struct guard_record *record = cache->by_id[i]; record != NULL; record = record->next_by_id)
-            if (record->in_sight)
+            if (record->is_visible)
                 chain_in_both(table, record);
     atomic_store_explicit(&cache->table, table, memory_order_release);
     if (cache->shared)
@@ -308,7 +308,7 @@ static struct guard_record *record_of(struct guard_cache *cache, struct grant_id
 static void record_free(struct guard_cache *cache, struct guard_record *record)
 {
     struct guard_record **slot = find_slot(cache, record->id);
-    CHECK(*slot == record && LIST_EMPTY(&record->children) && record->parent == NULL && !record->in_sight);
+    CHECK(*slot == record && LIST_EMPTY(&record->children) && record->parent == NULL && !record->is_visible);
     *slot = record->next_by_id;
     cache->n_records--;
     free(record);
@@ -336,33 +336,37 @@ static void show_family(struct guard_cache *cache, struct guard_record *work)
     while (work != NULL) {
         struct guard_record *record = work, *child;
         work = record->next_work;
-        if (cache->n_seen > table_of(cache)->mask)
+        if (cache->n_visible > table_of(cache)->mask)
             grow_table(cache);
         chain_in_both(table_of(cache), record);
-        record->in_sight = true;
-        cache->n_seen++;
+        record->is_visible = true;
+        cache->n_visible++;
         LIST_FOREACH (child, &record->children, in_parent)
-            if (!child->in_sight) {
+            if (!child->is_visible) {
                 child->next_work = work;
                 work = child;
             }
     }
 }
 
-/* Makes a record and its descendants invisible. Returns them as a list in which parents precede their children. */
-static struct guard_record *hide_family(struct guard_cache *cache, struct guard_record *record)
+/* Removes a record and its descendants, and calls `ended`, which may be NULL, for each of them. */
+static void remove_family(struct guard_cache *cache, struct guard_record *root, guard_ended_cb ended, void *arg)
 {
-    struct guard_record *gone = record, *last = record;
-    record->next_work = NULL;
-    for (; record != NULL; record = record->next_work) {
-        struct guard_record *child;
-        if (record->in_sight) {
-            struct guard_table *table = table_of(cache);
-            chain_out(table, record->entry);
+    struct guard_record *parent = root->parent, *last = root, *child, *next;
+    if (parent != NULL)
+        detach_child(root);
+    free_if_placeholder(cache, parent);
+
+    /* Hide all records before the first callback, so that no session can move to one of them. This also lists the
+     * records, with parents before their children. */
+    root->next_work = NULL;
+    for (struct guard_record *record = root; record != NULL; record = record->next_work) {
+        if (record->is_visible) {
+            chain_out(table_of(cache), record->entry);
             if (record->by_token != NULL)
-                chain_out(table, record->by_token);
-            record->in_sight = false;
-            cache->n_seen--;
+                chain_out(table_of(cache), record->by_token);
+            record->is_visible = false;
+            cache->n_visible--;
         }
         while ((child = LIST_FIRST(&record->children)) != NULL) {
             detach_child(child);
@@ -370,16 +374,8 @@ static struct guard_record *hide_family(struct guard_cache *cache, struct guard_
             last = last->next_work = child;
         }
     }
-    return gone;
-}
 
-static void remove_family(struct guard_cache *cache, struct guard_record *record, guard_ended_cb ended, void *arg)
-{
-    struct guard_record *parent = record->parent, *next;
-    if (parent != NULL)
-        detach_child(record);
-    free_if_placeholder(cache, parent);
-    for (record = hide_family(cache, record); record != NULL; record = next) {
+    for (struct guard_record *record = root; record != NULL; record = next) {
         next = record->next_work;
         if (ended != NULL)
             ended(arg, record->id);
@@ -431,7 +427,7 @@ static void replace_entries(struct guard_cache *cache, struct guard_record *reco
     atomic_store_explicit(&guard_back(created->entry)->share, share, memory_order_relaxed);
     record->entry = created->entry;
     record->by_token = created->by_token;
-    if (record->in_sight) {
+    if (record->is_visible) {
         swap_entry(cache, old, created->entry);
         swap_entry(cache, old_by_token, created->by_token);
     }
@@ -466,7 +462,7 @@ bool guard_cache_put(struct guard_cache *cache, const struct lapse_grant *grant,
             record->parent = record_of(cache, parent);
             LIST_INSERT_HEAD(&record->parent->children, record, in_parent);
         }
-        if (record->parent == NULL || record->parent->in_sight)
+        if (record->parent == NULL || record->parent->is_visible)
             show_family(cache, record);
     } else {
         cache->refused++;
@@ -480,7 +476,7 @@ bool guard_cache_put(struct guard_cache *cache, const struct lapse_grant *grant,
 struct guard_entry *guard_cache_get(const struct guard_cache *cache, struct grant_id id)
 {
     const struct guard_record *record = *find_slot(cache, id);
-    return record != NULL && record->in_sight ? record->entry : NULL;
+    return record != NULL && record->is_visible ? record->entry : NULL;
 }
 
 bool guard_cache_extends(const struct guard_cache *cache, struct grant_id later, struct grant_id earlier)
@@ -505,12 +501,12 @@ void guard_cache_each_missing(const struct guard_cache *cache, const struct guar
 
 uint32_t guard_cache_grants(const struct guard_cache *cache)
 {
-    return cache->n_seen;
+    return cache->n_visible;
 }
 
 uint32_t guard_cache_hidden(const struct guard_cache *cache)
 {
-    return cache->n_known - cache->n_seen;
+    return cache->n_known - cache->n_visible;
 }
 
 uint64_t guard_cache_refused(const struct guard_cache *cache)

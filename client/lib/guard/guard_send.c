@@ -105,21 +105,6 @@ static bool may_send(const struct lapse_guard *guard)
 
 /* --- Acks --------------------------------------------------------------------------------------------------------- */
 
-static void send_ack(struct lapse_guard *guard, uint64_t received, uint64_t enforced)
-{
-    struct outgoing_message message;
-    send_begin(&message, lapse_v1_SubscribeRequest_ack_tag);
-    wire_put_uint(&message.writer, lapse_v1_Ack_received_tag, received);
-    wire_put_uint(&message.writer, lapse_v1_Ack_enforced_tag, enforced);
-    send_end(guard, &message);
-    guard->stream.received = received;
-    guard->stream.enforced = enforced;
-    if (guard->stream.unconfirmed_us != 0 && enforced >= guard->state.revision) {
-        histogram_add(&guard_confirmation_times, guard_now_us(guard) - guard->stream.unconfirmed_us);
-        guard->stream.unconfirmed_us = 0;
-    }
-}
-
 /* Returns true if all unconfirmed revisions came from pongs. They need no separate acknowledgement, because the next
  * ping confirms them. */
 static bool is_quiet(const struct lapse_guard *guard)
@@ -160,10 +145,24 @@ void guard_send_acks(struct lapse_guard *guard, int64_t now_us)
         guard->tokens_us = now_us;
         guard->tokens = guard->tokens + gained < TOKENS_MAX ? guard->tokens + gained : TOKENS_MAX;
     }
-    if (!is_stream_usable(guard) || !can_confirm(guard) || guard->tokens <= 0)
+    if (!is_stream_usable(guard) || !can_confirm(guard) || guard->tokens <= 0 || !acks_due(guard))
         return;
-    if (acks_due(guard))
-        send_ack(guard, limit_to_stream(guard, guard->state.received), limit_to_stream(guard, guard->state.enforced));
+
+    struct guard_stream *stream = &guard->stream;
+    const uint64_t received = limit_to_stream(guard, guard->state.received);
+    const uint64_t enforced = limit_to_stream(guard, guard->state.enforced);
+    CHECK(enforced <= received); /* guard_state_enforce limits `enforced`. */
+    struct outgoing_message message;
+    send_begin(&message, lapse_v1_SubscribeRequest_ack_tag);
+    wire_put_uint(&message.writer, lapse_v1_Ack_received_tag, received);
+    wire_put_uint(&message.writer, lapse_v1_Ack_enforced_tag, enforced);
+    send_end(guard, &message);
+    stream->received = received;
+    stream->enforced = enforced;
+    if (stream->unconfirmed_us != 0 && enforced >= guard->state.revision) {
+        histogram_add(&guard_confirmation_times, guard_now_us(guard) - stream->unconfirmed_us);
+        stream->unconfirmed_us = 0;
+    }
 }
 
 /* --- Pings -------------------------------------------------------------------------------------------------------- */

@@ -136,6 +136,7 @@ static void warn_group(struct guard_sessions *sessions, struct session_group *gr
  * tracked. */
 static void decrement_open(struct guard_sessions *sessions, struct session_group *group)
 {
+    CHECK(group->n_open > 0);
     if (--group->n_open == 0)
         session_group_rest(sessions, group);
 }
@@ -256,18 +257,6 @@ void guard_sessions_move(struct guard_sessions *sessions, struct lapse_guard_ses
     queue_callback(sessions, session, SESSION_CALL_MOVE);
 }
 
-/* Moves a session whose grant has expired or was completed. Returns false if it must be terminated instead. */
-static bool move_session(struct guard_sessions *sessions, struct lapse_guard_session *session,
-                         const struct session_end *end, int64_t time_ms)
-{
-    struct session_grant grant = {session->group->grant, session->group->deadline_ms};
-    if (!end->moves || session->pinned || session->phase != SESSION_OPEN || atomic_load(&session->until_ms) == 0 ||
-        !sessions->options.find(sessions->options.arg, session, time_ms, &grant))
-        return false;
-    guard_sessions_move(sessions, session, &grant, end->revision == 0, time_ms);
-    return true;
-}
-
 /* Moves the group's sessions to other grants, or terminates them. This may free the group. */
 static void end_group(struct guard_sessions *sessions, struct session_group *group, const struct session_end *end,
                       const struct session_time *now)
@@ -275,7 +264,12 @@ static void end_group(struct guard_sessions *sessions, struct session_group *gro
     struct lapse_guard_session *session, *next;
     for (session = TAILQ_FIRST(&group->sessions); session != NULL; session = next) {
         next = TAILQ_NEXT(session, in_group);
-        if (!move_session(sessions, session, end, now->ms))
+        struct session_grant successor = {group->grant, group->deadline_ms};
+        const bool may_move =
+            end->moves && !session->pinned && session->phase == SESSION_OPEN && atomic_load(&session->until_ms) != 0;
+        if (may_move && sessions->options.find(sessions->options.arg, session, now->ms, &successor))
+            guard_sessions_move(sessions, session, &successor, end->revision == 0, now->ms);
+        else
             end_session(sessions, session, end, group->grant, now);
     }
     session_group_rest(sessions, group);

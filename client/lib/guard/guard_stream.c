@@ -76,31 +76,7 @@ static void handle_registered(struct lapse_guard *guard, uint64_t epoch, const s
     pthread_mutex_unlock(&guard->lock);
 }
 
-/* --- Grants ------------------------------------------------------------------------------------------------------- */
-
-struct grant_removal {
-    struct lapse_guard *guard;
-    const struct lapse_grant *grant; /* The grant of the event. Its descendants are removed with it. */
-    struct grant_id id;
-    uint64_t revision, barrier;
-    struct session_time now;
-};
-
-/* Moves or terminates the sessions of one removed grant. The descendants of an expired grant have expired too, because
- * none has a later deadline. */
-static void on_ended(void *arg, struct grant_id id)
-{
-    const struct grant_removal *removal = arg;
-    enum lapse_grant_state state = removal->grant->state;
-    bool itself = grant_id_compare(id, removal->id) == 0, expired = state == LAPSE_STATE_EXPIRED;
-    const struct session_end end = {.reason = itself || expired ? lapse_grant_state_name(state) : "REVOKED",
-                                    .detail = removal->grant->reason,
-                                    .revision = removal->revision,
-                                    .barrier = removal->barrier,
-                                    .moves = expired || (itself && state == LAPSE_STATE_COMPLETED)};
-    guard_sessions_end_grant(&removal->guard->sessions, id, &end, &removal->now);
-    guard_uses_ended(removal->guard, id, itself && removal->grant->state == LAPSE_STATE_EXHAUSTED);
-}
+/* --- Events ------------------------------------------------------------------------------------------------------- */
 
 /* An event that cannot be applied must not count as received, so the guard denies all access until it has a new
  * snapshot. */
@@ -108,27 +84,6 @@ static void refuse_event(struct lapse_guard *guard, const char *reason)
 {
     guard_reset(guard, false);
     guard_stream_cancel(guard, reason);
-}
-
-/* Applies a grant's event. An inactive grant is removed with its descendants, and their sessions move or are
- * terminated. Sessions are handled even if the grant is not cached, because it may have been removed with its
- * parent. */
-static void handle_grant_event(struct lapse_guard *guard, struct guard_cache *cache, const struct lapse_event *event)
-{
-    const struct lapse_grant *grant = &event->grant;
-    struct grant_removal removal = {
-        .guard = guard, .grant = grant, .revision = event->revision, .barrier = event->barrier_id};
-    bool taken = lapse_is_ok(grant_id_parse(slice_str(grant->id), &removal.id));
-    pthread_mutex_lock(&guard->lock);
-    removal.now = guard_session_time(guard);
-    taken = taken && guard_cache_put(cache, grant, on_ended, &removal);
-    if (taken && grant->state != LAPSE_STATE_ACTIVE)
-        on_ended(&removal, removal.id);
-    pthread_mutex_unlock(&guard->lock);
-    if (!taken)
-        refuse_event(guard, "the node sent an event with an invalid grant");
-    else if (guard->callbacks.on_grant != NULL)
-        guard->callbacks.on_grant(guard->arg, grant);
 }
 
 /* Handles an event about an exposure. A node sends it only if a report from this guard may resolve that exposure. */
@@ -178,6 +133,61 @@ static void store_hash(struct lapse_guard *guard, const struct guard_message *me
         guard_state_hash(&guard->state, message->epoch, revision, message->hash.data);
 }
 
+/* Returns true if the message repeats a revision that the previous stream has delivered (guard_stream.repeated). */
+static bool skip_repetition(struct lapse_guard *guard, uint64_t epoch, uint64_t revision)
+{
+    struct guard_stream *stream = &guard->stream;
+    const bool repeats = stream->repeated != 0 && epoch == guard->state.epoch && revision >= stream->repeated &&
+                         revision <= guard->state.revision;
+    stream->repeated = repeats && revision < guard->state.revision ? revision : 0;
+    return repeats;
+}
+
+struct grant_removal {
+    struct lapse_guard *guard;
+    const struct lapse_grant *grant; /* The grant of the event. Its descendants are removed with it. */
+    struct grant_id id;
+    uint64_t revision, barrier;
+    struct session_time now;
+};
+
+/* Moves or terminates the sessions of one removed grant. The descendants of an expired grant have expired too, because
+ * none has a later deadline. */
+static void end_grant_sessions(void *arg, struct grant_id id)
+{
+    const struct grant_removal *removal = arg;
+    enum lapse_grant_state state = removal->grant->state;
+    bool itself = grant_id_compare(id, removal->id) == 0, expired = state == LAPSE_STATE_EXPIRED;
+    const struct session_end end = {.reason = itself || expired ? lapse_grant_state_name(state) : "REVOKED",
+                                    .detail = removal->grant->reason,
+                                    .revision = removal->revision,
+                                    .barrier = removal->barrier,
+                                    .moves = expired || (itself && state == LAPSE_STATE_COMPLETED)};
+    guard_sessions_end_grant(&removal->guard->sessions, id, &end, &removal->now);
+    guard_uses_ended(removal->guard, id, itself && removal->grant->state == LAPSE_STATE_EXHAUSTED);
+}
+
+/* Applies a grant's event. An inactive grant is removed with its descendants, and their sessions move or are
+ * terminated. Sessions are handled even if the grant is not cached, because it may have been removed with its
+ * parent. */
+static void handle_grant_event(struct lapse_guard *guard, struct guard_cache *cache, const struct lapse_event *event)
+{
+    const struct lapse_grant *grant = &event->grant;
+    struct grant_removal removal = {
+        .guard = guard, .grant = grant, .revision = event->revision, .barrier = event->barrier_id};
+    bool is_valid = lapse_is_ok(grant_id_parse(slice_str(grant->id), &removal.id));
+    pthread_mutex_lock(&guard->lock);
+    removal.now = guard_session_time(guard);
+    is_valid = is_valid && guard_cache_put(cache, grant, end_grant_sessions, &removal);
+    if (is_valid && grant->state != LAPSE_STATE_ACTIVE)
+        end_grant_sessions(&removal, removal.id);
+    pthread_mutex_unlock(&guard->lock);
+    if (!is_valid)
+        refuse_event(guard, "the node sent an event with an invalid grant");
+    else if (guard->callbacks.on_grant != NULL)
+        guard->callbacks.on_grant(guard->arg, grant);
+}
+
 /* Applies an event to the current cache and locks, or to those of an incomplete snapshot. */
 static void apply_event(struct lapse_guard *guard, struct guard_cache *cache, struct guard_locks *locks,
                         const struct lapse_event *event)
@@ -190,16 +200,6 @@ static void apply_event(struct lapse_guard *guard, struct guard_cache *cache, st
         handle_exposure_event(guard, event);
     else if (*event->grant.id != '\0')
         handle_grant_event(guard, cache, event);
-}
-
-/* Returns true if the message repeats a revision that the previous stream has delivered (guard_stream.repeated). */
-static bool skip_repetition(struct lapse_guard *guard, uint64_t epoch, uint64_t revision)
-{
-    struct guard_stream *stream = &guard->stream;
-    const bool repeats = stream->repeated != 0 && epoch == guard->state.epoch && revision >= stream->repeated &&
-                         revision <= guard->state.revision;
-    stream->repeated = repeats && revision < guard->state.revision ? revision : 0;
-    return repeats;
 }
 
 static void handle_event(struct lapse_guard *guard, const struct guard_message *message)

@@ -31,7 +31,7 @@ struct guard_cache {
     struct guard_record **by_id; /* Hash table with chaining. */
     uint32_t id_mask;
     uint32_t n_records; /* Number of records, including the placeholders for parent grants that have not arrived. */
-    uint32_t n_known, n_seen, grants_max;
+    uint32_t n_known, n_visible, grants_max;
     uint64_t refused;
     struct guard_garbage garbage;
 };
