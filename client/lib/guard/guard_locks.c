@@ -10,11 +10,13 @@
 #include <xxhash.h>
 
 #include "base/check.h"
+#include "base/hash_table.h"
 #include "client/rpc.h"
 
 /* --- Known locks -------------------------------------------------------------------------------------------------- */
 
 struct known_lock {
+    UT_hash_handle hh;
     enum lock_kind kind;
     uint64_t revision;
     /* Number of names in `targets`: the lock's target and, for a subject, the person's other names. */
@@ -34,11 +36,27 @@ static enum quota quota_of(enum lock_kind kind, const char *name)
 }
 
 struct guard_locks {
-    struct known_lock **known; /* All locks, sorted by name as in a snapshot. */
-    uint32_t n, capacity, n_targets;
+    struct known_lock *known; /* A hash table by name. */
+    uint32_t n_targets;
     uint32_t n_in_quota[QUOTAS];
     size_t text; /* Total size of all targets in bytes. */
 };
+
+static struct known_lock *find_lock(const struct guard_locks *locks, const char *name)
+{
+    struct known_lock *lock;
+    HASH_FIND_STR(locks->known, name, lock);
+    return lock;
+}
+
+static void remove_lock(struct guard_locks *locks, struct known_lock *lock)
+{
+    locks->n_targets -= lock->n_targets;
+    locks->n_in_quota[quota_of(lock->kind, lock->name)]--;
+    locks->text -= lock->targets_len;
+    HASH_DEL(locks->known, lock);
+    free(lock);
+}
 
 struct guard_locks *guard_locks_new(void)
 {
@@ -49,50 +67,14 @@ void guard_locks_free(struct guard_locks *locks)
 {
     if (locks == NULL)
         return;
-    for (uint32_t i = 0; i < locks->n; i++)
-        free(locks->known[i]);
-    free(locks->known);
+    while (locks->known != NULL)
+        remove_lock(locks, locks->known);
     free(locks);
 }
 
 uint32_t guard_locks_count(const struct guard_locks *locks)
 {
-    return locks->n;
-}
-
-/* Returns true if a lock has this name. Sets `*place` to its index, or to the index at which it belongs. */
-static bool find_lock(const struct guard_locks *locks, const char *name, uint32_t *position)
-{
-    uint32_t low = 0, high = locks->n;
-    while (low < high) {
-        const uint32_t middle = low + (high - low) / 2;
-        if (strcmp(locks->known[middle]->name, name) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    *position = low;
-    return low < locks->n && strcmp(locks->known[low]->name, name) == 0;
-}
-
-static void remove_lock(struct guard_locks *locks, uint32_t position)
-{
-    struct known_lock *lock = locks->known[position];
-    locks->n_targets -= lock->n_targets;
-    locks->n_in_quota[quota_of(lock->kind, lock->name)]--;
-    locks->text -= lock->targets_len;
-    memmove(locks->known + position, locks->known + position + 1, (--locks->n - position) * sizeof *locks->known);
-    free(lock);
-}
-
-static void insert_lock(struct guard_locks *locks, uint32_t position, struct known_lock *lock)
-{
-    ARRAY_GROW(locks->known, locks->n, locks->capacity);
-    memmove(locks->known + position + 1, locks->known + position, (locks->n++ - position) * sizeof *locks->known);
-    locks->known[position] = lock;
-    locks->n_targets += lock->n_targets;
-    locks->n_in_quota[quota_of(lock->kind, lock->name)]++;
-    locks->text += lock->targets_len;
+    return HASH_COUNT(locks->known);
 }
 
 static bool is_well_formed(const struct lapse_lock *lock)
@@ -135,40 +117,43 @@ bool guard_locks_put(struct guard_locks *locks, const struct lapse_lock *lock)
 {
     if (lock->kind != LAPSE_LOCK_SUBJECT && lock->kind != LAPSE_LOCK_RESOURCE && lock->kind != LAPSE_LOCK_LOGIN)
         return true;
-    uint32_t position;
-    const bool is_known = find_lock(locks, lock->name, &position);
+    struct known_lock *old = find_lock(locks, lock->name);
     const enum quota quota = quota_of((enum lock_kind)lock->kind, lock->name);
-    if (!is_well_formed(lock) || (!is_known && locks->n_in_quota[quota] >= quota_limits[quota]))
+    if (!is_well_formed(lock) || (old == NULL && locks->n_in_quota[quota] >= quota_limits[quota]))
         return false;
-    if (is_known && locks->known[position]->revision > lock->revision)
+    if (old != NULL && old->revision > lock->revision)
         return true;
-    if (is_known)
-        remove_lock(locks, position);
-    insert_lock(locks, position, copy_lock(lock));
+    if (old != NULL)
+        remove_lock(locks, old);
+    struct known_lock *known = copy_lock(lock);
+    HASH_ADD_STR(locks->known, name, known);
+    locks->n_targets += known->n_targets;
+    locks->n_in_quota[quota]++;
+    locks->text += known->targets_len;
     return true;
 }
 
 void guard_locks_lift(struct guard_locks *locks, const char *name, uint64_t revision)
 {
-    uint32_t position;
-    if (find_lock(locks, name, &position) && locks->known[position]->revision <= revision)
-        remove_lock(locks, position);
+    struct known_lock *lock = find_lock(locks, name);
+    if (lock != NULL && lock->revision <= revision)
+        remove_lock(locks, lock);
 }
 
 /* --- Hashes ------------------------------------------------------------------------------------------------------- */
 
 enum { SALT_PRINCIPAL = 1, SALT_PATH, SALT_BELOW };
 
-static uint64_t hash_principal(struct slice principal)
+static uint64_t hash_principal(const struct guard_lock_set *set, struct slice principal)
 {
-    return XXH3_64bits_withSeed(principal.data, principal.len, SALT_PRINCIPAL);
+    return XXH3_64bits_withSeed(principal.data, principal.len, set->seed + SALT_PRINCIPAL);
 }
 
-static uint64_t hash_resource(struct slice resource)
+static uint64_t hash_resource(const struct guard_lock_set *set, struct slice resource)
 {
     bool pattern = resource.data[resource.len - 1] == '*';
     return XXH3_64bits_withSeed(resource.data, pattern ? resource.len - 1 : resource.len,
-                                pattern ? SALT_BELOW : SALT_PATH);
+                                set->seed + (pattern ? SALT_BELOW : SALT_PATH));
 }
 
 /* --- The set ------------------------------------------------------------------------------------------------------ */
@@ -182,7 +167,7 @@ struct guard_set_lock {
 
 static void add_target(struct guard_lock_set *set, enum lock_kind kind, struct slice target)
 {
-    uint64_t hash = kind == LOCK_RESOURCE ? hash_resource(target) : hash_principal(target);
+    uint64_t hash = kind == LOCK_RESOURCE ? hash_resource(set, target) : hash_principal(set, target);
     set->locks[set->n++] = (struct guard_set_lock){hash, kind, target};
     uint32_t slot = (uint32_t)hash & set->mask;
     while (set->slots[slot] != 0)
@@ -203,7 +188,7 @@ static void add_known_lock(struct guard_lock_set *set, const struct known_lock *
 struct guard_lock_set *guard_locks_set(const struct guard_locks *locks)
 {
     uint8_t *text;
-    if (locks->n == 0)
+    if (locks->known == NULL)
         return NULL;
     uint32_t slots = 8;
     while (slots < locks->n_targets * 2)
@@ -213,14 +198,15 @@ struct guard_lock_set *guard_locks_set(const struct guard_locks *locks)
     set->locks = (struct guard_set_lock *)(void *)(set + 1);
     set->slots = (uint32_t *)(void *)((uint8_t *)set->locks + held);
     set->mask = slots - 1;
+    set->seed = hash_keyed(slice_str("guard_lock_set"));
     text = (uint8_t *)set->slots + found;
-    for (uint32_t i = 0; i < locks->n; i++)
-        if (locks->known[i]->kind != LOCK_RESOURCE)
-            add_known_lock(set, locks->known[i], &text);
+    for (const struct known_lock *lock = locks->known; lock != NULL; lock = lock->hh.next)
+        if (lock->kind != LOCK_RESOURCE)
+            add_known_lock(set, lock, &text);
     set->n_named = set->n;
-    for (uint32_t i = 0; i < locks->n; i++)
-        if (locks->known[i]->kind == LOCK_RESOURCE)
-            add_known_lock(set, locks->known[i], &text);
+    for (const struct known_lock *lock = locks->known; lock != NULL; lock = lock->hh.next)
+        if (lock->kind == LOCK_RESOURCE)
+            add_known_lock(set, lock, &text);
     CHECK(set->n == locks->n_targets);
     return set;
 }
@@ -274,26 +260,26 @@ static bool denied_by_login(const struct guard_lock_set *set, struct slice key, 
     if (key.len != LOGIN_KEY_BYTES)
         return false;
     slice_to_hex(key, hex);
-    return denied_at(set, hash_principal(slice_str(hex)), query);
+    return denied_at(set, hash_principal(set, slice_str(hex)), query);
 }
 
 static bool denied_by_name(const struct guard_lock_set *set, const struct grant_query *query)
 {
     return denied_by_login(set, query->key, query) || denied_by_login(set, query->token_login_key, query) ||
-           (query->subject.len > 0 && denied_at(set, hash_principal(query->subject), query)) ||
-           (query->spiffe_id.len > 0 && denied_at(set, hash_principal(query->spiffe_id), query)) ||
-           (query->requester.len > 0 && denied_at(set, hash_principal(query->requester), query));
+           (query->subject.len > 0 && denied_at(set, hash_principal(set, query->subject), query)) ||
+           (query->spiffe_id.len > 0 && denied_at(set, hash_principal(set, query->spiffe_id), query)) ||
+           (query->requester.len > 0 && denied_at(set, hash_principal(set, query->requester), query));
 }
 
 /* Returns whether a lock on the path itself, or on a pattern above it, denies the query. */
 static bool denied_by_path(const struct guard_lock_set *set, const struct grant_query *query)
 {
     struct slice path = query->resource;
-    bool denied = denied_at(set, XXH3_64bits_withSeed(path.data, path.len, SALT_PATH), query);
+    bool denied = denied_at(set, XXH3_64bits_withSeed(path.data, path.len, set->seed + SALT_PATH), query);
     for (size_t len = path.len; len > 0 && !denied; len--)
         if (path.data[len - 1] == '/')
-            denied = denied_at(set, XXH3_64bits_withSeed(path.data, len, SALT_BELOW), query);
-    return denied || denied_at(set, XXH3_64bits_withSeed(path.data, 0, SALT_BELOW), query);
+            denied = denied_at(set, XXH3_64bits_withSeed(path.data, len, set->seed + SALT_BELOW), query);
+    return denied || denied_at(set, XXH3_64bits_withSeed(path.data, 0, set->seed + SALT_BELOW), query);
 }
 
 /* Returns whether a lock denies a query for a whole subtree. A locked resource can be at any depth, so this scans all

@@ -33,6 +33,7 @@ uint32_t guard_locks_count(const struct guard_locks *locks);
 
 struct guard_lock_set {
     struct guard_garbage garbage;
+    uint64_t seed; /* The secret seed of the hashes. It is equal in all sets of a process. */
     uint32_t mask;
     uint32_t n, n_named; /* The `n_named` locks on subjects and logins come first. */
     uint32_t *slots; /* Hash table with open addressing. A slot is an index into `locks` plus 1, or 0 if it is free. */

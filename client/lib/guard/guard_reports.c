@@ -13,30 +13,28 @@
 #include "base/text.h"
 #include "base/minmax.h"
 #include "client/lib/guard/guard_sessions.h"
-#include "proto/grant/hash.h"
 
 /* --- Shares ------------------------------------------------------------------------------------------------------- */
 
 /* Returns the subject's share, and creates it if necessary. */
 static struct session_share *get_share(struct guard_sessions *sessions, struct slice subject)
 {
-    struct session_shares *bucket = &sessions->shares[hash_chain_text(0, subject) % SESSION_BUCKETS];
     struct session_share *share;
-    LIST_FOREACH (share, bucket, in_bucket)
-        if (slice_equal(slice_str(share->subject), subject))
-            return share;
+    HASH_FIND(hh, sessions->shares, subject.data, subject.len, share);
+    if (share != NULL)
+        return share;
     share = mem_calloc(1, sizeof *share + subject.len + 1);
     CHECK(slice_to_cstr(subject, share->subject, subject.len + 1));
     STAILQ_INIT(&share->ready);
-    LIST_INSERT_HEAD(bucket, share, in_bucket);
+    HASH_ADD(hh, sessions->shares, subject, subject.len, share);
     return share;
 }
 
-static void free_share_if_unused(struct session_share *share)
+static void free_share_if_unused(struct guard_sessions *sessions, struct session_share *share)
 {
     if (share->n_sessions > 0 || share->n_reports > 0)
         return;
-    LIST_REMOVE(share, in_bucket);
+    HASH_DEL(sessions->shares, share);
     free(share);
 }
 
@@ -52,7 +50,7 @@ bool session_share_acquire(struct guard_sessions *sessions, struct lapse_guard_s
     struct session_share *share = get_share(sessions, session->query.subject);
     if (!is_within_share(share->n_sessions, sessions->n_recorded) ||
         !is_within_share(share->n_reports, sessions->n_reports)) {
-        free_share_if_unused(share);
+        free_share_if_unused(sessions, share);
         return false;
     }
     session->share = share;
@@ -71,7 +69,7 @@ void session_share_release(struct guard_sessions *sessions, struct lapse_guard_s
     session->unrecorded = true;
     sessions->n_recorded--;
     session->share->n_sessions--;
-    free_share_if_unused(session->share);
+    free_share_if_unused(sessions, session->share);
     session->share = NULL;
 }
 
@@ -211,7 +209,7 @@ static void free_report(struct guard_sessions *sessions, struct session_report *
         session_report_unlink(report->owner);
     sessions->n_reports--;
     report->share->n_reports--;
-    free_share_if_unused(report->share);
+    free_share_if_unused(sessions, report->share);
     free(report);
 }
 

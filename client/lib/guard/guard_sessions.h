@@ -26,6 +26,7 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
+#include "base/hash_table.h"
 #include "base/priority_queue.h"
 #include "client/lib/guard/guard_exposures.h"
 #include "client/lib/include/lapse_guard.h"
@@ -144,7 +145,7 @@ STAILQ_HEAD(session_reports, session_report);
 
 /* One subject's share of the recorded sessions and of the report queue. It exists while either count is nonzero. */
 struct session_share {
-    LIST_ENTRY(session_share) in_bucket;
+    UT_hash_handle hh;
     uint32_t n_sessions, n_reports;
     struct session_reports ready;              /* The reports that can be sent, oldest first. */
     TAILQ_ENTRY(session_share) in_round_robin; /* Linked while `ready` is not empty. */
@@ -185,7 +186,7 @@ struct guard_sessions {
     /* When `deferred` is checked next, or INT64_MAX. Closing a session does not postpone the check, so that a series
      * of short sessions wakes the guard's thread only once per delay. */
     int64_t record_check_us;
-    LIST_HEAD(session_shares, session_share) shares[SESSION_BUCKETS];
+    struct session_share *shares;            /* A hash table by subject. */
     TAILQ_HEAD(, session_share) round_robin; /* The subjects that have reports to send, in round-robin order. */
     struct session_reports reports_in_flight;
     uint32_t n_reports, n_in_flight;
