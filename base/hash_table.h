@@ -19,4 +19,9 @@ uint64_t hash_keyed(struct slice bytes);
 #define uthash_malloc(size) mem_alloc(size)
 #include <uthash.h>
 
+/* A table grows when a bucket has this many items. uthash's default of 10 leaves two to four items per bucket, and a
+ * lookup in a large table has a cache miss for each of them. This value leaves about one item in two buckets. */
+#undef HASH_BKT_CAPACITY_THRESH
+#define HASH_BKT_CAPACITY_THRESH 6U
+
 #endif
