@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/hash_table.h"
 #include "client/lib/guard/limits.h"
 #include "proto/grant/hash.h"
 
@@ -97,7 +98,7 @@ static uint64_t hash_of(uint64_t subject, const struct grant_query *query, const
 void guard_refusals_count(struct guard_refusals *refusals, const struct grant_query *query,
                           const struct lapse_guard_decision *decision, int64_t now_us)
 {
-    uint64_t subject = hash_chain_text(0, query->subject), hash = hash_of(subject, query, decision);
+    uint64_t subject = hash_keyed(query->subject), hash = hash_of(subject, query, decision);
     struct set *set = &refusals->sets[subject % LIMIT_GUARD_REFUSAL_SETS];
     CHECK(pthread_mutex_lock(&set->lock) == 0);
     uint32_t i = row_for(set, hash);

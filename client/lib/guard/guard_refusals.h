@@ -1,9 +1,9 @@
 /* The denials that a guard has not yet reported. The nodes store them for `lapse why`. The table has a fixed size, and
  * identical denials share a row.
  *
- * The rows are grouped into sets by the hash of the subject. A full set evicts the least recent row of the subject with
- * the most rows, so that one subject with many denials cannot displace those of others. A permitted check never uses
- * this table. A denial holds the lock of its set for a few comparisons. */
+ * The rows are grouped into sets by the keyed hash of the subject. A full set evicts the least recent row of the
+ * subject with the most rows, so that one subject with many denials cannot displace those of others. A permitted check
+ * never uses this table. A denial holds the lock of its set for a few comparisons. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_REFUSALS_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_REFUSALS_H
 

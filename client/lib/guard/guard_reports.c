@@ -236,13 +236,12 @@ void session_reports_requeue(struct guard_sessions *sessions)
 
 void session_reports_resend_starts(struct guard_sessions *sessions)
 {
-    for (uint32_t i = 0; i < SESSION_BUCKETS; i++)
-        for (struct session_group *group = sessions->buckets[i]; group != NULL; group = group->next) {
-            struct lapse_guard_session *session;
-            TAILQ_FOREACH (session, &group->sessions, in_group)
-                if (session->last_report == NULL && session->phase != SESSION_ENDING)
-                    session_report_begin(sessions, session);
-        }
+    for (struct session_group *group = sessions->groups; group != NULL; group = group->hh.next) {
+        struct lapse_guard_session *session;
+        TAILQ_FOREACH (session, &group->sessions, in_group)
+            if (session->last_report == NULL && session->phase != SESSION_ENDING)
+                session_report_begin(sessions, session);
+    }
 }
 
 void session_reports_free(struct guard_sessions *sessions)

@@ -46,34 +46,24 @@ int64_t guard_sessions_due_ms(const struct guard_sessions *sessions)
 
 /* --- Groups ------------------------------------------------------------------------------------------------------- */
 
-static struct session_group **find_slot(struct guard_sessions *sessions, struct grant_id grant)
-{
-    uint64_t tail; /* Use the last bytes of the grant ID as the hash, because they are random. */
-    memcpy(&tail, grant.bytes + 8, sizeof tail);
-    struct session_group **position = &sessions->buckets[tail % SESSION_BUCKETS];
-    while (*position != NULL && grant_id_compare((*position)->grant, grant) != 0)
-        position = &(*position)->next;
-    return position;
-}
-
 struct session_group *session_group_find(struct guard_sessions *sessions, struct grant_id grant)
 {
-    return *find_slot(sessions, grant);
+    struct session_group *group;
+    HASH_FIND(hh, sessions->groups, &grant, sizeof grant, group);
+    return group;
 }
 
 void session_group_enter(struct guard_sessions *sessions, const struct session_grant *grant,
                          struct lapse_guard_session *session)
 {
-    struct session_group **position = find_slot(sessions, grant->id);
-    if (*position == NULL) {
-        *position = mem_calloc(1, sizeof **position);
-        (*position)->grant = grant->id;
-        (*position)->deadline_ms = grant->deadline_ms;
-        TAILQ_INIT(&(*position)->sessions);
-        LIST_INIT(&(*position)->links);
+    struct session_group *group = session_group_find(sessions, grant->id);
+    if (group == NULL) {
+        group = mem_alloc(sizeof *group);
+        *group = (struct session_group){.grant = grant->id, .deadline_ms = grant->deadline_ms};
+        TAILQ_INIT(&group->sessions);
+        HASH_ADD(hh, sessions->groups, grant, sizeof group->grant, group);
         sessions->exposures.has_unlisted_grant = sessions->exposures.has_listed_grants;
     }
-    struct session_group *group = *position;
     int64_t due_ms = session->warn_ms < group->deadline_ms ? session->warn_ms : group->deadline_ms;
     session->group = group;
     group->n_open++;
@@ -86,10 +76,9 @@ void session_group_drop(struct guard_sessions *sessions, struct session_group *g
 {
     if (!TAILQ_EMPTY(&group->sessions) || !LIST_EMPTY(&group->links))
         return;
-    struct session_group **position = find_slot(sessions, group->grant);
-    CHECK(*position == group && group->n_open == 0);
+    CHECK(group->n_open == 0);
     session_group_rest(sessions, group);
-    *position = group->next;
+    HASH_DEL(sessions->groups, group);
     free(group);
 }
 

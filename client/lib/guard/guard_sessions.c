@@ -31,13 +31,12 @@ static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_
 
 void guard_sessions_free(struct guard_sessions *sessions)
 {
-    for (uint32_t i = 0; i < SESSION_BUCKETS; i++)
-        while (sessions->buckets[i] != NULL) {
-            /* Take a session of this grant, or else a session that has moved to another grant but still awaits this
-             * grant's final event. */
-            struct lapse_guard_session *session = TAILQ_FIRST(&sessions->buckets[i]->sessions);
-            free_session(sessions, session != NULL ? session : LIST_FIRST(&sessions->buckets[i]->links)->session);
-        }
+    while (sessions->groups != NULL) {
+        /* Take a session of this grant, or else a session that has moved to another grant but still awaits this
+         * grant's final event. */
+        struct lapse_guard_session *session = TAILQ_FIRST(&sessions->groups->sessions);
+        free_session(sessions, session != NULL ? session : LIST_FIRST(&sessions->groups->links)->session);
+    }
     session_reports_free(sessions);
     guard_exposures_free(&sessions->exposures);
     free(sessions->heap.items);
@@ -296,13 +295,12 @@ void guard_sessions_end_matching(struct guard_sessions *sessions,
                                  bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
                                  const struct session_end *end, const struct session_time *now)
 {
-    for (uint32_t i = 0; i < SESSION_BUCKETS; i++)
-        for (struct session_group *group = sessions->buckets[i]; group != NULL; group = group->next) {
-            struct lapse_guard_session *session;
-            for (session = TAILQ_FIRST(&group->sessions); session != NULL; session = TAILQ_NEXT(session, in_group))
-                if (ends(arg, session))
-                    end_session(sessions, session, end, group->grant, now);
-        }
+    for (struct session_group *group = sessions->groups; group != NULL; group = group->hh.next) {
+        struct lapse_guard_session *session;
+        for (session = TAILQ_FIRST(&group->sessions); session != NULL; session = TAILQ_NEXT(session, in_group))
+            if (ends(arg, session))
+                end_session(sessions, session, end, group->grant, now);
+    }
 }
 
 void guard_sessions_end_one(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *reason,
@@ -368,10 +366,9 @@ void guard_sessions_list_grants(struct guard_sessions *sessions)
     uint32_t n = 0;
     buf_init(&grants, LIMIT_EXPOSURE_REPORT_BYTES);
     struct wire_writer writer = wire_writer(&grants);
-    for (uint32_t i = 0; i < SESSION_BUCKETS; i++)
-        for (const struct session_group *group = sessions->buckets[i]; group != NULL; group = group->next)
-            if (++n <= LIMIT_EXPOSURE_GRANTS)
-                exposed_grant_put(&writer, FIELD_EXPOSURE_REPORT_OPEN_GRANTS, &(struct exposed_grant){group->grant});
+    for (const struct session_group *group = sessions->groups; group != NULL; group = group->hh.next)
+        if (++n <= LIMIT_EXPOSURE_GRANTS)
+            exposed_grant_put(&writer, FIELD_EXPOSURE_REPORT_OPEN_GRANTS, &(struct exposed_grant){group->grant});
     CHECK(!writer.failed);
     if (sessions->options.reports_exposures && n > 0 && n <= LIMIT_EXPOSURE_GRANTS)
         guard_exposures_list_grants(&sessions->exposures, buf_slice(&grants));

@@ -37,7 +37,7 @@
 enum session_phase { SESSION_OPEN, SESSION_ENDING, SESSION_UNVERIFIED };
 
 struct session_group {
-    struct session_group *next; /* Next group in the hash bucket. */
+    UT_hash_handle hh;
     struct grant_id grant;
     int64_t deadline_ms;
     int64_t due_ms;      /* Cluster time of the deadline, or of the next warning before it. */
@@ -152,8 +152,6 @@ struct session_share {
     char subject[];
 };
 
-#define SESSION_BUCKETS 4096u
-
 /* The behaviour that depends on the application. */
 struct session_options {
     /* If true, the guard waits for the application to terminate sessions. Otherwise sessions count as terminated
@@ -172,9 +170,9 @@ struct session_options {
 
 struct guard_sessions {
     struct session_options options;
-    uint32_t n, n_recorded; /* `n_recorded` includes the deferred sessions. */
-    struct session_group *buckets[SESSION_BUCKETS];
-    struct priority_queue heap; /* Pointers to the groups, ordered by their next deadline or warning. */
+    uint32_t n, n_recorded;       /* `n_recorded` includes the deferred sessions. */
+    struct session_group *groups; /* A hash table by grant. */
+    struct priority_queue heap;   /* Pointers to the groups, ordered by their next deadline or warning. */
     TAILQ_HEAD(, lapse_guard_session) calls;
     TAILQ_HEAD(, lapse_guard_session) ending; /* The sessions in the state ENDING, oldest first. */
     uint64_t received; /* The latest revision that was applied to the cache, as in guard_state. */

@@ -1,6 +1,7 @@
 /* Tests how a guard buffers refusals until it has reported them to the cluster. */
 #include <stdio.h>
 
+#include "base/hash_table.h"
 #include "client/lib/guard/guard_refusals.h"
 #include "client/lib/guard/limits.h"
 #include "tests/unit/unit.h"
@@ -43,11 +44,15 @@ Test(guard_refusals, G8_one_subject_evicts_no_other)
     struct guard_refusal refusal;
     char text[32];
     uint32_t others = 0, n = 0;
-    /* The buffer is a hash table of sets. Some of these subjects fall into the same set as the subject that floods it
-     * below. */
-    for (uint32_t i = 0; i < LIMIT_GUARD_REFUSAL_SETS; i++) {
+    /* The other subjects share the set of the subject that floods it below, and leave it two rows. */
+    const uint32_t n_others = LIMIT_GUARD_REFUSALS_PER_SET - 2;
+    const uint64_t set = hash_keyed(slice_str("user:mallory")) % LIMIT_GUARD_REFUSAL_SETS;
+    for (uint32_t i = 0, n_added = 0; n_added < n_others; i++) {
         (void)snprintf(text, sizeof text, "user:dev%u", i);
+        if (hash_keyed(slice_str(text)) % LIMIT_GUARD_REFUSAL_SETS != set)
+            continue;
         count_refusal(refusals, text, "db/prod/orders", 1);
+        n_added++;
     }
     for (uint32_t i = 0; i < 10000; i++) {
         (void)snprintf(text, sizeof text, "db/%u", i);
@@ -55,7 +60,7 @@ Test(guard_refusals, G8_one_subject_evicts_no_other)
     }
     for (; take_refusal(refusals, &refusal); n++)
         others += strcmp(refusal.subject, "user:mallory") != 0;
-    expect_eq(others, LIMIT_GUARD_REFUSAL_SETS);
-    expect_leq(n, LIMIT_GUARD_REFUSAL_SETS + LIMIT_GUARD_REFUSALS_PER_SET);
+    expect_eq(others, n_others);
+    expect_eq(n, LIMIT_GUARD_REFUSALS_PER_SET);
     guard_refusals_free(refusals);
 }
