@@ -10,7 +10,7 @@
 struct worker_pool {
     pthread_mutex_t lock; /* Protects the following members. */
     pthread_cond_t wake;
-    struct worker_job *first, **last;
+    STAILQ_HEAD(, worker_job) jobs;
     uint32_t waiting, waiting_max;
     bool ending;
     uint32_t n_workers;
@@ -21,12 +21,11 @@ struct worker_pool {
 static struct worker_job *dequeue_job(struct worker_pool *pool)
 {
     CHECK(pthread_mutex_lock(&pool->lock) == 0);
-    while (pool->first == NULL && !pool->ending)
+    while (STAILQ_EMPTY(&pool->jobs) && !pool->ending)
         CHECK(pthread_cond_wait(&pool->wake, &pool->lock) == 0);
-    struct worker_job *job = pool->first;
+    struct worker_job *job = STAILQ_FIRST(&pool->jobs);
     if (job != NULL) {
-        pool->first = job->next;
-        pool->last = pool->first == NULL ? &pool->first : pool->last;
+        STAILQ_REMOVE_HEAD(&pool->jobs, link);
         pool->waiting--;
     }
     CHECK(pthread_mutex_unlock(&pool->lock) == 0);
@@ -47,7 +46,7 @@ struct worker_pool *worker_pool_new(uint32_t n_workers, uint32_t waiting_max)
     struct worker_pool *pool = mem_calloc(1, sizeof *pool + n_workers * sizeof pool->workers[0]);
     CHECK(pthread_mutex_init(&pool->lock, NULL) == 0);
     CHECK(pthread_cond_init(&pool->wake, NULL) == 0);
-    pool->last = &pool->first;
+    STAILQ_INIT(&pool->jobs);
     pool->n_workers = n_workers;
     pool->waiting_max = waiting_max;
     for (uint32_t i = 0; i < n_workers; i++)
@@ -60,9 +59,7 @@ bool worker_pool_submit(struct worker_pool *pool, struct worker_job *job)
     CHECK(pthread_mutex_lock(&pool->lock) == 0);
     bool is_accepted = !pool->ending && pool->waiting < pool->waiting_max;
     if (is_accepted) {
-        job->next = NULL;
-        *pool->last = job;
-        pool->last = &job->next;
+        STAILQ_INSERT_TAIL(&pool->jobs, job, link);
         pool->waiting++;
     }
     CHECK(pthread_cond_signal(&pool->wake) == 0);
@@ -86,7 +83,7 @@ void worker_pool_free(struct worker_pool *pool)
 {
     if (pool == NULL)
         return;
-    CHECK(pool->ending && pool->first == NULL);
+    CHECK(pool->ending && STAILQ_EMPTY(&pool->jobs));
     CHECK(pthread_cond_destroy(&pool->wake) == 0);
     CHECK(pthread_mutex_destroy(&pool->lock) == 0);
     free(pool);

@@ -4,11 +4,12 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 /* A job, which the owner embeds in its own struct. The pool does not access it after calling `run`. */
 struct worker_job {
     void (*run)(struct worker_job *job); /* Runs on a worker thread. It may block and may free the job. */
-    struct worker_job *next;
+    STAILQ_ENTRY(worker_job) link;
 };
 
 struct worker_pool;

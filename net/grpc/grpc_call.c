@@ -32,11 +32,7 @@ struct grpc_call *grpc_call_new(struct grpc_connection *connection, int32_t stre
     call->deadline_ms = INT64_MAX;
     grpc_inbox_init(&call->inbox, connection->limits.message_in_max);
     grpc_outbox_init(&call->outbox);
-    call->next = connection->calls;
-    call->link = &connection->calls;
-    if (call->next != NULL)
-        call->next->link = &call->next;
-    connection->calls = call;
+    LIST_INSERT_HEAD(&connection->calls, call, link);
     connection->n_calls++;
     increment_counter(&grpc_server_counters.calls);
     return call;
@@ -67,19 +63,12 @@ void grpc_call_free(struct grpc_call *call)
                                    clock_boot_us() - call->admitted_us);
     call->finished = true; /* Ignore any response that on_close tries to send. */
     notify_closed(call);
-    if (call->in_writable) {
-        struct grpc_call **link = &call->connection->writable;
-        while (*link != call)
-            link = &(*link)->next_writable;
-        *link = call->next_writable;
-        call->in_writable = false;
-    }
+    if (call->in_writable)
+        LIST_REMOVE(call, writable_link);
     grpc_call_clear(call);
     grpc_inbox_free(&call->inbox);
     grpc_http_free(call);
-    *call->link = call->next;
-    if (call->next != NULL)
-        call->next->link = call->link;
+    LIST_REMOVE(call, link);
     connection->n_calls--;
     free(call->status_text);
     free(call);
@@ -291,8 +280,7 @@ void grpc_call_on_data_sent(struct grpc_call *call, size_t len)
         return;
     call->wants_writable = false;
     call->in_writable = true;
-    call->next_writable = connection->writable;
-    connection->writable = call;
+    LIST_INSERT_HEAD(&connection->writable, call, writable_link);
     h2_wake(&connection->h2);
 }
 

@@ -13,6 +13,8 @@
 #ifndef LAPSE_NET_GRPC_GRPC_CALL_H
 #define LAPSE_NET_GRPC_GRPC_CALL_H
 
+#include <sys/queue.h>
+
 #include "net/grpc/grpc_inbox.h"
 #include "net/grpc/grpc_outbox.h"
 #include "net/grpc/grpc_server.h"
@@ -25,8 +27,8 @@ struct grpc_connection {
     struct grpc_server_limits limits; /* Zeros have been replaced with the defaults. */
     struct grpc_server_handler handler;
     void *owner;
-    struct grpc_call *calls;    /* List of all calls. */
-    struct grpc_call *writable; /* Calls whose on_writable callback is due in the next loop iteration. */
+    LIST_HEAD(, grpc_call) calls;
+    LIST_HEAD(, grpc_call) writable; /* Calls whose on_writable callback is due in the next loop iteration. */
     uint32_t n_calls;
     size_t queued_bytes; /* Total size of the unsent output of all calls. */
     uint64_t body_bytes; /* Total size of the incomplete bodies of plain HTTP requests. */
@@ -38,8 +40,8 @@ struct grpc_connection {
 struct grpc_http;
 
 struct grpc_call {
-    struct grpc_call *next, **link; /* Links in connection->calls. */
-    struct grpc_call *next_writable;
+    LIST_ENTRY(grpc_call) link;
+    LIST_ENTRY(grpc_call) writable_link; /* Valid if `in_writable`. */
     struct grpc_connection *connection;
     const struct grpc_method *method; /* NULL if the path is unknown. */
     void *data;

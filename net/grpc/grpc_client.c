@@ -138,17 +138,18 @@ static void on_deferred(struct h2 *h2)
             channel->handler.on_goaway(channel);
     }
     /* Requests that become due during this loop wait for the next call of on_deferred, so that the loop terminates. */
-    struct grpc_request *due = channel->due;
-    channel->due = NULL;
-    while (due != NULL) {
-        struct grpc_request *request = due;
-        due = request->next_due;
-        request->due = false; /* Clear the flag only now, because `next_due` was still in use. */
+    struct grpc_due_list due = channel->due;
+    SLIST_INIT(&channel->due);
+    while (!SLIST_EMPTY(&due)) {
+        struct grpc_request *request = SLIST_FIRST(&due);
+        SLIST_REMOVE_HEAD(&due, due_link);
+        request->due = false;
         grpc_request_run_deferred(request);
     }
     /* Received input has postponed the next keepalive PING. If there is only one request, move the timer now to avoid a
      * needless wake-up. */
-    if (channel->n_requests == 1 && channel->requests->deadline_ms == INT64_MAX && channel->ping_sent_ms == INT64_MAX)
+    if (channel->n_requests == 1 && LIST_FIRST(&channel->requests)->deadline_ms == INT64_MAX &&
+        channel->ping_sent_ms == INT64_MAX)
         h2_timer_set(h2, h2->last_input_ms + channel->options.keepalive_ms);
 }
 
@@ -188,7 +189,8 @@ static int64_t keep_alive(struct grpc_channel *channel, int64_t now_ms)
  * deadline. */
 static struct grpc_request *find_expired_request(struct grpc_channel *channel, int64_t now_ms, int64_t *next_ms)
 {
-    for (struct grpc_request *request = channel->requests; request != NULL; request = request->next) {
+    struct grpc_request *request;
+    LIST_FOREACH (request, &channel->requests, link) {
         if (request->deadline_ms <= now_ms)
             return request;
         if (request->deadline_ms < *next_ms)
@@ -214,8 +216,8 @@ static void on_down(struct h2 *h2)
 {
     struct grpc_channel *channel = of_h2(h2);
     const char *reason = h2->close_reason.message[0] == '\0' ? "the connection was closed" : h2->close_reason.message;
-    while (channel->requests != NULL) {
-        struct grpc_request *request = channel->requests;
+    while (!LIST_EMPTY(&channel->requests)) {
+        struct grpc_request *request = LIST_FIRST(&channel->requests);
         grpc_request_end(request, request->cancelled ? LAPSE_CANCELLED : LAPSE_UNAVAILABLE, reason);
     }
 }

@@ -21,27 +21,16 @@ struct grpc_request *grpc_request_new(struct grpc_channel *channel, const struct
     grpc_inbox_init(&request->inbox, channel->options.message_in_max);
     grpc_outbox_init(&request->outbox);
     buf_init(&request->held, SIZE_MAX); /* The stream's flow control window bounds the size of this buffer. */
-    request->next = channel->requests;
-    request->link = &channel->requests;
-    if (request->next != NULL)
-        request->next->link = &request->next;
-    channel->requests = request;
+    LIST_INSERT_HEAD(&channel->requests, request, link);
     channel->n_requests++;
     return request;
 }
 
 void grpc_request_free(struct grpc_request *request)
 {
-    if (request->due) {
-        struct grpc_request **link = &request->channel->due;
-        while (*link != request)
-            link = &(*link)->next_due;
-        *link = request->next_due;
-        request->due = false;
-    }
-    *request->link = request->next;
-    if (request->next != NULL)
-        request->next->link = request->link;
+    if (request->due)
+        SLIST_REMOVE(&request->channel->due, request, grpc_request, due_link);
+    LIST_REMOVE(request, link);
     request->channel->n_requests--;
     grpc_inbox_free(&request->inbox);
     grpc_outbox_clear(&request->outbox);
@@ -56,8 +45,7 @@ static void schedule_deferred(struct grpc_request *request)
     struct grpc_channel *channel = request->channel;
     if (!request->due) {
         request->due = true;
-        request->next_due = channel->due;
-        channel->due = request;
+        SLIST_INSERT_HEAD(&channel->due, request, due_link);
     }
     h2_wake(&channel->h2);
 }

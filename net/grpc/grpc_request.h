@@ -10,6 +10,8 @@
 #ifndef LAPSE_NET_GRPC_GRPC_REQUEST_H
 #define LAPSE_NET_GRPC_GRPC_REQUEST_H
 
+#include <sys/queue.h>
+
 #include "net/grpc/grpc_client.h"
 #include "net/grpc/grpc_inbox.h"
 #include "net/grpc/grpc_outbox.h"
@@ -20,8 +22,8 @@ struct grpc_channel {
     struct grpc_channel_options options; /* Zeros have been replaced with the defaults. The channel owns `authority`. */
     struct grpc_channel_handler handler;
     void *owner;
-    struct grpc_request *requests; /* List of all requests. */
-    struct grpc_request *due;      /* Requests whose deferred callbacks run in the next loop iteration. */
+    LIST_HEAD(, grpc_request) requests;
+    SLIST_HEAD(grpc_due_list, grpc_request) due; /* Requests whose deferred callbacks run in the next iteration. */
     uint32_t n_requests;
     bool goaway; /* The server has sent GOAWAY. */
     bool goaway_reported;
@@ -30,8 +32,8 @@ struct grpc_channel {
 };
 
 struct grpc_request {
-    struct grpc_request *next, **link; /* Links in channel->requests. */
-    struct grpc_request *next_due;
+    LIST_ENTRY(grpc_request) link;
+    SLIST_ENTRY(grpc_request) due_link;
     struct grpc_channel *channel;
     struct grpc_request_handler handler;
     void *owner;

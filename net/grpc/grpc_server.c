@@ -158,9 +158,9 @@ static void on_open(struct h2 *h2)
 static void on_deferred(struct h2 *h2)
 {
     struct grpc_connection *connection = of_h2(h2);
-    while (connection->writable != NULL) {
-        struct grpc_call *call = connection->writable;
-        connection->writable = call->next_writable;
+    while (!LIST_EMPTY(&connection->writable)) {
+        struct grpc_call *call = LIST_FIRST(&connection->writable);
+        LIST_REMOVE(call, writable_link);
         call->in_writable = false;
         if (call->needs_on_close && !call->finished && call->method->on_writable != NULL)
             call->method->on_writable(call);
@@ -203,8 +203,8 @@ static int64_t on_timer(struct h2 *h2, int64_t now_ms)
         return INT64_MAX;
     int64_t due_ms = handle_connection_timeouts(connection, now_ms);
     struct grpc_call *next = NULL;
-    for (struct grpc_call *call = connection->calls; call != NULL && h2->state == H2_OPEN; call = next) {
-        next = call->next; /* Callbacks cannot free `next`, because calls are never freed inside the timer callback. */
+    for (struct grpc_call *call = LIST_FIRST(&connection->calls); call != NULL && h2->state == H2_OPEN; call = next) {
+        next = LIST_NEXT(call, link); /* It stays valid, because calls are never freed inside the timer callback. */
         if (grpc_call_handle_timeouts(call, now_ms))
             due_ms = min_ms(due_ms, grpc_call_due_ms(call));
     }
@@ -214,8 +214,8 @@ static int64_t on_timer(struct h2 *h2, int64_t now_ms)
 static void on_down(struct h2 *h2)
 {
     struct grpc_connection *connection = of_h2(h2);
-    while (connection->calls != NULL)
-        grpc_call_free(connection->calls);
+    while (!LIST_EMPTY(&connection->calls))
+        grpc_call_free(LIST_FIRST(&connection->calls));
 }
 
 static void on_freed(struct h2 *h2)

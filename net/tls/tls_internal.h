@@ -16,6 +16,7 @@
 
 #include "base/check.h"
 #include "base/fair_queue.h"
+#include "base/hash_table.h"
 #include "net/peer_network.h"
 #include "net/tls/tls_proxy_protocol.h"
 
@@ -174,6 +175,7 @@ struct tls_handshakes {
 /* State and buffers that the streams of one loop share, so that an idle stream needs little memory. */
 struct tls_loop {
     uv_loop_t *loop;
+    UT_hash_handle hh; /* Entry in the registry of all loops, with the key `loop`. */
     unsigned users;
     uv_prepare_t prepare;
     uv_check_t check;
@@ -190,7 +192,6 @@ struct tls_loop {
     struct buf output;       /* Ciphertext from the current call into OpenSSL. It is empty between calls. */
     uint8_t input[TLS_READ_BYTES];
     uint8_t record[TLS_RECORD_BYTES];
-    struct tls_loop *next;
 };
 
 /* tls_loop.c */

@@ -30,12 +30,7 @@
 static pthread_mutex_t registry_lock = PTHREAD_MUTEX_INITIALIZER;
 /* A hash table that maps each libuv loop to its struct tls_loop. A program may have thousands of loops, one per
  * client. */
-static struct tls_loop *registry[251];
-
-static struct tls_loop **registry_row(const uv_loop_t *uv)
-{
-    return &registry[(uintptr_t)uv % ARRAY_LEN(registry)];
-}
+static struct tls_loop *registry;
 
 static void on_idle(uv_idle_t *idle)
 {
@@ -114,13 +109,11 @@ static struct tls_loop *loop_new(uv_loop_t *uv)
 struct tls_loop *tls_loop_get(uv_loop_t *uv)
 {
     CHECK(pthread_mutex_lock(&registry_lock) == 0);
-    struct tls_loop *loop = *registry_row(uv);
-    while (loop != NULL && loop->loop != uv)
-        loop = loop->next;
+    struct tls_loop *loop;
+    HASH_FIND_PTR(registry, &uv, loop);
     if (loop == NULL) {
         loop = loop_new(uv);
-        loop->next = *registry_row(uv);
-        *registry_row(uv) = loop;
+        HASH_ADD_PTR(registry, loop, loop);
     }
     loop->users++;
     CHECK(pthread_mutex_unlock(&registry_lock) == 0);
@@ -140,12 +133,8 @@ void tls_loop_put(struct tls_loop *loop)
 {
     CHECK(pthread_mutex_lock(&registry_lock) == 0);
     bool last = --loop->users == 0;
-    if (last) {
-        struct tls_loop **at = registry_row(loop->loop);
-        while (*at != loop)
-            at = &(*at)->next;
-        *at = loop->next;
-    }
+    if (last)
+        HASH_DEL(registry, loop);
     CHECK(pthread_mutex_unlock(&registry_lock) == 0);
     if (!last)
         return;
