@@ -9,19 +9,29 @@
 #define OUTBOX_BYTES_MAX (64u * 1024 * 1024)
 
 struct outbox_frame {
-    struct outbox_frame *next;
+    STAILQ_ENTRY(outbox_frame) link;
     uint64_t to;
     uint64_t barrier; /* The frame is sent once this many writes of a term or vote have completed. */
     struct buf bytes;
 };
 
+void outbox_init(struct outbox *outbox)
+{
+    *outbox = (struct outbox){.frames = STAILQ_HEAD_INITIALIZER(outbox->frames)};
+}
+
+void outbox_move(struct outbox *to, struct outbox *from)
+{
+    *to = *from;
+    STAILQ_INIT(&to->frames);
+    STAILQ_CONCAT(&to->frames, &from->frames);
+    outbox_init(from);
+}
+
 static void pop_frame(struct outbox *outbox)
 {
-    struct outbox_frame *frame = outbox->first;
-    outbox->first = frame->next;
-    if (outbox->first == NULL)
-        outbox->last = NULL;
-    outbox->n--;
+    struct outbox_frame *frame = STAILQ_FIRST(&outbox->frames);
+    STAILQ_REMOVE_HEAD(&outbox->frames, link);
     outbox->bytes -= frame->bytes.len;
     buf_free(&frame->bytes);
     free(frame);
@@ -29,7 +39,7 @@ static void pop_frame(struct outbox *outbox)
 
 void outbox_free(struct outbox *outbox)
 {
-    while (outbox->first != NULL)
+    while (!STAILQ_EMPTY(&outbox->frames))
         pop_frame(outbox);
 }
 
@@ -42,12 +52,7 @@ void outbox_push(struct outbox *outbox, uint64_t to, struct buf *frame)
     struct outbox_frame *item = mem_calloc(1, sizeof *item);
     *item = (struct outbox_frame){.to = to, .barrier = outbox->raised, .bytes = *frame};
     *frame = (struct buf){.max = frame->max};
-    if (outbox->last == NULL)
-        outbox->first = item;
-    else
-        outbox->last->next = item;
-    outbox->last = item;
-    outbox->n++;
+    STAILQ_INSERT_TAIL(&outbox->frames, item, link);
     outbox->bytes += item->bytes.len;
 }
 
@@ -64,8 +69,9 @@ void outbox_pass(struct outbox *outbox)
 
 void outbox_drain(struct outbox *outbox, void (*send)(void *arg, uint64_t to, struct slice frame), void *arg)
 {
-    while (outbox->first != NULL && outbox->first->barrier <= outbox->passed) {
-        send(arg, outbox->first->to, buf_slice(&outbox->first->bytes));
+    const struct outbox_frame *frame;
+    while ((frame = STAILQ_FIRST(&outbox->frames)) != NULL && frame->barrier <= outbox->passed) {
+        send(arg, frame->to, buf_slice(&frame->bytes));
         pop_frame(outbox);
     }
 }

@@ -9,17 +9,19 @@
 #ifndef LAPSE_RAFT_REPLICA_OUTBOX_H
 #define LAPSE_RAFT_REPLICA_OUTBOX_H
 
+#include <sys/queue.h>
+
 #include "base/bytes.h"
 
-struct outbox_frame;
-
 struct outbox {
-    struct outbox_frame *first, *last;
+    STAILQ_HEAD(, outbox_frame) frames;
     uint64_t raised, passed; /* Numbers of term or vote writes that were started, and that have completed. */
-    uint32_t n;
     size_t bytes;
 };
 
+void outbox_init(struct outbox *outbox);
+/* Initializes `to` with the contents of `from`, which becomes empty. An outbox must not be copied by assignment. */
+void outbox_move(struct outbox *to, struct outbox *from);
 void outbox_free(struct outbox *outbox);
 /* Queues a frame and takes over the buffer's memory. The frame is dropped if the outbox is full, which the peer
  * protocol tolerates. */

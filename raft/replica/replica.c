@@ -94,8 +94,15 @@ struct replica *replica_new(const struct replica_options *options, const struct 
         cluster_clock_remember(&replica->clock, options->clock, replica->now.boot_us);
     cluster_clock_applied(&replica->clock, options->reached_ms, replica->now.boot_us);
     throttle_init(&replica->throttle);
-    replica_writes_init(replica);
-    replica->reads.due_us = INT64_MAX;
+    outbox_init(&replica->outbox);
+    outbox_init(&replica->loopback.frames);
+    for (int lane = 0; lane < LANES; lane++)
+        STAILQ_INIT(&replica->batch.lanes[lane].commands);
+    for (int stage = 0; stage < WRITE_STAGES; stage++)
+        TAILQ_INIT(&replica->writes.lists[stage]);
+    for (int stage = 0; stage < READ_STAGES; stage++)
+        TAILQ_INIT(&replica->reads.lists[stage]);
+    replica->writes.due_us = replica->reads.due_us = INT64_MAX;
     replica->reads.next_round = replica->incarnation >> 1; /* Responses to an earlier process's reads must not match. */
     return replica;
 }
@@ -150,7 +157,6 @@ void replica_free(struct replica *replica)
     if (replica == NULL)
         return;
     replica_finish(replica);
-    replica_writes_free(replica);
     replica_batch_clear(replica);
     replica_sending_abort(replica);
     replica_receiving_free(replica);
@@ -251,11 +257,11 @@ int64_t replica_deadline_us(const struct replica *replica, int64_t timeout_ms)
 
 int64_t replica_next_due_us(struct replica *replica)
 {
-    if (replica->writes.lists[WRITE_FINISHED].n > 0 || replica->reads.lists[READ_FINISHED].n > 0)
+    if (!TAILQ_EMPTY(&replica->writes.lists[WRITE_FINISHED]) || replica->reads.lengths[READ_FINISHED] > 0)
         return 0;
     if (!replica->started || replica->stopped)
         return INT64_MAX;
-    if (replica->more_to_apply || replica->loopback.frames.n > 0)
+    if (replica->more_to_apply || replica->loopback.frames.bytes > 0)
         return 0;
     int64_t due = consensus_due_ms(replica->core) * 1000;
     due = min_i64(due, replica_writes_due_us(replica));
@@ -575,8 +581,8 @@ void replica_get_status(const struct replica *replica, struct replica_status *st
         .time_ms = upper == 0 ? 0 : upper / 1000 + 1,
         .reached_ms = (estimate > replica->clock.floor_us ? estimate : replica->clock.floor_us) / 1000,
         .writes_waiting = replica->writes.waiting[LANE_ENDS] + replica->writes.waiting[LANE_OTHERS],
-        .reads_waiting = replica->reads.lists[READ_NEW].n + replica->reads.lists[READ_REQUESTED].n +
-                         replica->reads.lists[READ_APPLYING].n,
+        .reads_waiting = replica->reads.lengths[READ_NEW] + replica->reads.lengths[READ_REQUESTED] +
+                         replica->reads.lengths[READ_APPLYING],
         .disk_stalled_ms = replica->disk.stalled_us / 1000,
         .disk_hangs = replica_disk_hangs(replica),
         .round_trip_us = replica->round_trip_us,

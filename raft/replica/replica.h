@@ -22,6 +22,9 @@
 #ifndef LAPSE_RAFT_REPLICA_REPLICA_H
 #define LAPSE_RAFT_REPLICA_REPLICA_H
 
+#include <sys/queue.h>
+
+#include "base/hash_table.h"
 #include "raft/consensus/members.h"
 #include "raft/log/log.h"
 #include "raft/peers/directory_ids.h"
@@ -152,7 +155,7 @@ struct replica_read {
     int64_t leader_stamp_us;
     lapse_result result;
     uint8_t stage;
-    struct replica_read *next, *prev;
+    TAILQ_ENTRY(replica_read) link;
 };
 void replica_read(struct replica *replica, struct replica_read *read, int64_t timeout_ms);
 
@@ -178,7 +181,8 @@ struct replica_write {
     struct buf command;
     struct store_outcome outcome;
     struct replica_read read; /* The quorum read that confirms that the command would change nothing. */
-    struct replica_write *next, *prev, *chain;
+    TAILQ_ENTRY(replica_write) link;
+    UT_hash_handle hh;
 };
 /* Starts a write with an encoded copy of `command`. `timeout_ms` must be positive and, as for reads, is capped at
  * LIMIT_MAJORITY_MS. Only a command with a request key is resent after a leader fails. */

@@ -95,8 +95,7 @@ void replica_batch_forwarded(struct replica *replica, uint64_t from, const struc
                 .node = from, .sequence = command.sequence, .len = (uint32_t)command.command.len};
             memcpy(item->bytes, command.command.data, command.command.len);
             struct forwarded_list *list = &replica->batch.lanes[lane];
-            *(list->last == NULL ? &list->first : &list->last->next) = item;
-            list->last = item;
+            STAILQ_INSERT_TAIL(&list->commands, item, link);
             list->n++;
             list->bytes += item->len;
             continue;
@@ -114,10 +113,9 @@ void replica_batch_forwarded(struct replica *replica, uint64_t from, const struc
 
 static void pop_forwarded(struct forwarded_list *list)
 {
-    struct forwarded_command *item = list->first;
-    list->first = item->next;
-    if (list->first == NULL)
-        list->last = NULL;
+    struct forwarded_command *item = STAILQ_FIRST(&list->commands);
+    CHECK(list->n > 0 && list->bytes >= item->len);
+    STAILQ_REMOVE_HEAD(&list->commands, link);
     list->n--;
     list->bytes -= item->len;
     free(item);
@@ -126,7 +124,7 @@ static void pop_forwarded(struct forwarded_list *list)
 void replica_batch_clear(struct replica *replica)
 {
     for (int lane = 0; lane < LANES; lane++)
-        while (replica->batch.lanes[lane].first != NULL)
+        while (replica->batch.lanes[lane].n > 0)
             pop_forwarded(&replica->batch.lanes[lane]);
     replica->batch.advancing = replica->batch.setting_time = false;
 }
@@ -137,7 +135,7 @@ void replica_batch_clear(struct replica *replica)
  * empty or blocked. */
 static int64_t lane_due_us(const struct replica *replica, enum write_lane lane)
 {
-    if (replica->batch.lanes[lane].n == 0 && replica->writes.lists[WRITE_UNSENT + lane].n == 0)
+    if (replica->batch.lanes[lane].n == 0 && TAILQ_EMPTY(&replica->writes.lists[WRITE_UNSENT + lane]))
         return INT64_MAX;
     if (lane == LANE_ENDS)
         return replica->throttle.ends_us;
@@ -193,14 +191,14 @@ static void fill_from_lane(struct replica *replica, enum write_lane lane, struct
 {
     struct forwarded_list *list = &replica->batch.lanes[lane];
     struct replica_write *write;
-    while (list->first != NULL) {
-        const struct forwarded_command *first = list->first;
+    while (list->n > 0) {
+        const struct forwarded_command *first = STAILQ_FIRST(&list->commands);
         struct entry_item item = {first->node, first->sequence, slice_of(first->bytes, first->len)};
         if (!add_within_share(writer, lane, item))
             return;
         pop_forwarded(list);
     }
-    while ((write = replica->writes.lists[WRITE_UNSENT + lane].first) != NULL) {
+    while ((write = TAILQ_FIRST(&replica->writes.lists[WRITE_UNSENT + lane])) != NULL) {
         struct entry_item item = {replica->options.node_id, write->sequence, buf_slice(&write->command)};
         if (!add_within_share(writer, lane, item))
             return;

@@ -86,16 +86,12 @@ enum write_lane { LANE_ENDS, LANE_OTHERS, LANES };
  */
 enum write_stage { WRITE_RECHECKING, WRITE_UNSENT, WRITE_SENT = WRITE_UNSENT + LANES, WRITE_FINISHED, WRITE_STAGES };
 
-struct write_list {
-    struct replica_write *first, *last;
-    uint32_t n;
-};
+TAILQ_HEAD(write_list, replica_write);
 
 struct replica_writes {
     struct write_list lists[WRITE_STAGES];
-    struct replica_write **buckets; /* Hash table by sequence number. */
-    uint32_t n_buckets;             /* A power of two. */
-    uint32_t waiting[LANES];        /* Number of writes that are not FINISHED. */
+    struct replica_write *by_sequence; /* Hash table of the writes that are not FINISHED. */
+    uint32_t waiting[LANES];           /* Number of those writes. */
     uint64_t next_sequence;
     int64_t due_us;              /* No deadline or resend is due before this time. */
     uint64_t sent_to, sent_term; /* The leader, and its term, to which the SENT writes went. */
@@ -114,10 +110,7 @@ struct replica_writes {
  */
 enum read_stage { READ_NEW, READ_REQUESTED, READ_APPLYING, READ_FINISHED, READ_STAGES };
 
-struct read_list {
-    struct replica_read *first, *last;
-    uint32_t n;
-};
+TAILQ_HEAD(read_list, replica_read);
 
 /* A follower's read request, to which the leader responds once a majority has confirmed the leader's term. */
 struct remote_read {
@@ -127,6 +120,7 @@ struct remote_read {
 
 struct replica_reads {
     struct read_list lists[READ_STAGES];
+    uint32_t lengths[READ_STAGES];
     int64_t due_us;
     uint64_t next_round;
     int64_t requested_us; /* Time at which the latest READ frame was sent. */
@@ -144,14 +138,14 @@ struct replica_reads {
 
 /* A command that another node has forwarded. */
 struct forwarded_command {
-    struct forwarded_command *next;
+    STAILQ_ENTRY(forwarded_command) link;
     uint64_t node, sequence;
     uint32_t len;
     uint8_t bytes[];
 };
 
 struct forwarded_list {
-    struct forwarded_command *first, *last;
+    STAILQ_HEAD(, forwarded_command) commands;
     uint32_t n;
     size_t bytes;
 };
@@ -355,11 +349,11 @@ bool replica_disk_hangs(const struct replica *replica);
 void replica_disk_check(struct replica *replica);
 
 /* --- replica_apply.c --- */
-/* Applies the next committed entries, up to a limit on the work per call. */
 /* Time after which a flush starts neither another entry nor the callback of another read. */
 #define REPLICA_ITERATION_US ((int64_t)(LIMIT_ITERATION_NS / 1000))
 /* Returns the current boot time without updating `replica->now`. */
 int64_t replica_read_boot_us(const struct replica *replica);
+/* Applies the next committed entries, up to a limit on the work per call. */
 void replica_apply(struct replica *replica);
 /* Validates an entry that the leader has sent for `index`. Returns INVALID_ARGUMENT if this release cannot decode it or
  * its time is implausible. */
@@ -406,10 +400,6 @@ lapse_result replica_clock_admits(const struct replica *replica, int64_t time_ms
                                   struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- replica_write.c --- */
-void replica_writes_init(struct replica *replica);
-void replica_writes_free(struct replica *replica);
-/* Returns the next write to send, or NULL. */
-struct replica_write *replica_write_unsent(const struct replica *replica);
 /* Requeues or fails all sent writes, because they may have been lost. */
 void replica_writes_lost(struct replica *replica);
 void replica_writes_leader_changed(struct replica *replica);

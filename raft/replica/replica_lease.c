@@ -62,11 +62,11 @@ static void deliver_loopback(void *arg, uint64_t to, struct slice frame)
 void replica_lease_flush(struct replica *replica)
 {
     /* Frames that the callbacks send to this node are delivered in the next flush. */
-    struct lease_loopback due = replica->loopback;
-    replica->loopback = (struct lease_loopback){0};
-    if (due.term == replica->term && !replica->stopped)
-        outbox_drain(&due.frames, deliver_loopback, replica);
-    outbox_free(&due.frames);
+    struct outbox due;
+    outbox_move(&due, &replica->loopback.frames);
+    if (replica->loopback.term == replica->term && !replica->stopped)
+        outbox_drain(&due, deliver_loopback, replica);
+    outbox_free(&due);
 }
 
 uint64_t replica_incarnation(const struct replica *replica)

@@ -27,21 +27,15 @@
 
 static void unlink_read(struct replica_reads *reads, struct replica_read *read)
 {
-    struct read_list *list = &reads->lists[read->stage];
-    *(read->prev == NULL ? &list->first : &read->prev->next) = read->next;
-    *(read->next == NULL ? &list->last : &read->next->prev) = read->prev;
-    list->n--;
+    TAILQ_REMOVE(&reads->lists[read->stage], read, link);
+    reads->lengths[read->stage]--;
 }
 
 static void link_last(struct replica_reads *reads, struct replica_read *read, enum read_stage stage)
 {
-    struct read_list *list = &reads->lists[stage];
     read->stage = (uint8_t)stage;
-    read->next = NULL;
-    read->prev = list->last;
-    *(list->last == NULL ? &list->first : &list->last->next) = read;
-    list->last = read;
-    list->n++;
+    TAILQ_INSERT_TAIL(&reads->lists[stage], read, link);
+    reads->lengths[stage]++;
 }
 
 static void move_read(struct replica_reads *reads, struct replica_read *read, enum read_stage stage)
@@ -61,7 +55,7 @@ void replica_read(struct replica *replica, struct replica_read *read, int64_t ti
     read->result = lapse_ok();
     if (replica->stopped)
         read->result = lapse_failed(LAPSE_UNAVAILABLE);
-    else if (reads->lists[READ_NEW].n + reads->lists[READ_REQUESTED].n + reads->lists[READ_APPLYING].n >=
+    else if (reads->lengths[READ_NEW] + reads->lengths[READ_REQUESTED] + reads->lengths[READ_APPLYING] >=
              replica->options.waiting_max)
         read->result = lapse_failed(LAPSE_RESOURCE_EXHAUSTED);
     link_last(reads, read, lapse_is_ok(read->result) ? READ_NEW : READ_FINISHED);
@@ -84,8 +78,8 @@ void replica_reads_stop(struct replica *replica)
 {
     struct replica_reads *reads = &replica->reads;
     for (int stage = READ_NEW; stage <= READ_APPLYING; stage++) {
-        while (reads->lists[stage].first != NULL)
-            fail_read(reads, reads->lists[stage].first);
+        while (!TAILQ_EMPTY(&reads->lists[stage]))
+            fail_read(reads, TAILQ_FIRST(&reads->lists[stage]));
     }
 }
 
@@ -102,13 +96,13 @@ void replica_reads_finish(struct replica *replica, int64_t until_us)
 {
     struct replica_reads *reads = &replica->reads;
     struct replica_read *next;
-    for (struct replica_read *read = reads->lists[READ_APPLYING].first; read != NULL; read = next) {
-        next = read->next;
+    for (struct replica_read *read = TAILQ_FIRST(&reads->lists[READ_APPLYING]); read != NULL; read = next) {
+        next = TAILQ_NEXT(read, link);
         if (read->index <= replica->applied && read->end <= replica->applied)
             move_read(reads, read, READ_FINISHED);
     }
-    for (uint32_t n = reads->lists[READ_FINISHED].n; n > 0 && reads->lists[READ_FINISHED].first != NULL; n--) {
-        struct replica_read *read = reads->lists[READ_FINISHED].first;
+    for (uint32_t n = reads->lengths[READ_FINISHED]; n > 0 && !TAILQ_EMPTY(&reads->lists[READ_FINISHED]); n--) {
+        struct replica_read *read = TAILQ_FIRST(&reads->lists[READ_FINISHED]);
         unlink_read(reads, read);
         read->done(read, read->result, lapse_is_ok(read->result) ? compute_read_time(replica, read) : 0);
         /* A deferred read sees a later state of the store, so it is still linearizable. */
@@ -152,9 +146,9 @@ static void begin_round(struct replica *replica)
     memcpy(reads->remote[0], reads->remote[1], sizeof reads->remote[0]);
     reads->n_remote[0] = reads->n_remote[1];
     reads->n_remote[1] = 0;
-    while (reads->lists[READ_NEW].first != NULL) {
-        reads->lists[READ_NEW].first->round = reads->round;
-        move_read(reads, reads->lists[READ_NEW].first, READ_REQUESTED);
+    while (!TAILQ_EMPTY(&reads->lists[READ_NEW])) {
+        TAILQ_FIRST(&reads->lists[READ_NEW])->round = reads->round;
+        move_read(reads, TAILQ_FIRST(&reads->lists[READ_NEW]), READ_REQUESTED);
     }
     probe_voters(replica);
 }
@@ -182,14 +176,12 @@ static uint32_t respond_to_followers(struct replica *replica, struct remote_read
 static void end_round(struct replica *replica)
 {
     struct replica_reads *reads = &replica->reads;
-    struct replica_read *next;
     int64_t time_us = cluster_clock_now(&replica->clock, replica->now.boot_us);
     uint64_t end = tail_last(consensus_tail(replica->core));
     reads->round_running = false;
-    for (struct replica_read *read = reads->lists[READ_REQUESTED].first; read != NULL; read = next) {
-        next = read->next;
+    struct replica_read *read;
+    while ((read = TAILQ_FIRST(&reads->lists[READ_REQUESTED])) != NULL)
         set_read_index(replica, read, reads->round_index, end, time_us, replica->now.boot_us);
-    }
 }
 
 static void run_rounds(struct replica *replica)
@@ -202,13 +194,13 @@ static void run_rounds(struct replica *replica)
         if (reads->round_running) {
             reads->n_remote[0] = respond_to_followers(replica, reads->remote[0], reads->n_remote[0], reads->round_stamp,
                                                       reads->round_index);
-            bool own_wait = reads->lists[READ_REQUESTED].n > 0 &&
+            bool own_wait = reads->lengths[READ_REQUESTED] > 0 &&
                             quorum_evidence_since(&replica->evidence, replica->options.node_id) < reads->round_stamp;
             if (own_wait || reads->n_remote[0] > 0)
                 break;
             end_round(replica);
         }
-        if (!replica_is_ready(replica) || (reads->lists[READ_NEW].n == 0 && reads->n_remote[1] == 0))
+        if (!replica_is_ready(replica) || (reads->lengths[READ_NEW] == 0 && reads->n_remote[1] == 0))
             return;
         begin_round(replica);
     }
@@ -243,8 +235,8 @@ void replica_reads_on_response(struct replica *replica, uint64_t from, const str
     if (replica->leader != from || message->envelope.time_us == 0 || echo_us == 0)
         return;
     /* A response covers all reads of its own and of earlier requests. */
-    for (struct replica_read *read = reads->lists[READ_REQUESTED].first; read != NULL; read = next) {
-        next = read->next;
+    for (struct replica_read *read = TAILQ_FIRST(&reads->lists[READ_REQUESTED]); read != NULL; read = next) {
+        next = TAILQ_NEXT(read, link);
         if (read->round <= message->read_index.sequence && message->read_index.sequence <= reads->next_round)
             set_read_index(replica, read, message->read_index.index, message->read_index.end, message->envelope.time_us,
                            echo_us);
@@ -258,13 +250,13 @@ void replica_reads_leader_changed(struct replica *replica)
     struct replica_reads *reads = &replica->reads;
     reads->round_running = false;
     reads->n_remote[0] = reads->n_remote[1] = 0;
-    while (reads->lists[READ_REQUESTED].first != NULL)
-        move_read(reads, reads->lists[READ_REQUESTED].first, READ_NEW);
+    while (!TAILQ_EMPTY(&reads->lists[READ_REQUESTED]))
+        move_read(reads, TAILQ_FIRST(&reads->lists[READ_REQUESTED]), READ_NEW);
     /* The old leader's uncommitted entries may never be committed, so a read that waits for them must request the end
      * of the log again from the new leader. */
     struct replica_read *next;
-    for (struct replica_read *read = reads->lists[READ_APPLYING].first; read != NULL; read = next) {
-        next = read->next;
+    for (struct replica_read *read = TAILQ_FIRST(&reads->lists[READ_APPLYING]); read != NULL; read = next) {
+        next = TAILQ_NEXT(read, link);
         if (read->end > replica->applied)
             move_read(reads, read, READ_NEW);
     }
@@ -277,12 +269,12 @@ void replica_reads_flush(struct replica *replica)
         return;
     }
     struct replica_reads *reads = &replica->reads;
-    bool again = reads->lists[READ_REQUESTED].n > 0 && replica->now.boot_us - reads->requested_us >= READ_RETRY_US;
-    if (replica->leader != 0 && (reads->lists[READ_NEW].n > 0 || again)) {
+    bool again = reads->lengths[READ_REQUESTED] > 0 && replica->now.boot_us - reads->requested_us >= READ_RETRY_US;
+    if (replica->leader != 0 && (reads->lengths[READ_NEW] > 0 || again)) {
         struct message request = {.type = MESSAGE_READ, .read.sequence = ++reads->next_round};
-        while (reads->lists[READ_NEW].first != NULL) {
-            reads->lists[READ_NEW].first->round = request.read.sequence;
-            move_read(reads, reads->lists[READ_NEW].first, READ_REQUESTED);
+        while (!TAILQ_EMPTY(&reads->lists[READ_NEW])) {
+            TAILQ_FIRST(&reads->lists[READ_NEW])->round = request.read.sequence;
+            move_read(reads, TAILQ_FIRST(&reads->lists[READ_NEW]), READ_REQUESTED);
         }
         reads->requested_us = replica->now.boot_us;
         replica_send(replica, replica->leader, &request);
@@ -293,8 +285,8 @@ static void expire_list(struct replica *replica, enum read_stage stage)
 {
     struct replica_reads *reads = &replica->reads;
     struct replica_read *next;
-    for (struct replica_read *read = reads->lists[stage].first; read != NULL; read = next) {
-        next = read->next;
+    for (struct replica_read *read = TAILQ_FIRST(&reads->lists[stage]); read != NULL; read = next) {
+        next = TAILQ_NEXT(read, link);
         if (read->deadline_us <= replica->now.boot_us)
             fail_read(reads, read);
         else if (read->deadline_us < reads->due_us)
@@ -317,13 +309,13 @@ int64_t replica_reads_due_us(const struct replica *replica)
     const struct replica_reads *reads = &replica->reads;
     bool leads = replica->state == REPLICA_LEADER;
     int64_t due = reads->due_us;
-    if (reads->lists[READ_NEW].n > 0 &&
+    if (reads->lengths[READ_NEW] > 0 &&
         (leads ? replica_is_ready(replica) && !reads->round_running : replica->leader != 0))
         return 0;
     int64_t again = INT64_MAX;
     if (leads && reads->round_running)
         again = reads->probed_us + PROBE_RETRY_US;
-    else if (!leads && replica->leader != 0 && reads->lists[READ_REQUESTED].n > 0)
+    else if (!leads && replica->leader != 0 && reads->lengths[READ_REQUESTED] > 0)
         again = reads->requested_us + READ_RETRY_US;
     return again < due ? again : due;
 }

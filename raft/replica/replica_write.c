@@ -41,34 +41,15 @@
 
 /* --- Lists and lookup --------------------------------------------------------------------------------------------- */
 
-static void unlink_write(struct replica_writes *writes, struct replica_write *write)
-{
-    struct write_list *list = &writes->lists[write->stage];
-    *(write->prev == NULL ? &list->first : &write->prev->next) = write->next;
-    *(write->next == NULL ? &list->last : &write->next->prev) = write->prev;
-    list->n--;
-}
-
 static void link_last(struct replica_writes *writes, struct replica_write *write, enum write_stage stage)
 {
-    struct write_list *list = &writes->lists[stage];
     write->stage = (uint8_t)stage;
-    write->next = NULL;
-    write->prev = list->last;
-    *(list->last == NULL ? &list->first : &list->last->next) = write;
-    list->last = write;
-    list->n++;
+    TAILQ_INSERT_TAIL(&writes->lists[stage], write, link);
 }
 
-static void link_first(struct replica_writes *writes, struct replica_write *write, enum write_stage stage)
+static void unlink_write(struct replica_writes *writes, struct replica_write *write)
 {
-    struct write_list *list = &writes->lists[stage];
-    write->stage = (uint8_t)stage;
-    write->prev = NULL;
-    write->next = list->first;
-    *(list->first == NULL ? &list->last : &list->first->prev) = write;
-    list->first = write;
-    list->n++;
+    TAILQ_REMOVE(&writes->lists[write->stage], write, link);
 }
 
 static enum write_stage unsent_stage(const struct replica_write *write)
@@ -76,51 +57,25 @@ static enum write_stage unsent_stage(const struct replica_write *write)
     return (enum write_stage)(WRITE_UNSENT + write->lane);
 }
 
-static struct replica_write **bucket_of(struct replica_writes *writes, uint64_t sequence)
-{
-    return &writes->buckets[sequence & (writes->n_buckets - 1)];
-}
-
 static void register_write(struct replica_writes *writes, struct replica_write *write)
 {
     write->sequence = writes->next_sequence++;
-    struct replica_write **bucket = bucket_of(writes, write->sequence);
-    write->chain = *bucket;
-    *bucket = write;
+    HASH_ADD(hh, writes->by_sequence, sequence, sizeof write->sequence, write);
     writes->waiting[write->lane]++;
 }
 
 static void unregister_write(struct replica_writes *writes, struct replica_write *write)
 {
-    struct replica_write **at = bucket_of(writes, write->sequence);
-    while (*at != write)
-        at = &(*at)->chain;
-    *at = write->chain;
+    CHECK(write->stage != WRITE_FINISHED && writes->waiting[write->lane] > 0);
+    HASH_DEL(writes->by_sequence, write);
     writes->waiting[write->lane]--;
 }
 
 static struct replica_write *find_write(struct replica_writes *writes, uint64_t sequence)
 {
-    struct replica_write *write = *bucket_of(writes, sequence);
-    while (write != NULL && write->sequence != sequence)
-        write = write->chain;
+    struct replica_write *write;
+    HASH_FIND(hh, writes->by_sequence, &sequence, sizeof sequence, write);
     return write;
-}
-
-void replica_writes_init(struct replica *replica)
-{
-    struct replica_writes *writes = &replica->writes;
-    writes->n_buckets = 1024;
-    while (writes->n_buckets < replica->options.waiting_max)
-        writes->n_buckets *= 2;
-    writes->buckets = mem_calloc(writes->n_buckets, sizeof *writes->buckets);
-    writes->due_us = INT64_MAX;
-}
-
-void replica_writes_free(struct replica *replica)
-{
-    free(replica->writes.buckets);
-    replica->writes.buckets = NULL;
 }
 
 /* --- Starting and finishing --------------------------------------------------------------------------------------- */
@@ -288,9 +243,12 @@ void replica_cancel_write(struct replica *replica, struct replica_write *write)
 void replica_writes_finish(struct replica *replica)
 {
     struct write_list *finished = &replica->writes.lists[WRITE_FINISHED];
-    /* Writes that finish during a callback are handled in the next flush. */
-    for (uint32_t n = finished->n; n > 0 && finished->first != NULL; n--) {
-        struct replica_write *write = finished->first;
+    struct replica_write *write;
+    /* Count the writes first, so that those that finish during a callback are handled in the next flush. */
+    uint32_t n = 0;
+    TAILQ_FOREACH (write, finished, link)
+        n++;
+    for (; n > 0 && (write = TAILQ_FIRST(finished)) != NULL; n--) {
         unlink_write(&replica->writes, write);
         buf_free(&write->command);
         write->done(write, &write->outcome);
@@ -301,8 +259,8 @@ void replica_writes_end(struct replica *replica, const char *reason)
 {
     struct replica_writes *writes = &replica->writes;
     for (int stage = WRITE_UNSENT; stage <= WRITE_SENT; stage++) {
-        while (writes->lists[stage].first != NULL)
-            fail_write(writes, writes->lists[stage].first, reason);
+        while (!TAILQ_EMPTY(&writes->lists[stage]))
+            fail_write(writes, TAILQ_FIRST(&writes->lists[stage]), reason);
     }
 }
 
@@ -351,14 +309,15 @@ static void handle_lost_write(struct replica_writes *writes, struct replica_writ
         return;
     }
     unlink_write(writes, write);
-    link_first(writes, write, unsent_stage(write));
+    write->stage = (uint8_t)unsent_stage(write);
+    TAILQ_INSERT_HEAD(&writes->lists[write->stage], write, link);
 }
 
 void replica_writes_lost(struct replica *replica)
 {
     struct replica_writes *writes = &replica->writes;
-    while (writes->lists[WRITE_SENT].last != NULL)
-        handle_lost_write(writes, writes->lists[WRITE_SENT].last);
+    while (!TAILQ_EMPTY(&writes->lists[WRITE_SENT]))
+        handle_lost_write(writes, TAILQ_LAST(&writes->lists[WRITE_SENT], write_list));
 }
 
 void replica_writes_leader_changed(struct replica *replica)
@@ -372,8 +331,8 @@ void replica_writes_leader_changed(struct replica *replica)
 static void abort_leader_only(struct replica_writes *writes, const struct write_list *list)
 {
     struct replica_write *next;
-    for (struct replica_write *write = list->first; write != NULL; write = next) {
-        next = write->next;
+    for (struct replica_write *write = TAILQ_FIRST(list); write != NULL; write = next) {
+        next = TAILQ_NEXT(write, link);
         if (!write->leader_only)
             continue;
         (void)lapse_fail(&write->outcome.error, LAPSE_ABORTED,
@@ -424,10 +383,11 @@ void replica_write_refused(struct replica *replica, uint64_t from, const struct 
     }
 }
 
-struct replica_write *replica_write_unsent(const struct replica *replica)
+/* Returns the next write to send, or NULL. */
+static struct replica_write *next_unsent(const struct replica *replica)
 {
     const struct write_list *lists = &replica->writes.lists[WRITE_UNSENT];
-    return lists[LANE_ENDS].first != NULL ? lists[LANE_ENDS].first : lists[LANE_OTHERS].first;
+    return TAILQ_FIRST(&lists[TAILQ_EMPTY(&lists[LANE_ENDS]) ? LANE_OTHERS : LANE_ENDS]);
 }
 
 /* Sends waiting writes in one frame. */
@@ -437,7 +397,7 @@ static void forward_batch(struct replica *replica)
     struct buf commands;
     buf_init(&commands, LIMIT_PEER_FRAME / 2);
     for (uint32_t n = 0; n < LIMIT_ENTRY_COMMANDS && commands.len < LIMIT_ENTRY_BYTES; n++) {
-        if ((write = replica_write_unsent(replica)) == NULL)
+        if ((write = next_unsent(replica)) == NULL)
             break;
         struct message_command command = {write->sequence, buf_slice(&write->command)};
         lapse_result result = message_forward_add(&commands, command);
@@ -456,7 +416,7 @@ void replica_writes_forward(struct replica *replica)
     if (replica->stopped || replica->state == REPLICA_LEADER || replica->leader == 0 ||
         outbox_is_held(&replica->outbox))
         return;
-    while (replica_write_unsent(replica) != NULL)
+    while (next_unsent(replica) != NULL)
         forward_batch(replica);
 }
 
@@ -468,8 +428,9 @@ static void on_loss_checked(struct replica_read *read, lapse_result result, int6
     struct replica_writes *writes = &replica->writes;
     struct replica_write *previous;
     (void)time_ms;
-    for (struct replica_write *write = writes->lists[WRITE_SENT].last; write != NULL; write = previous) {
-        previous = write->prev;
+    for (struct replica_write *write = TAILQ_LAST(&writes->lists[WRITE_SENT], write_list); write != NULL;
+         write = previous) {
+        previous = TAILQ_PREV(write, write_list, link);
         if (lapse_is_ok(result) && write->resend_us <= writes->loss_check_us)
             handle_lost_write(writes, write);
         else /* The delay prevents a busy loop if reads fail at once. */
@@ -494,8 +455,8 @@ static void expire_list(struct replica *replica, enum write_stage stage)
     struct replica_writes *writes = &replica->writes;
     struct replica_write *next;
     int64_t now = replica->now.boot_us;
-    for (struct replica_write *write = writes->lists[stage].first; write != NULL; write = next) {
-        next = write->next;
+    for (struct replica_write *write = TAILQ_FIRST(&writes->lists[stage]); write != NULL; write = next) {
+        next = TAILQ_NEXT(write, link);
         if (write->deadline_us <= now) {
             fail_write(writes, write, "the write timed out");
             continue;
@@ -524,5 +485,5 @@ void replica_writes_expire(struct replica *replica)
 int64_t replica_writes_due_us(const struct replica *replica)
 {
     bool can_forward = replica->state != REPLICA_LEADER && replica->leader != 0;
-    return can_forward && replica_write_unsent(replica) != NULL ? 0 : replica->writes.due_us;
+    return can_forward && next_unsent(replica) != NULL ? 0 : replica->writes.due_us;
 }

@@ -674,7 +674,8 @@ static void push_frame(struct outbox *outbox, uint64_t to)
 
 Test(outbox, messages_after_a_barrier_wait_until_it_has_passed)
 {
-    struct outbox outbox = {0};
+    struct outbox outbox;
+    outbox_init(&outbox);
     char seen[16] = "";
     push_frame(&outbox, 1);
     outbox_raise(&outbox);
