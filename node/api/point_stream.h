@@ -4,6 +4,8 @@
 #ifndef LAPSE_NODE_API_POINT_STREAM_H
 #define LAPSE_NODE_API_POINT_STREAM_H
 
+#include <sys/queue.h>
+
 #include "net/http2/h2_budget.h"
 #include "node/audit/audit.h"
 #include "node/core/core_point.h"
@@ -20,7 +22,7 @@ enum point_write_kind {
     POINT_WRITE_EXPOSURES
 };
 struct point_write {
-    struct point_write *next;
+    TAILQ_ENTRY(point_write) link;
     struct point_stream *stream;
     enum point_write_kind kind;
     bool repeats;                          /* REGISTER: the instance is already registered. */
@@ -33,7 +35,7 @@ struct point_write {
 };
 
 struct point_write_list {
-    struct point_write *head, **tail;
+    TAILQ_HEAD(, point_write) writes;
     uint32_t n;
 };
 

@@ -25,29 +25,21 @@
 
 static void append_write(struct point_write_list *list, struct point_write *write)
 {
-    write->next = NULL;
-    *list->tail = write;
-    list->tail = &write->next;
+    TAILQ_INSERT_TAIL(&list->writes, write, link);
     list->n++;
 }
 
 static void remove_write(struct point_write_list *list, struct point_write *write)
 {
-    struct point_write **link = &list->head;
-    while (*link != write) {
-        CHECK(*link != NULL);
-        link = &(*link)->next;
-    }
-    *link = write->next;
-    if (write->next == NULL)
-        list->tail = link;
+    CHECK(list->n > 0);
+    TAILQ_REMOVE(&list->writes, write, link);
     list->n--;
 }
 
 static void drop_all(struct point_write_list *list)
 {
-    while (list->head != NULL) {
-        struct point_write *write = list->head;
+    while (list->n > 0) {
+        struct point_write *write = TAILQ_FIRST(&list->writes);
         remove_write(list, write);
         point_write_free(write);
     }
@@ -77,8 +69,8 @@ void point_write_free(struct point_write *write)
 
 static void send_results(struct point_stream *stream)
 {
-    while (stream->results.head != NULL && stream->subscription.writable) {
-        struct point_write *write = stream->results.head;
+    while (stream->results.n > 0 && stream->subscription.writable) {
+        struct point_write *write = TAILQ_FIRST(&stream->results.writes);
         remove_write(&stream->results, write);
         stream->has_batch = stream->has_batch && write->kind != POINT_WRITE_USE_BATCH;
         stream->has_report = stream->has_report && write->kind != POINT_WRITE_EXPOSURES;
@@ -197,7 +189,8 @@ static void submit_write(struct point_stream *stream, struct point_write *write)
 
 static bool is_in_flight(const struct point_stream *stream, const struct random_id *session)
 {
-    for (const struct point_write *write = stream->submitted.head; write != NULL; write = write->next)
+    const struct point_write *write;
+    TAILQ_FOREACH (write, &stream->submitted.writes, link)
         if (write->kind == POINT_WRITE_SESSION && memcmp(&write->session, session, sizeof *session) == 0)
             return true;
     return false;
@@ -206,14 +199,14 @@ static bool is_in_flight(const struct point_stream *stream, const struct random_
 /* Returns whether the stream's own limits allow its next write to start. */
 static bool is_ready(const struct point_stream *stream)
 {
-    const struct point_write *write = stream->waiting.head;
+    const struct point_write *write = TAILQ_FIRST(&stream->waiting.writes);
     return write != NULL && stream->submitted.n + stream->results.n < LIMIT_POINT_WRITES &&
            !(write->kind == POINT_WRITE_SESSION && is_in_flight(stream, &write->session));
 }
 
 static void start_next_write(struct point_stream *stream)
 {
-    struct point_write *write = stream->waiting.head;
+    struct point_write *write = TAILQ_FIRST(&stream->waiting.writes);
     remove_write(&stream->waiting, write);
     if (write->outcome.code != LAPSE_OK) {
         const struct lapse_error outcome = write->outcome;
@@ -234,7 +227,8 @@ static void start_writes(struct point_stream *stream)
 {
     const struct point_reports *reports = reports_of(stream);
     while (!stream->in_line.is_queued && is_ready(stream)) {
-        if (stream->waiting.head->repeats || (has_free_slot(reports) && fair_queue_is_empty(&reports->line)))
+        if (TAILQ_FIRST(&stream->waiting.writes)->repeats ||
+            (has_free_slot(reports) && fair_queue_is_empty(&reports->line)))
             start_next_write(stream);
         else
             enqueue_stream(stream);

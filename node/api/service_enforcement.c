@@ -460,9 +460,9 @@ static void open_stream(struct grpc_call *grpc, struct slice message)
     h2_budget_init(&stream->urgent_reports, LIMIT_POINT_URGENT_REPORTS_PER_SECOND, LIMIT_POINT_URGENT_REPORTS, now_ms);
     h2_budget_init(&stream->messages, LIMIT_POINT_MESSAGES_PER_SECOND, LIMIT_POINT_MESSAGES_PER_SECOND, now_ms);
     stream->in_revocation = true; /* The stream may start in the middle of a revocation. */
-    stream->submitted.tail = &stream->submitted.head;
-    stream->waiting.tail = &stream->waiting.head;
-    stream->results.tail = &stream->results.head;
+    TAILQ_INIT(&stream->submitted.writes);
+    TAILQ_INIT(&stream->waiting.writes);
+    TAILQ_INIT(&stream->results.writes);
     lapse_result result =
         subscription_init(&stream->subscription, grpc, CORE_GUARD_OPEN, &subscription_handler, &error);
     stream->registration = point_write_new(stream, POINT_WRITE_REGISTER);

@@ -1,12 +1,12 @@
 #include "node/edge/admission.h"
 
 #include <pthread.h>
-#include <search.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/hash_table.h"
 #include "proto/command/command.h"
 
 /* --- Connection slots --------------------------------------------------------------------------------------------- */
@@ -52,28 +52,24 @@ struct bucket {
 };
 
 struct admission_entry {
-    char *principal; /* The key of the tree. */
+    UT_hash_handle hh;
     uint32_t connections;
     uint32_t slot_pool; /* Number of this principal's connections that hold a slot. */
     uint32_t calls;
     uint64_t held;
     struct bucket requests, writes;
+    char principal[];
 };
 
 struct admission {
     pthread_mutex_t lock; /* Protects all following members. */
     struct admission_limits limits;
-    void *entries; /* A tsearch tree of struct admission_entry. */
+    struct admission_entry *entries; /* Hash table by principal. */
     struct slot_pool slot_pool;
     uint64_t held;
 };
 
 #define THOUSANDTHS 1000
-
-static int compare_principals(const void *a, const void *b)
-{
-    return strcmp(((const struct admission_entry *)a)->principal, ((const struct admission_entry *)b)->principal);
-}
 
 static void lock_admission(struct admission *admission)
 {
@@ -102,18 +98,15 @@ void admission_set_limits(struct admission *admission, const struct admission_li
     unlock_admission(admission);
 }
 
-static void free_entry(void *pointer)
-{
-    struct admission_entry *entry = pointer;
-    free(entry->principal);
-    free(entry);
-}
-
 void admission_free(struct admission *admission)
 {
     if (admission == NULL)
         return;
-    tdestroy(admission->entries, free_entry);
+    while (admission->entries != NULL) {
+        struct admission_entry *entry = admission->entries;
+        HASH_DEL(admission->entries, entry);
+        free(entry);
+    }
     CHECK(pthread_mutex_destroy(&admission->lock) == 0);
     free(admission);
 }
@@ -123,23 +116,19 @@ static struct bucket full_bucket(uint32_t per_second)
     return (struct bucket){.tokens = (int64_t)per_second * THOUSANDTHS};
 }
 
-static struct admission_entry *find_or_add(struct admission *admission, const char *principal)
-{
-    struct admission_entry *fresh = mem_calloc(1, sizeof *fresh);
-    fresh->principal = mem_strdup(principal);
-    struct admission_entry **node = tsearch(fresh, &admission->entries, compare_principals);
-    CHECK(node != NULL);
-    fresh->requests = full_bucket(admission->limits.requests_per_second);
-    fresh->writes = full_bucket(admission->limits.writes_per_second);
-    if (*node != fresh)
-        free_entry(fresh);
-    return *node;
-}
-
 struct admission_entry *admission_enter(struct admission *admission, const char *principal)
 {
+    struct admission_entry *entry;
+    const size_t len = strlen(principal);
     lock_admission(admission);
-    struct admission_entry *entry = find_or_add(admission, principal);
+    HASH_FIND(hh, admission->entries, principal, len, entry);
+    if (entry == NULL) {
+        entry = mem_calloc(1, sizeof *entry + len + 1);
+        memcpy(entry->principal, principal, len);
+        entry->requests = full_bucket(admission->limits.requests_per_second);
+        entry->writes = full_bucket(admission->limits.writes_per_second);
+        HASH_ADD(hh, admission->entries, principal, len, entry);
+    }
     entry->connections++;
     unlock_admission(admission);
     return entry;
@@ -201,8 +190,8 @@ static void free_if_unused(struct admission *admission, struct admission_entry *
     if (entry->connections > 0 || entry->held > 0)
         return;
     CHECK(entry->calls == 0 && entry->slot_pool == 0);
-    (void)tdelete(entry, &admission->entries, compare_principals);
-    free_entry(entry);
+    HASH_DEL(admission->entries, entry);
+    free(entry);
 }
 
 void admission_leave(struct admission *admission, struct admission_entry *entry)

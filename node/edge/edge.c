@@ -118,11 +118,11 @@ static void verify_next_connections(struct edge *edge)
 {
     if (edge->unverified == NULL && edge->pass != edge->identities) {
         edge->pass = edge->identities;
-        edge->unverified = edge->connections;
+        edge->unverified = LIST_FIRST(&edge->connections);
     }
     for (uint64_t began_ns = uv_hrtime(); edge->unverified != NULL && uv_hrtime() - began_ns < VERIFY_NS;) {
         struct edge_connection *connection = edge->unverified;
-        edge->unverified = connection->next;
+        edge->unverified = LIST_NEXT(connection, link);
         if (connection->entry != NULL)
             (void)verify_connection(connection);
     }
@@ -157,7 +157,8 @@ static void close_logins_of_removed_signers(struct edge *edge)
     if (edge->signers_version == edge->membership.version)
         return;
     edge->signers_version = edge->membership.version;
-    for (struct edge_connection *connection = edge->connections; connection != NULL; connection = connection->next) {
+    struct edge_connection *connection;
+    LIST_FOREACH (connection, &edge->connections, link) {
         const struct stream_peer *peer = connection->entry != NULL ? grpc_connection_peer(connection->grpc) : NULL;
         if (peer != NULL && peer->login && is_signer_removed(edge, peer))
             grpc_connection_shutdown(connection->grpc, SIGNER_REMOVED_GRACE_MS);
@@ -238,7 +239,7 @@ static void on_end(struct grpc_connection *grpc, const struct grpc_method *metho
 
 static void check_drained(struct edge *edge)
 {
-    if (edge->draining && edge->connections == NULL && edge->listener_closed && edge->drained != NULL) {
+    if (edge->draining && LIST_EMPTY(&edge->connections) && edge->listener_closed && edge->drained != NULL) {
         void (*drained)(void *arg) = edge->drained;
         edge->drained = NULL;
         drained(edge->drained_arg);
@@ -261,13 +262,8 @@ static void on_close(struct grpc_connection *grpc, const struct lapse_error *cau
             edge_log_refused_connection(connection, cause);
     }
     if (edge->unverified == connection)
-        edge->unverified = connection->next;
-    if (connection->prev != NULL)
-        connection->prev->next = connection->next;
-    else
-        connection->edge->connections = connection->next;
-    if (connection->next != NULL)
-        connection->next->prev = connection->prev;
+        edge->unverified = LIST_NEXT(connection, link);
+    LIST_REMOVE(connection, link);
     free(connection);
     check_drained(edge);
 }
@@ -286,10 +282,7 @@ static bool on_accept(void *arg, struct stream *stream, const char *address)
     struct edge_connection *connection = mem_calloc(1, sizeof *connection);
     connection->edge = edge;
     connection->verified = edge->identities;
-    connection->next = edge->connections;
-    if (connection->next != NULL)
-        connection->next->prev = connection;
-    edge->connections = connection;
+    LIST_INSERT_HEAD(&edge->connections, connection, link);
     connection->grpc =
         grpc_serve(edge->loop, stream, edge->methods, edge->n_methods, NULL, &server_handler, connection);
     return true;
@@ -412,7 +405,8 @@ void edge_drain(struct edge *edge, uint32_t grace_ms, void (*drained)(void *arg)
     edge->drained_arg = arg;
     subscription_end_all(edge);
     standby_end_all(edge);
-    for (struct edge_connection *connection = edge->connections; connection != NULL; connection = connection->next)
+    struct edge_connection *connection;
+    LIST_FOREACH (connection, &edge->connections, link)
         grpc_connection_shutdown(connection->grpc, grace_ms);
     tls_listener_close(edge->listener, on_listener_closed, edge);
 }

@@ -49,7 +49,7 @@ struct edge_connection {
     /* The principal, canonicalized with the local domains of revision `names`. Empty until it is computed. */
     char principal[LIMIT_PRINCIPAL + 1];
     uint64_t names;
-    struct edge_connection *next, *prev;
+    LIST_ENTRY(edge_connection) link;
 };
 
 TAILQ_HEAD(edge_connections, edge_connection);
@@ -72,7 +72,7 @@ struct edge {
     struct health *health;
     struct grpc_method *methods;
     size_t n_methods;
-    struct edge_connection *connections;
+    LIST_HEAD(, edge_connection) connections;
     int64_t next_refusal_log_ms;             /* No refused connection is logged before this time. */
     struct edge_connections with_slot;       /* Connections with a slot, least recently checked first. */
     struct subscription_scheduler scheduler; /* Watches and enforcement points. */

@@ -3,10 +3,9 @@
 #include <pthread.h>
 #include <stdlib.h>
 
-#include <xxhash.h>
-
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/hash_table.h"
 #include "base/log.h"
 #include "net/tls/tls.h"
 
@@ -59,7 +58,7 @@ static bool may_warn(const char *whose)
 {
     int64_t now_ms = clock_boot_ms();
     CHECK(pthread_mutex_lock(&expiry.lock) == 0);
-    int64_t *logged_ms = &expiry.logged_ms[XXH3_64bits(whose, strlen(whose)) % WARNINGS_MAX];
+    int64_t *logged_ms = &expiry.logged_ms[hash_keyed(slice_str(whose)) % WARNINGS_MAX];
     bool may = *logged_ms == 0 || now_ms - *logged_ms >= DAY_S * 1000LL;
     if (may)
         *logged_ms = now_ms;

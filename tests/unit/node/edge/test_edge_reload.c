@@ -183,7 +183,7 @@ Test(edge_reload, a_denied_connection_that_no_slice_has_reached_gets_no_call)
 Test(edge_reload, a_handshake_that_began_before_the_reload_is_checked_against_the_new_list)
 {
     connect_client(&denied, "denied");
-    RUN_UNTIL(edge->connections != NULL);
+    RUN_UNTIL(!LIST_EMPTY(&edge->connections));
     reload_identity();
     RUN_UNTIL(denied.channel == NULL || opened > 0);
     expect_eq(opened, 0);
