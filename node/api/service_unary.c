@@ -1,10 +1,10 @@
 /* The steps that all unary methods share.
  *
- *   message --> rate and in-flight limits --> prepare (decode, validate) --> core_submit --> answered --> reply
+ *   message --> rate and in-flight limits --> prepare (decode, validate) --> core_submit --> response --> reply
  *                                                                    \---rate-limit delay---^
  *
  * A caller that requests access faster than its rate limit is delayed rather than refused. A unary_call lives until the
- * client's stream is closed (on_close), and either the core has responded or the delay timer is closed. */
+ * client's stream is closed (on_close), and either the core has responded or the pacing timer is closed. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -25,10 +25,13 @@ struct unary_call {
     uv_timer_t pacing_timer;
 };
 
+static void on_core_response(struct core_call *core);
+
 static void release_call(struct unary_call *call)
 {
     if (call->core != NULL || call->grpc != NULL)
         return;
+    CHECK(!uv_is_active((uv_handle_t *)&call->pacing_timer));
     if (call->held > 0)
         admission_unhold(call->admission, call->entry, call->held);
     free(call);
@@ -51,34 +54,6 @@ static lapse_result reserve_response(struct unary_call *call, enum core_op op, s
     return result;
 }
 
-static void on_response_mail(struct mail *mail)
-{
-    struct core_call *core = CONTAINER_OF(mail, struct core_call, mail);
-    struct unary_call *call = core->owner;
-    edge_log_call(core, &core->error);
-    if (call->grpc != NULL) {
-        uint64_t bytes = grpc_call_response_size(call->grpc, core->response.len);
-        if (core->error.code == LAPSE_OK)
-            grpc_call_reply(call->grpc, buf_slice(&core->response));
-        else
-            grpc_call_finish(call->grpc, core->error.code, core->error.message);
-        if (call->held > bytes) {
-            admission_unhold(call->admission, call->entry, call->held - bytes);
-            call->held = bytes;
-        }
-    }
-    core_call_free(core);
-    call->core = NULL;
-    release_call(call);
-}
-
-/* Returns the call to its edge. Runs on the core loop. */
-static void on_core_response(struct core_call *core)
-{
-    core->mail.run = on_response_mail;
-    mailbox_post_response(core->reply_to, &core->mail);
-}
-
 /* Fails a call that has not reached the core. */
 static void refuse_call(struct unary_call *call, struct core_call *core, const struct lapse_error *error)
 {
@@ -91,13 +66,14 @@ static void refuse_call(struct unary_call *call, struct core_call *core, const s
 static void submit_call(struct unary_call *call, struct edge *edge)
 {
     struct lapse_error error;
+    CHECK(call->grpc != NULL && call->entry != NULL); /* The call is open, and counts as in flight. */
     if (core_submit(edge->core, call->core))
         return;
     (void)lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: retry later, or use another node");
     refuse_call(call, call->core, &error);
 }
 
-static void on_delay_timer_closed(uv_handle_t *handle)
+static void on_pacing_timer_closed(uv_handle_t *handle)
 {
     struct unary_call *call = handle->data;
     if (call->grpc != NULL) {
@@ -112,7 +88,7 @@ static void on_delay_timer_closed(uv_handle_t *handle)
 
 static void on_pacing_timer(uv_timer_t *pacing_timer)
 {
-    uv_close((uv_handle_t *)pacing_timer, on_delay_timer_closed);
+    uv_close((uv_handle_t *)pacing_timer, on_pacing_timer_closed);
 }
 
 void unary_on_message(struct grpc_call *grpc, struct slice message)
@@ -154,6 +130,35 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
     CHECK(uv_timer_init(edge->loop, &call->pacing_timer) == 0 &&
           uv_timer_start(&call->pacing_timer, on_pacing_timer, (uint64_t)wait_ms, 0) == 0);
     call->pacing_timer.data = call;
+}
+
+static void on_response_mail(struct mail *mail)
+{
+    struct core_call *core = CONTAINER_OF(mail, struct core_call, mail);
+    struct unary_call *call = core->owner;
+    CHECK(call->core == core);
+    edge_log_call(core, &core->error);
+    if (call->grpc != NULL) {
+        uint64_t bytes = grpc_call_response_size(call->grpc, core->response.len);
+        if (core->error.code == LAPSE_OK)
+            grpc_call_reply(call->grpc, buf_slice(&core->response));
+        else
+            grpc_call_finish(call->grpc, core->error.code, core->error.message);
+        if (call->held > bytes) {
+            admission_unhold(call->admission, call->entry, call->held - bytes);
+            call->held = bytes;
+        }
+    }
+    core_call_free(core);
+    call->core = NULL;
+    release_call(call);
+}
+
+/* Returns the call to its edge. Runs on the core loop. */
+static void on_core_response(struct core_call *core)
+{
+    core->mail.run = on_response_mail;
+    mailbox_post_response(core->reply_to, &core->mail);
 }
 
 /* A call counts against the caller's limit of calls in flight only while its stream is open. The core's remaining work

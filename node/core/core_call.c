@@ -273,16 +273,36 @@ static void run_scan(struct core_call *call)
     core_call_finish(call, slice.result);
 }
 
+static void run_store_callback(struct core_call *call)
+{
+    call->read_store(call, core_call_store(call));
+    core_call_respond(call);
+}
+
+/* --- Writes ------------------------------------------------------------------------------------------------------- */
+
 static void on_written(struct replica_write *write, const struct store_outcome *outcome);
 
-/* Returns the first operator whose name has no asterisk, or an empty slice before INIT is applied. */
-static struct slice first_operator(const struct store *store)
+/* Returns whether the call may append to the log. A locked caller may still cancel, complete and revoke its own grants,
+ * but nothing else. A caller without a role may write nothing. */
+static bool may_write(const struct core_call *call)
 {
-    struct role_binding binding;
-    for (uint32_t i = 0; store_role_at(store, i, &binding); i++)
-        if ((binding.roles & ROLE_OPERATOR) != 0 && memchr(binding.member.data, '*', binding.member.len) == NULL)
-            return binding.member;
-    return slice_of(NULL, 0);
+    const struct store *store = core_call_store(call);
+    struct command command;
+    if (core_call_roles(call) != 0)
+        return true;
+    if (store_roles_bound(store, slice_str(call->principal)) == 0)
+        return false;
+    CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), &command)));
+    return command.type == COMMAND_CANCEL || command.type == COMMAND_COMPLETE || command.type == COMMAND_REVOKE;
+}
+
+static void begin_write(struct core_call *call)
+{
+    metric_add(METRIC_WRITES, 1);
+    call->write_begun_us = clock_boot_us();
+    call->write = (struct replica_write){.done = on_written, .owner = call};
+    replica_write_encoded(call->core->replica, &call->write, buf_slice(&call->command), call->timeout_ms);
 }
 
 void core_call_write_as(struct core_call *call, struct slice principal)
@@ -294,20 +314,17 @@ void core_call_write_as(struct core_call *call, struct slice principal)
     replica_write(call->core->replica, &call->write, &command, call->timeout_ms);
 }
 
+/* Writes as the first operator whose name has no asterisk. There is no such operator before INIT is applied. */
 static void begin_seed(struct core_call *call)
 {
-    struct slice first = first_operator(core_call_store(call));
-    if (first.len == 0) {
-        core_call_refuse(call, LAPSE_UNAVAILABLE, "the cluster is not initialized yet");
-        return;
+    struct role_binding binding;
+    for (uint32_t i = 0; store_role_at(core_call_store(call), i, &binding); i++) {
+        if ((binding.roles & ROLE_OPERATOR) != 0 && memchr(binding.member.data, '*', binding.member.len) == NULL) {
+            core_call_write_as(call, binding.member);
+            return;
+        }
     }
-    core_call_write_as(call, first);
-}
-
-static void run_store_callback(struct core_call *call)
-{
-    call->read_store(call, core_call_store(call));
-    core_call_respond(call);
+    core_call_refuse(call, LAPSE_UNAVAILABLE, "the cluster is not initialized yet");
 }
 
 static void begin_system_write(struct core_call *call)
@@ -318,6 +335,37 @@ static void begin_system_write(struct core_call *call)
     }
     call->write_begun_us = clock_boot_us();
     core_call_write_as(call, (struct slice){0});
+}
+
+static void on_written(struct replica_write *write, const struct store_outcome *outcome)
+{
+    struct core_call *call = write->owner;
+    call->error = outcome->error;
+    if (outcome->error.code != LAPSE_OK) {
+        metric_add(METRIC_WRITES_FAILED,
+                   outcome->error.code == LAPSE_UNKNOWN || outcome->error.code == LAPSE_UNAVAILABLE);
+        if (call->op == CORE_LOG_IN)
+            core_login_refused(call);
+        else
+            core_call_respond(call);
+        return;
+    }
+    metric_took(HISTOGRAM_COMMIT, clock_boot_us() - call->write_begun_us);
+    call->epoch = store_epoch(core_call_store(call));
+    call->revision = call->written = outcome->revision;
+    call->repeated = outcome->repeated;
+    call->time_ms = outcome->time_ms;
+    const lapse_v1_CommitResponse message = {call->epoch, call->revision, call->time_ms};
+    if (call->op == CORE_END_SESSION)
+        core_session_wait(call, outcome->grant);
+    else if (call->op == CORE_LOG_IN)
+        core_login_respond(call);
+    else if (call->op == CORE_SYSTEM_WRITE)
+        core_call_respond(call);
+    else if (call->op == CORE_SET_ROLES || call->op == CORE_SEED_ROLES || call->op == CORE_PREFER)
+        core_call_finish(call, proto_encode(lapse_v1_CommitResponse_fields, &message, &call->response));
+    else
+        core_barrier_committed(call, outcome); /* Other writes than revocations have no barrier and do not wait. */
 }
 
 /* --- Dispatch ----------------------------------------------------------------------------------------------------- */
@@ -379,20 +427,6 @@ static const struct {
     [CORE_SCAN] = {run_scan, .is_long = true},
     [CORE_SCAN_LOCKS] = {core_locks_scan, .is_long = true},
 };
-
-/* Returns whether the call may append to the log. A locked caller may still cancel, complete and revoke its own grants,
- * but nothing else. A caller without a role may write nothing. */
-static bool may_write(const struct core_call *call)
-{
-    const struct store *store = core_call_store(call);
-    struct command command;
-    if (core_call_roles(call) != 0)
-        return true;
-    if (store_roles_bound(store, slice_str(call->principal)) == 0)
-        return false;
-    CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), &command)));
-    return command.type == COMMAND_CANCEL || command.type == COMMAND_COMPLETE || command.type == COMMAND_REVOKE;
-}
 
 static void refuse_caller(struct core_call *call)
 {
@@ -460,45 +494,6 @@ static void run_op(struct core_call *call, int64_t time_ms)
         core_run_queue_add(call);
     else
         core_call_run_now(call);
-}
-
-static void on_written(struct replica_write *write, const struct store_outcome *outcome)
-{
-    struct core_call *call = write->owner;
-    call->error = outcome->error;
-    if (outcome->error.code != LAPSE_OK) {
-        metric_add(METRIC_WRITES_FAILED,
-                   outcome->error.code == LAPSE_UNKNOWN || outcome->error.code == LAPSE_UNAVAILABLE);
-        if (call->op == CORE_LOG_IN)
-            core_login_refused(call);
-        else
-            core_call_respond(call);
-        return;
-    }
-    metric_took(HISTOGRAM_COMMIT, clock_boot_us() - call->write_begun_us);
-    call->epoch = store_epoch(core_call_store(call));
-    call->revision = call->written = outcome->revision;
-    call->repeated = outcome->repeated;
-    call->time_ms = outcome->time_ms;
-    const lapse_v1_CommitResponse message = {call->epoch, call->revision, call->time_ms};
-    if (call->op == CORE_END_SESSION)
-        core_session_wait(call, outcome->grant);
-    else if (call->op == CORE_LOG_IN)
-        core_login_respond(call);
-    else if (call->op == CORE_SYSTEM_WRITE)
-        core_call_respond(call);
-    else if (call->op == CORE_SET_ROLES || call->op == CORE_SEED_ROLES || call->op == CORE_PREFER)
-        core_call_finish(call, proto_encode(lapse_v1_CommitResponse_fields, &message, &call->response));
-    else
-        core_barrier_committed(call, outcome); /* Other writes than revocations have no barrier and do not wait. */
-}
-
-static void begin_write(struct core_call *call)
-{
-    metric_add(METRIC_WRITES, 1);
-    call->write_begun_us = clock_boot_us();
-    call->write = (struct replica_write){.done = on_written, .owner = call};
-    replica_write_encoded(call->core->replica, &call->write, buf_slice(&call->command), call->timeout_ms);
 }
 
 static bool has_leader(const struct core_call *call)

@@ -201,27 +201,23 @@ static bool is_watch(const struct grpc_method *method)
 
 _Static_assert(LIMIT_WATCHES_PER_CONNECTION < LIMIT_STREAMS_PER_CONNECTION, "other calls need streams, too");
 
-/* Counts a watch until on_end, which is also called for a rejected call. */
-static lapse_result count_watch(struct edge_connection *connection, struct lapse_error *error)
-{
-    if (++connection->watches <= LIMIT_WATCHES_PER_CONNECTION)
-        return lapse_ok();
-    return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                      "cannot open the stream: this connection has reached its limit of %u watches. Use one watch "
-                      "with a wider scope, or open another connection",
-                      LIMIT_WATCHES_PER_CONNECTION);
-}
-
 static lapse_result admit_call(struct grpc_connection *grpc, const struct grpc_method *method,
                                struct lapse_error *error)
 {
     struct edge_connection *connection = grpc_connection_owner(grpc);
-    lapse_result result = is_watch(method) ? count_watch(connection, error) : lapse_ok();
-    if (lapse_is_ok(result))
-        result = verify_connection(connection) ? check_certificate(grpc, method, error)
-                                               : lapse_fail(error, LAPSE_UNAVAILABLE,
-                                                            "the client certificate of this connection is no longer "
-                                                            "accepted: reconnect with a new certificate");
+    lapse_result result;
+    /* A watch is counted until on_end, which is also called for a rejected call. */
+    if (is_watch(method) && ++connection->watches > LIMIT_WATCHES_PER_CONNECTION)
+        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                            "cannot open the stream: this connection has reached its limit of %u watches. Use one "
+                            "watch with a wider scope, or open another connection",
+                            LIMIT_WATCHES_PER_CONNECTION);
+    else if (!verify_connection(connection))
+        result = lapse_fail(error, LAPSE_UNAVAILABLE,
+                            "the client certificate of this connection is no longer accepted: reconnect with a new "
+                            "certificate");
+    else
+        result = check_certificate(grpc, method, error);
     if (lapse_is_ok(result))
         result = admission_request(connection->edge->admission, connection->entry, clock_boot_ms(), error);
     call_metrics_begun((size_t)(method - connection->edge->methods));
@@ -459,26 +455,21 @@ static bool may_log_refusal(struct edge *edge, const char *principal, uint32_t *
     return true;
 }
 
-/* Returns the short name, such as "Grants/Revoke" for "/lapse.v1.Grants/Revoke". */
-static const char *method_of(const struct core_call *call)
+void edge_log_call(const struct core_call *call, const struct lapse_error *error)
 {
-    const char *last = strrchr(call->method, '.');
-    return last == NULL ? call->method : last + 1;
-}
+    struct edge *edge = CONTAINER_OF(call->reply_to, struct edge, mailbox);
+    const bool is_notable = error->code != LAPSE_OK || call->written != 0;
+    const bool has_changed = call->written != 0 && !call->repeated; /* A retry only replays an earlier outcome. */
+    const enum log_level level = is_notable ? LOG_INFO : LOG_DEBUG;
+    uint32_t left_out = 0;
+    if (!log_enabled(level) || (is_notable && !has_changed && !may_log_refusal(edge, call->principal, &left_out)))
+        return;
 
-/* Returns whether this call wrote a change, as opposed to replaying the outcome of an earlier call. */
-static bool has_changed(const struct core_call *call)
-{
-    return call->written != 0 && !call->repeated;
-}
-
-static void write_line(enum log_level level, const struct core_call *call, const struct lapse_error *error,
-                       uint32_t left_out)
-{
-    const char *message = has_changed(call) ? "changed" : error->code != LAPSE_OK ? "refused" : "answered";
+    /* Log the method's short name, such as "Grants/Revoke" for "/lapse.v1.Grants/Revoke". */
+    const char *dot = strrchr(call->method, '.'), *method = dot == NULL ? call->method : dot + 1;
     char grant[GRANT_ID_TEXT_SIZE];
     struct log_field fields[10] = {LOG_STR("request_id", call->request_id), LOG_STR("principal", call->principal),
-                                   LOG_STR("method", method_of(call)), LOG_STR("code", lapse_code_name(error->code)),
+                                   LOG_STR("method", method), LOG_STR("code", lapse_code_name(error->code)),
                                    LOG_I64("ms", (clock_boot_us() - call->requested_us) / 1000)};
     size_t n = 5;
     if (call->written != 0)
@@ -492,17 +483,5 @@ static void write_line(enum log_level level, const struct core_call *call, const
     if (left_out > 0)
         fields[n++] = LOG_U64("left_out", left_out);
     fields[n] = LOG_END;
-    log_write_batched(level, message, fields);
-}
-
-void edge_log_call(const struct core_call *call, const struct lapse_error *error)
-{
-    struct edge *edge = CONTAINER_OF(call->reply_to, struct edge, mailbox);
-    bool is_notable = error->code != LAPSE_OK || call->written != 0;
-    enum log_level level = is_notable ? LOG_INFO : LOG_DEBUG;
-    uint32_t left_out = 0;
-    if (!log_enabled(level))
-        return;
-    if (!is_notable || has_changed(call) || may_log_refusal(edge, call->principal, &left_out))
-        write_line(level, call, error, left_out);
+    log_write_batched(level, has_changed ? "changed" : error->code != LAPSE_OK ? "refused" : "answered", fields);
 }

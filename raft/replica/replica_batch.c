@@ -206,41 +206,8 @@ static void fill_from_lane(struct replica *replica, enum write_lane lane, struct
     }
 }
 
-static uint32_t build_command_entry(struct replica *replica, int64_t time_ms, struct log_entry *entry)
-{
-    struct entry_writer writer;
-    int64_t now_us = replica->now.boot_us;
-    entry_begin(&writer, time_ms);
-    if (lane_due_us(replica, LANE_ENDS) <= now_us)
-        fill_from_lane(replica, LANE_ENDS, &writer);
-    if (lane_due_us(replica, LANE_OTHERS) <= now_us)
-        fill_from_lane(replica, LANE_OTHERS, &writer);
-    if (writer.n == 0) {
-        entry_abort(&writer);
-        return 0;
-    }
-    *entry = (struct log_entry){.type = RAFT_COMMAND, .data = entry_take(&writer)};
-    throttle_took_commands(&replica->throttle, now_us);
-    return 1;
-}
-
-static uint32_t build_advance_entry(struct replica *replica, int64_t time_ms, struct log_entry *entry)
-{
-    struct entry_writer writer;
-    if (advance_due_us(replica) > replica->now.boot_us)
-        return 0;
-    entry_begin(&writer, time_ms);
-    replica_batch_add_own(&writer,
-                          &(struct command){.type = COMMAND_ADVANCE, .advance.max_timers = replica->throttle.slice},
-                          replica->term);
-    replica->batch.advancing = true;
-    *entry = (struct log_entry){.type = RAFT_COMMAND, .data = entry_take(&writer)};
-    return 1;
-}
-
 void replica_batch_flush(struct replica *replica)
 {
-    struct log_entry entries[2];
     if (replica->stopped || replica->state != REPLICA_LEADER)
         return;
     /* A leader learns the commit index only by committing an entry of its own term. */
@@ -253,9 +220,31 @@ void replica_batch_flush(struct replica *replica)
     replica_clock_check(replica);
     if (!may_batch(replica))
         return;
-    int64_t time_ms = cluster_clock_stamp_ms(&replica->clock, replica->now.boot_us);
-    uint32_t n = build_command_entry(replica, time_ms, entries);
-    n += build_advance_entry(replica, time_ms, &entries[n]);
+
+    const int64_t now_us = replica->now.boot_us, time_ms = cluster_clock_stamp_ms(&replica->clock, now_us);
+    struct log_entry entries[2];
+    struct entry_writer writer;
+    uint32_t n = 0;
+    entry_begin(&writer, time_ms);
+    if (lane_due_us(replica, LANE_ENDS) <= now_us)
+        fill_from_lane(replica, LANE_ENDS, &writer);
+    CHECK(writer.n < LIMIT_ENTRY_COMMANDS); /* Commands that end access cannot starve the other commands. */
+    if (lane_due_us(replica, LANE_OTHERS) <= now_us)
+        fill_from_lane(replica, LANE_OTHERS, &writer);
+    if (writer.n > 0) {
+        entries[n++] = (struct log_entry){.type = RAFT_COMMAND, .data = entry_take(&writer)};
+        throttle_took_commands(&replica->throttle, now_us);
+    } else {
+        entry_abort(&writer);
+    }
+
+    if (advance_due_us(replica) <= now_us) {
+        const struct command advance = {.type = COMMAND_ADVANCE, .advance.max_timers = replica->throttle.slice};
+        entry_begin(&writer, time_ms);
+        replica_batch_add_own(&writer, &advance, replica->term);
+        replica->batch.advancing = true;
+        entries[n++] = (struct log_entry){.type = RAFT_COMMAND, .data = entry_take(&writer)};
+    }
     if (n > 0)
         replica_batch_submit(replica, entries, n);
 }

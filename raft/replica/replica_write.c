@@ -21,8 +21,6 @@
 #include "raft/replica/limits.h"
 #include "raft/replica/replica_internal.h"
 
-#include <stdlib.h>
-
 #include "base/check.h"
 #include "base/minmax.h"
 #include "proto/command/levels.h"
@@ -78,8 +76,6 @@ static struct replica_write *find_write(struct replica_writes *writes, uint64_t 
     return write;
 }
 
-/* --- Starting and finishing --------------------------------------------------------------------------------------- */
-
 static void schedule_by(struct replica_writes *writes, int64_t due_us)
 {
     if (due_us < writes->due_us)
@@ -124,12 +120,13 @@ static bool would_change(struct replica *replica, struct replica_write *write, c
 /* Rechecks a command once the store is current. The check uses the leader's own cluster time instead of the read's
  * upper bound of it. No later command is stamped with an earlier time, so whatever has expired at that time has expired
  * for all later commands. */
-static void on_current(struct replica_read *read, lapse_result result, int64_t time_ms)
+static void on_rechecked(struct replica_read *read, lapse_result result, int64_t time_ms)
 {
     struct replica *replica = read->owner;
     struct replica_write *write = CONTAINER_OF(read, struct replica_write, read);
     struct command command;
     (void)time_ms;
+    CHECK(write->stage == WRITE_RECHECKING);
     CHECK(lapse_is_ok(command_decode(buf_slice(&write->command), &command)));
     if (!lapse_is_ok(result)) {
         fail_write(&replica->writes, write, "no quorum answered in time");
@@ -145,10 +142,13 @@ static void on_current(struct replica_read *read, lapse_result result, int64_t t
 static void begin_recheck(struct replica *replica, struct replica_write *write)
 {
     int64_t left_ms = (write->deadline_us - replica->now.boot_us) / 1000;
+    CHECK(write->has_key); /* The recheck may resend the write. */
     link_last(&replica->writes, write, WRITE_RECHECKING);
-    write->read = (struct replica_read){.done = on_current, .owner = replica, .whole_log = true};
+    write->read = (struct replica_read){.done = on_rechecked, .owner = replica, .whole_log = true};
     replica_read(replica, &write->read, left_ms > 0 ? left_ms : 1);
 }
+
+/* --- Accepting ---------------------------------------------------------------------------------------------------- */
 
 /* Decodes the command in write->command and decides whether to accept it. `encoded` is an error if the command was too
  * large. */
@@ -230,14 +230,76 @@ void replica_write_encoded(struct replica *replica, struct replica_write *write,
     begin_write(replica, write, buf_append(&write->command, command.data, command.len), timeout_ms);
 }
 
-void replica_cancel_write(struct replica *replica, struct replica_write *write)
+/* --- Sending ------------------------------------------------------------------------------------------------------ */
+
+/* Returns the next write to send, or NULL. */
+static struct replica_write *next_unsent(const struct replica *replica)
 {
-    if (write->stage != WRITE_FINISHED)
-        unregister_write(&replica->writes, write);
+    const struct write_list *lists = &replica->writes.lists[WRITE_UNSENT];
+    return TAILQ_FIRST(&lists[TAILQ_EMPTY(&lists[LANE_ENDS]) ? LANE_OTHERS : LANE_ENDS]);
+}
+
+void replica_write_sent(struct replica *replica, struct replica_write *write)
+{
+    struct replica_writes *writes = &replica->writes;
+    CHECK(write->stage == unsent_stage(write));
+    CHECK(write->has_key || write->attempts == 0); /* Only a request key makes a second copy in the log harmless. */
+    unlink_write(writes, write);
+    link_last(writes, write, WRITE_SENT);
+    uint32_t doublings = write->attempts < RESEND_DOUBLINGS ? write->attempts : RESEND_DOUBLINGS;
+    write->attempts++;
+    writes->sent_to = replica->leader;
+    writes->sent_term = replica->term;
+    /* A write that the leader has appended to its own log cannot be lost during its term, so only followers resend. */
+    bool may_be_lost = write->has_key && replica->state != REPLICA_LEADER;
+    int64_t timeout_us = (RESEND_US + 3 * replica->round_trip_us) << doublings;
+    write->resend_us = may_be_lost ? replica->now.boot_us + timeout_us : INT64_MAX;
+    schedule_by(writes, write->resend_us);
+}
+
+/* No write is forwarded while the outbox waits for a vote to be persisted. With a hung disk, the command could
+ * otherwise be sent long after its caller has timed out and retried on another node. */
+void replica_writes_forward(struct replica *replica)
+{
+    if (replica->stopped || replica->state == REPLICA_LEADER || replica->leader == 0 ||
+        outbox_is_held(&replica->outbox))
+        return;
+    struct replica_write *write = next_unsent(replica);
+    while (write != NULL) {
+        struct buf commands;
+        buf_init(&commands, LIMIT_PEER_FRAME / 2);
+        for (uint32_t n = 0; write != NULL && n < LIMIT_ENTRY_COMMANDS && commands.len < LIMIT_ENTRY_BYTES; n++) {
+            struct message_command command = {write->sequence, buf_slice(&write->command)};
+            CHECK(lapse_is_ok(message_forward_add(&commands, command)));
+            replica_write_sent(replica, write);
+            write = next_unsent(replica);
+        }
+        struct message message = {.type = MESSAGE_FORWARD, .forward.commands = buf_slice(&commands)};
+        replica_send(replica, replica->leader, &message);
+        buf_free(&commands);
+    }
+}
+
+/* --- Completing --------------------------------------------------------------------------------------------------- */
+
+void replica_write_applied(struct replica *replica, uint64_t sequence, const struct store_outcome *outcome)
+{
+    struct replica_write *write = find_write(&replica->writes, sequence);
+    bool refused = outcome->error.code != LAPSE_OK;
+    if (write == NULL || (refused && write->stage == WRITE_RECHECKING))
+        return;
+    if (refused && write->attempts > 1) {
+        unlink_write(&replica->writes, write);
+        begin_recheck(replica, write);
+        return;
+    }
     if (write->stage == WRITE_RECHECKING)
         replica_cancel_read(replica, &write->read);
+    unregister_write(&replica->writes, write);
     unlink_write(&replica->writes, write);
     buf_free(&write->command);
+    write->outcome = *outcome;
+    write->done(write, &write->outcome);
 }
 
 void replica_writes_finish(struct replica *replica)
@@ -264,89 +326,17 @@ void replica_writes_end(struct replica *replica, const char *reason)
     }
 }
 
-void replica_write_applied(struct replica *replica, uint64_t sequence, const struct store_outcome *outcome)
+void replica_cancel_write(struct replica *replica, struct replica_write *write)
 {
-    struct replica_write *write = find_write(&replica->writes, sequence);
-    bool refused = outcome->error.code != LAPSE_OK;
-    if (write == NULL || (refused && write->stage == WRITE_RECHECKING))
-        return;
-    if (refused && write->attempts > 1) {
-        unlink_write(&replica->writes, write);
-        begin_recheck(replica, write);
-        return;
-    }
+    if (write->stage != WRITE_FINISHED)
+        unregister_write(&replica->writes, write);
     if (write->stage == WRITE_RECHECKING)
         replica_cancel_read(replica, &write->read);
-    unregister_write(&replica->writes, write);
     unlink_write(&replica->writes, write);
     buf_free(&write->command);
-    write->outcome = *outcome;
-    write->done(write, &write->outcome);
 }
 
-/* --- Sending and resending ---------------------------------------------------------------------------------------- */
-
-void replica_write_sent(struct replica *replica, struct replica_write *write)
-{
-    struct replica_writes *writes = &replica->writes;
-    unlink_write(writes, write);
-    link_last(writes, write, WRITE_SENT);
-    uint32_t doublings = write->attempts < RESEND_DOUBLINGS ? write->attempts : RESEND_DOUBLINGS;
-    write->attempts++;
-    writes->sent_to = replica->leader;
-    writes->sent_term = replica->term;
-    /* A write that the leader has appended to its own log cannot be lost during its term, so only followers resend. */
-    bool may_be_lost = write->has_key && replica->state != REPLICA_LEADER;
-    int64_t timeout_us = (RESEND_US + 3 * replica->round_trip_us) << doublings;
-    write->resend_us = may_be_lost ? replica->now.boot_us + timeout_us : INT64_MAX;
-    schedule_by(writes, write->resend_us);
-}
-
-static void handle_lost_write(struct replica_writes *writes, struct replica_write *write)
-{
-    if ((!write->has_key || write->leader_only) && write->attempts > 0) {
-        fail_write(writes, write, "the leader changed while the command was in progress");
-        return;
-    }
-    unlink_write(writes, write);
-    write->stage = (uint8_t)unsent_stage(write);
-    TAILQ_INSERT_HEAD(&writes->lists[write->stage], write, link);
-}
-
-void replica_writes_lost(struct replica *replica)
-{
-    struct replica_writes *writes = &replica->writes;
-    while (!TAILQ_EMPTY(&writes->lists[WRITE_SENT]))
-        handle_lost_write(writes, TAILQ_LAST(&writes->lists[WRITE_SENT], write_list));
-}
-
-void replica_writes_leader_changed(struct replica *replica)
-{
-    struct replica_writes *writes = &replica->writes;
-    if (replica->leader == 0 || (writes->sent_to == replica->leader && writes->sent_term == replica->term))
-        return;
-    replica_writes_lost(replica);
-}
-
-static void abort_leader_only(struct replica_writes *writes, const struct write_list *list)
-{
-    struct replica_write *next;
-    for (struct replica_write *write = TAILQ_FIRST(list); write != NULL; write = next) {
-        next = TAILQ_NEXT(write, link);
-        if (!write->leader_only)
-            continue;
-        (void)lapse_fail(&write->outcome.error, LAPSE_ABORTED,
-                         "this node is no longer the leader; nothing was changed");
-        finish_write(writes, write);
-    }
-}
-
-void replica_writes_abort_leader_only(struct replica *replica)
-{
-    struct replica_writes *writes = &replica->writes;
-    for (int lane = 0; lane < LANES; lane++)
-        abort_leader_only(writes, &writes->lists[WRITE_UNSENT + lane]);
-}
+/* --- Refusals and leader changes ---------------------------------------------------------------------------------- */
 
 static void handle_refusal(struct replica *replica, struct replica_write *write, const struct message_refusal *refusal)
 {
@@ -383,41 +373,46 @@ void replica_write_refused(struct replica *replica, uint64_t from, const struct 
     }
 }
 
-/* Returns the next write to send, or NULL. */
-static struct replica_write *next_unsent(const struct replica *replica)
+static void handle_lost_write(struct replica_writes *writes, struct replica_write *write)
 {
-    const struct write_list *lists = &replica->writes.lists[WRITE_UNSENT];
-    return TAILQ_FIRST(&lists[TAILQ_EMPTY(&lists[LANE_ENDS]) ? LANE_OTHERS : LANE_ENDS]);
-}
-
-/* Sends waiting writes in one frame. */
-static void forward_batch(struct replica *replica)
-{
-    struct replica_write *write;
-    struct buf commands;
-    buf_init(&commands, LIMIT_PEER_FRAME / 2);
-    for (uint32_t n = 0; n < LIMIT_ENTRY_COMMANDS && commands.len < LIMIT_ENTRY_BYTES; n++) {
-        if ((write = next_unsent(replica)) == NULL)
-            break;
-        struct message_command command = {write->sequence, buf_slice(&write->command)};
-        lapse_result result = message_forward_add(&commands, command);
-        CHECK(lapse_is_ok(result));
-        replica_write_sent(replica, write);
-    }
-    struct message message = {.type = MESSAGE_FORWARD, .forward.commands = buf_slice(&commands)};
-    replica_send(replica, replica->leader, &message);
-    buf_free(&commands);
-}
-
-/* No write is forwarded while the outbox waits for a vote to be persisted. With a hung disk, the command could
- * otherwise be sent long after its caller has timed out and retried on another node. */
-void replica_writes_forward(struct replica *replica)
-{
-    if (replica->stopped || replica->state == REPLICA_LEADER || replica->leader == 0 ||
-        outbox_is_held(&replica->outbox))
+    if ((!write->has_key || write->leader_only) && write->attempts > 0) {
+        fail_write(writes, write, "the leader changed while the command was in progress");
         return;
-    while (next_unsent(replica) != NULL)
-        forward_batch(replica);
+    }
+    unlink_write(writes, write);
+    write->stage = (uint8_t)unsent_stage(write);
+    TAILQ_INSERT_HEAD(&writes->lists[write->stage], write, link);
+}
+
+void replica_writes_lost(struct replica *replica)
+{
+    struct replica_writes *writes = &replica->writes;
+    while (!TAILQ_EMPTY(&writes->lists[WRITE_SENT]))
+        handle_lost_write(writes, TAILQ_LAST(&writes->lists[WRITE_SENT], write_list));
+}
+
+void replica_writes_leader_changed(struct replica *replica)
+{
+    struct replica_writes *writes = &replica->writes;
+    if (replica->leader == 0 || (writes->sent_to == replica->leader && writes->sent_term == replica->term))
+        return;
+    replica_writes_lost(replica);
+}
+
+void replica_writes_abort_leader_only(struct replica *replica)
+{
+    struct replica_writes *writes = &replica->writes;
+    struct replica_write *next;
+    for (int stage = WRITE_UNSENT; stage < WRITE_SENT; stage++) {
+        for (struct replica_write *write = TAILQ_FIRST(&writes->lists[stage]); write != NULL; write = next) {
+            next = TAILQ_NEXT(write, link);
+            if (!write->leader_only)
+                continue;
+            (void)lapse_fail(&write->outcome.error, LAPSE_ABORTED,
+                             "this node is no longer the leader; nothing was changed");
+            finish_write(writes, write);
+        }
+    }
 }
 
 /* --- Timeouts ----------------------------------------------------------------------------------------------------- */
@@ -439,47 +434,36 @@ static void on_loss_checked(struct replica_read *read, lapse_result result, int6
     writes->loss_check_us = 0;
 }
 
-/* Starts one read for all writes that are overdue now, unless such a read is pending. */
-static void begin_loss_check(struct replica *replica)
-{
-    struct replica_writes *writes = &replica->writes;
-    if (writes->loss_check_us != 0)
-        return;
-    writes->loss_check_us = replica->now.boot_us;
-    writes->loss_check = (struct replica_read){.done = on_loss_checked, .owner = replica, .whole_log = true};
-    replica_read(replica, &writes->loss_check, LOSS_CHECK_MS);
-}
-
-static void expire_list(struct replica *replica, enum write_stage stage)
+void replica_writes_expire(struct replica *replica)
 {
     struct replica_writes *writes = &replica->writes;
     struct replica_write *next;
-    int64_t now = replica->now.boot_us;
-    for (struct replica_write *write = TAILQ_FIRST(&writes->lists[stage]); write != NULL; write = next) {
-        next = TAILQ_NEXT(write, link);
-        if (write->deadline_us <= now) {
-            fail_write(writes, write, "the write timed out");
-            continue;
-        }
-        schedule_by(writes, write->deadline_us);
-        if (stage != WRITE_SENT)
-            continue;
-        if (write->resend_us > now)
-            schedule_by(writes, write->resend_us);
-        else if (write->attempts == 0) /* The recipient has refused the write because it is not the leader. */
-            handle_lost_write(writes, write);
-        else
-            begin_loss_check(replica);
-    }
-}
-
-void replica_writes_expire(struct replica *replica)
-{
-    if (replica->now.boot_us < replica->writes.due_us)
+    const int64_t now_us = replica->now.boot_us;
+    if (now_us < writes->due_us)
         return;
-    replica->writes.due_us = INT64_MAX;
-    for (int stage = WRITE_UNSENT; stage <= WRITE_SENT; stage++)
-        expire_list(replica, (enum write_stage)stage);
+    writes->due_us = INT64_MAX;
+    for (int stage = WRITE_UNSENT; stage <= WRITE_SENT; stage++) {
+        for (struct replica_write *write = TAILQ_FIRST(&writes->lists[stage]); write != NULL; write = next) {
+            next = TAILQ_NEXT(write, link);
+            if (write->deadline_us <= now_us) {
+                fail_write(writes, write, "the write timed out");
+                continue;
+            }
+            schedule_by(writes, write->deadline_us);
+            if (stage != WRITE_SENT)
+                continue;
+            if (write->resend_us > now_us) {
+                schedule_by(writes, write->resend_us);
+            } else if (write->attempts == 0) { /* The recipient has refused the write because it is not the leader. */
+                handle_lost_write(writes, write);
+            } else if (writes->loss_check_us == 0) { /* One read serves all writes that are overdue now. */
+                writes->loss_check_us = now_us;
+                writes->loss_check =
+                    (struct replica_read){.done = on_loss_checked, .owner = replica, .whole_log = true};
+                replica_read(replica, &writes->loss_check, LOSS_CHECK_MS);
+            }
+        }
+    }
 }
 
 int64_t replica_writes_due_us(const struct replica *replica)

@@ -189,19 +189,6 @@ static lapse_result apply_advance(struct apply *apply)
 
 /* SET_ROLES, SET_ROLE_EXPIRY, INIT */
 
-/* The reports of probers are trusted, so the role must not be obtainable through a self-chosen name or a group. */
-static lapse_result check_prober(struct apply *apply, const struct command_set_role_expiry *change)
-{
-    const struct slice member = change->member;
-    if ((change->roles & ROLE_PROBER) == 0)
-        return lapse_ok();
-    if (principal_is_group(member) || member.data[member.len - 1] == '*')
-        return lapse_fail(
-            apply_error(apply), LAPSE_INVALID_ARGUMENT,
-            "the prober role cannot be assigned to a group or a name prefix; assign it to each probe by name");
-    return lapse_ok();
-}
-
 static lapse_result check_binding(struct apply *apply, const struct command_set_role_expiry *change)
 {
     const struct roles *roles = &apply->store->roles;
@@ -218,7 +205,13 @@ static lapse_result check_binding(struct apply *apply, const struct command_set_
                           "the cluster has reached the limit of %u role bindings; bind roles to name prefixes that end "
                           "in an asterisk instead",
                           LIMIT_ROLE_BINDINGS);
-    return check_prober(apply, change);
+    /* The reports of probers are trusted, so the role must not be obtainable through a self-chosen name or a group. */
+    if ((change->roles & ROLE_PROBER) != 0 &&
+        (principal_is_group(change->member) || change->member.data[change->member.len - 1] == '*'))
+        return lapse_fail(
+            apply_error(apply), LAPSE_INVALID_ARGUMENT,
+            "the prober role cannot be assigned to a group or a name prefix; assign it to each probe by name");
+    return lapse_ok();
 }
 
 static lapse_result apply_set_roles(struct apply *apply)
@@ -317,56 +310,54 @@ static lapse_result dispatch_command(struct apply *apply)
     return result;
 }
 
-static lapse_result replay_outcome(struct apply *apply, const struct key_entry *entry, uint32_t content)
-{
-    /* The hashes may differ only because the local domains have changed, so this may still be a retry. */
-    if (entry->content != content && has_stale_domains(apply))
-        return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, LOCAL_DOMAINS_CHANGED);
-    if (entry->content != content)
-        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
-                          "this request_id was already used for a different command; choose a new one");
-    apply->outcome->repeated = true;
-    apply->outcome->grant = entry->grant;
-    apply->outcome->revision = u48_get(entry->revision);
-    apply->outcome->time_ms = (int64_t)u48_get(entry->time_ms);
-    return lapse_ok();
-}
-
 /* Returns the revision that a handler has set, or otherwise that of the last event. */
 static uint64_t outcome_revision(const struct apply *apply)
 {
     return apply->outcome->revision != 0 ? apply->outcome->revision : apply->store->revision;
 }
 
-static void remember_outcome(struct apply *apply, uint32_t content)
+/* Runs the command, unless it is a retry of a command whose outcome is remembered under the same request key. */
+static lapse_result apply_once(struct apply *apply, struct command_paths *paths)
 {
     struct store *store = apply->store;
-    struct key_entry entry = {
-        .key = apply->command->key,
-        .grant = apply->outcome->grant,
+    const struct command *command = apply->command;
+    struct store_outcome *outcome = apply->outcome;
+    if (request_key_is_zero(&command->key))
+        return dispatch_command(apply);
+
+    const uint32_t content = command_content_hash(command);
+    slot_paths_step(paths);
+    const struct key_entry *earlier = keys_find(&store->keys, &command->key, apply->now_ms);
+    if (earlier != NULL && earlier->content != content) {
+        /* The hashes may differ only because the local domains have changed, so this may still be a retry. */
+        if (has_stale_domains(apply))
+            return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, LOCAL_DOMAINS_CHANGED);
+        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
+                          "this request_id was already used for a different command; choose a new one");
+    }
+    if (earlier != NULL) {
+        outcome->repeated = true;
+        outcome->grant = earlier->grant;
+        outcome->revision = u48_get(earlier->revision);
+        outcome->time_ms = (int64_t)u48_get(earlier->time_ms);
+        return lapse_ok();
+    }
+
+    lapse_result result = dispatch_command(apply);
+    /* Without an event there is no revision to remember, and a retry has no further effect. */
+    const bool is_silent =
+        (command->type == COMMAND_RECORD_USE || command->type == COMMAND_SET_CATALOG) && outcome->n_events == 0;
+    if (!apply_acts(apply, result) || outcome->repeated || is_silent)
+        return result;
+    const struct key_entry entry = {
+        .key = command->key,
+        .grant = outcome->grant,
         .content = content,
         .time_ms = u48_of((uint64_t)apply->now_ms),
         .revision = u48_of(outcome_revision(apply)),
     };
     keys_evict(&store->keys, 1, 0, apply->now_ms, &store->sum);
     keys_append(&store->keys, &entry, &store->sum);
-}
-
-static lapse_result apply_once(struct apply *apply, struct command_paths *paths)
-{
-    if (request_key_is_zero(&apply->command->key))
-        return dispatch_command(apply);
-    uint32_t content = command_content_hash(apply->command);
-    slot_paths_step(paths);
-    const struct key_entry *entry = keys_find(&apply->store->keys, &apply->command->key, apply->now_ms);
-    if (entry != NULL)
-        return replay_outcome(apply, entry, content);
-    lapse_result result = dispatch_command(apply);
-    /* Without an event there is no revision to remember, and a retry has no further effect. */
-    const enum command_type type = apply->command->type;
-    bool is_silent = (type == COMMAND_RECORD_USE || type == COMMAND_SET_CATALOG) && apply->outcome->n_events == 0;
-    if (apply_acts(apply, result) && !apply->outcome->repeated && !is_silent)
-        remember_outcome(apply, content);
     return result;
 }
 
@@ -377,21 +368,6 @@ static int64_t advance_clock(struct store *store, int64_t time_ms)
     if (time_ms > store->time_ms)
         store->time_ms = time_ms;
     return store->time_ms;
-}
-
-/* Frees some of the points, barriers and sessions that were kept for a snapshot in progress, and some sessions of
- * removed points. */
-static void drain_points(struct store *store)
-{
-    struct slabs *slabs[] = {&store->points.items, &store->sessions.items, &store->barriers.items,
-                             &store->barriers.receipt_lists};
-    for (size_t i = 0; i < ARRAY_LEN(slabs); i++)
-        if (slabs[i]->retired != NULL)
-            slabs_drain(slabs[i], SLABS_PER_APPLY);
-    if (store->barriers.retired != NULL)
-        barriers_drain(&store->barriers, BLOCKS_PER_APPLY);
-    for (uint32_t n = 0; n < SESSIONS_PER_APPLY && store->sessions.n_gone > 0; n++)
-        strings_unref(&store->strings, sessions_reap(&store->sessions));
 }
 
 static lapse_result run_command(struct apply *apply)
@@ -420,7 +396,7 @@ static lapse_result run_command(struct apply *apply)
 bool store_would_change(struct store *store, const struct command *command, int64_t time_ms,
                         struct store_outcome *outcome)
 {
-    int64_t was_ms = store->time_ms;
+    const int64_t was_ms = store->time_ms;
     struct apply apply = {.store = store,
                           .command = command,
                           .now_ms = advance_clock(store, time_ms),
@@ -435,12 +411,25 @@ void store_apply(struct store *store, const struct command *command, int64_t tim
                  void *arg, struct store_outcome *outcome)
 {
     struct apply apply = {store, command, advance_clock(store, time_ms), on_event, arg, outcome};
+
+    /* Free some of the memory that was kept for a snapshot in progress. */
     strings_drain(&store->strings, STRINGS_PER_APPLY);
     slabs_drain(&store->records, SLABS_PER_APPLY);
     slabs_drain(&store->extra_approvals.items, SLABS_PER_APPLY);
-    drain_points(store);
+    struct slabs *slabs[] = {&store->points.items, &store->sessions.items, &store->barriers.items,
+                             &store->barriers.receipt_lists};
+    for (size_t i = 0; i < ARRAY_LEN(slabs); i++)
+        if (slabs[i]->retired != NULL)
+            slabs_drain(slabs[i], SLABS_PER_APPLY);
+    if (store->barriers.retired != NULL)
+        barriers_drain(&store->barriers, BLOCKS_PER_APPLY);
+
+    /* Remove some sessions of removed points, and some expired request keys and barriers. */
+    for (uint32_t n = 0; n < SESSIONS_PER_APPLY && store->sessions.n_gone > 0; n++)
+        strings_unref(&store->strings, sessions_reap(&store->sessions));
     keys_evict(&store->keys, 0, KEYS_PER_APPLY, apply.now_ms, &store->sum);
     barriers_evict(store, BARRIERS_PER_APPLY, apply.now_ms);
+
     (void)run_command(&apply);
     (void)transition_trim(store);
 }
