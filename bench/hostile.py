@@ -1,5 +1,4 @@
-#!/usr/bin/python3
-"""Usage: bench/hostile.py [--rounds N] [--attack writes|list|none] [--rate N]
+"""Usage: /usr/bin/python3 -m bench.hostile [--rounds N] [--attack writes|list|none] [--rate N]
 
 Measures how much a hostile requester slows down the revocations of other users.
 
@@ -21,16 +20,13 @@ import argparse
 import concurrent.futures
 import contextlib
 import json
-import pathlib
 import shutil
 import statistics
 import subprocess
 import sys
 import threading
 
-ROOT = pathlib.Path(__file__).resolve().parents[1]
-sys.path.insert(0, str(ROOT / "tests" / "e2e"))
-from harness import BUILD, Cluster, generated, messages, principal  # noqa: E402
+from tests.support.harness import BUILD, Cluster, generated, messages, principal
 
 BENCH = BUILD / "bench" / "lapse-bench"
 ATTACKERS, IN_FLIGHT = 3, 500  # The four connections of one attacker allow 512 concurrent calls.

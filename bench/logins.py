@@ -1,5 +1,4 @@
-#!/usr/bin/python3
-"""Usage: bench/logins.py [--rounds N] [--rate N] [--waiting N]
+"""Usage: /usr/bin/python3 -m bench.logins [--rounds N] [--rate N] [--waiting N]
 
 Measures login latency while unauthenticated clients flood the login port.
 
@@ -17,7 +16,6 @@ import collections
 import contextlib
 import itertools
 import json
-import pathlib
 import socket
 import ssl
 import statistics
@@ -26,10 +24,8 @@ import sys
 import threading
 import time
 
-ROOT = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(ROOT / "tests" / "e2e"), str(ROOT / "tests" / "e2e" / "login")]
-from harness import LAPSE, message, run  # noqa: E402
-from login_cluster import Issuer, LoginCluster, Person, alone  # noqa: E402
+from tests.support.harness import LAPSE, message, run
+from tests.support.login_cluster import Issuer, LoginCluster, Person, alone
 
 PROVIDER_S = 0.1
 CERTIFICATE_S = 4  # A certificate is renewed after half of its lifetime.
@@ -108,7 +104,7 @@ class Flood:
         attack = attack or (None, 0)
         self.processes = [
             subprocess.Popen(
-                [sys.executable, __file__, "--flood", json.dumps([port, rate / processes, *attack])],
+                [sys.executable, "-m", "bench.logins", "--flood", json.dumps([port, rate / processes, *attack])],
                 stdout=subprocess.PIPE,
             )
             for _ in range(processes if attack[0] else 0)
@@ -209,7 +205,7 @@ def main():
     worst = 0
     with Issuer() as issuer, LoginCluster() as cluster:
         cluster.apply_issuer(issuer, certificate=f"{CERTIFICATE_S}s")
-        cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
+        cluster.output("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
         create_pending_requests(cluster, args.waiting)
         issuer.slow_s = PROVIDER_S
         cluster.browser.write_text('#!/bin/sh\nexec curl --silent --location --output /dev/null "$1"\n')

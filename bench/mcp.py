@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Measures the latency that `lapse mcp` adds to a tool call.
 
 The setup has three nodes and the official MCP client and server. The client calls the tool "echo" in three ways,
@@ -11,14 +10,11 @@ round, followed by its minimum and maximum. The programs are taken from LAPSE_BU
 
 import argparse
 import math
-import pathlib
 import statistics
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests" / "e2e" / "mcp"))
-from peers import Agents, Server  # noqa: E402
-from gateway import Gateway  # noqa: E402
-from harness import LONG_LEASES, Cluster  # noqa: E402
+from tests.e2e.mcp.gateway import Gateway
+from tests.e2e.mcp.peers import Agents, Server
+from tests.support.harness import LONG_LEASES, Cluster
 
 WAYS = "direct", "gateway", "gateway, counts uses"
 

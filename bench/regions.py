@@ -1,5 +1,4 @@
-#!/usr/bin/python3
-"""Usage: bench/regions.py [--ways MS,MS,...] [--rounds N]
+"""Usage: /usr/bin/python3 -m bench.regions [--ways MS,MS,...] [--rounds N]
 
 Measures revocation latency in a cluster that spans several regions.
 
@@ -12,15 +11,13 @@ point lost its lease although its region was connected.
 """
 
 import argparse
-import pathlib
 import statistics
 import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests" / "e2e"))
-from harness import eventually, principal  # noqa: E402
-from point import Point  # noqa: E402
-from test_regions import Regions  # noqa: E402
+from tests.support.harness import eventually, principal
+from tests.support.point import Point
+from tests.support.regions import Regions
 
 GRANTS = ("last permit", "RECEIVED", "ENFORCED")
 

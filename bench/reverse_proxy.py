@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Measures the latency that the check with `lapse agent` adds to a request, for each reverse proxy that is installed.
 
 Each proxy runs twice with its configuration from dist/: once unchanged, and once without the check. One client sends
@@ -13,15 +12,13 @@ import argparse
 import contextlib
 import http.client
 import math
-import pathlib
 import statistics
 import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests" / "e2e"))
-from harness import Cluster  # noqa: E402
-from reverse_proxies import Caddy, DebianCaddy, HAProxy, Nginx, Traefik  # noqa: E402
-from test_conformance import CREDENTIALS, Application  # noqa: E402
+from tests.e2e.agent.conformance import CREDENTIALS, Application
+from tests.support.harness import Cluster
+from tests.support.reverse_proxies import Caddy, DebianCaddy, HAProxy, Nginx, Traefik
 
 
 def percentile(samples, percent):

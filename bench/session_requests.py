@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Measures what short HTTP requests through the Go package cost, with three nodes and one agent.
 
 For each delay between the nodes, one grant serves three phases:
@@ -20,11 +19,10 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests" / "e2e"))
-from harness import LAPSE, eventually, free_ports, run  # noqa: E402
-from proxies import Process, fetch  # noqa: E402
-from test_packages import GO  # noqa: E402
-from test_regions import Regions  # noqa: E402
+from tests.e2e.agent.packages import GO
+from tests.support.harness import LAPSE, eventually, free_ports, run
+from tests.support.proxies import Process, fetch
+from tests.support.regions import Regions
 
 CLIENTS = 16
 SLOW_CLIENTS = 1000

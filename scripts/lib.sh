@@ -23,7 +23,8 @@ minimal_packages=(
   libyaml-dev uthash-dev zlib1g-dev
 )
 # The packages that scripts/test needs without arguments.
-quick_test_packages=("${minimal_packages[@]}" bc libcriterion-dev python3-grpcio python3-grpc-tools sqlite3)
+quick_test_packages=("${minimal_packages[@]}" bc libcriterion-dev python3-grpcio python3-grpc-tools python3-pytest
+  python3-pytest-subtests sqlite3)
 # The packages that a complete build needs.
 packages=("${quick_test_packages[@]}" libmariadb-dev libpam0g-dev libsystemd-dev clang libclang-rt-dev git)
 # The packages that scripts/build-libraft needs.
@@ -204,6 +205,11 @@ configure() {
 configure_minimal() {
   [ -f "$root/build/build.ninja" ] || set -- -Dauto_features=disabled "$@"
   configure "$root/build" gcc "$@"
+}
+
+# Runs Python tests with Debian's pytest, and prints their output while they run. run_pytest PYTEST-ARGUMENT...
+run_pytest() {
+  /usr/bin/python3 -u -m pytest -v --capture=no "$@"
 }
 
 # Installs npm packages for a test into BUILD/NAME, unless they are already there. Exits with 77 (skipped) if the download fails.

@@ -11,8 +11,8 @@ clusters, and the machine paused during it, then that test is retried alone. The
   - a crash or a sanitizer finding
 
 The last line is "N passed, N failed, N skipped". The lines before it name the failed and the skipped tests, and give
-a command that reruns each failed case. A Python test file that skips any of its cases, or runs none, counts as
-skipped. Exit code:
+a command that reruns each failed case. A Python test file that skips any of its cases counts as skipped, and one that
+runs no case has failed. Exit code:
 
   0  nothing failed
   1  a test failed, or the tests could not be run
@@ -36,11 +36,12 @@ import time
 GUARANTEES = pathlib.Path(__file__).resolve().parents[1] / "docs/guarantees.md"
 RETRYABLE_SUITES = {"e2e", "fault", "house", "peers"}
 # Matches the output of a failed check of a guarantee, a failed CHECK (base/check.h), a sanitizer, or
-# tests/e2e/harness.py when a process died of a signal other than SIGKILL and SIGTERM.
+# tests/support/harness.py when a process died of a signal other than SIGKILL and SIGTERM.
 FINAL = re.compile(r"\bG\d+( broken)?: |can't happen: |Sanitizer|runtime error: |exited -(?!9\b|15\b)")
 PASSED, SKIPPED = {"OK", "EXPECTEDFAIL"}, {"SKIP"}
-# Matches unittest's summary if it skipped cases or ran none. It exits with 0 in both situations.
-SKIPPED_CASES = re.compile(r"^OK \(.*skipped=|^Ran 0 tests ", flags=re.M)
+# These match the summary that pytest prints with -rfEs. It exits with 0 after it has skipped cases.
+SKIPPED_CASES = re.compile(r"^SKIPPED \[\d+\] \S+ (.*)", flags=re.M)
+FAILED_CASES = re.compile(r"^(?:FAILED|ERROR|(?:[\[(].* )?SUBFAIL.*?) \S+\.py::(\S+)", flags=re.M)
 # The environment variables that change what a test does.
 TEST_VARIABLES = re.compile(r"LAPSE_(LONG|FEW|CHAOS_\w+|WAIT_TIMEOUT_S)|(A|UB)SAN_OPTIONS")
 RERUN_COMMANDS_MAX = 5  # For each failed test.
@@ -63,12 +64,12 @@ class Test:
 
     def skip_reason(self):
         """Returns the reasons that the test printed, or else its last line of output."""
-        reasons = re.findall(r"\bskipped[:,]? (.+)|^(Ran 0 tests) ", self.output, flags=re.M)
-        return "; ".join(dict.fromkeys(map("".join, reasons))) or self.output.strip().rpartition("\n")[2]
+        reasons = SKIPPED_CASES.findall(self.output) or re.findall(r"\bskipped[:,]? (.+)", self.output)
+        return "; ".join(dict.fromkeys(reasons)) or self.output.strip().rpartition("\n")[2]
 
     def is_final(self):
         """Returns whether the failure must not be retried, because a pause of the machine cannot explain it."""
-        failed = re.findall(r"^(?:FAIL|ERROR): (\w+)", self.output, flags=re.M)
+        failed = [case.partition("[")[0].rpartition("::")[2] for case in FAILED_CASES.findall(self.output)]
         page = GUARANTEES.read_text(encoding="utf-8")
         return (
             self.suites.isdisjoint(RETRYABLE_SUITES)
@@ -77,10 +78,9 @@ class Test:
         )
 
     def failed_cases(self):
-        """Returns, for each failed case, the argument with which Criterion or unittest selects it."""
-        if self.noted["command"][0].endswith("python3"):
-            # The class has no case after it if its setup failed.
-            cases = re.findall(r"^(?:FAIL|ERROR): \w+ \(__main__\.([\w.]+)\)", self.output, flags=re.M)
+        """Returns, for each failed case, the argument with which Criterion or pytest selects it."""
+        if "pytest" in self.noted["command"]:
+            cases = [f'-k "{case.replace("::", " and ")}"' for case in FAILED_CASES.findall(self.output)]
         else:
             cases = re.findall(r"^\[FAIL\] (\w+)::(\w+)", self.output, flags=re.M)
             cases = [f"--filter={suite}/{name}" for suite, name in cases]
@@ -92,7 +92,7 @@ class Test:
             f"{name}={shlex.quote(value)}" for name, value in os.environ.items() if TEST_VARIABLES.fullmatch(name)
         ]
         # Tests in different suites can have the same name.
-        suite = min(self.suites - {"once", "long"} or self.suites)
+        suite = min(self.suites - {"no-sanitizer", "long"} or self.suites)
         command = ["meson", "test", "-v", "-t0", "-C", os.path.relpath(build), f"--suite={suite}", self.name]
         selections = [[f"--test-args={case}"] for case in self.failed_cases()[:RERUN_COMMANDS_MAX]]
         selections = selections or [[arg for arg in args if arg.startswith("--test-args=")]]

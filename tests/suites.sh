@@ -3,7 +3,8 @@
 #   suite NAME RUNS-IN NEEDS DESCRIPTION [SCRIPT]
 #
 # A suite without SCRIPT consists of the Meson tests that have NAME among their suites. SCRIPT installs its own Debian packages. It exits
-# with 0 for success, or prints "skipped: REASON" and exits with 77 if it lacks a program from outside Debian.
+# with 0 for success, or prints "skipped: REASON" and exits with 77 if it lacks a program from outside Debian. If SCRIPT is a Python test file,
+# pytest runs it.
 #
 # RUNS-IN is the smallest run that includes the suite: "default" (no arguments), "--full" or "--all". NEEDS lists prerequisites:
 #
@@ -15,7 +16,8 @@
 #     debs     the Debian packages of Lapse in build-packages/ (scripts/package)
 #     root     root privileges; the chaos tests and some e2e, fault and unit tests also require them
 #
-# Two further Meson suites are labels. "once" excludes a cluster test from the run with sanitizers, and "long" restricts a test to --all.
+# Two further Meson suites are labels. "no-sanitizer" excludes a cluster test from the run with sanitizers, and "long" restricts a test
+# to --all.
 # shellcheck shell=bash
 
 suite quick      default 'minimal'     'Criterion tests, a few simulator seeds, and the main job on three nodes'
@@ -31,15 +33,15 @@ suite libraft    --all   'tools'       'The simulators with assertions and sanit
 suite coverage   --all   'tools'       'Line coverage of the suites quick and fuzz' tests/analysis/coverage.sh
 suite analyzer   --all   'build'       'The Clang Static Analyzer on the product' tests/analysis/analyzer.py
 suite peers      --all   'bench build' 'The benchmark against NATS'
-suite proxies    --all   'root build'  'Conformance of the current Caddy and Traefik on PATH' tests/e2e/test_conformance_current.py
+suite proxies    --all   'root build'  'Conformance of the current Caddy and Traefik on PATH' tests/e2e/agent/test_conformance_current.py
 suite upgrade    --all   'root build npm' 'A rolling upgrade from the previous release, and a rollback' tests/releases/upgrade.sh
-suite threads    --all   'build'       'Real nodes under ThreadSanitizer' tests/e2e/test_threads.sh
-suite monitoring --all   'build'       'Alerts and dashboard queries in a real Prometheus' tests/e2e/test_monitoring.py
+suite threads    --all   'build'       'Real nodes under ThreadSanitizer' tests/e2e/cluster/test_threads.sh
+suite monitoring --all   'build'       'Alerts and dashboard queries in a real Prometheus' tests/e2e/operations/test_monitoring.py
 suite console    --all   'build npm'   'The console in Chromium' tests/e2e/pages/run.sh
 suite login      --all   'build npm'   'Logins with Chromium and two OpenID providers' tests/e2e/login/providers/run.sh
 suite gateway    --all   'root build npm' 'Single sign-on to Prometheus, with oauth2-proxy and Caddy on PATH' tests/e2e/gateway/run.sh
 suite postgres18 --all   'build'       'The database tests on PostgreSQL 18, whose programs must be in PATH' tests/e2e/databases/run_postgres18.sh
-suite vault      --all   'build'       'Unattended renewal of certificates by Vault, which must be in PATH' tests/e2e/test_vault.py
+suite vault      --all   'build'       'Unattended renewal of certificates by Vault, which must be in PATH' tests/e2e/operations/test_vault.py
 suite containers --all   'root build'  'The images, Compose and the quickstart under Podman' tests/containers/run.sh
 suite kubernetes --all   'root build'  'The Helm chart on Kubernetes, whose programs must be in PATH' tests/kubernetes/run.sh
 suite site       --all   'build'       'The documentation site builds and its links resolve' scripts/site

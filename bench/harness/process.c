@@ -23,7 +23,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 
-/* These port blocks and their lock files are the same as in tests/e2e/harness.py. */
+/* These port blocks and their lock files are the same as in tests/support/harness.py. */
 #define PORT_FIRST 20000u
 #define PORT_BLOCKS 120u
 #define PORTS_BLOCK 100u
@@ -293,7 +293,7 @@ static uint32_t reserve_port_block(void)
 {
     for (uint32_t i = 0; i < PORT_BLOCKS; i++) {
         uint32_t first = PORT_FIRST + ((uint32_t)getpid() + i) % PORT_BLOCKS * PORTS_BLOCK;
-        struct sockaddr_un name = {.sun_family = AF_UNIX}; /* An abstract socket, as in tests/e2e/harness.py. */
+        struct sockaddr_un name = {.sun_family = AF_UNIX}; /* An abstract socket, as in tests/support/harness.py. */
         int length = snprintf(name.sun_path + 1, sizeof name.sun_path - 1, "lapse-ports-%u", first);
         int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
         if (fd >= 0 && bind(fd, (struct sockaddr *)&name, offsetof(struct sockaddr_un, sun_path) + 1 + length) == 0)

@@ -3,7 +3,7 @@
  * libcurl depends on about 30 other libraries, and loading them takes longer than a revocation. `lapse` needs it only
  * to renew a login and in `lapse cluster check`. This file defines the libcurl functions that `lapse` calls, and
  * forwards each to the library, so the linker drops the dependency. If a function is missing here, the linker keeps the
- * dependency: the program still works, and tests/e2e/test_executables.py fails. */
+ * dependency: the program still works, and tests/e2e/cli/test_executables.py fails. */
 #define CURL_DISABLE_TYPECHECK
 /* The first parameter of this function is const only in newer versions, so the header's declaration is renamed. */
 #define curl_url_get curl_url_get_as_declared

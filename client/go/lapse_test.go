@@ -1,6 +1,6 @@
 package lapse_test
 
-// These tests require a cluster and an agent. tests/e2e/test_packages.py starts both and runs "go test".
+// These tests require a cluster and an agent. tests/e2e/agent/test_packages.py starts both and runs "go test".
 
 import (
 	"bufio"
@@ -42,7 +42,7 @@ type fixture struct {
 
 func newFixture(t testing.TB) *fixture {
 	if os.Getenv("LAPSE_TEST_PKI") == "" {
-		t.Fatal("no cluster is running; run tests/e2e/test_packages.py")
+		t.Fatal("no cluster is running; run tests/e2e/agent/test_packages.py")
 	}
 	f := &fixture{TB: t, program: fmt.Sprint("go-", sequence.Add(1))}
 	f.request = lapse.Request{Subject: "user:dev1", Resource: "web/" + f.program, Action: "read"}

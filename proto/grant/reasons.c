@@ -1,5 +1,5 @@
-/* tests/house/check_errors.py checks that every code has a row here, and tests/e2e/test_messages.py runs the suggested
- * commands. */
+/* tests/house/check_errors.py checks that every code has a row here, and tests/e2e/cli/test_messages.py runs the
+ * suggested commands. */
 #include "proto/grant/reasons.h"
 
 #include <stdio.h>

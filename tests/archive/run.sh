@@ -22,7 +22,7 @@ page=docs/getting-started/archive.md
 round_contents() {
   mkdir "$work/contents"
   tar -xzf "$archive" --strip-components 1 -C "$work/contents"
-  ARCHIVE_TREE=$work/contents /usr/bin/python3 "$root/tests/archive/test_contents.py" -v
+  ARCHIVE_TREE=$work/contents run_pytest "$root/tests/archive/test_contents.py"
 }
 
 # run_programs SYSTEM: runs test_programs.py as the user nobody. Each Lapse program runs with SYSTEM as its root directory. The function
@@ -50,7 +50,8 @@ run_programs() {
   dnsmasq --conf-file=/dev/null --no-resolv --no-hosts --local=/example.org/ --address=/example.org/127.0.0.1 --pid-file=
   cd /tmp
   env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/tmp LAPSE_BUILD="$sandbox/build" ARCHIVE_SYSTEM="$system" ARCHIVE_TREE="$tree" \
-    setpriv --reuid nobody --regid nogroup --clear-groups /usr/bin/python3 "$sandbox/source/tests/archive/test_programs.py" -v
+    setpriv --reuid nobody --regid nogroup --clear-groups \
+    /usr/bin/python3 -u -m pytest -v --capture=no "$sandbox/source/tests/archive/test_programs.py"
 }
 
 # All processes in the namespaces, including the DNS server, exit with the command.

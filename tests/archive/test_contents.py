@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Checks the files of the unpacked archive in ARCHIVE_TREE, and the errors of its launcher. run.sh runs this file."""
 
 import hashlib
@@ -11,7 +10,11 @@ import subprocess
 import tempfile
 import unittest
 
-TREE = pathlib.Path(os.environ["ARCHIVE_TREE"])
+import pytest
+
+pytestmark = pytest.mark.external
+
+TREE = pathlib.Path(os.environ.get("ARCHIVE_TREE", "ARCHIVE_TREE is not set"))
 
 
 def execute(*command, **options):
@@ -88,7 +91,3 @@ class Launcher(unittest.TestCase):
         for n in 0, 1, 2, 50000:
             result = execute(TREE / "bin/lapse", "version", *["--no-such-flag"] * n, env={})
             self.assertEqual(result.returncode, 64 if n else 0, result.stderr)
-
-
-if __name__ == "__main__":
-    unittest.main()

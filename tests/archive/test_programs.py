@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests the archive's programs on another system. run.sh prepares that system and runs this file.
 
 The programs in LAPSE_BUILD change their root directory to ARCHIVE_SYSTEM, and start those of ARCHIVE_TREE through a
@@ -14,22 +13,26 @@ import re
 import shutil
 import ssl
 import struct
-import sys
 import threading
 import unittest
 import urllib.request
 
+import pytest
+
+from tests.e2e.mcp.gateway import Gateway, Raw
+from tests.support.console import Console
+from tests.support.harness import LAPSE, LONG_LEASES, eventually, run
+from tests.support.login_cluster import Issuer, LoginCluster, Person
+from tests.support.mariadb import Mariadb
+from tests.support.provisioner import Provisioner
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent / "e2e" / directory) for directory in ("", "login", "mcp", "servers")]
 
-from console import Console  # noqa: E402
-from gateway import Gateway, Raw  # noqa: E402
-from harness import LAPSE, LONG_LEASES, eventually, run  # noqa: E402
-from login_cluster import Issuer, LoginCluster, Person  # noqa: E402
-from mariadb import Mariadb  # noqa: E402
-from provisioner import Provisioner  # noqa: E402
 
-SYSTEM, TREE = pathlib.Path(os.environ["ARCHIVE_SYSTEM"]), os.environ["ARCHIVE_TREE"]
+pytestmark = pytest.mark.external
+
+SYSTEM = pathlib.Path(os.environ.get("ARCHIVE_SYSTEM", "ARCHIVE_SYSTEM is not set"))
+TREE = os.environ.get("ARCHIVE_TREE", "ARCHIVE_TREE is not set")
 CA_BUNDLES = (
     "etc/ssl/certs/ca-certificates.crt",
     "etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
@@ -39,6 +42,7 @@ CA_BUNDLES = (
 LAST_SYSCALL_OF_LINUX_5_9 = 439
 
 
+@pytest.fixture(scope="module", autouse=True)
 def disable_newer_syscalls():
     """Installs a seccomp filter with which the system calls that Linux 5.9 lacks fail with ENOSYS, in this process and
     its descendants."""
@@ -89,7 +93,7 @@ class Programs(unittest.TestCase):
         self.cluster.lapse("oncall", "revoke", grant.id, "--reason", "done")
         eventually("the node has restarted", leader.start().is_ready)
         self.cluster.assert_one_history()
-        self.assertIn("REVOKED", self.cluster.said("dev1", "get", grant.id, node=leader))
+        self.assertIn("REVOKED", self.cluster.output("dev1", "get", grant.id, node=leader))
 
     def test_a_node_has_its_own_name_and_only_bundled_libraries(self):
         pid = self.cluster.nodes[0].process.pid
@@ -172,11 +176,11 @@ class Programs(unittest.TestCase):
             with self.subTest(modules), self.system_file(
                 "etc/nsswitch.conf", f"passwd: compat systemd\nhosts: {modules}\n"
             ):
-                self.assertIn("user:dev1", self.cluster.said("dev1", "whoami"))
+                self.assertIn("user:dev1", self.cluster.output("dev1", "whoami"))
 
     def test_the_openssl_configuration_of_a_newer_release_does_not_prevent_tls(self):
         with self.system_file("etc/ssl/openssl.cnf", (HERE / "openssl.cnf").read_text()):
-            self.assertIn("user:dev1", self.cluster.said("dev1", "whoami"))
+            self.assertIn("user:dev1", self.cluster.output("dev1", "whoami"))
 
     def test_the_provisioner_loads_the_bundled_mariadb_plugins(self):
         server = self.enterContext(Mariadb(settings=["--plugin-load-add=auth_ed25519"]))
@@ -195,8 +199,3 @@ class Programs(unittest.TestCase):
             options.write_text(f"[lapse]\nsocket = {server.socket}\nuser = lapse\npassword = secret\n{line}")
             options.chmod(0o600)
             self.assertIn(expected, provisioner.check()[0])
-
-
-if __name__ == "__main__":
-    disable_newer_syscalls()
-    unittest.main()

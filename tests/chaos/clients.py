@@ -14,12 +14,12 @@ import pathlib
 import re
 import threading
 
-import postgres
-import test_connections
-from containers import Container, list_descendants
-from gateway import Raw
-from harness import eventually
-from peers import is_alive
+from tests.chaos.containers import Container, list_descendants
+from tests.e2e.mcp.gateway import Raw
+from tests.e2e.mcp.peers import is_alive
+from tests.support import postgres
+from tests.support.harness import eventually
+from tests.support.streams import Application, Client
 
 # The harness's clients raise these when a connection is refused, reset or closed early.
 REFUSED = (OSError, http.client.HTTPException, AssertionError, IndexError, ValueError)
@@ -71,7 +71,7 @@ class WebAccess(Access):
 
     def open_session(self):
         with contextlib.suppress(*REFUSED):
-            client = test_connections.Client(self.deployment.web_port, self.user)
+            client = Client(self.deployment.web_port, self.user)
             self.resources.enter_context(client.socket)
             if client.websocket(f"/{self.user}") == 101:
                 self.clients.append(client)
@@ -110,9 +110,9 @@ class NodejsAccess(Access):
     def open_session(self):
         head = f"POST / HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer {self.token}\r\nTransfer-Encoding: chunked\r\n\r\n"
         with contextlib.suppress(*REFUSED):
-            connection = self.resources.enter_context(test_connections.Client(self.deployment.web_port).socket)
+            connection = self.resources.enter_context(Client(self.deployment.web_port).socket)
             connection.sendall(head.encode() + self.CHUNK)
-            if test_connections.Application.read_head(connection).split()[1] == b"200" and self.read_echo(connection):
+            if Application.read_head(connection).split()[1] == b"200" and self.read_echo(connection):
                 self.sockets.append(connection)
                 return True
         return False

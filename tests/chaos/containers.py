@@ -5,8 +5,8 @@ import pathlib
 import shutil
 import signal
 
-from harness import LAPSE, ROOT, WAIT_TIMEOUT_S, eventually
-from proxies import Process
+from tests.support.harness import LAPSE, ROOT, WAIT_TIMEOUT_S, eventually
+from tests.support.proxies import Process
 
 
 def list_children(pid):

@@ -5,9 +5,9 @@ import threading
 
 import psycopg2
 
-import network
-from harness import eventually
-from postgres import TRUST, Postgres, Standby
+from tests.support import network
+from tests.support.harness import eventually
+from tests.support.postgres import TRUST, Postgres, Standby
 
 # With "mmap", a killed server leaves nothing in /dev/shm.
 SETTINGS = {"dynamic_shared_memory_type": "mmap"}

@@ -17,16 +17,16 @@ import re
 import signal
 import threading
 
-import network
-import peers
-import test_connections
-import test_proxy
-from containers import Container, Sidecar, create_nodejs_example, list_descendants
-from databases import Database, ReplicatedDatabase
-from gateway import Gateway
-from harness import LAPSE, Cluster, free_ports
-from provisioner import Provisioner
-from proxies import Process, shipped, write_nginx
+from tests.chaos.containers import Container, Sidecar, create_nodejs_example, list_descendants
+from tests.chaos.databases import Database, ReplicatedDatabase
+from tests.e2e.mcp import peers
+from tests.e2e.mcp.gateway import Gateway
+from tests.support import network
+from tests.support.database_proxy import RESOURCE, SCHEMA, Proxy
+from tests.support.harness import LAPSE, Cluster, free_ports
+from tests.support.provisioner import Provisioner
+from tests.support.proxies import Process, shipped, write_nginx
+from tests.support.streams import Application
 
 IDLE_GRANT_MS = 8 * 3600 * 1000
 PROVISIONED_SCHEMA = """
@@ -85,7 +85,7 @@ class Member:
         return pids
 
 
-class ChunkEchoServer(test_connections.Application):
+class ChunkEchoServer(Application):
     """Responds to a chunked POST with the same chunks, while the request is still open."""
 
     def upload(self, connection, _):
@@ -108,7 +108,7 @@ class Deployment:
         self.nodes = [Member(f"node{node.id}", "node", place, node) for node, place in zip(self.cluster.nodes, places)]
         self.database = self.create_database()
         self.server = self.database.servers[0]
-        for statements in (test_proxy.SCHEMA, "CREATE DATABASE stock", PROVISIONED_SCHEMA):
+        for statements in (SCHEMA, "CREATE DATABASE stock", PROVISIONED_SCHEMA):
             self.sql(statements)
         self.dir.chmod(0o755)  # The workers of nginx run as another user.
         self.web_users = self.dir / "users"
@@ -130,7 +130,7 @@ class Deployment:
         self.agents = [self.create_agent(name) for name in self.agent_names]
         self.proxy = self.create_proxy("pg-proxy", **self.describe_servers())
         self.provisioner = Member(
-            "pg-provisioner", "provisioner", self.network.add_place(), self.configure_provisioner("stock")
+            "pg-provisioner", "provisioner", self.network.add_host(), self.configure_provisioner("stock")
         )
         self.gateway = self.create_gateway("tools")
         return [*self.agents, self.proxy, self.provisioner, self.gateway]
@@ -142,7 +142,7 @@ class Deployment:
     def start_nginx(self, name, place):
         """Starts nginx and the echo server behind it."""
         with place.entered():
-            application = test_connections.Application()
+            application = Application()
             site = shipped(
                 "dist/nginx/lapse.conf",
                 {
@@ -198,7 +198,7 @@ action = read
 """
 
     def create_agent(self, name):
-        place = self.network.add_place()
+        place = self.network.add_host()
         self.start_nginx(name, place)
         settings = f"{self.format_nginx_settings(name)}[connections]\nports = {self.web_port}\n"
         config = self.write_agent_config(name, f"{name}/*", settings)
@@ -208,10 +208,10 @@ action = read
         """Returns the settings with which a proxy reaches the primary."""
         return {"server": f"unix:{self.server.socket}"}
 
-    def create_proxy(self, name, resource=test_proxy.RESOURCE, **settings):
+    def create_proxy(self, name, resource=RESOURCE, **settings):
         state = f"state-directory = {self.dir / f'{name}-state'}"
-        proxy = test_proxy.Proxy(self, name, lease_ms=self.lease_ms, point=state, resource=resource, **settings)
-        member = Member(name, "proxy", self.network.add_place(), proxy, signal.SIGINT)
+        proxy = Proxy(self, name, lease_ms=self.lease_ms, point=state, resource=resource, **settings)
+        member = Member(name, "proxy", self.network.add_host(), proxy, signal.SIGINT)
         member.resource, member.listener = resource, proxy
         return member
 
@@ -235,7 +235,7 @@ action = read
         settings = f"[access]\nrequests = no\n[point]\nstate-directory = {self.dir / f'{name}-state'}\n"
         gateway = Gateway(self.cluster, server_name, command, more=settings, lease_ms=self.lease_ms)
         program = Process(name, self.dir, LAPSE, "mcp", "--config", gateway.file, *gateway.command)
-        member = Member(name, "gateway", self.network.add_place(), program, signal.SIGINT)
+        member = Member(name, "gateway", self.network.add_host(), program, signal.SIGINT)
         member.resource, member.listener = f"mcp/{server_name}/*", gateway
         return member
 
@@ -279,7 +279,7 @@ class FullDeployment(Deployment):
 
     def create_sidecar(self, name, kind, scope, settings):
         write_config = functools.partial(self.write_agent_config, scope=scope, settings=settings)
-        return Member(name, kind, self.network.add_place(), Sidecar(name, self.dir, write_config))
+        return Member(name, kind, self.network.add_host(), Sidecar(name, self.dir, write_config))
 
     def add_idle_grants(self, count, roles):
         """Creates grants that are in the scope of every enforcement point. Their users have database accounts, and

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The chaos campaign: rounds of random faults under a random workload, each followed by recovery and a check of the
 history. See README.md."""
 
@@ -7,11 +6,10 @@ import os
 import random
 import time
 
-import sandbox
-
-from harness import IS_LONG
-from run import Aborted, Run
-from workload import Visit, visit_during_operation, visit_randomly
+from tests.chaos.run import Aborted, Run
+from tests.chaos.workload import Visit, visit_during_operation, visit_randomly
+from tests.support import sandbox
+from tests.support.harness import IS_LONG
 
 DEFAULT_SEED = 1
 DEFAULT_SECONDS = 60
@@ -161,7 +159,7 @@ def main(options):
     if violations:
         repeat = "--seed", options.seed, "--seconds", options.seconds, "--idle-roles", options.idle_roles
         print(
-            f"The seed was {options.seed}. To repeat the run: {sandbox.command(*repeat)}"
+            f"The seed was {options.seed}. To repeat the run: {sandbox.command('tests.chaos.main', *repeat)}"
             f"{' --bystanders' if options.bystanders else ''}"
         )
     return 1 if violations else 0

@@ -6,7 +6,7 @@ import dataclasses
 import threading
 import time
 
-from harness import eventually
+from tests.support.harness import eventually
 
 DURABILITY, ONE_HISTORY, DEADLINE, SAFETY, WATCH, AVAILABILITY = "G1", "G2", "G3", "G5", "G7", "G11"
 PRECISION, AUDIT, CRASH, RECOVERY, COVERAGE = "precision", "audit", "crash", "recovery", "coverage"

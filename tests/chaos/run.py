@@ -8,15 +8,15 @@ import threading
 import time
 import traceback
 
-from clients import ACCESS_BY_KIND
-from deployment import FullDeployment
-from faults import Faults
-from harness import WAIT_TIMEOUT_S, eventually
-from operations import Operations
-from oracles import CRASH, RECOVERY, Oracles, find_audit_gaps
-from timeline import Timeline
-from watcher import Watcher
-from workload import Visit
+from tests.chaos.clients import ACCESS_BY_KIND
+from tests.chaos.deployment import FullDeployment
+from tests.chaos.faults import Faults
+from tests.chaos.operations import Operations
+from tests.chaos.oracles import CRASH, RECOVERY, Oracles, find_audit_gaps
+from tests.chaos.timeline import Timeline
+from tests.chaos.watcher import Watcher
+from tests.chaos.workload import Visit
+from tests.support.harness import WAIT_TIMEOUT_S, eventually
 
 AUDIT_WAIT_S = 5
 JOIN_TIMEOUT_S = 3 * WAIT_TIMEOUT_S  # Longer than the harness's timeouts, whose errors are more specific.

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Injects a violation for each check of oracles.py into a real deployment, and asserts that the check reports it."""
 
 import dataclasses
@@ -8,17 +7,20 @@ import subprocess
 import unittest
 from unittest import mock
 
-import sandbox
+import pytest
 
-import harness
-import oracles
-from harness import eventually, messages
-from run import Aborted, Run
-from watcher import Watcher
-from workload import Visit
+from tests.chaos import oracles
+from tests.chaos.run import Aborted, Run
+from tests.chaos.watcher import Watcher
+from tests.chaos.workload import Visit
+from tests.support import harness, sandbox
+from tests.support.harness import eventually, messages
+
+pytestmark = [pytest.mark.isolated(by=sandbox.create), pytest.mark.slow]
 
 
-def setUpModule():
+@pytest.fixture(scope="module", autouse=True)
+def deployed():
     global run, deployment
     run = Run()
     deployment = run.deployment
@@ -60,19 +62,19 @@ class AtTheResource(Planted):
             violation for violation in run.oracles.violations if is_connected == ("still open" in violation.detail)
         ]
 
-    def test_G5_a_session_that_is_open_after_a_success(self):
+    def test_G5_a_session_that_is_open_after_a_success_is_reported(self):
         for point in deployment.points[1:]:
             with self.subTest(point.name):
                 self.plant(lambda: self.revoke_falsely(point, is_connected=True))
                 self.assert_reported(oracles.SAFETY, "is still open")
 
-    def test_G5_a_session_that_is_admitted_after_a_success(self):
+    def test_G5_a_session_that_is_admitted_after_a_success_is_reported(self):
         for point in deployment.points[1:]:
             with self.subTest(point.name):
                 self.plant(lambda: self.revoke_falsely(point, is_connected=False))
                 self.assert_reported(oracles.SAFETY, "was admitted afterwards")
 
-    def test_G5_a_session_that_is_open_after_a_failure_has_changed_to_success(self):
+    def test_G5_a_session_that_is_open_after_a_failure_has_changed_to_success_is_reported(self):
         point = deployment.local_proxy
         access = self.visit.connect(self.visit.grant(point))
         with run.operations.recreate_container(point):
@@ -85,13 +87,13 @@ class AtTheResource(Planted):
                 self.visit.check_outcomes()
         self.assert_reported(oracles.SAFETY, "has changed to success")
 
-    def test_G3_a_session_that_is_admitted_after_the_deadline(self):
+    def test_G3_a_session_that_is_admitted_after_the_deadline_is_reported(self):
         access = self.visit.grant(deployment.agents[0])
         access.expired_by = run.timeline.now()
         self.plant(lambda: self.visit.expire(access))
         self.assert_reported(oracles.DEADLINE, "after its deadline")
 
-    def test_G11_a_session_of_a_bystander_that_is_terminated(self):
+    def test_G11_a_session_of_a_bystander_that_is_terminated_is_reported(self):
         for point in deployment.points[1:5]:
             with self.subTest(point.kind):
                 access = self.visit.connect(self.visit.grant(point))
@@ -99,7 +101,7 @@ class AtTheResource(Planted):
                 self.plant(lambda: run.oracles.check_bystander(access))
                 self.assert_reported(oracles.AVAILABILITY, "was terminated")
 
-    def test_G11_a_request_of_a_bystander_that_is_denied(self):
+    def test_G11_a_request_of_a_bystander_that_is_denied_is_reported(self):
         point = deployment.agents[0]
         access = self.visit.connect(self.visit.grant(point))
         self.visit.revoke(access)
@@ -107,7 +109,7 @@ class AtTheResource(Planted):
             self.plant(lambda: run.oracles.check_bystander(access))
         self.assert_reported(oracles.AVAILABILITY, "was denied")
 
-    def test_an_exposure_that_is_not_resolved(self):
+    def test_an_exposure_that_is_not_resolved_is_reported(self):
         point = deployment.agents[0]
         access = self.visit.connect(self.visit.grant(point))
         with run.faults.kill(point):
@@ -116,14 +118,14 @@ class AtTheResource(Planted):
                 run.wait_resolved()
         self.assert_reported(oracles.RECOVERY, "EXPOSURE_ABSENT")
 
-    def test_a_point_that_does_not_recover(self):
+    def test_a_point_that_does_not_recover_is_reported(self):
         point = deployment.agents[1]
         access = self.visit.grant(point)
         with run.faults.kill(point), mock.patch.object(harness, "WAIT_TIMEOUT_S", 1), self.assertRaises(Aborted):
             run.join([run.spawn(self.visit.connect, access)])
         self.assert_reported(oracles.RECOVERY, "timed out after 1 s")
 
-    def test_a_crash(self):
+    def test_a_crash_is_reported(self):
         point = deployment.agents[1]
         os.kill(point.process.pid, signal.SIGUSR2)
         point.process.wait()
@@ -151,20 +153,20 @@ class InTheHistory(Planted):
 
         return eventually("the audit log has the outcome", attempt)
 
-    def test_G1_an_acknowledged_write_that_is_lost(self):
+    def test_G1_an_acknowledged_write_that_is_lost_is_reported(self):
         access = self.visit.grant(deployment.agents[0])
         self.visit.lock()
         self.check_history(lambda events: [event for event in events if event["type"] != "EVENT_APPROVED"])
         self.assert_reported(oracles.DURABILITY, access.grant)
 
-    def test_a_failure_without_an_exposure(self):
+    def test_a_failure_without_an_exposure_is_reported(self):
         access = self.visit.grant(deployment.agents[0])
         with answering(self.visit, 5, "FAILED: web1: see `lapse barrier 1`"):
             self.visit.revoke(access)
         self.check_history()
         self.assert_reported(oracles.PRECISION, "no exposure matched")
 
-    def test_a_failure_because_of_an_unrelated_exposure(self):
+    def test_a_failure_because_of_an_unrelated_exposure_is_reported(self):
         point, other_visit = deployment.agents[0], Visit(run)
         run.wait_recovered(point)
         elsewhere, other = self.visit.grant(deployment.agents[1]), other_visit.grant(point)
@@ -184,7 +186,7 @@ class InTheHistory(Planted):
         run.oracles.check_precision([command], with_session)
         self.assert_reported(oracles.PRECISION, "never opened")
 
-    def test_a_failure_because_of_a_widened_exposure_that_cannot_concern_the_user(self):
+    def test_a_failure_because_of_a_widened_exposure_that_cannot_concern_the_user_is_reported(self):
         point = deployment.nodejs
         run.wait_recovered(point)
         elsewhere, exposed = self.visit.grant(deployment.agents[1]), self.visit.grant(point)
@@ -204,7 +206,7 @@ class InTheHistory(Planted):
             run.oracles.check_precision([dataclasses.replace(command, unenforced=unenforced)], events)
             self.assert_reported(oracles.PRECISION, "unrelated exposure")
 
-    def test_a_failure_because_of_an_unrelated_check_only_point(self):
+    def test_a_failure_because_of_an_unrelated_check_only_point_is_reported(self):
         point = deployment.check_only
         elsewhere, access = self.visit.grant(deployment.agents[1]), self.visit.connect(self.visit.grant(point))
         with run.operations.replace_pod(signal.SIGKILL, point):
@@ -215,7 +217,7 @@ class InTheHistory(Planted):
         run.oracles.check_precision([dataclasses.replace(command, unenforced=[elsewhere])], events)
         self.assert_reported(oracles.PRECISION, "EXPOSURE_CHECK_ONLY")
 
-    def test_an_attestation_for_a_container_that_has_a_successor(self):
+    def test_an_attestation_for_a_container_that_has_a_successor_is_reported(self):
         point = deployment.container_gateway
         access = self.visit.connect(self.visit.grant(point))
         with run.operations.recreate_container(point):
@@ -224,7 +226,7 @@ class InTheHistory(Planted):
         self.check_history()
         self.assert_reported(oracles.ATTESTATION, "without evidence")
 
-    def test_a_deploy_that_leaves_an_exposure(self):
+    def test_a_deploy_that_leaves_an_exposure_is_reported(self):
         point = deployment.nodejs
         point_id = f"{point.name}-{point.program.number}"
         access = self.visit.connect(self.visit.grant(point))
@@ -250,7 +252,7 @@ class InTheHistory(Planted):
             command = "exposures", "resolve", exposure.id, "--container-gone", "--reason", f"{point_id} deleted"
             deployment.cluster.lapse("operator", *command)
 
-    def test_G2_a_node_with_another_digest(self):
+    def test_G2_a_node_with_another_digest_is_reported(self):
         self.visit.grant(deployment.agents[0])
         statuses = eventually("all nodes reach the same revision", run.read_statuses)
         statuses[2].digest = statuses[2].digest[::-1]
@@ -258,14 +260,14 @@ class InTheHistory(Planted):
             self.check_history()
         self.assert_reported(oracles.ONE_HISTORY, "differ")
 
-    def test_G7_a_watched_event_that_is_not_in_the_audit_log(self):
+    def test_G7_a_watched_event_that_is_not_in_the_audit_log_is_reported(self):
         self.visit.grant(deployment.agents[0])
         self.check_history(
             lambda events: [{**event, "type": event["type"].replace("APPROVED", "DENIED")} for event in events]
         )
         self.assert_reported(oracles.WATCH, "in the audit log")
 
-    def test_G7_a_gap_in_the_watch(self):
+    def test_G7_a_gap_in_the_watch_is_reported(self):
         response = messages("grants").WatchResponse
         for after_gap in (response(event={"revision": 3}), response(progress={"revision": 2})):
             watcher = Watcher(deployment.cluster, run.oracles)
@@ -273,7 +275,7 @@ class InTheHistory(Planted):
             watcher.receive(after_gap)
             self.assert_reported(oracles.WATCH, "instead of")
 
-    def test_a_session_whose_start_or_end_is_not_in_the_audit_log(self):
+    def test_a_session_whose_start_or_end_is_not_in_the_audit_log_is_reported(self):
         run.wait_recovered(deployment.proxy)
         access, events = run.accesses[-1], run.export_events()
         for event_type, words in (
@@ -283,11 +285,7 @@ class InTheHistory(Planted):
             run.oracles.check_audit([access], [event for event in events if event["type"] != event_type])
             self.assert_reported(oracles.AUDIT, words)
 
-    def test_a_run_that_did_too_little(self):
+    def test_a_run_that_did_not_reach_its_coverage_is_reported(self):
         for words in "no revocations with an open session: gateway", "no operations with an open session: switchover":
             run.oracles.check_coverage(deployment.points, run.operations.list_all())
             self.assert_reported(oracles.COVERAGE, words)
-
-
-if __name__ == "__main__":
-    sandbox.run(lambda: int(not unittest.main(exit=False, verbosity=2, warnings="ignore").result.wasSuccessful()))

@@ -1,14 +1,14 @@
-#!/usr/bin/python3
 """Fixed schedules of faults that the random campaign (main.py) produces only rarely. Each one runs with the campaign's
 faults and oracles, and must cause no violation."""
 
-import sys
+import pytest
 
-import sandbox
+from tests.chaos.run import Aborted, Run
+from tests.chaos.workload import Visit
+from tests.support import sandbox
+from tests.support.harness import eventually
 
-from harness import eventually
-from run import Aborted, Run
-from workload import Visit
+pytestmark = [pytest.mark.isolated(by=sandbox.create), pytest.mark.slow]
 
 
 def offboard_after_failed_revocation(run, visit):
@@ -120,23 +120,15 @@ def play_schedule(run, schedule):
         pass
 
 
-def main(names):
-    """Plays the schedules with these names, or all schedules."""
-    schedules = {schedule.__name__: schedule for schedule in SCHEDULES}
-    if unknown := set(names) - set(schedules):
-        print(f"unknown schedule {min(unknown)}; choose from {', '.join(schedules)}")
-        return 2
-    run = Run()
-    for name in names or schedules:
-        play_schedule(run, schedules[name])
-        if run.oracles.violations:
-            run.print_round()
-            print(*(f"FAILED in {name}: {violation}" for violation in run.oracles.violations), sep="\n")
-            print(f"To repeat the run: {sandbox.command(name)}")
-            return 1
-        print(f"{run.timeline.now():4.0f} s: {name} passed")
-    return 0
+@pytest.fixture(scope="module", name="run")
+def shared_run():
+    return Run()
 
 
-if __name__ == "__main__":
-    sandbox.run(lambda: main(sys.argv[1:]))
+@pytest.mark.parametrize("schedule", SCHEDULES, ids=lambda schedule: schedule.__name__)
+def test_a_schedule_causes_no_violation(run, schedule):
+    assert not run.oracles.violations, "an earlier schedule has failed, so the state of the deployment is unknown"
+    play_schedule(run, schedule)
+    if run.oracles.violations:
+        run.print_round()
+        pytest.fail("\n".join(map(str, run.oracles.violations)), pytrace=False)

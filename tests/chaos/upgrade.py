@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Upgrades a deployment of the previous release under load, rolls it back, upgrades it again and raises the feature
 level. Each step is a round with the users and the oracles of main.py. tests/releases/upgrade.sh builds the previous
 release and runs this program."""
@@ -10,13 +9,11 @@ import pathlib
 import time
 import unittest.mock
 
-import sandbox
-
-import harness
-from deployment import Deployment
-from harness import BUILD, Cluster, eventually
-from main import play_round
-from run import Aborted, Run
+from tests.chaos.deployment import Deployment
+from tests.chaos.main import play_round
+from tests.chaos.run import Aborted, Run
+from tests.support import harness, sandbox
+from tests.support.harness import BUILD, Cluster, eventually
 
 STEP_INTERVAL_S = 3  # The time for which the users work with each combination of releases.
 PROGRAMS = {"node": "node/lapsed", "point": "client/lapse"}

@@ -6,7 +6,7 @@ import time
 
 import grpc
 
-from harness import messages
+from tests.support.harness import messages
 
 STREAM_S = 3
 

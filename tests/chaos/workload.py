@@ -9,8 +9,8 @@ import itertools
 import re
 import time
 
-from clients import ACCESS_BY_KIND
-from harness import eventually
+from tests.chaos.clients import ACCESS_BY_KIND
+from tests.support.harness import eventually
 
 LONG_GRANT_S = 3600
 SHORT_GRANT_S = 4

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: tests/containers/run.sh [TEST-FILE [UNITTEST-ARGUMENT...]]
+# Usage: tests/containers/run.sh [TEST-FILE [PYTEST-ARGUMENT...]]
 #
 # Tests the images, Compose and the quickstart's container under Podman, with the commands of docs/getting-started/containers.md.
 # The script requires root. Its first run creates the base images and compiles Lapse, which takes several minutes (see images.sh).
@@ -26,7 +26,7 @@ run_step "$log" "Building the image lapse-demo" images_build demo localhost/laps
 # In a network namespace, Podman does not change the machine's firewall, and the documented ports are free.
 run_tests() {
   BASE_IMAGE=$base_image POSTGRES_IMAGE=$postgres_image \
-    unshare --net sh -c 'ip link set lo up && exec "$@"' sh /usr/bin/python3 "$@" --verbose
+    unshare --net sh -c 'ip link set lo up && exec "$@"' sh /usr/bin/python3 -u -m pytest -v --capture=no "$@"
 }
 if [ $# -gt 0 ]; then
   run_tests "$@"

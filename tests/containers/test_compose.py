@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Runs the commands of docs/getting-started/containers.md for the images, Compose and the quickstart. Start it with
 tests/containers/run.sh."""
 
@@ -8,14 +7,15 @@ import pathlib
 import re
 import socket
 import subprocess
-import sys
 import tempfile
 import textwrap
 import unittest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+import pytest
 
-from harness import ROOT, eventually, run
+from tests.support.harness import ROOT, eventually, run
+
+pytestmark = pytest.mark.external
 
 PAGE = (ROOT / "docs/getting-started/containers.md").read_text()
 BLOCKS = [
@@ -287,7 +287,7 @@ class Compose(unittest.TestCase):
 
 
 class Images(unittest.TestCase):
-    def test_they_run_as_non_root_have_no_shell_and_propagate_exit_codes(self):
+    def test_the_images_run_as_non_root_have_no_shell_and_propagate_exit_codes(self):
         on_host(documented("podman build").replace("podman build", 'podman build --build-arg "BASE_IMAGE=$BASE_IMAGE"'))
         start = ("podman", "run", "--rm", "--read-only", "--network", "none")
         for image in "localhost/lapse-node", "localhost/lapse", "localhost/lapse-bench":
@@ -325,7 +325,7 @@ class Quickstart(unittest.TestCase):
             check=False,
         )
 
-    def test_it_shows_the_demonstration_in_a_container_and_replaces_an_earlier_one(self):
+    def test_quickstart_shows_the_demonstration_in_a_container_and_replaces_an_earlier_one(self):
         self.addCleanup(run, "podman", "rm", "--force", "--ignore", "--volumes", "lapse-quickstart")
         run("podman", "create", "--name", "lapse-quickstart", "localhost/lapse-demo")
         done = self.on_other_system(
@@ -344,7 +344,7 @@ class Quickstart(unittest.TestCase):
             lambda: run("podman", "container", "exists", "lapse-quickstart", check=False).returncode == 1,
         )
 
-    def test_it_reports_a_missing_or_stopped_engine(self):
+    def test_quickstart_reports_a_missing_or_stopped_engine(self):
         for program in "bash", "basename", "dirname", "grep":
             (self.work / program).symlink_to(f"/usr/bin/{program}")
         missing = self.on_other_system(f"PATH={self.work} scripts/quickstart")
@@ -355,7 +355,3 @@ class Quickstart(unittest.TestCase):
         stopped = self.on_other_system(f"PATH={self.work} CONTAINER_HOST=unix://{self.work}/socket scripts/quickstart")
         self.assertEqual(stopped.returncode, 1)
         self.assertRegex(stopped.stderr, r"(?s)does not respond.*podman info: .*connect")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Runs the image `lapse` with the sidecar commands of docs/getting-started/containers.md, against a real cluster,
 PostgreSQL and nginx.
 
@@ -13,15 +12,16 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import threading
 import unittest
 
-sys.path += [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("e2e", "e2e/servers")]
+import pytest
 
-import postgres
-from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, ROOT, Cluster, eventually, free_ports, run
-from proxies import Application, Process, fetch, shipped, user, write_nginx
+from tests.support import postgres
+from tests.support.harness import LAPSE, LONG_LEASES, ROOT, WAIT_TIMEOUT_S, Cluster, eventually, free_ports, run
+from tests.support.proxies import Application, Process, fetch, shipped, user, write_nginx
+
+pytestmark = pytest.mark.external
 
 USER = 65532
 NOT_ENDED = 7
@@ -217,7 +217,7 @@ class Sidecars(unittest.TestCase):
         self.sidecar("mcp", {":3001": f":{server.server_port}", "https://0.0.0.0:7490": f"http://127.0.0.1:{port}"})
         grant = self.cluster.request_active(resource="mcp/tickets/*", actions=["call"])
         headers = {
-            "Authorization": f"Bearer {self.cluster.said('dev1', 'token', grant.id).strip()}",
+            "Authorization": f"Bearer {self.cluster.output('dev1', 'token', grant.id).strip()}",
             "Accept": "application/json, text/event-stream",
             "Content-Type": "application/json",
             "MCP-Protocol-Version": "2026-07-28",
@@ -236,7 +236,3 @@ class Sidecars(unittest.TestCase):
         self.cluster.lapse("operator", "revoke", grant.id, "--reason", "enough")
         self.assertEqual(fetch(port, "/mcp", headers, "POST", call)[0], 401)
         self.stop("mcp")
-
-
-if __name__ == "__main__":
-    unittest.main()

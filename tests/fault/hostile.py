@@ -9,14 +9,11 @@ import socket
 import ssl
 import statistics
 import struct
-import sys
 import threading
 import time
 import uuid
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from harness import Cluster, eventually, grpc, is_sanitized, messages, principal, run, services  # noqa: E402
+from tests.support.harness import Cluster, eventually, grpc, is_sanitized, messages, principal, run, services
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PUSH, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = range(10)

@@ -8,12 +8,12 @@ import subprocess
 import tempfile
 import threading
 
-from clients import ACCESS_BY_KIND
-from console import Console
-from harness import LAPSE, WAIT_TIMEOUT_S, eventually
-from matrix_deployment import RECEIVER_NAME, Machine
-from prober import Prober
-from senders import Okta, Person
+from tests.chaos.clients import ACCESS_BY_KIND
+from tests.e2e.scim.senders import Okta, Person
+from tests.fault.matrix_deployment import RECEIVER_NAME, Machine
+from tests.support.console import Console
+from tests.support.harness import LAPSE, WAIT_TIMEOUT_S, eventually
+from tests.support.prober import Prober
 
 EXIT_UNAVAILABLE = 4
 SESSION_USERS = "dev3", "dev4"
@@ -43,7 +43,7 @@ class Client:
 
     def __init__(self, deployment, place=None):
         self.deployment, self.cluster = deployment, deployment.cluster
-        self.machine = Machine(place or deployment.network.add_place(), self.cluster.nodes)
+        self.machine = Machine(place or deployment.network.add_host(), self.cluster.nodes)
 
     def pin(self, node):
         self.machine.pin(node)

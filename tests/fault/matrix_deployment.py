@@ -11,12 +11,12 @@ import ssl
 import threading
 import types
 
-import network
-from deployment import Deployment
-from harness import LONG_LEASES, Node, eventually, run
-from senders import Issuer, ScimCluster
-from slow_dns import NameServer
-from test_webhooks import Receiver
+from tests.chaos.deployment import Deployment
+from tests.e2e.scim.senders import Issuer, ScimCluster
+from tests.support import network
+from tests.support.harness import LONG_LEASES, Node, eventually, run
+from tests.support.slow_dns import NameServer
+from tests.support.webhook_receiver import Receiver
 
 RECEIVER_NAME = "hooks.example.org"
 

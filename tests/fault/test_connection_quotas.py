@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests connection quotas with hundreds of idle connections from users without a role, users with a role, and clients
 without a certificate. Operators, enforcement points and the other nodes must still be able to connect."""
 
@@ -8,11 +7,17 @@ import threading
 import time
 import unittest
 
-from hostile import Cluster, Raw, eventually, principal
-from harness import USERS, generated, load_tests  # noqa: F401
-from point import Point
+import pytest
 
-USERS.update({"guest0": "user/guest0", "guest1": "user/guest1", "guest2": "user/guest2"})
+from tests.fault.hostile import Cluster, Raw, eventually, principal
+from tests.support.point import Point
+
+pytestmark = [
+    pytest.mark.users({"guest0": "user/guest0", "guest1": "user/guest1", "guest2": "user/guest2"}),
+    pytest.mark.no_sanitizer,
+    pytest.mark.slow,
+]
+
 PLACES = 240
 
 
@@ -46,7 +51,7 @@ class ConnectionQuotas(unittest.TestCase):
         grant = self.cluster.request_active(self.cluster.followers()[0])
         self.cluster.renew("operator", node)
         began = time.monotonic()
-        self.cluster.said("operator", "revoke", grant.id, "--reason", "over", node=node)
+        self.cluster.output("operator", "revoke", grant.id, "--reason", "over", node=node)
         with Point(self.cluster, name, node=node) as point:
             eventually("it decides", point.promised)
             self.assertIsNone(point.error)
@@ -126,8 +131,3 @@ class ConnectionQuotas(unittest.TestCase):
                 thread.join()
         print(f"{opened[0]} silent connections: a restarted node was ready after {took:.1f} s")
         self.assertLess(took, 10)
-
-
-if __name__ == "__main__":
-    generated()
-    unittest.main(verbosity=2, warnings="ignore")  # Ignore warnings about sockets that the server closed.

@@ -1,22 +1,21 @@
-#!/usr/bin/python3
 """Tests nodes that run but are degraded: the diagnosis names them, and a follower catches up over a slow link."""
 
 import contextlib
-import os
 import pathlib
 import re
 import socket
-import sys
 import tempfile
 import threading
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+import pytest
 
-from harness import Cluster, eventually, free_ports, principal  # noqa: E402
+from tests.support.harness import BUILD, Cluster, eventually, free_ports, principal
 
-HUNG_DISK = pathlib.Path(os.environ["LAPSE_BUILD"]) / "tests/fault/libhung-disk.so"
+pytestmark = pytest.mark.no_sanitizer
+
+HUNG_DISK = BUILD / "tests/fault/libhung-disk.so"
 FAULTY = 3  # The ID of the node that has the faults.
 
 
@@ -97,7 +96,7 @@ class DegradedNodes(unittest.TestCase):
         self.link = self.enterContext(contextlib.closing(Link(self.faulty.peer_port, hidden_port)))
         self.cluster = self.enterContext(cluster)
         if cluster.leader() is self.faulty:
-            cluster.said("operator", "cluster", "transfer", self.healthy.id)
+            cluster.output("operator", "cluster", "transfer", self.healthy.id)
 
     def request(self, **fields):
         return self.cluster.grants(
@@ -120,7 +119,7 @@ class DegradedNodes(unittest.TestCase):
         """On a busy machine, the verdict may also name other nodes."""
 
         def attempt():
-            output = self.cluster.said("operator", "cluster", "status", node=self.healthy)
+            output = self.cluster.output("operator", "cluster", "status", node=self.healthy)
             self.assertRegex(output, r"SYNC +PAUSE +RTT +LAG")
             return re.search(pattern, output.splitlines()[-1])
 
@@ -182,7 +181,3 @@ class DegradedNodes(unittest.TestCase):
         self.assertLess(self.link.carried, 1.2 * missing)
         self.cluster.nodes[1].kill()
         self.cluster.request_active(self.healthy)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

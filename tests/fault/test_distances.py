@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests that commands and enforcement points use the nearest node that has capacity, and return to it.
 
 The packets themselves are delayed, so TCP measures the distance."""
@@ -6,29 +5,31 @@ The packets themselves are delayed, so TCP measures the distance."""
 import fcntl
 import json
 import os
-import pathlib
 import struct
-import sys
 import threading
 import time
 import types
-import unittest
 from queue import SimpleQueue
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+import pytest
 
-import network  # noqa: E402
-from harness import LONG_LEASES, Cluster, eventually, generated, long_run_only  # noqa: E402
-from probe import WithProbes  # noqa: E402
+from tests.support import namespaces, network
+from tests.support.harness import LONG_LEASES, Cluster, eventually
+from tests.support.probe import WithProbes
+
+pytestmark = [pytest.mark.isolated(by=namespaces.network), pytest.mark.no_sanitizer]
 
 HERE, FAR = "10.78.0.1", "10.78.0.2"
 WAY_S = 0.06
 TUNSETIFF, IFF_TUN_NO_PI = 0x400454CA, 0x1001
 
 
-def make_far():
+@pytest.fixture(scope="module", autouse=True)
+def distant_address():
     """Forwards each packet that is sent to FAR to HERE, after WAY_S and with FAR as its source. Swapping the two
     addresses keeps all checksums valid."""
+    if not os.access("/dev/net/tun", os.R_OK | os.W_OK):
+        pytest.skip("requires /dev/net/tun")
     tun, packets = os.open("/dev/net/tun", os.O_RDWR), SimpleQueue()
     fcntl.ioctl(tun, TUNSETIFF, struct.pack("16sH22x", b"far", IFF_TUN_NO_PI))
     network.ip("address", "add", f"{HERE}/24", "dev", "far")
@@ -66,9 +67,9 @@ class Distances(WithProbes):
         near = self.cluster.nodes[1]
         endpoints = ",".join(node.endpoint for node in self.seen_from(near))
         answered = [
-            json.loads(self.cluster.said("auditor", "cluster", "status", "--output", "json", "--endpoints", endpoints))[
-                "node_id"
-            ]
+            json.loads(
+                self.cluster.output("auditor", "cluster", "status", "--output", "json", "--endpoints", endpoints)
+            )["node_id"]
             for _ in range(8)
         ]
         # Allow one exception: a process that is descheduled while it connects may find the connection to the distant
@@ -88,8 +89,8 @@ class Distances(WithProbes):
             "a latency measurement must not count as a rejected connection",
         )
 
-    @long_run_only  # This case is slow, because the enforcement point rarely checks for a nearer node.
-    def test_a_point_comes_back_without_a_denial(self):
+    @pytest.mark.long  # This case is slow, because the enforcement point rarely checks for a nearer node.
+    def test_a_point_returns_to_the_nearest_node_without_a_denial(self):
         near = self.cluster.followers()[0]
         point = self.probe("edge", nodes=self.seen_from(near), lease_ms=6000).wait_deciding()
         grant = self.grant([point])
@@ -102,13 +103,3 @@ class Distances(WithProbes):
         )
         time.sleep(6)  # The last lease from the distant node expires.
         self.assertEqual((point.slot(grant).denials, point.status()["endpoint"]), (denials, near.endpoint))
-
-
-if __name__ == "__main__":
-    network.enter()
-    if not os.access("/dev/net/tun", os.R_OK | os.W_OK):
-        print("skipped: needs /dev/net/tun")
-        sys.exit(network.SKIPPED)
-    make_far()
-    generated()
-    unittest.main(verbosity=2)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Nodes, enforcement points and commands while DNS is slow or silent, with the C library's own resolver
 (docs/operations/dns.md)."""
 
@@ -10,18 +9,20 @@ import pathlib
 import shutil
 import signal
 import ssl
-import sys
 import threading
 import unittest
 
-sys.path[1:1] = [str(pathlib.Path(__file__).resolve().parents[1] / "e2e" / name) for name in ("", "databases", "mcp")]
+import pytest
 
-import slow_dns  # noqa: E402
-import test_proxy  # noqa: E402
-from gateway import Gateway, Raw  # noqa: E402
-from harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, run  # noqa: E402
-from postgres import programs, unprivileged  # noqa: E402
-from proxies import Process, fetch  # noqa: E402
+from tests.e2e.mcp.gateway import Gateway, Raw
+from tests.support import namespaces, slow_dns
+from tests.support.database_proxy import RESOURCE, SCHEMA, Proxy
+from tests.support.harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, postgres_programs, run
+from tests.support.postgres import Postgres, Session, unprivileged
+from tests.support.proxies import Process, fetch
+
+pytestmark = [pytest.mark.isolated(by=namespaces.network_and_mounts), pytest.mark.no_sanitizer]
+
 
 # Longer than the connect timeouts of nodes and clients, and than the timeout of the webhook below.
 SLOW_S = 3
@@ -125,7 +126,7 @@ class Members(unittest.TestCase):
             self.assertEqual(program.process.wait(EXIT_TIMEOUT_S), 0)
             program.process = None
 
-    def test_late_answers_are_used_when_the_cache_is_damaged(self):
+    def test_late_responses_are_used_when_the_cache_is_damaged(self):
         cluster, node = self.cluster, self.cluster.followers()[0]
         node.kill()
         cluster.command_cache.parent.mkdir(parents=True)
@@ -233,34 +234,29 @@ class OtherServers(unittest.TestCase):
                 lambda: agent.new("tools/call", name="echo", arguments={}).result == RESULT,
             )
 
-    @unittest.skipUnless(programs(), "there is no PostgreSQL server: install postgresql")
+    @unittest.skipUnless(postgres_programs(), "there is no PostgreSQL server: install postgresql")
     @unittest.skipIf(
         pathlib.Path("/proc/self/uid_map").read_text().split()[2] == "1",
         "PostgreSQL needs a second user: run the test as root",
     )
     def test_the_proxy_opens_and_terminates_sessions_while_dns_is_silent(self):
         self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
-        self.server = self.enterContext(test_proxy.Postgres())
-        self.server.sql(test_proxy.SCHEMA)
+        self.server = self.enterContext(Postgres())
+        self.server.sql(SCHEMA)
         self.cluster.pki.issue("postgres", "workload/postgres", [SERVER])
         certificate, key, ca = self.cluster.pki.files("postgres")
         for path in (certificate, key):
             os.chown(shutil.copy(path, self.server.data), unprivileged()["user"], unprivileged()["group"])
         self.server.configure({"ssl": "on", "ssl_cert_file": certificate.name, "ssl_key_file": key.name})
         self.server.reload()
-        proxy = test_proxy.Proxy(self, lease_ms=60000, server=f"{SERVER}:{self.server.port}", ca_file=ca).start()
+        proxy = Proxy(self, lease_ms=60000, server=f"{SERVER}:{self.server.port}", ca_file=ca).start()
         self.addCleanup(proxy.stop, signal.SIGINT)
-        grant = self.cluster.request_active(resource=test_proxy.RESOURCE, actions=("read",))
+        grant = self.cluster.request_active(resource=RESOURCE, actions=("read",))
         eventually("the proxy admits the user", lambda: proxy.psql("read", "select 1").returncode == 0)
 
         self.dns.delay_s = math.inf
         self.server.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'lapse_proxy'")
         eventually("the watchdog has reconnected", lambda: proxy.psql("read", "select 1").returncode == 0)
-        session = self.enterContext(test_proxy.Session(proxy, "read", "orders"))
+        session = self.enterContext(Session(proxy, "read", "orders"))
         self.cluster.lapse("oncall", "revoke", grant.id, "--reason", "no longer needed")
         self.assertNotIn(session.pid, self.server.backends("orders_read"))
-
-
-if __name__ == "__main__":
-    slow_dns.enter()
-    unittest.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests attacks by clients: floods, header bombs, and slow or silent peers.
 
 Each attack must be stopped, while a normal user keeps working and the leader stays the same. Each attacker has a
@@ -11,9 +10,13 @@ import struct
 import unittest
 import uuid
 
-import hostile as h
-from hostile import Cluster, NormalUser, Raw, eventually, frame, grpc, messages, principal
-from harness import WAIT_TIMEOUT_S, generated, load_tests, rounds, short_run_has  # noqa: F401
+import pytest
+
+from tests.fault import hostile as h
+from tests.fault.hostile import Cluster, NormalUser, Raw, eventually, frame, grpc, messages, principal
+from tests.support.harness import WAIT_TIMEOUT_S, rounds
+
+pytestmark = pytest.mark.slow
 
 FLOOD = 20000
 BATCH = 200
@@ -43,8 +46,8 @@ def streams(i, n, each):
 def floods():
     """Returns a map from the name of a flood to a function that builds the `n` frames after frame `i`."""
     check = h.call_headers("Grants/Check")
-    first = lambda i, data: data if i == 0 else b""  # noqa: E731
-    open_ = lambda flags=h.END_HEADERS: frame(h.HEADERS, flags, 1, check)  # noqa: E731
+    first = lambda i, data: data if i == 0 else b""
+    open_ = lambda flags=h.END_HEADERS: frame(h.HEADERS, flags, 1, check)
     return {
         "PING": lambda i, n: frame(h.PING, payload=b"x" * 8) * n,
         "SETTINGS": lambda i, n: frame(h.SETTINGS) * n,
@@ -146,7 +149,7 @@ class Floods(unittest.TestCase):
             eventually("the same ClientHello from a waiting client gets a response", lambda: send_hello().recv(1))
             normal.assert_progress()
 
-    def test_slow_and_silent_peers_are_cut_off(self):
+    def test_slow_and_silent_peers_are_disconnected(self):
         before = h.descriptors(self.node)
         hello, slow = [], []
         for i in range(40):  # Stall in the TLS handshake: send nothing, or the start of a record.
@@ -227,7 +230,7 @@ class Floods(unittest.TestCase):
             self.assertEqual(error.code(), grpc.StatusCode.RESOURCE_EXHAUSTED, error.details())
             return False
 
-    def test_many_connections_come_and_go(self):
+    def test_many_connections_open_and_close_without_harm(self):
         count = rounds(200, 500)
         before, watchers = h.descriptors(self.node), self.node.metric("lapse_watchers")
         with NormalUser(self.cluster, self.node) as normal:
@@ -275,14 +278,9 @@ class Floods(unittest.TestCase):
         self.cluster.assert_one_history()
 
 
-@short_run_has("test_a_flood_closes_only_its_own_connection")
+@pytest.mark.long(except_for="test_a_flood_closes_only_its_own_connection")
 class FloodsOnCoreThread(Floods):
     """Repeats the tests with edge_threads 0, where the attackers' frames and the cluster's heartbeats share a
     thread."""
 
     edges = "0"
-
-
-if __name__ == "__main__":
-    generated()
-    unittest.main(verbosity=2, warnings="ignore")  # Ignore warnings about sockets that the server closed.

@@ -1,19 +1,20 @@
-#!/usr/bin/python3
 """Tests slow disks, and a leader whose disk hangs: writes neither complete nor fail, as with a lost path to network
 storage or a failing SSD."""
 
-import os
 import pathlib
 import signal
 import tempfile
 import unittest
 
-from hostile import Cluster, eventually
-from harness import LONG_LEASES, message
-from probe import WithProbes
+import pytest
 
-Cluster.timing = {}  # Use the default timing, because these tests cover elections.
-HUNG_DISK = pathlib.Path(os.environ["LAPSE_BUILD"]) / "tests/fault/libhung-disk.so"
+from tests.fault.hostile import Cluster, eventually
+from tests.support.harness import BUILD, LONG_LEASES, message
+from tests.support.probe import WithProbes
+
+pytestmark = [pytest.mark.usefixtures("default_timing"), pytest.mark.no_sanitizer, pytest.mark.slow]
+
+HUNG_DISK = BUILD / "tests/fault/libhung-disk.so"
 
 
 class HungDisk(unittest.TestCase):
@@ -102,14 +103,10 @@ class SlowDisk(WithProbes):
             self.switches[slow.id].touch()
             old.kill(how)
             _, returned_ns = self.revoke_until_ok(grant, lambda: fast)
-            probe.wait_asked(bystander, returned_ns)
+            probe.wait_checked(bystander, returned_ns)
             self.assertEqual(probe.slot(bystander).denials, denials, "G11: the bystander was denied")
             # One term suffices, but pauses of a busy machine can cause further elections.
             self.assertLess(fast.metric("lapse_raft_term") - term, 10)
             self.switches[slow.id].unlink()
             old.start()
             eventually("the old leader has returned", old.is_ready)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,17 +1,15 @@
-#!/usr/bin/python3
 """Tests G11 with real processes when the network is interrupted, and when two of five nodes fail together. The leases
 are long enough for a busy machine. The simulator checks the same conditions with the default lease."""
 
-import pathlib
-import sys
 import time
-import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+import pytest
 
-import network  # noqa: E402
-from harness import LONG_LEASES, Cluster, eventually, load_tests  # noqa: E402, F401
-from probe import WithProbes  # noqa: E402
+from tests.support import namespaces, network
+from tests.support.harness import LONG_LEASES, Cluster, eventually
+from tests.support.probe import WithProbes
+
+pytestmark = [pytest.mark.isolated(by=namespaces.network), pytest.mark.no_sanitizer]
 
 INTERRUPTION_S = 1.5
 
@@ -42,7 +40,7 @@ class WithBystander(WithProbes):
         self.assertEqual(response.barrier.lease_expired, 0)
         self.guard.wait_permits(self.valid, returned_ns)
         self.assertEqual([each for each in self.guard.changes(self.valid, self.started_ns) if not each["permit"]], [])
-        self.assertEqual(self.guard.heard("end_session"), [])
+        self.assertEqual(self.guard.received("end_session"), [])
 
 
 class Interruption(WithBystander):
@@ -91,8 +89,3 @@ class LostMinority(WithBystander):
 
     def test_G11_a_guard_keeps_its_lease_when_two_of_five_nodes_are_partitioned(self):
         self.lose_the_nodes_of_both_connections(self.partition)
-
-
-if __name__ == "__main__":
-    network.enter()
-    unittest.main(verbosity=2)

@@ -1,27 +1,24 @@
-#!/usr/bin/python3
 """The failure matrix: every kind of client against a leader or a follower that is killed, frozen or partitioned, and
 against slow DNS.
 
 All clients start once. Before each fault, they are forced onto the node that will fail. During the fault, each client
-must continue or report an error within TIMEOUT_S. docs/internals/testing.md describes the cells.
-
-Usage: test_matrix.py [FAULT...]    for example "frozen leader"; the default is all faults
-"""
+must continue or report an error within TIMEOUT_S. docs/internals/testing.md describes the cells."""
 
 import concurrent.futures
 import faulthandler
-import pathlib
-import sys
 import time
 import traceback
+import types
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "chaos"))
+import pytest
 
-import sandbox  # noqa: E402  (It makes the other modules importable.)
+from tests.fault.matrix_clients import in_background, start_clients
+from tests.fault.matrix_deployment import MatrixDeployment
+from tests.support import sandbox
+from tests.support.harness import eventually, grpc, messages
 
-from harness import eventually, grpc, messages  # noqa: E402
-from matrix_clients import in_background, start_clients  # noqa: E402
-from matrix_deployment import MatrixDeployment  # noqa: E402
+pytestmark = [pytest.mark.isolated(by=sandbox.create), pytest.mark.no_sanitizer, pytest.mark.slow]
+
 
 # The time after which a client counts as hung. The slowest cell takes about 22 s by design, because the SCIM port waits
 # 20 s for a quorum.
@@ -197,35 +194,29 @@ def print_logs(deployment):
         print(f"--- the end of {path.name}\n{path.read_text()[-3000:]}")
 
 
-def run_matrix(deployment, faults):
-    """Returns whether all cells passed. Stops after a fault with a failed cell, because the state of that client is
-    unknown."""
-    clients, columns = start_clients(deployment), {}
-    for number, fault in enumerate(faults):
-        fault.choose_node(deployment, number)
-        columns[fault.name] = run_column(clients, fault)
-        if not (has_passed := all(columns[fault.name].values())):
-            break
-        fault.heal()
-        deployment.cluster.wait_ready()
-    print_matrix(clients, columns)
-    return has_passed
-
-
-def main():
-    faults = {fault.name: fault for fault in FAULTS}
-    if unknown := [name for name in sys.argv[1:] if name not in faults]:
-        print(f"unknown fault \"{unknown[0]}\"; the faults are: {', '.join(faults)}")
-        return 64
-    deployment = MatrixDeployment()
+@pytest.fixture(scope="module")
+def matrix():
+    """The deployment, its clients, and the outcomes under each fault so far. Prints the matrix at the end."""
+    deployment, columns = MatrixDeployment(), {}
     try:
-        if run_matrix(deployment, [faults[name] for name in sys.argv[1:] or faults]):
-            return 0
+        clients = start_clients(deployment)
     except Exception:
-        traceback.print_exc()
-    print_logs(deployment)
-    return 1
+        print_logs(deployment)
+        raise
+    state = types.SimpleNamespace(deployment=deployment, clients=clients, columns=columns, is_healthy=True)
+    yield state
+    print_matrix(clients, columns)
+    if not state.is_healthy:
+        print_logs(deployment)
 
 
-if __name__ == "__main__":
-    sandbox.run(main)
+@pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.name.replace(" ", "_"))
+def test_every_client_continues_or_reports_an_error(matrix, fault):
+    assert matrix.is_healthy, "an earlier fault has failed, so the state of the clients is unknown"
+    matrix.is_healthy = False
+    fault.choose_node(matrix.deployment, len(matrix.columns))
+    outcomes = matrix.columns[fault.name] = run_column(matrix.clients, fault)
+    assert [client.name for client, outcome in outcomes.items() if not outcome] == []
+    fault.heal()
+    matrix.deployment.cluster.wait_ready()
+    matrix.is_healthy = True

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests node failures under load: kills during snapshots, SIGTERM, and exhaustion of disk space, memory and file
 descriptors."""
 
@@ -14,10 +13,13 @@ import time
 import unittest
 import uuid
 
-from hostile import Cluster, Raw, eventually, grpc, messages, principal, run
-from harness import LAPSED, generated, load_tests  # noqa: F401
+import pytest
 
-Cluster.timing = {}  # Use the default timing, because these tests cover elections.
+from tests.fault.hostile import Cluster, Raw, eventually, grpc, messages, principal, run
+from tests.support.harness import LAPSED
+
+pytestmark = [pytest.mark.usefixtures("default_timing"), pytest.mark.slow]
+
 MIB = 1 << 20
 
 
@@ -94,7 +96,7 @@ def assert_clean_logs(test, cluster):
 class Snapshots(unittest.TestCase):
     """Takes a snapshot after every MiB of log, while nodes are paused, are killed and fall behind."""
 
-    def test_G1_durable_nodes_killed_around_snapshots(self):
+    def test_G1_durable_writes_survive_when_nodes_are_killed_around_snapshots(self):
         with Cluster(settings={"raft-snapshot-bytes": "1MiB", "raft-segment-bytes": "4MiB"}) as cluster:
             with Load(cluster) as load:
                 for round_ in range(3):
@@ -450,8 +452,3 @@ class MemoryShort(unittest.TestCase):
                 self.MIB * 1024 * 7 // 8,
                 "a start must not need the memory that is withheld from new access",
             )
-
-
-if __name__ == "__main__":
-    generated()
-    unittest.main(verbosity=2)

@@ -1,19 +1,21 @@
-#!/usr/bin/python3
 """Tests G5 and G6 under one-way and two-way partitions: between an enforcement point and the nodes, and between a node
 and the other nodes. Each real guard and node runs in its own network namespace."""
 
-import pathlib
-import sys
 import time
-import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+import pytest
 
-import network  # noqa: E402
-from harness import IS_LONG, Cluster, eventually, load_tests  # noqa: E402, F401
-from probe import SECOND, WithProbes, figures  # noqa: E402
+from tests.support import namespaces, network
+from tests.support.harness import IS_LONG, Cluster, eventually
+from tests.support.probe import SECOND, WithProbes, figures
 
-Cluster.timing = {}  # Use the default timing, because these tests cover elections.
+pytestmark = [
+    pytest.mark.usefixtures("default_timing"),
+    pytest.mark.isolated(by=namespaces.network),
+    pytest.mark.no_sanitizer,
+    pytest.mark.slow,
+]
+
 LEASE_MS = 2000
 # A partitioned node may keep renewing leases until its own lease expires. That lease rests on evidence up to 100 ms old
 # (docs/design/leases.md).
@@ -81,7 +83,7 @@ class Partition(WithProbes):
         self.assertGreaterEqual(answer.barrier.lease_expired, 1)
         return returned_ns - cut_ns, last_ns
 
-    def test_G5_G6_a_guard_that_is_cut_off_from_all_nodes(self):
+    def test_G5_G6_a_guard_that_is_partitioned_from_all_nodes_denies(self):
         probes = self.guards()
         other, took, last = self.grant(probes), [], []
         for n, directions in enumerate(DIRECTIONS.values()):
@@ -104,7 +106,7 @@ class Partition(WithProbes):
         figures(f"a revocation with a guard cut off (lease {LEASE_MS} ms)", took)
         figures("the last permit of a guard that is cut off", last)
 
-    def test_G5_G6_a_node_with_a_guard_that_is_cut_off_from_the_other_nodes(self):
+    def test_G5_G6_a_node_that_is_partitioned_from_the_other_nodes_makes_its_guard_deny(self):
         probes = self.guards()
         other, took = self.grant(probes), []
         for how, directions in DIRECTIONS.items():
@@ -132,7 +134,7 @@ class Partition(WithProbes):
         figures(f"a revocation with a node and its guard cut off (lease {LEASE_MS} ms)", took)
         self.cluster.assert_one_history()
 
-    def test_G5_a_guard_leaves_a_node_that_is_cut_off_and_decides_again(self):
+    def test_G5_a_guard_leaves_a_partitioned_node_and_decides_again(self):
         probes = self.guards(lambda i, nodes: nodes)
         other = self.grant(probes)
         leader = self.cluster.leader()
@@ -150,8 +152,3 @@ class Partition(WithProbes):
                 )
             self.assertLessEqual(returned_ns - cut_ns, 60 * SECOND)
             self.settle(probes, other)
-
-
-if __name__ == "__main__":
-    network.enter()
-    unittest.main(verbosity=2)

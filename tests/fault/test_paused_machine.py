@@ -1,22 +1,25 @@
-#!/usr/bin/python3
 """Tests G5 when a hypervisor pauses a virtual machine: its clocks stop, and packets sent to it are lost.
 
 The machine is a network namespace whose process is stopped and whose clocks come from faketime. The CPU's counter keeps
 running, as under KVM."""
 
-import pathlib
 import platform
-import sys
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+import pytest
 
-import network  # noqa: E402
-from harness import FAKETIME, Cluster, eventually  # noqa: E402
-from probe import WithProbes  # noqa: E402
+from tests.support import namespaces, network
+from tests.support.harness import FAKETIME, Cluster, eventually
+from tests.support.probe import WithProbes
 
-Cluster.timing = {}  # Use the default timing, because these tests cover elections.
+pytestmark = [
+    pytest.mark.usefixtures("default_timing"),
+    pytest.mark.isolated(by=namespaces.network),
+    pytest.mark.no_sanitizer,
+    pytest.mark.slow,
+]
+
 LEASE_MS = 2000
 
 
@@ -57,8 +60,3 @@ class PausedMachine(WithProbes):
         self.network.heal()
         eventually("the guard permits granted access again", lambda: probe.check(other)["permit"])
         self.assertFalse(probe.check(revoked)["permit"])
-
-
-if __name__ == "__main__":
-    network.enter()
-    unittest.main(verbosity=2)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests attacks by enforcement points that have a valid certificate and role.
 
 An attacker can delay a revocation by at most its own lease, and cannot affect other clients. An enforcer with a limited
@@ -15,12 +14,19 @@ import time
 import unittest
 import uuid
 
-import hostile as h
-from hostile import Cluster, NormalUser, Raw, eventually, frame, grpc, grpc_message, messages, principal
-from harness import LONG_LEASES, USERS, generated, load_tests, refused, rounds, short_run_has  # noqa: F401
-from point import EVERY_LEVEL, Point
+import pytest
 
-USERS.update({"proxy2": "workload/proxy2", "webproxy": "workload/webproxy"})
+from tests.fault import hostile as h
+from tests.fault.hostile import Cluster, NormalUser, Raw, eventually, frame, grpc, grpc_message, messages, principal
+from tests.support.harness import LONG_LEASES, refused, rounds
+from tests.support.point import EVERY_LEVEL, Point
+
+pytestmark = [
+    pytest.mark.users({"proxy2": "workload/proxy2", "webproxy": "workload/webproxy"}),
+    pytest.mark.no_sanitizer,
+    pytest.mark.slow,
+]
+
 SUBSCRIBE = "Enforcement/Subscribe"
 REQUEST_S = 10  # LIMIT_REQUEST_MS
 ENFORCED, FAILED, LEASE_EXPIRED = 1, 2, 3
@@ -191,7 +197,7 @@ class Points(unittest.TestCase):
 
     def test_an_invalid_message_ends_only_its_own_stream(self):
         m = messages("enforcement")
-        ack = lambda received, enforced: words(ack=m.Ack(received=received, enforced=enforced))  # noqa: E731
+        ack = lambda received, enforced: words(ack=m.Ack(received=received, enforced=enforced))
         id16 = uuid.uuid4().bytes
         said_first = {
             "a ping": words(ping=m.Ping(sequence=1)),
@@ -487,7 +493,7 @@ class Points(unittest.TestCase):
             self.assertTrue(answer.barrier.done)
             for raw in raws:
                 raw.close()
-            honest.goodbye()
+            honest.deregister()
             eventually(
                 "the point has left",
                 lambda: not [
@@ -708,14 +714,9 @@ class Points(unittest.TestCase):
         self.node = type(self).node = self.cluster.leader()
 
 
-@short_run_has("test_message_floods_end_their_stream_or_are_throttled")
+@pytest.mark.long(except_for="test_message_floods_end_their_stream_or_are_throttled")
 class PointsOnCoreThread(Points):
     """Repeats the tests with edge_threads 0, where the attackers' messages and the cluster's heartbeats share a
     thread."""
 
     edges = "0"
-
-
-if __name__ == "__main__":
-    generated()
-    unittest.main(verbosity=2, warnings="ignore")  # Ignore warnings about sockets that the server closed.

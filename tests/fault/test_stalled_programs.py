@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests that a stalled log reader stops no program, and that /healthz detects a stalled event loop."""
 
 import contextlib
@@ -8,15 +7,15 @@ import pathlib
 import signal
 import socket
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+import pytest
 
-from harness import LAPSE, LAPSED, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, free_ports  # noqa: E402
-from harness import principal  # noqa: E402
-from prober import Prober  # noqa: E402
-from proxies import fetch  # noqa: E402
+from tests.support.harness import LAPSE, LAPSED, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, free_ports, principal
+from tests.support.prober import Prober
+from tests.support.proxies import fetch
+
+pytestmark = pytest.mark.no_sanitizer
 
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WAIT_FOR_THREADS = 17, 0x4206, 0x4207, 0x40000000
 # The settings of each enforcement point. None needs its resource to be available.
@@ -161,7 +160,3 @@ class StalledPrograms(unittest.TestCase):
             second.resume()
         for _, _, port, name in loops:
             eventually(f"the {name} loop is healthy again", lambda: fetch(port, "/healthz")[0] == 200)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,20 +1,19 @@
-#!/usr/bin/python3
 """Tests attackers that use the peer protocol with a stolen node certificate: that of a machine that was never added, of
 a removed node, or of a member."""
 
 import importlib
-import pathlib
 import random
 import socket
 import ssl
 import struct
 import sys
-import tempfile
 import time
 import unittest
 
-from hostile import Cluster, eventually, principal
-from harness import generated, run_protoc
+import pytest
+
+from tests.fault.hostile import Cluster, eventually, principal
+from tests.support.harness import generated, run_protoc
 
 HELLO = """syntax = "proto3";
 message Hello {
@@ -27,20 +26,17 @@ message Hello {
 NEVER_ADDED = 9
 
 
-def schemas():
+@pytest.fixture(scope="module", autouse=True)
+def schemas(tmp_path_factory):
     """Loads the schemas of peer messages and log entries, in addition to those of the API."""
+    global hello, peer, entry, command
     generated()
-    made = pathlib.Path(tempfile.mkdtemp(prefix="lapse-peer-"))
-    (made / "hello.proto").write_text(HELLO)
-    run_protoc(made, made, "hello.proto")
-    sys.path.insert(0, str(made))
-    return [
-        importlib.import_module(name)
-        for name in ("hello_pb2", "lapse.peer.v1.peer_pb2", "lapse.disk.v1.entry_pb2", "lapse.disk.v1.command_pb2")
-    ]
-
-
-hello, peer, entry, command = schemas()
+    directory = tmp_path_factory.mktemp("peer")
+    (directory / "hello.proto").write_text(HELLO)
+    run_protoc(directory, directory, "hello.proto")
+    sys.path.insert(0, str(directory))
+    names = "hello_pb2", "lapse.peer.v1.peer_pb2", "lapse.disk.v1.entry_pb2", "lapse.disk.v1.command_pb2"
+    hello, peer, entry, command = map(importlib.import_module, names)
 
 
 def claims(*members):
@@ -182,7 +178,3 @@ class StolenCertificates(unittest.TestCase):
                     link.send(peer.APPEND, **fields)
                     self.assertTrue(link.ends())
             self.assert_cluster_unchanged(cluster, grant)
-
-
-if __name__ == "__main__":
-    unittest.main()

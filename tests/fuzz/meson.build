@@ -47,7 +47,5 @@ make_corpus = executable('make-corpus',
   implicit_include_directories: false, build_by_default: false, dependencies: [json_dep, postgres_dep, replica_dep])
 alias_target('make-corpus', make_corpus)
 
-# Decodes the same seeds with generated code, to check that the hand-written encoders match the .proto files.
+# tests/unit/proto/test_schemas.py decodes the same seeds with generated code.
 checked += make_corpus
-test('schemas', python, args: [files('../unit/proto/test_schemas.py'), meson.project_source_root(), make_corpus],
-  suite: 'unit', timeout: 300)

@@ -12,8 +12,3 @@ test('each rule of the leases is needed', python, args: files('check_model.py', 
 test('each rule about lag is needed', python, args: files('check_model.py', '../../docs/model/lag.pml'), suite: 'house', timeout: 900)
 test('each rule of the exposures is needed', python, args: files('check_model.py', '../../docs/model/exposures.pml'), suite: 'house', timeout: 900)
 test('the console\'s pages are complete', python, args: [files('check_pages.py'), meson.project_source_root()], suite: 'house', timeout: 900)
-test('each alert has its test', python, args: [files('../e2e/test_monitoring.py'), '--files'], suite: 'house', timeout: 900,
-  env: ['LAPSE_BUILD=' + meson.project_build_root()])
-test('scripts/lint reports planted faults', python, args: [files('test_lint.py')], suite: 'house', timeout: 600)
-test('scripts/package copies the sources', python, args: [files('test_sources.py')], suite: 'house', timeout: 600)
-test('scripts/test selects suites and counts results', python, args: [files('test_suites.py')], suite: 'house', timeout: 600)

@@ -1,16 +1,17 @@
-#!/usr/bin/python3
-"""Tests scripts/lint on a small temporary repository. Exits with 77 (skipped) if a linter is unavailable."""
+"""Tests scripts/lint on a small temporary repository."""
 
 import os
 import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+import pytest
+
+from tests.support.harness import ROOT
+
 COPIED = "scripts/lint", "scripts/lib.sh", ".clang-format", ".prettierrc.yaml", ".shellcheckrc", "pyproject.toml"
 UNFORMATTED = {"a.c": "int  a;\n", "a.py": "a=1\n", "a b.js": "let  a\n"}
 
@@ -34,6 +35,14 @@ class Repository:
     def lint(self, *args):
         environment = {**os.environ, "PATH": f"{self.dir}/scripts:{os.environ['PATH']}"}
         return subprocess.run([self.dir / "scripts/lint", *args], env=environment, capture_output=True, text=True)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def installed_linters():
+    with tempfile.TemporaryDirectory() as empty:
+        probe = Repository(empty).lint()
+    if probe.returncode == 77:
+        pytest.skip(" ".join(probe.stdout.split()))
 
 
 class Lint(unittest.TestCase):
@@ -60,10 +69,6 @@ class Lint(unittest.TestCase):
         self.repository.write({"first": "#!/usr/bin/python3\nimport os\n", "second": "#!/bin/sh -e\nls $1\n"})
         self.assert_lint(code=1, failed=["pyflakes", "shellcheck"])
 
-    def test_load_tests_is_not_an_unused_import(self):
-        self.repository.write({"a.py": "from harness import load_tests\n"})
-        self.assert_lint(code=0)
-
     def test_lines_are_limited_to_120_characters(self):
         self.repository.write({"a.h": f"/* {'x' * 115} */\n", "a.py": f"# {'é' * 118}\n# {'x' * 119}\n"})
         output = self.assert_lint(code=1, failed=["line-length"])
@@ -82,12 +87,3 @@ class Lint(unittest.TestCase):
 
     def test_invalid_arguments_are_rejected(self):
         self.assertIn("invalid arguments", self.assert_lint("--fix", "a.c", code=1))
-
-
-if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as empty:
-        probe = Repository(empty).lint()
-    if probe.returncode == 77:
-        print(probe.stdout, end="")
-        sys.exit(77)
-    unittest.main()

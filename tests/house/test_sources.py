@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """scripts/package copies the same files from a source archive as from a clone (copy_sources in scripts/lib.sh)."""
 
 import pathlib
@@ -6,7 +5,7 @@ import subprocess
 import tempfile
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+from tests.support.harness import ROOT
 
 
 def copy_sources(tree, target):
@@ -34,7 +33,3 @@ class Sources(unittest.TestCase):
         subprocess.run(["git", "init", "--quiet", self.dir], check=True)
         (self.dir / ".gitignore").write_text("ignored/\n")
         self.assertEqual(copy_sources(self.tree, self.dir / "copy"), self.files)
-
-
-if __name__ == "__main__":
-    unittest.main()

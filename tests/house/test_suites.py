@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests scripts/test and .ci/run.
 
 Most cases run copies of them in a tiny project with its own suites, so Lapse is not built."""
@@ -11,7 +10,7 @@ import subprocess
 import tempfile
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+from tests.support.harness import ROOT
 
 SCRIPTS = {
     "scripts/setup": "echo $1 >>installed",
@@ -20,7 +19,7 @@ SCRIPTS = {
     "records": 'build=$1; shift; echo "${build##*/} $*" >>"$build/../recorded"',
     "fails": "exit 5",
     "skips": "echo 'skipped: frobnicator is missing'; exit 77",
-    "skips-a-case": "echo \"test_a ... skipped 'frobnicator is missing'\"; echo 'OK (skipped=1)'",
+    "skips-a-case": "echo 'SKIPPED [1] test_a.py:3: frobnicator is missing'",
 }
 MESON_OPTIONS = "".join(
     f"option('{name}', type: 'feature')\n"
@@ -48,7 +47,8 @@ class Arguments(unittest.TestCase):
             self.assertRegex(result.stdout, rf"(?m)^{name} +{runs_in} +{needs or '-'} +{re.escape(description)}$")
             for need in needs.split():
                 self.assertRegex(result.stdout, rf"(?m)^  {need} ")
-            self.assertTrue(not script or os.access(ROOT / script, os.X_OK), script)
+            is_pytest = pathlib.Path(script).match("test_*.py")
+            self.assertTrue(not script or os.access(ROOT / script, os.R_OK if is_pytest else os.X_OK), script)
 
     def test_wrong_arguments_are_rejected(self):
         for arguments, error in {
@@ -74,7 +74,7 @@ class Arguments(unittest.TestCase):
 class Project(unittest.TestCase):
     def setUp(self):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="lapse-suites-")))
-        for path in "scripts/test", "scripts/lib.sh", ".ci/run", "tests/run.py", "docs/guarantees.md":
+        for path in "scripts/test", "scripts/lib.sh", ".ci/run", "tests/run.py", "docs/guarantees.md", "pyproject.toml":
             (self.root / path).parent.mkdir(exist_ok=True)
             shutil.copy(ROOT / path, self.root / path)
         for path, body in SCRIPTS.items():
@@ -114,6 +114,17 @@ class ScriptSuites(Project):
             for command in "scripts/test --all", ".ci/run":
                 self.expect(command, 1, "1 passed, 1 failed, 0 skipped", "SKIPPED: b: .*frobnicator is missing")
 
+    def test_a_python_test_file_runs_under_pytest(self):
+        self.declare("a default '' A tests/test_a.py")
+        for body, status, last_line, note in (
+            ("def test_a(): pass", 0, "1 passed, 0 failed, 0 skipped", "1 passed"),
+            ("def test_a(): pytest.skip('no frobnicator')", 0, "0 passed, 0 failed, 1 skipped", "a: no frobnicator"),
+            ("def test_a(): assert False", 1, "0 passed, 1 failed, 0 skipped", "exited with 1"),
+            ("def no_test(): pass", 1, "0 passed, 1 failed, 0 skipped", "exited with 5"),
+        ):
+            (self.root / "tests/test_a.py").write_text(f"import pytest\n{body}\n")
+            self.expect("scripts/test", status, last_line, note)
+
     def test_a_prerequisite_is_built_once(self):
         self.declare("a default debs A passes", "b default debs B passes")
         self.expect("scripts/test", 0, "2 passed, 0 failed, 0 skipped")
@@ -136,7 +147,7 @@ class MesonSuites(Project):
     def test_suites_are_selected_and_skips_are_counted(self):
         self.declare("e2e default build A", "house default build B", "peers --all build C")
         self.declare_tests(
-            ("passes", ["e2e", "once"]),
+            ("passes", ["e2e", "no-sanitizer"]),
             ("skips", ["house"]),
             ("skips-a-case", ["house"]),
             ("fails", ["peers"]),
@@ -154,7 +165,7 @@ class MesonSuites(Project):
 
     def test_an_empty_suite_and_a_test_without_a_suite_fail(self):
         self.declare("e2e default build A", "house default build B")
-        self.declare_tests(("passes", ["e2e"]), ("fails", ["once"]), ("skips", []))
+        self.declare_tests(("passes", ["e2e"]), ("fails", ["no-sanitizer"]), ("skips", []))
         self.expect(
             "scripts/test",
             1,
@@ -170,14 +181,15 @@ class MesonSuites(Project):
             foreach name : ['checked', 'quick']
               alias_target(name, custom_target(output: name + '.out', command: 'true', capture: true))
             endforeach
-            foreach name, suites : {'unit': ['unit', 'quick'], 'sim G1': 'sim', 'e2e': 'e2e', 'once': ['e2e', 'once'],
-                                    'long': ['e2e', 'once', 'long']}
+            foreach name, suites : {'unit': ['unit', 'quick'], 'sim G1': 'sim', 'e2e': 'e2e',
+                                    'plain': ['e2e', 'no-sanitizer'],
+                                    'long': ['e2e', 'no-sanitizer', 'long']}
               test(name, find_program('./records'), args: [meson.project_build_root(), name], suite: suites)
             endforeach
             """
         )
         log = self.root / "recorded"
-        quick, optimized = ["build unit"], ["build sim G1", "build e2e", "build once"]
+        quick, optimized = ["build unit"], ["build sim G1", "build e2e", "build plain"]
         rest = [*optimized, "build-sanitize unit", "build-sanitize sim G1 --seeds 5"]
         release = [*optimized, "build unit", "build sim G1 --seeds 400", "build long"]
         release += [f"build-sanitize-clang {name}" for name in ("unit", "sim G1 --seeds 5", "e2e")]
@@ -205,7 +217,7 @@ class QuickSuite(Project):
 program = executable('cases', 'cases.c', dependencies: dependency('criterion'))
 alias_target('quick', program)
 test('c cases', program, suite: 'quick')
-test('python cases', find_program('python3'), args: files('cases.py'), suite: 'quick')
+test('python cases', find_program('/usr/bin/python3'), args: ['-m', 'pytest', files('cases.py')], suite: 'quick')
 test('another suite', program, suite: 'e2e')
 """,
         "cases.c": """#include <criterion/criterion.h>
@@ -217,7 +229,6 @@ Test(cases, bad) { cr_assert(access("../broken", F_OK) != 0, "planted in C"); }
 class Cases(unittest.TestCase):
     def test_good(self): pass
     def test_bad(self): assert not os.path.exists("../broken"), "planted in Python"
-unittest.main()
 """,
     }
 
@@ -246,7 +257,7 @@ unittest.main()
         for command in commands:
             result = run("sh", "-c", f"cd {self.root} && {command}")
             self.assertNotEqual(result.returncode, 0)
-            self.assertRegex(result.stdout, r"Tested: 1 \| Passing: 0|Ran 1 test ")
+            self.assertRegex(result.stdout, r"Tested: 1 \| Passing: 0| 1 failed, 1 deselected ")
 
     def test_a_compiler_error_is_printed(self):
         (self.root / "cases.c").write_text("#error planted\n")
@@ -261,7 +272,3 @@ class Libraft(Project):
         self.assertEqual(result.returncode, 1)
         self.assertRegex(result.stdout, r"rejected, because its SHA-256 checksum .*\n.*cannot download libraft")
         self.assertEqual(list((self.root / "libraft").iterdir()), [])
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

@@ -1,19 +1,17 @@
 """Runs a real single-machine Kubernetes cluster with DNS and local volumes. Requires root.
 
-    isolate()            Restarts the calling script in new network, mount, PID and cgroup namespaces.
+    isolate              Creates network, mount, PID and cgroup namespaces for the marker `isolated`.
     Kubernetes(images)   Starts etcd, the control plane, containerd, a kubelet and dnsmasq in those namespaces.
 
-The namespaces exist only while the script runs, so the kernel terminates every process and removes every mount when the
-script exits. There is no kube-proxy, so only headless Services work."""
+The namespaces exist only while the tests run, so the kernel terminates every process and removes every mount when the
+tests exit. There is no kube-proxy, so only headless Services work."""
 
 import contextlib
 import json
 import os
 import pathlib
 import shutil
-import signal
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -119,11 +117,14 @@ def _mount_cgroups():
         )
 
 
+def private_directory():
+    """Returns the temporary directory of a test that runs under `isolate`."""
+    return pathlib.Path(os.environ["LAPSE_KUBERNETES_DIR"])
+
+
+@contextlib.contextmanager
 def isolate():
-    """Returns a temporary directory inside the namespaces. Outside of them, runs the script again, cleans up and
-    exits."""
-    if "LAPSE_KUBERNETES_DIR" in os.environ:
-        return pathlib.Path(os.environ["LAPSE_KUBERNETES_DIR"])
+    """Yields the prefix that runs a command in new namespaces and cgroups, and removes the cgroups afterwards."""
     directory, cgroups = tempfile.mkdtemp(prefix="lapse-kubernetes-"), list(_create_cgroups())
     # The shell is the first process, because that process must reap orphans. It enters the cgroups before it creates
     # their namespace.
@@ -131,34 +132,14 @@ def isolate():
         'for cgroup in $CGROUPS; do echo 0 >"$cgroup/cgroup.procs"; done; exec unshare --cgroup bash -c \'"$@"; '
         'exit\' - "$@"'
     )
-    child = subprocess.Popen(
-        [
-            "unshare",
-            "--net",
-            "--mount",
-            "--uts",
-            "--ipc",
-            "--pid",
-            "--kill-child",
-            "--mount-proc",
-            "bash",
-            "-ec",
-            script,
-            "-",
-            sys.executable,
-            *sys.argv,
-        ],
-        env={**os.environ, "LAPSE_KUBERNETES_DIR": directory, "CGROUPS": " ".join(map(str, cgroups))},
-    )
-    for number in signal.SIGINT, signal.SIGTERM:
-        signal.signal(number, lambda *_: child.kill())
-    code = child.wait()
+    environment = ["env", f"LAPSE_KUBERNETES_DIR={directory}", f"CGROUPS={' '.join(map(str, cgroups))}"]
+    unshare = ["unshare", "--net", "--mount", "--uts", "--ipc", "--pid", "--kill-child", "--mount-proc"]
+    yield [*environment, *unshare, "bash", "-ec", script, "-"]
     for cgroup in cgroups:
         eventually(
             f"{cgroup} is removed", lambda: run("find", cgroup, "-type", "d", "-delete", check=False).returncode == 0
         )
     shutil.rmtree(directory)
-    sys.exit(code)
 
 
 class Kubernetes:

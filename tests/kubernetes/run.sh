@@ -13,13 +13,13 @@ esac
 for program in kube-apiserver kube-controller-manager kube-scheduler kubelet kubectl helm; do
   command -v $program >/dev/null || { echo "skipped: $program is not in PATH"; exit 77; }
 done
-export LAPSE_BUILD=${LAPSE_BUILD:-$root/build}
+export PYTHONDONTWRITEBYTECODE=1 LAPSE_BUILD=${LAPSE_BUILD:-$root/build}
 [[ -x $LAPSE_BUILD/client/lapse && -x $LAPSE_BUILD/node/lapsed ]] || die "$LAPSE_BUILD has no Lapse; build it: scripts/build"
 images_begin
 install_missing etcd-server containerd containernetworking-plugins dnsmasq-base busybox-static curl jq openssl \
   prometheus python3-yaml
 
-/usr/bin/python3 -B "$root/tests/kubernetes/test_five_nodes.py" --verbose
+run_pytest "$root/tests/kubernetes/test_five_nodes.py"
 
 LAPSE_IMAGES=$(mktemp -d)
 export LAPSE_IMAGES
@@ -34,4 +34,4 @@ say "building the images"
   podman save --quiet --multi-image-archive --output "$LAPSE_IMAGES/images.tar" $node:1 $node:2 $enforcement $busybox
   podman rmi $node:1 $node:2 $enforcement $busybox
 } >/dev/null
-/usr/bin/python3 -B "$root/tests/kubernetes/test_chart.py" --verbose --failfast
+run_pytest "$root/tests/kubernetes/test_chart.py" --exitfirst

@@ -21,63 +21,30 @@ import unittest
 import unittest.mock
 import urllib.request
 
+import pytest
 import yaml
 
-from cluster import SANDBOX_IMAGE, Kubernetes, eventually, get, isolate, kubectl, run
+from tests.kubernetes.chart import AGENT_PORT, CHART, VALUES, helm, host, lapse, render, request
+from tests.kubernetes.cluster import (
+    SANDBOX_IMAGE,
+    Kubernetes,
+    eventually,
+    get,
+    isolate,
+    kubectl,
+    private_directory,
+    run,
+)
+from tests.support.harness import BUILD, ROOT
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-BUILD = pathlib.Path(os.environ["LAPSE_BUILD"]).resolve()
-CHART = ROOT / "dist/helm/lapse"
+pytestmark = [pytest.mark.isolated(by=isolate), pytest.mark.external]
+
 PODS = (1, 2, 3)
-AGENT_PORT = 7480
 EXIT_ONLY_DENIED = 7  # The exit code of a revocation that was confirmed by agents which cannot terminate sessions.
-NEVER = "0 0 29 2 *"
-VALUES = {
-    "trustDomain": "example.org",
-    "image": {"repository": "localhost/lapse-test-node", "tag": "1"},
-    "antiAffinity": {"enabled": False},
-    "storage": {"className": "local"},
-    "config": {"raft": {"segment-bytes": 4194304}},
-    "backup": {
-        "enabled": True,
-        "keep": 1,
-        "schedule": NEVER,
-        "auditSchedule": NEVER,
-        "storage": {"className": "local"},
-    },
-    "agents": {
-        "reports": {
-            "namespace": "shop",
-            "scope": ["web/*"],
-            "maps": "[map health]\nmatch.path = /health\npublic = yes\n",
-            "config": {"http": {"proxy": "nginx"}},
-        }
-    },
-}
-
-
-def helm(command, *args, **options):
-    return run("helm", command, "lapse", CHART, "--values=-", *args, input=json.dumps(VALUES), **options)
-
-
-def render(*settings, **values):
-    """Returns the chart's objects by kind and name. Each of `settings` is an argument of --set."""
-    options = [f"--set={setting}" for setting in settings]
-    options += [f"--set-json={key}={json.dumps(value)}" for key, value in values.items()]
-    text = helm("template", "--namespace=lapse", *options).stdout
-    return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(text) if item}
-
-
-def lapse(user, *args, **options):
-    return run("lapse", *args, f"--cert=pki/{user}.pem", f"--key=pki/{user}.key", **options)
 
 
 def lapse_nodes(*args, **options):
     return run(ROOT / "dist/helm/lapse-nodes", *args, **options)
-
-
-def host(pod):
-    return f"lapse-{pod}.lapse.lapse.svc.cluster.local"
 
 
 def status():
@@ -168,20 +135,6 @@ def check(resource, revision=0):
     )
     with urllib.request.urlopen(request, timeout=30) as response:
         return json.load(response)
-
-
-def request(resource, **options):
-    return lapse(
-        "dev1",
-        "request",
-        "--resource",
-        resource,
-        "--action=read",
-        "--duration=1h",
-        "--reason=test",
-        "--output=id",
-        **options,
-    )
 
 
 def revoke(grant):
@@ -435,10 +388,11 @@ class Rendering(unittest.TestCase):
 class Installation(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.kubernetes = Kubernetes(DIRECTORY, [pathlib.Path(os.environ["LAPSE_IMAGES"], "images.tar")])
+        cls.kubernetes = Kubernetes(private_directory(), [pathlib.Path(os.environ["LAPSE_IMAGES"], "images.tar")])
         cls.kubernetes.create_volumes(18)
         # The cases change these variables, which Rendering also uses.
-        cls.enterClassContext(unittest.mock.patch.multiple(__name__, VALUES=copy.deepcopy(VALUES), PODS=list(PODS)))
+        cls.enterClassContext(unittest.mock.patch.dict(VALUES, copy.deepcopy(VALUES)))
+        cls.enterClassContext(unittest.mock.patch.multiple(__name__, PODS=list(PODS)))
         os.environ.update(
             PATH=f"{BUILD}/client:{BUILD}/node:{os.environ['PATH']}",
             LAPSE_CA_FILE="pki/ca.pem",
@@ -805,8 +759,3 @@ class Installation(unittest.TestCase):
         (epoch,) = {path.name for path in (self.offsite() / "audit").iterdir()} - {"epoch-1"}
         self.assert_copied(epoch, grant)
         self.assert_copied("epoch-1", self.audited_grant)
-
-
-if __name__ == "__main__":
-    DIRECTORY = isolate()
-    unittest.main()

@@ -1,6 +1,6 @@
 """Runs five nodes, an agent and the backup job with the commands and the configuration that the chart renders.
 
-Each pod is a network namespace, so the test requires root and helm, but not Kubernetes. LAPSE_BUILD must be set."""
+Each pod is a network namespace, so the test requires root and helm, but not Kubernetes."""
 
 import json
 import os
@@ -10,8 +10,13 @@ import subprocess
 import tempfile
 import unittest
 
-from cluster import eventually, isolate, run
-from test_chart import AGENT_PORT, BUILD, host, lapse, render, request
+import pytest
+
+from tests.kubernetes.chart import AGENT_PORT, host, lapse, render, request
+from tests.kubernetes.cluster import eventually, isolate, private_directory, run
+from tests.support.harness import BUILD
+
+pytestmark = [pytest.mark.isolated(by=isolate), pytest.mark.external]
 
 PODS = range(1, 6)
 AGENT, BACKUP = 6, 7  # The numbers of the other pods.
@@ -19,8 +24,10 @@ NETWORKS = {"IPv4": ("10.244.0.{}", 24), "IPv6": ("fd00::{}", 64)}
 HOST_NUMBER = 99  # The last part of the address of the test itself.
 
 
-def prepare_machine(directory):
+@pytest.fixture(scope="module", autouse=True)
+def private_machine():
     """Replaces the directories that the test changes with private ones."""
+    directory = private_directory()
     run("mount", "--types=tmpfs", "none", directory)
     os.chdir(directory)
     os.mkdir("upper")
@@ -159,13 +166,8 @@ class FiveNodes(unittest.TestCase):
         (backup,) = pathlib.Path("backups").iterdir()
         run("lapsed", "inspect", backup)
 
-    def test_ipv6_only_network(self):
+    def test_ipv6_only_network_runs_a_cluster(self):
         self.verify_cluster("IPv6", {"ipFamilies": ["IPv6"]})
 
-    def test_dual_stack_settings_on_an_ipv4_only_network(self):
+    def test_dual_stack_settings_work_on_an_ipv4_only_network(self):
         self.verify_cluster("IPv4", {"ipFamilyPolicy": "PreferDualStack"})
-
-
-if __name__ == "__main__":
-    prepare_machine(isolate())
-    unittest.main()

@@ -60,9 +60,9 @@ company_before_lapse() {
   fresh admin laptop backup db1 "${nodes[@]}"
   machine_gets_database db1
   on_machine laptop <<<'apt-get install --yes curl' >"$work/log" 2>&1
-  PYTHONPATH=$root/tests/e2e ip netns exec "$switch-admin" /usr/bin/python3 - "$work/provider".{pem,key} <<'END' &
+  PYTHONPATH=$root ip netns exec "$switch-admin" /usr/bin/python3 - "$work/provider".{pem,key} <<'END' &
 import sys, threading
-from issuer import Issuer
+from tests.support.issuer import Issuer
 
 class Provider(Issuer):
     def authorize(self, request, form):

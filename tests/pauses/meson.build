@@ -2,4 +2,3 @@
 machine_pauses = executable('machine-pauses', 'machine_pauses.c', implicit_include_directories: false, dependencies: [base_dep, threads_dep])
 quick += machine_pauses
 checked += machine_pauses
-test('what is run again', python, args: [files('test_run.py'), machine_pauses], suite: 'house', timeout: 900)

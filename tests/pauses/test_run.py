@@ -1,21 +1,19 @@
-#!/usr/bin/python3
 """Checks which failures tests/run.py retries, using fakes of meson and machine-pauses. Also tests the real
-machine-pauses.
-
-Usage: test_run.py MACHINE-PAUSES"""
+machine-pauses."""
 
 import json
 import os
 import pathlib
 import signal
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
 
-RUN = pathlib.Path(__file__).resolve().parents[1] / "run.py"
-METER = sys.argv.pop() if len(sys.argv) > 1 else None
+from tests.support.harness import BUILD, ROOT
+
+RUN = ROOT / "tests/run.py"
+METER = BUILD / "tests/pauses/machine-pauses"
 MESON = """#!/bin/sh
 # meson test -C BUILD --no-rebuild --print-errorlogs --logbase LOGBASE ...
 until [ -e "$3/measured" ]; do sleep 0.01; done
@@ -32,16 +30,24 @@ BEGIN = 1797912700.0
 PAUSE = f"{BEGIN + 30} 0.731 1\n"
 
 
-def test(name, result="OK", code=None, failed="test_a_day", said="AssertionError: timed out: a leader", begin=BEGIN):
+def record(
+    name,
+    result="OK",
+    code=None,
+    failed="test_a_day",
+    error="AssertionError: timed out: a leader",
+    begin=BEGIN,
+    report="FAILED {} - Ass...",
+):
     """Returns meson's log record for a test that ran for one minute."""
     output = (
         ""
         if result == "OK"
-        else f"FAIL: {failed} (__main__.Days.{failed})\nTraceback (most recent call last):\n{said}\n"
+        else f"E   {error}\n=== short test summary info ===\n{report.format(f'../test_days.py::Days::{failed}')}\n"
     )
     return {
         "name": f"lapse:{name}",
-        "command": ["/usr/bin/python3", "test_days.py"],
+        "command": ["/usr/bin/python3", "-m", "pytest", "test_days.py"],
         "result": result,
         "starttime": begin,
         "duration": 60.0,
@@ -51,7 +57,7 @@ def test(name, result="OK", code=None, failed="test_a_day", said="AssertionError
     }
 
 
-GOOD, BAD = test("unit / store"), test("e2e / pam", "FAIL")
+GOOD, BAD = record("unit / store"), record("e2e / pam", "FAIL")
 
 
 class Runner(unittest.TestCase):
@@ -64,7 +70,7 @@ class Runner(unittest.TestCase):
             (self.build / path).write_text(script)
             (self.build / path).chmod(0o755)
 
-    def run_tests(self, *tests, pauses=PAUSE, again=test("e2e / pam")):
+    def run_tests(self, *tests, pauses=PAUSE, again=record("e2e / pam")):
         """Runs tests/run.py, and returns its exit code and its last line of output."""
         for logbase, noted in ("testlog", tests), ("testlog-again", [again]):
             (self.build / f"{logbase}.json").write_text("".join(json.dumps(one) + "\n" for one in noted))
@@ -76,28 +82,28 @@ class Runner(unittest.TestCase):
             text=True,
             env={**os.environ, "PATH": f"{self.build}/bin:{os.environ['PATH']}"},
         )
-        self.said = done.stdout
+        self.output = done.stdout
         self.calls = (self.build / "calls").read_text().splitlines()
-        return done.returncode, self.said.splitlines()[-1]
+        return done.returncode, self.output.splitlines()[-1]
 
     def assert_final(self, code, *tests, **fields):
         n = sum(one["result"] != "OK" for one in tests)
         self.assertEqual(
-            self.run_tests(*tests, **fields), (code, f"{len(tests) - n} passed, {n} failed, 0 skipped"), self.said
+            self.run_tests(*tests, **fields), (code, f"{len(tests) - n} passed, {n} failed, 0 skipped"), self.output
         )
         self.assertEqual(len(self.calls), 1, "nothing is run again")
 
     def test_a_cluster_test_that_failed_during_a_machine_pause_is_rerun_alone(self):
         self.assertEqual(
-            self.run_tests(GOOD, BAD, test("e2e / audit", "SKIP")), (0, "2 passed, 0 failed, 1 skipped"), self.said
+            self.run_tests(GOOD, BAD, record("e2e / audit", "SKIP")), (0, "2 passed, 0 failed, 1 skipped"), self.output
         )
         self.assertRegex(self.calls[1], "--logbase testlog-again --timeout-multiplier=5 --suite=e2e pam$")
-        self.assertRegex(self.said, r'"pam" failed while the machine was paused, and passed alone')
-        self.assertIn("CPU 1 was paused for 0.7 s", self.said)
+        self.assertRegex(self.output, r'"pam" failed while the machine was paused, and passed alone')
+        self.assertIn("CPU 1 was paused for 0.7 s", self.output)
         self.assertIn("timed out: a leader", (self.build / "meson-logs/testlog-first.txt").read_text())
 
     def test_a_test_that_fails_again_has_failed(self):
-        self.assertEqual(self.run_tests(GOOD, BAD, again=BAD), (1, "1 passed, 1 failed, 0 skipped"), self.said)
+        self.assertEqual(self.run_tests(GOOD, BAD, again=BAD), (1, "1 passed, 1 failed, 0 skipped"), self.output)
         self.assertEqual(len(self.calls), 2)
 
     def test_no_failure_is_excused_without_a_pause_during_the_test(self):
@@ -106,23 +112,26 @@ class Runner(unittest.TestCase):
         self.assert_final(1, GOOD, BAD, pauses=f"{BEGIN - 5} 0.9 0\n{BEGIN + 61} 0.9 0\n")
 
     def test_two_failures_are_not_excused(self):
-        self.assert_final(1, GOOD, BAD, test("fault / fault nodes", "FAIL"))
+        self.assert_final(1, GOOD, BAD, record("fault / fault nodes", "FAIL"))
 
     def test_tests_without_clusters_are_never_run_again(self):
         for suite in "unit", "fuzz", "sim":
             with self.subTest(suite=suite):
-                self.assert_final(3, GOOD, test(f"{suite} / store", "FAIL"))
+                self.assert_final(3, GOOD, record(f"{suite} / store", "FAIL"))
                 (self.build / "calls").unlink()
 
     def test_a_broken_guarantee_is_never_excused(self):
         for fields in (
             {"failed": "test_G5_no_check_begun_after_the_return_permits"},
             {"failed": "test_a_download_ends_with_its_grant"},
-            {"said": "AssertionError: 200 != 403 : G5: a request after an enforced revocation passed"},
-            {"said": "AssertionError: G2 broken: digests {1, 2} at revision 7"},
+            {"failed": "test_G5_in_a_subtest", "report": "SUBFAIL {} - Ass..."},
+            {"failed": "test_G5_in_a_subtest", "report": "[leader] (round=2) SUBFAIL {}"},
+            {"failed": "test_G5_in_a_fixture[leader]", "report": "ERROR {}"},
+            {"error": "AssertionError: 200 != 403 : G5: a request after an enforced revocation passed"},
+            {"error": "AssertionError: G2 broken: digests {1, 2} at revision 7"},
         ):
             with self.subTest(**fields):
-                self.assert_final(3, GOOD, test("e2e / pam", "FAIL", **fields))
+                self.assert_final(3, GOOD, record("e2e / pam", "FAIL", **fields))
                 (self.build / "calls").unlink()
 
     def test_a_crash_is_never_excused(self):
@@ -131,22 +140,21 @@ class Runner(unittest.TestCase):
             "lapse: can't happen: n > 0 (store/store.c:7)",
             "==7==ERROR: AddressSanitizer: heap-use-after-free",
         ):
-            with self.subTest(said=output):
-                self.assert_final(3, GOOD, test("e2e / pam", "FAIL", said=output))
+            with self.subTest(error=output):
+                self.assert_final(3, GOOD, record("e2e / pam", "FAIL", error=output))
                 (self.build / "calls").unlink()
 
     def test_a_test_that_hangs_has_failed(self):
-        self.assert_final(1, GOOD, test("e2e / pam", "TIMEOUT", code=-15))
+        self.assert_final(1, GOOD, record("e2e / pam", "TIMEOUT", code=-15))
 
     def test_a_run_that_meson_refused_has_failed(self):
         (self.build / "bin/meson").write_text('#!/bin/sh\necho no >"$3/calls"\nexit 1\n')
-        self.assertEqual(self.run_tests(GOOD), (1, "0 passed, 1 failed, 0 skipped"), self.said)
+        self.assertEqual(self.run_tests(GOOD), (1, "0 passed, 1 failed, 0 skipped"), self.output)
 
     def test_a_run_that_tests_nothing_has_failed(self):
-        self.assertEqual(self.run_tests(), (1, "0 passed, 1 failed, 0 skipped"), self.said)
+        self.assertEqual(self.run_tests(), (1, "0 passed, 1 failed, 0 skipped"), self.output)
 
 
-@unittest.skipIf(METER is None, "the path of machine-pauses was not given")
 class Meter(unittest.TestCase):
     def test_a_pause_is_recorded_with_its_start_and_duration(self):
         meter = subprocess.Popen([METER], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
@@ -162,7 +170,3 @@ class Meter(unittest.TestCase):
         begin, length, _ = map(float, meter.stdout.readline().split())
         self.assertAlmostEqual(begin, stopped, delta=0.5)
         self.assertGreater(length, 0.5)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

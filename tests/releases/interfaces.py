@@ -1,16 +1,12 @@
 """Describes the protobuf schema and the ABI of liblapse, and compares them with those of a release. Additions are
 compatible."""
 
-import pathlib
 import shutil
-import sys
 import tempfile
 
 from google.protobuf import descriptor_pb2
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from harness import BUILD, ROOT, run
+from tests.support.harness import BUILD, ROOT, run
 
 LIBRARY = BUILD / "client" / "liblapse.so"
 HEADERS = [*sorted((ROOT / "client/lib/include").glob("*.h")), ROOT / "base/result.h", BUILD / "client/lapse_types.h"]

@@ -1,9 +1,8 @@
-#!/usr/bin/python3
 """Records the formats of the version in build/ (or $LAPSE_BUILD) as tests/releases/VERSION/, and replaces an existing
 recording of that version.
 
-Run it once for each release, on Debian 12 (x86-64), after scripts/build. README.md in this directory describes the
-files."""
+Run `/usr/bin/python3 -m tests.releases.record` once for each release, on Debian 12 (x86-64), after scripts/build.
+README.md in this directory describes the files."""
 
 import argparse
 import json
@@ -14,11 +13,9 @@ import signal
 import tarfile
 import tempfile
 
-import interfaces
-import wire
-from recording import HERE, PEER_ADDRESSES, RecordedCluster, is_allowed
-
-from harness import BUILD, LAPSED, eventually, free_ports, run
+from tests.releases import interfaces, wire
+from tests.releases.recording import HERE, PEER_ADDRESSES, RecordedCluster, is_allowed
+from tests.support.harness import BUILD, LAPSED, eventually, free_ports, prepare_process, run
 
 # Twenty minutes after the generated commands (T0 in tests/unit/store/store_fixture.h). Their short deadlines have
 # passed, so the state is stable.
@@ -49,7 +46,7 @@ def write_steps(path, steps):
 
 def request_access(cluster, resource, approve=True):
     """Returns the ID of a new grant for requester1."""
-    output = cluster.said(
+    output = cluster.output(
         "requester1",
         "request",
         "--resource",
@@ -117,8 +114,8 @@ def record_files(release):
         eventually(
             "the agent has deregistered", lambda: all(point["id"] != "web1" for point in cluster.query("points"))
         )
-        (cluster.dir / "keys.json").write_text(cluster.said("ops", "audit", "keys"))
-        (cluster.dir / "audit.jsonl").write_text(cluster.said("ops", "audit", "export"))
+        (cluster.dir / "keys.json").write_text(cluster.output("ops", "audit", "keys"))
+        (cluster.dir / "audit.jsonl").write_text(cluster.output("ops", "audit", "export"))
         (status,) = cluster.query("cluster", "status")
         expected = {
             "time_s": int(status["time_ms"]) // 1000 + 10,
@@ -192,7 +189,7 @@ def record_peer(release, expected, snapshot):
         }
         for relay in relays.values():
             cluster.stack.callback(relay.close)
-        cluster.said("ops", "cluster", "add-node", 2, "{}:{}".format(*PEER_ADDRESSES[2]), node=cluster.node)
+        cluster.output("ops", "cluster", "add-node", 2, "{}:{}".format(*PEER_ADDRESSES[2]), node=cluster.node)
         eventually(
             "node 2 is a voter",
             lambda: {node["role"] for node in cluster.query("cluster", "status")[0]["nodes"]} == {"voter"},
@@ -211,6 +208,7 @@ def record_peer(release, expected, snapshot):
 
 def main():
     argparse.ArgumentParser(description=__doc__).parse_args()
+    prepare_process()
     run("ninja", "-C", BUILD, "node/lapsed", "client/lapse", "tests/releases/make-history")
     target = HERE / run(LAPSED, "--version").stdout.split()[1]
     with tempfile.TemporaryDirectory() as temporary:

@@ -7,15 +7,12 @@ import lzma
 import os
 import pathlib
 import signal
-import sys
 import tarfile
 import time
 import unittest.mock
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from harness import FAKETIME, LAPSE, LAPSED, LONG_LEASES, Cluster, Node, Pki, eventually, free_ports, run
-from proxies import Process, fetch
+from tests.support.harness import FAKETIME, LAPSE, LAPSED, LONG_LEASES, Cluster, Node, Pki, eventually, free_ports, run
+from tests.support.proxies import Process, fetch
 
 HERE = pathlib.Path(__file__).resolve().parent
 RELEASES = sorted(path for path in HERE.glob("[0-9]*") if path.is_dir())
@@ -149,7 +146,7 @@ class RecordedCluster(Cluster):
 
     def query(self, *args, user="ops"):
         """Runs `lapse` at node 1, and returns the JSON objects that it prints."""
-        return [json.loads(line) for line in self.said(user, *args, "--output", "json", node=self.node).splitlines()]
+        return [json.loads(line) for line in self.output(user, *args, "--output", "json", node=self.node).splitlines()]
 
 
 def is_allowed(port, resource):

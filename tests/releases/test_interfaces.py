@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The protobuf schema and the ABI of liblapse are compatible with every recorded release."""
 
 import copy
@@ -7,12 +6,14 @@ import re
 import tempfile
 import unittest
 
+import pytest
 from google.protobuf import descriptor_pb2
 
-import interfaces
-from recording import RELEASES, read_compressed
+from tests.releases import interfaces
+from tests.releases.recording import RELEASES, read_compressed
+from tests.support.harness import LAPSED, run
 
-from harness import LAPSED, run
+pytestmark = pytest.mark.no_sanitizer
 
 
 def find(items, name):
@@ -31,7 +32,7 @@ class Interfaces(unittest.TestCase):
         version = run(LAPSED, "--version").stdout.split()[1]
         self.assertTrue(RELEASES)
         if re.fullmatch(r"[0-9.]+", version):
-            self.assertIn(version, [release.name for release in RELEASES], "run tests/releases/record.py")
+            self.assertIn(version, [release.name for release in RELEASES], "see tests/releases/record.py")
 
     def test_the_schema_is_compatible(self):
         current = self.read_current_schema()
@@ -88,7 +89,3 @@ class Interfaces(unittest.TestCase):
                     f"The ABI differs from {release.name}. Undo the change, or increase soversion in "
                     f"client/meson.build.\n{report}",
                 )
-
-
-if __name__ == "__main__":
-    unittest.main()

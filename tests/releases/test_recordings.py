@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The current programs accept the files and the traffic of every recorded release. README.md in this directory
 describes the recordings."""
 
@@ -7,12 +6,14 @@ import json
 import re
 import unittest
 
+import pytest
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
 
-import wire
-from recording import PEER_ADDRESSES, RELEASES, RecordedCluster, is_allowed, read_compressed, read_steps
+from tests.releases import wire
+from tests.releases.recording import PEER_ADDRESSES, RELEASES, RecordedCluster, is_allowed, read_compressed, read_steps
+from tests.support.harness import LAPSED, eventually, run
 
-from harness import LAPSED, eventually, run
+pytestmark = pytest.mark.no_sanitizer
 
 GRANT_ID = re.compile(r"[0-9A-HJKMNP-TV-Z]{26}")
 # The values of these fields, and timestamps, differ between two runs. Only their presence is compared.
@@ -88,8 +89,8 @@ class Recordings:
         # The audit database still has every record, and the recorded export is still valid.
         recorded, current, keys = cluster.dir / "audit.jsonl", cluster.dir / "current.jsonl", cluster.dir / "keys.json"
         cluster.lapse("ops", "audit", "verify", recorded, "--keys", keys)
-        current.write_text(cluster.said("ops", "audit", "export"))
-        keys.write_text(keys.read_text() + cluster.said("ops", "audit", "keys"))
+        current.write_text(cluster.output("ops", "audit", "export"))
+        keys.write_text(keys.read_text() + cluster.output("ops", "audit", "keys"))
         cluster.lapse(
             "ops", "audit", "verify", current, "--keys", keys, "--head", cluster.dir / "agent/audit-head.json"
         )
@@ -208,7 +209,7 @@ class Recordings:
         eventually("node 2 has acknowledged the last entry", lambda: has_acknowledged(last_index))
 
         def get_status():
-            status = json.loads(self.cluster.said("ops", "cluster", "status", "--output", "json", node=follower))
+            status = json.loads(self.cluster.output("ops", "cluster", "status", "--output", "json", node=follower))
             return status if int(status["revision"]) >= int(recording["status"]["revision"]) else None
 
         self.assert_compatible(
@@ -229,6 +230,3 @@ class Recordings:
 for directory in RELEASES:
     name = "Release_" + directory.name.replace(".", "_")
     globals()[name] = type(name, (Recordings, unittest.TestCase), {"release": directory})
-
-if __name__ == "__main__":
-    unittest.main()

@@ -23,4 +23,4 @@ if [ ! -d "$sources" ]; then
 fi
 root=$sources configure "$sources/build" gcc -Dtests=disabled "${all_features[@]}"
 run_step "$sources/build.log" 'Building the previous release' ninja -C "$sources/build"
-exec "$root/tests/chaos/upgrade.py" "$sources/build" "$@"
+PYTHONPATH=$root exec /usr/bin/python3 -m tests.chaos.upgrade "$sources/build" "$@"

@@ -5,11 +5,9 @@ in base64."""
 
 import base64
 import contextlib
-import pathlib
 import select
 import socket
 import ssl
-import sys
 import threading
 
 import h2.connection
@@ -17,9 +15,7 @@ import h2.events
 import hpack
 import hyperframe.frame
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from harness import WAIT_TIMEOUT_S, eventually
+from tests.support.harness import WAIT_TIMEOUT_S, eventually
 
 PEER_ALPN = "lapse-peer/1"
 HTTP2_PREFACE_BYTES, HTTP2_HEADER_BYTES = 24, 9

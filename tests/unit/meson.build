@@ -32,6 +32,4 @@ foreach directory : unit_directories + (features['bench'] ? ['bench'] : [])
 endforeach
 
 planted_faults = executable('planted-faults', 'runner/planted_faults.c', dependencies: [unit_dep, threads_dep], override_options: 'optimization=0')
-test('runner', python, suite: 'unit', timeout: 300,
-  args: [files('runner/test_runner.py'), planted_faults, 'Runner'] + (get_option('b_sanitize') == 'address,undefined' ? ['Sanitizers'] : []))
 checked += planted_faults

@@ -1,4 +1,4 @@
-// The tests require a cluster and an agent. tests/e2e/test_packages.py starts both and runs the tests.
+// The tests require a cluster and an agent. tests/e2e/agent/test_packages.py starts both and runs the tests.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "@lapse/session";
 
 const pki = process.env.LAPSE_TEST_PKI;
-assert(pki, "no cluster is running; run tests/e2e/test_packages.py");
+assert(pki, "no cluster is running; run tests/e2e/agent/test_packages.py");
 let sequence = 0;
 
 export const pkiFile = (name) => `${pki}/${name}`;

@@ -25,6 +25,6 @@ export LAPSE_POSTGRES_BIN LAPSE_BUILD=$build
 failed=()
 for name in "$@"; do
   IFS=. read -r file class <<<"$name"
-  /usr/bin/python3 "$root/tests/e2e/databases/test_$file.py" ${class:+"$class"} || failed+=("$name")
+  run_pytest "$root/tests/e2e/databases/test_$file.py${class:+::$class}" || failed+=("$name")
 done
 [ ${#failed[@]} -eq 0 ] || die "these tests failed on PostgreSQL 18: ${failed[*]}"

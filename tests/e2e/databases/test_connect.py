@@ -1,30 +1,23 @@
-#!/usr/bin/python3
 """Tests `lapse connect`, which connects psql and other clients to a database through a proxy while a grant is active.
 
 Most tests use a minimal test proxy, which terminates TLS and forwards every byte to a real PostgreSQL server. This
 shows what the client sends."""
 
-import contextlib
 import json
 import os
-import pathlib
-import pty
 import pwd
 import signal
 import socket
 import ssl
 import subprocess
-import sys
 import threading
 import unittest
 
-E2E = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(E2E), str(E2E / "servers")]
-
-import postgres
-from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, free_ports
-from point import Point
-from proxies import Process
+from tests.e2e.databases.terminal import Terminal
+from tests.support import postgres
+from tests.support.harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, free_ports, postgres_programs
+from tests.support.point import Point
+from tests.support.proxies import Process
 
 RESOURCE = "db/prod/orders"
 NOT_FOUND = 3
@@ -90,45 +83,7 @@ class Proxy:
         self.listener.close()
 
 
-class Terminal:
-    """Runs a command on a pseudo-terminal."""
-
-    def __init__(self, *command, env):
-        self.said = ""
-        self.fd, terminal = pty.openpty()
-        self.process = subprocess.Popen(
-            ["setsid", "--ctty", *command],
-            env={**env, "TERM": "dumb"},
-            stdin=terminal,
-            stdout=terminal,
-            stderr=terminal,
-        )
-        os.close(terminal)
-        os.set_blocking(self.fd, False)
-
-    def types(self, keys):
-        os.write(self.fd, keys.encode())
-
-    def shows(self, text):
-        def read():
-            with contextlib.suppress(BlockingIOError):
-                self.said += os.read(self.fd, 4096).decode()  # OSError means that the command has exited.
-            return text in self.said
-
-        eventually(f"the terminal shows {text}", read)
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, kind, value, trace):
-        if kind is not None:
-            print(self.said, file=sys.stderr)
-        self.process.kill()
-        self.process.wait()
-        os.close(self.fd)
-
-
-@unittest.skipUnless(postgres.programs(), "PostgreSQL is not installed: install postgresql")
+@unittest.skipUnless(postgres_programs(), "PostgreSQL is not installed: install postgresql")
 class Connect(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -221,7 +176,7 @@ class Connect(unittest.TestCase):
         )
         proxy = Process("proxy", self.cluster.dir, LAPSE, "proxy", "--config", path).start()
         self.addCleanup(proxy.stop, signal.SIGINT)
-        points = lambda: self.cluster.call("operator", "Enforcement", "ListPoints").points  # noqa: E731
+        points = lambda: self.cluster.call("operator", "Enforcement", "ListPoints").points
         eventually("the proxy is registered", lambda: "real" in [point.id for point in points()])
 
     def test_revocation_through_lapse_proxy_returns_after_the_backend_has_exited(self):
@@ -392,8 +347,8 @@ class Connect(unittest.TestCase):
                 catalog={"point": "stolen", "entries": entries, "connectable": True},
             )
         # Shell completion uses this output.
-        self.assertEqual(self.cluster.said("dev1", "connect", "--output", "id").split(), ["web/shop"])
-        self.assertIn("To connect, run: lapse connect web/shop ", self.cluster.said("dev1", "connect"))
+        self.assertEqual(self.cluster.output("dev1", "connect", "--output", "id").split(), ["web/shop"])
+        self.assertIn("To connect, run: lapse connect web/shop ", self.cluster.output("dev1", "connect"))
 
     def test_missing_grant_and_missing_proxy_are_explained(self):
         self.assertIn("--reason", self.start(asks=False).communicate()[1])
@@ -401,7 +356,3 @@ class Connect(unittest.TestCase):
         process = self.start(asks=False, resource="host/web1")
         self.assertIn("lapse proxy", process.communicate()[1])
         self.assertEqual(process.returncode, NOT_FOUND)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

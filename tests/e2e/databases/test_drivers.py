@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Runs the same work with real drivers on each route to one PostgreSQL server, and compares the results.
 
 The routes are a direct connection, a proxy on the server's machine, a remote proxy, and `lapse connect` in front of
@@ -12,19 +11,15 @@ import pathlib
 import re
 import signal
 import subprocess
-import sys
 import time
 import unittest
 
 import psycopg
 import psycopg.conninfo
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "servers"))
-
-from harness import BUILD, LAPSE, ROOT, Cluster, eventually, free_ports, principal, run
-from postgres import Postgres, programs
-from test_proxy import RESOURCE, Proxy
+from tests.support.database_proxy import RESOURCE, Proxy
+from tests.support.harness import BUILD, LAPSE, ROOT, Cluster, eventually, free_ports, postgres_programs, principal, run
+from tests.support.postgres import Postgres
 
 WORKLOADS = pathlib.Path(__file__).resolve().with_name("drivers")
 SCHEMA = """
@@ -38,7 +33,7 @@ INSERT INTO items (payload) SELECT decode(repeat(md5(n::text), n * 50), 'hex') F
 LONG_WAIT_S = 14
 
 
-@unittest.skipUnless(programs(), "PostgreSQL is not installed: install postgresql")
+@unittest.skipUnless(postgres_programs(), "PostgreSQL is not installed: install postgresql")
 class Drivers(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -241,14 +236,14 @@ class Drivers(unittest.TestCase):
         self.assertIn("setval('public.orders_id_seq', 1000, true)", original)
         self.assert_on_every_route(work, original)
 
-    def test_jdbc(self):
+    def test_jdbc_works_through_the_proxy(self):
         url = "jdbc:postgresql://{host}:{port}/{dbname}?user={user}&password={password}&sslmode={sslmode}"
         urls = [url.format(**route) for route in self.routes.values()]
         done = run("java", "-cp", "/usr/share/java/postgresql.jar", WORKLOADS / "Workload.java", *urls)
         expected = "[5000, 5000, 12497500, 100000, error 57014, hello, error 22012, 5000]"
         self.assertEqual(dict(zip(self.routes, done.stdout.splitlines())), dict.fromkeys(self.routes, expected))
 
-    def test_node_postgres(self):
+    def test_node_postgres_works_through_the_proxy(self):
         packages = "pg@8.16", "pg-copy-streams@6", "pg-cursor@2.15"
         fetched = run(
             "bash", "-c", '. "$0"; npm_fetch "$@"', ROOT / "scripts/lib.sh", BUILD, "pg", *packages, check=False
@@ -299,7 +294,3 @@ class Drivers(unittest.TestCase):
         ) as client:
             print("R", file=client.stdin, flush=True)
             self.assertIn("no renegotiation", client.stderr.read())
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,26 +1,28 @@
-#!/usr/bin/python3
 """Tests resource discovery with a real proxy and server: the steps of docs/guides/request-access.md up to a SELECT, the
 list that `lapse connect` prints, shell completion, and the rejection of requests for resources that do not exist."""
 
 import json
-import pathlib
 import re
 import shlex
 import shutil
 import signal
 import subprocess
-import sys
 import unittest
 
-E2E = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(E2E), str(E2E / "servers"), str(E2E / "login")]
-
-import documents
-import postgres
-from harness import DOMAIN, LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, eventually, free_ports, run
-from login_cluster import Issuer, LoginCluster, Person
-from proxies import Process
-from test_connect import Terminal
+from tests.e2e.databases.terminal import Terminal
+from tests.support import documents, postgres
+from tests.support.harness import (
+    DOMAIN,
+    LAPSE,
+    LONG_LEASES,
+    WAIT_TIMEOUT_S,
+    eventually,
+    free_ports,
+    postgres_programs,
+    run,
+)
+from tests.support.login_cluster import Issuer, LoginCluster, Person
+from tests.support.proxies import Process
 
 ORDERS, NOT_FOUND, USAGE = "db/prod/orders", 3, 64
 POLICY = """
@@ -33,7 +35,7 @@ rules:
 """
 
 
-@unittest.skipUnless(postgres.programs(), "PostgreSQL is not installed: install postgresql")
+@unittest.skipUnless(postgres_programs(), "PostgreSQL is not installed: install postgresql")
 class Offers(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -104,14 +106,14 @@ class Offers(unittest.TestCase):
                 self.assertEqual(terminal.process.wait(WAIT_TIMEOUT_S), 0)
 
     def test_each_user_sees_their_own_offers_and_the_approvers(self):
-        self.assertNotIn("secret", self.cluster.said("dev1", "connect"))
+        self.assertNotIn("secret", self.cluster.output("dev1", "connect"))
         self.assertRegex(
-            self.cluster.said("dev2", "connect"),
+            self.cluster.output("dev2", "connect"),
             r"db/secret/merger +read +up to 5m +2 of .*user:oncall.*, then any approver +requires --ticket",
         )
-        self.assertEqual(self.cluster.said("dev2", "connect", "--output", "id").split(), [ORDERS, "db/secret/merger"])
+        self.assertEqual(self.cluster.output("dev2", "connect", "--output", "id").split(), [ORDERS, "db/secret/merger"])
         self.assertEqual(
-            json.loads(self.cluster.said("dev1", "connect", "--output", "json").splitlines()[0])["resource"], ORDERS
+            json.loads(self.cluster.output("dev1", "connect", "--output", "json").splitlines()[0])["resource"], ORDERS
         )
 
     def test_request_for_an_unknown_resource_reaches_no_approver(self):
@@ -134,10 +136,10 @@ class Offers(unittest.TestCase):
             ),
         ):
             with self.subTest(command):
-                self.assertIn(says, self.cluster.said("dev1", *shlex.split(command), code=code))
+                self.assertIn(says, self.cluster.output("dev1", *shlex.split(command), code=code))
         self.assertEqual(list(self.pending()), [])
         for more in "--resource db/prod/order --yes", "--resource host/web1":
-            grant = self.cluster.said(
+            grant = self.cluster.output(
                 "dev1", *shlex.split(f"request --action read --duration 5m --output id {why} {more}")
             ).strip()
             self.cluster.grants("dev1", "Cancel", grant_id=grant)
@@ -169,7 +171,7 @@ class Offers(unittest.TestCase):
             "all offers are marked as unavailable",
             lambda: self.offers() == [("admin", True), ("read", True), ("write", True)],
         )
-        self.assertIn("is down", self.cluster.said("dev1", "connect"))
+        self.assertIn("is down", self.cluster.output("dev1", "connect"))
         self.configure()
         self.proxy.start()
         eventually("the original offers are listed again", lambda: self.offers() == [("read", False), ("write", False)])
@@ -214,7 +216,7 @@ class Offers(unittest.TestCase):
             def completes():
                 terminal.types("\x15lapse connect db/s\t\x01echo \x05 done$((1+1))\n")
                 terminal.shows("done2")
-                output, terminal.said = terminal.said, ""
+                output, terminal.output = terminal.output, ""
                 return "db/secret/merger" in output
 
             eventually("zsh completes the line", completes)
@@ -230,7 +232,3 @@ class Offers(unittest.TestCase):
             stderr=subprocess.STDOUT,
         )
         self.assertEqual((process.communicate(timeout=WAIT_TIMEOUT_S)[0], process.returncode), (b"", 0))
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

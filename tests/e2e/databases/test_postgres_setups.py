@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Newer PostgreSQL clients and servers, managed servers, and databases that change after the proxy was set up.
 
 Some tests cover more with PostgreSQL 16 or later; run_postgres18.sh runs them with version 18."""
@@ -11,18 +10,13 @@ import socket
 import ssl
 import struct
 import subprocess
-import sys
-import unittest
 
-E2E = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(E2E), str(E2E / "servers"), str(E2E / "databases")]
-
-import documents  # noqa: E402
-from harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports, run  # noqa: E402
-from postgres import TRUST, Postgres, major_version  # noqa: E402
-from prober import NOT_KNOWN, RIGHT, Prober  # noqa: E402
-from provisioner import Provisioner  # noqa: E402
-from test_proxy import RESOURCE, Proxy, ProxyCase  # noqa: E402
+from tests.support import documents
+from tests.support.database_proxy import RESOURCE, Proxy, ProxyCase
+from tests.support.harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports, run
+from tests.support.postgres import TRUST, Postgres, major_version
+from tests.support.prober import NOT_KNOWN, RIGHT, Prober
+from tests.support.provisioner import Provisioner
 
 VERSION_3_0 = 3 << 16
 
@@ -297,7 +291,3 @@ class Setups(ProxyCase):
         self.assertEqual(code, NOT_KNOWN, output)
         for name in routes:
             self.assertIn(f"{name}: INCONCLUSIVE: cannot verify that the route direct is closed", output)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

@@ -1,27 +1,25 @@
-#!/usr/bin/python3
 """Tests `lapse probe` against real databases: through `lapse proxy`, with roles from `lapse provisioner`, and through a
 pooler that leaves statements running."""
 
 import json
-import pathlib
 import shutil
 import socket
 import subprocess
-import sys
 import threading
 import unittest
 import urllib.request
 
-E2E = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(E2E), str(E2E / "servers"), str(E2E / "databases")]
+import pytest
 
-from harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, rounds  # noqa: E402
-from mariadb import is_installed  # noqa: E402
-from postgres import TRUST, Postgres, private_directory, programs, unprivileged  # noqa: E402
-from prober import FAULT, NOT_KNOWN, RIGHT, Prober  # noqa: E402
-from proxies import Process, fetch  # noqa: E402
-from test_provisioner_mariadb import OnMariadb  # noqa: E402
-from test_proxy import RESOURCE, ProxyCase  # noqa: E402
+from tests.e2e.databases.mariadb_case import OnMariadb
+from tests.support.database_proxy import RESOURCE, ProxyCase
+from tests.support.harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, postgres_programs, rounds
+from tests.support.mariadb import is_installed
+from tests.support.postgres import TRUST, Postgres, private_directory, unprivileged
+from tests.support.prober import FAULT, NOT_KNOWN, RIGHT, Prober
+from tests.support.proxies import Process, fetch
+
+pytestmark = pytest.mark.slow
 
 
 class ProbeAssertions:
@@ -161,7 +159,7 @@ class AgentProxy:
         self.cut(name)
 
 
-@unittest.skipUnless(programs() and shutil.which("pgbouncer"), "install postgresql and pgbouncer")
+@unittest.skipUnless(postgres_programs() and shutil.which("pgbouncer"), "install postgresql and pgbouncer")
 class BehindAPooler(ProbeAssertions, unittest.TestCase):
     def setUp(self):
         self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
@@ -247,7 +245,3 @@ class ProbeOnMariadb(ProbeAssertions, OnMariadb):
         self.raises_no_alarm(stock=probe_target)
         self.server.sql("ALTER USER probe ACCOUNT UNLOCK; GRANT SELECT ON orders.* TO probe")
         self.assert_finds(FAULT, "stock: FAULT: the target is accessible without a grant", stock=probe_target)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

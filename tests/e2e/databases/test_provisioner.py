@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests `lapse provisioner` on a real PostgreSQL server: an account has a role only while its grant is active, and no
 connection outlives the grant."""
 
@@ -6,54 +5,38 @@ import base64
 import contextlib
 import json
 import os
-import pathlib
 import re
 import shutil
 import signal
 import socket
 import subprocess
-import sys
 import unittest
 
-E2E = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(E2E), str(E2E / "servers")]
-
 import psycopg2.extras
+import pytest
 
-import documents
-from harness import LONG_LEASES, Cluster, eventually, principal
-from postgres import TRUST, Postgres, Standby, major_version, private_directory, programs, unprivileged
-from provisioner import GrantDelay, Provisioner, Relay
+from tests.e2e.databases.provisioner_checks import (
+    ABSENT,
+    CONFLICT,
+    ENFORCED,
+    FAILED,
+    exceed_exposure_grants,
+    exposures,
+    outcome,
+    wait_enforced,
+    wait_scanned,
+)
+from tests.support import documents
+from tests.support.harness import LONG_LEASES, Cluster, eventually, postgres_programs, principal
+from tests.support.postgres import TRUST, Postgres, Standby, major_version, private_directory, unprivileged
+from tests.support.provisioner import GrantDelay, Provisioner, Relay
 
-CONFLICT, ABSENT = 5, 7  # Exit codes of `lapse revoke`.
-ENFORCED, FAILED = 1, 3  # Outcomes of a barrier.
+pytestmark = pytest.mark.slow
+
 ACCOUNTS = """
 CREATE ROLE orders_read; CREATE ROLE orders_write; GRANT orders_read TO orders_write;
 CREATE ROLE dev1 LOGIN; CREATE ROLE app LOGIN; GRANT CONNECT ON DATABASE orders TO app;
 """
-
-
-def outcome(cluster, grant):
-    return cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id).barrier.outcome
-
-
-def wait_enforced(cluster, grant):
-    eventually("no exposure matches the revocation", lambda: outcome(cluster, grant) == ENFORCED, pause_s=0.2)
-
-
-def exposures(cluster, resource):
-    return cluster.lapse("operator", "exposures", "--resource", resource).stdout
-
-
-def wait_scanned(cluster, resource):
-    eventually("the absence is resolved", lambda: "ABSENT" not in exposures(cluster, resource), pause_s=0.2)
-
-
-def exceed_exposure_grants(cluster, resource):
-    """Activates LIMIT_EXPOSURE_GRANTS grants that give no role. If the provisioner then becomes absent, its exposure
-    cannot list all grants and covers its whole scope."""
-    for _ in range(128):
-        cluster.request_active(resource=resource, subject=principal("dev2"), actions=["connect"])
 
 
 def starts_own_provisioner(test):
@@ -62,7 +45,7 @@ def starts_own_provisioner(test):
     return test
 
 
-@unittest.skipUnless(programs(), "PostgreSQL is not installed: install the package postgresql")
+@unittest.skipUnless(postgres_programs(), "PostgreSQL is not installed: install the package postgresql")
 class OnPostgresql(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -209,7 +192,7 @@ role.write = orders_write
         with self.server.session("dev1", "orders") as session:
             (number,) = [
                 base64.b64decode(json.loads(line)["id"]).hex()
-                for line in self.cluster.said(
+                for line in self.cluster.output(
                     "operator", "sessions", "--point", "orders", "--output", "json"
                 ).splitlines()
             ]
@@ -1067,7 +1050,7 @@ role.write = orders_write
             self.revoke(grant)
             self.assertIn(
                 "the role was not granted: app has other privileges",
-                self.cluster.said("operator", "evidence", grant.id),
+                self.cluster.output("operator", "evidence", grant.id),
             )
             self.assertEqual(application.ask("SELECT 'the shop works'"), "the shop works")
             self.assertFalse(self.has_role("app", "orders_read"))
@@ -1118,7 +1101,3 @@ role.write = orders_write
             ],
         )
         self.assertEqual(code, 1)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

@@ -1,19 +1,13 @@
-#!/usr/bin/python3
 """Tests `lapse provisioner` with an external program that manages the access."""
 
 import json
 import pathlib
 import signal
-import sys
 import unittest
 
-E2E = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(E2E), str(E2E / "servers")]
+import pytest
 
-from harness import LONG_LEASES, Cluster, assert_conventional, eventually, free_ports, principal
-from provisioner import Provisioner
-from proxies import fetch
-from test_provisioner import (
+from tests.e2e.databases.provisioner_checks import (
     ABSENT,
     CONFLICT,
     ENFORCED,
@@ -24,6 +18,11 @@ from test_provisioner import (
     wait_enforced,
     wait_scanned,
 )
+from tests.support.harness import LONG_LEASES, Cluster, assert_conventional, eventually, free_ports, principal
+from tests.support.provisioner import Provisioner
+from tests.support.proxies import fetch
+
+pytestmark = pytest.mark.slow
 
 PROGRAM = """#!/usr/bin/python3
 import os, pathlib, sys
@@ -279,7 +278,3 @@ class ByAProgram(unittest.TestCase):
             f"end dev1 on-call team {grant.id} user:dev1 nothing",
         )
         assert_conventional(self, page)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests `lapse proxy` against attacks and faults: a user with a read grant who tries to keep a session, hide statements
 or block other users; unauthenticated connections; and failures on the host."""
 
@@ -10,13 +9,9 @@ import socket
 import ssl
 import struct
 import subprocess
-import sys
-import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-
-from test_proxy import RESOURCE, Proxy, ProxyCase  # noqa: E402
-from harness import WAIT_TIMEOUT_S, eventually, principal  # noqa: E402
+from tests.support.database_proxy import RESOURCE, Proxy, ProxyCase
+from tests.support.harness import WAIT_TIMEOUT_S, eventually, principal
 
 
 class Raw:
@@ -392,7 +387,3 @@ class AttackTest(ProxyCase):
             if n % 2 == 0:
                 client_socket.sendall(struct.pack("!II", 8, 80877104 if n % 4 == 0 else 80877103))
         self.assertEqual(self.proxy.psql("read", "select 1").stdout, "1\n")
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

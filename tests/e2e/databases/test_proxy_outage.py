@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """lapse proxy with point.terminate-when-stale = no, in front of a real PostgreSQL: existing sessions survive the loss
 of the lease, within their limits."""
 
@@ -8,11 +7,14 @@ import json
 import signal
 import time
 import types
-import unittest
 
-from test_proxy import RESOURCE, SCHEMA, Proxy, ProxyCase
-from harness import Cluster, eventually, load_tests, spiffe_id  # noqa: F401
-from postgres import Postgres, Session
+import pytest
+
+from tests.support.database_proxy import RESOURCE, SCHEMA, Proxy, ProxyCase
+from tests.support.harness import Cluster, eventually, spiffe_id
+from tests.support.postgres import Postgres, Session
+
+pytestmark = pytest.mark.slow
 
 LEASE_MS = 2000
 LOST_CONTACT = "terminating connection because the proxy has lost contact with the Lapse cluster (STALE)"
@@ -114,7 +116,7 @@ class OutageTest(ProxyCase):
         reader, writer = self.session("read"), self.session("write")
         with self.partitioned():
             self.assertIn(
-                "NOT ENDED", self.cluster.said("oncall", "revoke", revoked, "--reason", "laptop stolen", code=7)
+                "NOT ENDED", self.cluster.output("oncall", "revoke", revoked, "--reason", "laptop stolen", code=7)
             )
             (exposure,) = self.cluster.exposures("partitioned")
             self.assertIn(revoked, str(exposure))
@@ -192,7 +194,3 @@ class OutageTest(ProxyCase):
             self.cluster.lapse("operator", "lock", "point", "locked", "--reason", "compromised", code=None)
         self.ended(session)
         self.assert_told(session, "terminating connection because the proxy ")
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

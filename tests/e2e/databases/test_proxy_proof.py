@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests `lapse proxy` when its server address leads to a pooler, a load balancer or a different server.
 
 The proxy admits no session that it could not terminate, `--check` identifies the intermediary, and a revocation reports
@@ -10,15 +9,16 @@ import pathlib
 import shutil
 import signal
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+import pytest
 
-from test_proxy import RESOURCE, Proxy, ProxyCase  # noqa: E402
-from harness import LAPSE, eventually, load_tests, principal  # noqa: E402, F401
-from postgres import TRUST, Postgres, Session, Standby, private_directory, unprivileged  # noqa: E402
-from prober import NOT_KNOWN, Prober  # noqa: E402
+from tests.support.database_proxy import RESOURCE, Proxy, ProxyCase
+from tests.support.harness import LAPSE, eventually, principal
+from tests.support.postgres import TRUST, Postgres, Session, Standby, private_directory, unprivileged
+from tests.support.prober import NOT_KNOWN, Prober
+
+pytestmark = pytest.mark.slow
 
 SLOW = "update orders set state = 'gone' || pg_sleep(1)"
 
@@ -209,7 +209,7 @@ balance roundrobin
         self.assertTrue(enforced, reported)
         self.assertFalse(self.has_running_statement(self.server))
 
-    def test_standby_is_reported_until_it_is_dealt_with(self):
+    def test_standby_is_reported_until_the_configuration_covers_it(self):
         self.assertIn(
             "the proxy cannot terminate sessions on these standbys, which have the same roles: walreceiver",
             self.check(self.proxy)[1],
@@ -497,7 +497,3 @@ balance roundrobin
         enforced, reported = self.revoked(grant)
         self.assertTrue(enforced, reported)
         self.assertNotIn(old.pid, self.server.backends("orders_write"))
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

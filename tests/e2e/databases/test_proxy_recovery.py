@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests that routine operations around `lapse proxy` end in evidence, and that nothing else counts as evidence: several
 proxies on one database, a recreated container, a switchover and a restarted standby."""
 
@@ -10,14 +9,14 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
-import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+import pytest
 
-from test_proxy import SCHEMA, Proxy, ProxyCase  # noqa: E402
-from harness import Cluster, eventually, load_tests, run  # noqa: E402, F401
-from postgres import TRUST, Postgres, Session, Standby, private_directory, unprivileged  # noqa: E402
+from tests.support.database_proxy import SCHEMA, Proxy, ProxyCase
+from tests.support.harness import Cluster, eventually, run
+from tests.support.postgres import TRUST, Postgres, Session, Standby, private_directory, unprivileged
+
+pytestmark = pytest.mark.slow
 
 SLOW = "update orders set state = 'gone' || pg_sleep(10)"
 ENDLESS = "select pg_sleep(600)"
@@ -217,8 +216,9 @@ class RecoveryTest(ProxyCase):
 
     # --- recreated containers
 
-    @unittest.skipUnless(run(*UNSHARE, "true", check=False).returncode == 0, "cannot create a UTS namespace")
     def test_G5_a_container_with_a_new_host_name_resolves_exposures_only_at_the_same_server(self):
+        if run(*UNSHARE, "true", check=False).returncode != 0:
+            self.skipTest("cannot create a UTS namespace")
         standby = self.start_standby()
         start = functools.partial(self.start_proxy, "container", server=self.link_socket(self.server))
         self.server.stop()  # The first container starts before the server, as it may with Compose.
@@ -373,7 +373,3 @@ class RecoveryTest(ProxyCase):
         self.wait_enforced(grant)
         self.assertEqual(new.sql("select gid from pg_prepared_xacts"), "")
         self.assertEqual(bystander.ask("select count(*) from orders where state = 'new'"), "100")
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

@@ -1,34 +1,38 @@
-#!/usr/bin/python3
 """Tests the scan for standing access (access that Lapse did not grant) on real servers: the findings that the proxy and
 the provisioner report, the accounts that they ignore, and their report when a scan fails."""
 
 import contextlib
 import json
 import os
-import pathlib
 import signal
-import sys
 import unittest
 
-E2E = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(E2E), str(E2E / "servers")]
-
 import grpc
+import pytest
 
-import documents
-import harness
-from harness import LONG_LEASES, Cluster, assert_conventional, eventually, free_ports, principal, refused
-from mariadb import Mariadb, is_installed
-from postgres import Postgres, programs
-from provisioner import Provisioner
-from proxies import Process, fetch
+from tests.support import documents, harness
+from tests.support.harness import (
+    LONG_LEASES,
+    Cluster,
+    assert_conventional,
+    eventually,
+    free_ports,
+    postgres_programs,
+    principal,
+    refused,
+)
+from tests.support.mariadb import Mariadb, is_installed
+from tests.support.postgres import Postgres
+from tests.support.provisioner import Provisioner
+from tests.support.proxies import Process, fetch
 
 cluster = None
 
 
-def setUpModule():
+@pytest.fixture(scope="module", autouse=True)
+def servers(module_stack):
     global cluster
-    cluster = unittest.enterModuleContext(Cluster(nodes=1, settings=LONG_LEASES))
+    cluster = module_stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES))
 
 
 def scan_of(resource):
@@ -153,7 +157,7 @@ CATALOGS = " UNION ALL ".join(
 )
 
 
-@unittest.skipUnless(programs(), "PostgreSQL is not installed: install the package postgresql")
+@unittest.skipUnless(postgres_programs(), "PostgreSQL is not installed: install the package postgresql")
 class OnPostgresql(WithAPoint):
     @classmethod
     def setUpClass(cls):
@@ -239,10 +243,10 @@ account.dev1 = user:dev1
         for form in ("text", "html"):
             self.assertIn("is a member of pg_read_all_data through analysts", report("--format", form))
         for command in documents.commands(documents.block("docs/guides/lifecycle.md", "STANDING_SCANNED")):
-            self.assertIn(self.resource, cluster.said("auditor", *command.split()[1:]))
+            self.assertIn(self.resource, cluster.output("auditor", *command.split()[1:]))
         self.assertIn(
             "pg_read_all_data",
-            cluster.said(
+            cluster.output(
                 "auditor",
                 "audit",
                 "query",
@@ -458,7 +462,7 @@ role.read = orders_read
 
 @unittest.skipUnless(is_installed(), "MariaDB is not installed: install the package mariadb-server")
 class OnMariadb(WithAPoint):
-    def test_missing_rights_then_a_clean_server_then_each_kind(self):
+    def test_missing_rights_a_clean_server_and_each_kind_of_finding_are_reported(self):
         server, self.resource = self.enterContext(Mariadb()), "db/prod/maria"
         server.sql(
             "CREATE DATABASE orders; CREATE TABLE orders.orders (id int, state text); CREATE ROLE orders_read; "
@@ -584,7 +588,7 @@ class AtTheCluster(unittest.TestCase):
         )
 
     def test_a_point_reports_and_reads_its_own_and_only_operators_and_auditors_read_all(self):
-        cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "enforcer", "--scope", "db/test/*")
+        cluster.output("operator", "cluster", "roles", "set", principal("dev2"), "enforcer", "--scope", "db/test/*")
         self.report("proxy1", "db/other/a", changes=[{"kind": "login", "account": "secret"}])
         with refused(self, grpc.StatusCode.PERMISSION_DENIED, "does not cover this resource"):
             self.report("dev2", "db/other/a")
@@ -624,7 +628,3 @@ class AtTheCluster(unittest.TestCase):
             lambda: (entry := reported("db/other/silent"))["state"] == "STALE" and entry,
         )
         self.assertRegex(entry["summary"], "^UNKNOWN: no scan has been reported since")
-
-
-if __name__ == "__main__":
-    unittest.main()

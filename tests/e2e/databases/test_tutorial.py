@@ -1,34 +1,24 @@
-#!/usr/bin/python3
 """Runs the commands of the PostgreSQL tutorial with Debian's server, up to the revocation of a psql session. Then runs
 the commands of docs/guides/databases.md for other clients and for records.
 
 The test runs in its own network and PID namespaces, with private /etc, /run, /var/log, /var/lib/postgresql and
 /usr/local/bin. It leaves nothing on the host. It requires root."""
 
+import contextlib
 import os
 import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-import documents  # noqa: E402
-from harness import BUILD, eventually, run  # noqa: E402
-from reader import Reader  # noqa: E402
+from tests.support import documents
+from tests.support.harness import BUILD, eventually, run
+from tests.support.reader import Reader
 
-TUTORIAL, SECTION, PAGE = "docs/guides/tutorial-postgresql.md", "## Protect the database", "docs/guides/databases.md"
-# Substitutions for the tutorial's commands. The test has no packages and no systemd, and uses the cluster of
-# scripts/dev-cluster.
-HERE = {
-    "apt-get install --yes ./lapse-agent_*.deb postgresql": "useradd --system lapse-proxy",
-    "example.org": "dev.lapse",
-    "systemctl enable --now lapse-proxy": "runuser -u lapse-proxy -- lapse proxy --config /etc/lapse/proxy.conf",
-}
-SETTINGS = pathlib.Path("/etc/postgresql/15/main")  # The tutorial uses this path.
 PRIVATE = """
 set -e
 mount --make-rprivate /
@@ -40,18 +30,29 @@ exec "$@"
 """
 
 
-def enter_private_machine():
-    """Executes this program again as PID 1 of new namespaces."""
+@contextlib.contextmanager
+def private_machine():
+    """New namespaces, in which the tests run as PID 1."""
     unshare = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
     if shutil.which("pg_createcluster") is None or not pathlib.Path("/usr/lib/postgresql/15").exists():
-        print("PostgreSQL 15 is not installed: install postgresql")
-        sys.exit(77)
+        raise unittest.SkipTest("PostgreSQL 15 is not installed: install postgresql")
     if os.geteuid() != 0 or subprocess.run([*unshare, "true"], stderr=subprocess.DEVNULL).returncode != 0:
-        print("creating the private namespaces requires root (CAP_SYS_ADMIN)")
-        sys.exit(77)
+        raise unittest.SkipTest("creating the private namespaces requires root (CAP_SYS_ADMIN)")
     with tempfile.TemporaryDirectory(prefix="lapse-tutorial-") as directory:
-        command = [*unshare, "bash", "-c", PRIVATE, directory, sys.executable, *sys.argv]
-        sys.exit(subprocess.run(command, env={**os.environ, "LAPSE_PRIVATE_MACHINE": "yes"}).returncode)
+        yield [*unshare, "bash", "-c", PRIVATE, directory]
+
+
+pytestmark = [pytest.mark.isolated(by=private_machine), pytest.mark.no_sanitizer]
+
+TUTORIAL, SECTION, PAGE = "docs/guides/tutorial-postgresql.md", "## Protect the database", "docs/guides/databases.md"
+# Substitutions for the tutorial's commands. The test has no packages and no systemd, and uses the cluster of
+# scripts/dev-cluster.
+HERE = {
+    "apt-get install --yes ./lapse-agent_*.deb postgresql": "useradd --system lapse-proxy",
+    "example.org": "dev.lapse",
+    "systemctl enable --now lapse-proxy": "runuser -u lapse-proxy -- lapse proxy --config /etc/lapse/proxy.conf",
+}
+SETTINGS = pathlib.Path("/etc/postgresql/15/main")  # The tutorial uses this path.
 
 
 class TutorialTest(unittest.TestCase):
@@ -95,7 +96,7 @@ class TutorialTest(unittest.TestCase):
         """Starts an interactive command. Provides its output and a function that types a line."""
         keyboard, hand = os.pipe()
         self.addCleanup(os.close, hand)
-        said = self.reader.begins(start, user, keyboard)
+        said = self.reader.start_command(start, user, keyboard)
         os.close(keyboard)
         return said, lambda line: os.write(hand, f"{line}\n".encode())
 
@@ -104,7 +105,7 @@ class TutorialTest(unittest.TestCase):
         self.connect_and_revoke()
         self.ask_and_connect()
         self.use_other_clients()
-        self.reader.is_through()
+        self.reader.assert_all_commands_ran()
 
     def install(self):
         reader = self.reader
@@ -123,20 +124,20 @@ class TutorialTest(unittest.TestCase):
             "install -d",
             "lapse proxy --example",
         ):
-            reader.does(command)
+            reader.run_command(command)
         for way in ("user=orders_read", "user=orders_read host=localhost", "user=postgres host=localhost"):
             past = run("runuser", "-u", "postgres", "--", "psql", f"dbname=orders {way}", check=False, cwd="/").stderr
             self.assertRegex(past, "Peer authentication failed|pg_hba.conf rejects", way)
-        self.assertIn("the servers are ready", reader.does("runuser -u lapse-proxy -- lapse proxy --check"))
+        self.assertIn("the servers are ready", reader.run_command("runuser -u lapse-proxy -- lapse proxy --check"))
         run("install", "-d", "-o", "lapse-proxy", "/var/lib/lapse-proxy")  # The unit's StateDirectory.
-        log = reader.begins("runuser -u lapse-proxy -- lapse proxy")
+        log = reader.start_command("runuser -u lapse-proxy -- lapse proxy")
         eventually("the proxy is ready", lambda: " deciding " in log() and "ready to terminate sessions" in log())
         self.assertTrue(os.listdir("/var/lib/lapse-proxy"))
 
     def connect_and_revoke(self):
         reader = self.reader
         reader.values["GRANT"] = reader.shell("dev1", reader.take("GRANT=") + "; echo $GRANT").split()[-1]
-        reader.does("lapse approve")
+        reader.run_command("lapse approve")
         connect, question = re.search(
             r"\$ (.*)\n.*?=> (.*)", shown := documents.block(TUTORIAL, "=> SELECT", heading=SECTION)
         ).groups()
@@ -146,7 +147,7 @@ class TutorialTest(unittest.TestCase):
         eventually("psql prints the result", lambda: "4711 | new" in said())
         self.assertIn("4711 | new", shown)
         self.assertEqual(len(self.sessions()), 1)
-        reader.does("lapse revoke")
+        reader.run_command("lapse revoke")
         self.assertEqual(self.sessions(), [])
         why = documents.block(TUTORIAL, "lapse: access to db", heading=SECTION).strip()
         eventually("psql prints the reason", lambda: why in said())
@@ -172,7 +173,7 @@ class TutorialTest(unittest.TestCase):
         said, type_line = self.typing("psql", "dev1")
         type_line("SELECT current_user;")
         eventually("psql works", lambda: "orders_read" in said())
-        reader.does("openssl", "dev1")
+        reader.run_command("openssl", "dev1")
         self.assertTrue((reader.work / "dev1.pk8").exists())
         bound = reader.values["GRANT"] = reader.grant(
             "dev1", "db/prod/orders", "--bind-network 127.0.0.1/32 --bind-network ::1/128", action="read"
@@ -183,7 +184,7 @@ class TutorialTest(unittest.TestCase):
         reader.shell("oncall", f"lapse revoke {bound} --reason 'the token is no longer needed'")
         reader.values["GRANT"] = grant
 
-        listens = reader.begins("lapse connect", "dev1")
+        listens = reader.start_command("lapse connect", "dev1")
         password = eventually("the command prints a password", lambda: re.search(r"password +(\w+)", listens()))[1]
         other = run(
             "psql",
@@ -199,14 +200,8 @@ class TutorialTest(unittest.TestCase):
         type_line("SELECT 1;")
         why = documents.block(PAGE, "FATAL:  your access has ended").split(" (grant ")[0]
         eventually("psql prints the reason", lambda: f"{why} (grant {grant})" in said())
-        self.assertIn("SELECT current_user", reader.does("grep"))
-        self.assertRegex(reader.does("lapse evidence", "auditor"), r"statements=\d+ sha256=")
-        reader.does("lapse audit keys", "auditor")
-        reader.does("lapse audit export", "auditor")
-        self.assertIn("verified as unmodified", reader.does("lapse audit verify", "auditor"))
-
-
-if __name__ == "__main__":
-    if os.environ.get("LAPSE_PRIVATE_MACHINE") != "yes":
-        enter_private_machine()
-    unittest.main(verbosity=2)
+        self.assertIn("SELECT current_user", reader.run_command("grep"))
+        self.assertRegex(reader.run_command("lapse evidence", "auditor"), r"statements=\d+ sha256=")
+        reader.run_command("lapse audit keys", "auditor")
+        reader.run_command("lapse audit export", "auditor")
+        self.assertIn("verified as unmodified", reader.run_command("lapse audit verify", "auditor"))

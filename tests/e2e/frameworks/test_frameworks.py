@@ -1,5 +1,5 @@
 """The conformance suite of the Go and Node.js packages. Each scenario runs against every framework, with a real cluster
-and agent. tests/e2e/frameworks/run.sh installs the Node.js frameworks and runs this file.
+and agent. The Node.js frameworks are installed from npm.
 
 servers.mjs and servers.go serve the same application with each framework. Each operation first sends "started":
 
@@ -20,19 +20,28 @@ import os
 import pathlib
 import shutil
 import signal
-import sys
 import time
 import unittest
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent))
+import pytest
 
-import harness
-from harness import BUILD, LAPSE, ROOT, Cluster, eventually, free_ports, principal, run
-from proxies import Process
+from tests.support import harness, npm
+from tests.support.harness import BUILD, LAPSE, ROOT, Cluster, eventually, free_ports, principal, run
+from tests.support.proxies import Process
+
+HERE = pathlib.Path(__file__).resolve().parent
+
+
+pytestmark = pytest.mark.no_sanitizer
 
 WORK = BUILD / "frameworks"
 EXIT_EXPOSED = 5  # The exit code of `lapse revoke` if a session is still open.
+
+
+@pytest.fixture(scope="module", autouse=True)
+def npm_packages():
+    # Fastify 5 does not support Debian 12's Node.js.
+    npm.fetch(WORK.name, ["express@5", "express4@npm:express@4", "fastify@4", "socket.io@4", "ws@8"])
 
 
 class HttpClient:
@@ -393,8 +402,3 @@ class GeneratedGoClient(ClusterCase):
         grant = self.create_grant("dev1", "web/reports")
         self.assertEqual(self.revoke(grant), 0)
         eventually("the revocation arrives", lambda: f"{grant.id} ACTIVE\n{grant.id} REVOKED\n" in watch.log())
-
-
-if __name__ == "__main__":
-    harness.generated()
-    unittest.main(verbosity=2)

@@ -3,11 +3,10 @@
 import base64
 import hashlib
 
-import documents
-import harness
-from harness import eventually, free_ports
-from proxies import Process, fetch, shipped, write_nginx
-from reverse_proxies import ReverseProxy
+from tests.support import documents, harness
+from tests.support.harness import eventually, free_ports
+from tests.support.proxies import Process, fetch, shipped, write_nginx
+from tests.support.reverse_proxies import ReverseProxy
 
 GUIDE = "docs/guides/web-applications.md"
 HOST = "127.0.0.2"  # Browsers share cookies among the ports of a host, so the application has its own address.

@@ -1,34 +1,38 @@
-#!/usr/bin/python3
 """Tests single sign-on to a real Prometheus, as docs/guides/web-applications.md sets it up. See run.sh."""
 
 import contextlib
 import http.cookiejar
-import pathlib
 import re
 import shlex
 import ssl
-import sys
 import unittest
 import urllib.error
 import urllib.parse
 import urllib.request
 
+import pytest
 from selenium.common.exceptions import WebDriverException
 
-E2E = pathlib.Path(__file__).resolve().parents[1]
-sys.path[1:1] = [str(E2E / name) for name in ("", "login", "login/providers", "pages")]
-import documents
-import gateways
-import test_conformance
-from case import Accessible
-from gateways import GUIDE, HOST
-from harness import WAIT_TIMEOUT_S, eventually, free_ports
-from oidc_provider import OidcProvider
-from proxies import Process, fetch
-from test_console_company import SharedConsole
-from visitor import Visitor
+from tests.e2e.agent import conformance
+from tests.e2e.agent.conformance import CREDENTIALS, require_proxies
+from tests.e2e.gateway import gateways
+from tests.e2e.gateway.gateways import GUIDE, HOST
+from tests.e2e.login.providers.oidc_provider import OidcProvider
+from tests.e2e.pages.case import Accessible
+from tests.e2e.pages.visitor import Visitor
+from tests.support import documents
+from tests.support.harness import WAIT_TIMEOUT_S, eventually, free_ports
+from tests.support.proxies import Process, fetch
+from tests.support.shared_console import SharedConsole
+
+pytestmark = pytest.mark.external
 
 BUILD_INFO = "/api/v1/status/buildinfo"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def installed_proxies():
+    require_proxies(gateways.Nginx, gateways.Caddy)
 
 
 class Client:
@@ -100,7 +104,7 @@ class SingleSignOn:
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        cls.cluster.said("operator", *shlex.split(documents.block(GUIDE, "domains add"))[1:])
+        cls.cluster.output("operator", *shlex.split(documents.block(GUIDE, "domains add"))[1:])
         cls.cluster.pki.issue("gateway", "web/gateway", [HOST])
         config = cls.cluster.dir / "prometheus.yml"
         config.write_text("global: {}\n")
@@ -141,8 +145,8 @@ class SingleSignOn:
     @classmethod
     def grant_access(cls, name):
         flags = "--resource", "web/prometheus", "--action", "use", "--duration", "1h", "--reason", "a slow query"
-        grant = cls.cluster.said(name, "request", *flags, "--output", "id").strip()
-        cls.cluster.said("oncall", "approve", grant)
+        grant = cls.cluster.output(name, "request", *flags, "--output", "id").strip()
+        cls.cluster.output("oncall", "approve", grant)
 
     # --- Identity
 
@@ -191,12 +195,12 @@ class SingleSignOn:
         self.grant_access("dev2")
         thief, dev = self.log_in("dev2"), self.enterContext(Visitor("dev2"))
         self.open_console(dev, "sub-dev2")
-        self.cluster.said("operator", "lock", "subject", "user:dev2", "--reason", "laptop stolen")
+        self.cluster.output("operator", "lock", "subject", "user:dev2", "--reason", "laptop stolen")
         status, _, page = thief.send(BUILD_INFO, {"Accept": "text/html"})
         self.assertEqual((status, "(LOCKED)" in page, "href" in page), (403, True, False))
         logout = self.cluster.lapse("operator", "logout", "user:dev2", "--reason", "laptop stolen")
         self.assertIn("cookie of a web gateway", logout.stderr)
-        self.cluster.said("operator", "unlock", "subject:user:dev2")
+        self.cluster.output("operator", "unlock", "subject:user:dev2")
         eventually("the cookie works again", lambda: thief.send(BUILD_INFO)[0] == 200)
 
         self.gateway.login.stop()
@@ -290,11 +294,11 @@ class WithCaddy(SingleSignOn, SharedConsole, Accessible):
     gateway_class = gateways.Caddy
 
 
-class Conformance(test_conformance.Conformance):
+class Conformance(conformance.Conformance):
     def test_a_client_cannot_send_the_identity_headers_of_oauth2_proxy(self):
         for prefix in "X-Forwarded", "X-Auth-Request":
             for name in "User", "Email", "Groups", "Preferred-Username", "Access-Token":
-                fetch(self.proxy.port, "/start", test_conformance.CREDENTIALS | {f"{prefix}-{name}": "forged"})
+                fetch(self.proxy.port, "/start", CREDENTIALS | {f"{prefix}-{name}": "forged"})
         self.assertEqual(len(self.application.requests), 10)
         self.assertEqual([line for lines in self.application.requests for line in lines if "forged" in line], [])
 
@@ -305,7 +309,3 @@ class NginxConformance(Conformance, unittest.TestCase):
 
 class CaddyConformance(Conformance, unittest.TestCase):
     proxy_class = gateways.Caddy
-
-
-if __name__ == "__main__":
-    test_conformance.main(gateways.Nginx, gateways.Caddy)

@@ -1,15 +1,14 @@
-#!/usr/bin/python3
 """Tests that Lapse's own admin roles are temporary. A role is either requested and approved, or is a standing role with
 an owner and an expiry."""
 
 import json
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import DOMAIN, Cluster, eventually, grpc, message, principal, refused
+from tests.support.harness import DOMAIN, Cluster, eventually, grpc, message, principal, refused
+
+pytestmark = pytest.mark.no_sanitizer
 
 DENIED = grpc.StatusCode.PERMISSION_DENIED
 RULES = [
@@ -51,7 +50,9 @@ class AdminRoles(unittest.TestCase):
             term["member"]: term
             for term in map(
                 json.loads,
-                self.cluster.said("auditor", "cluster", "roles", "list", "--standing", "--output", "json").splitlines(),
+                self.cluster.output(
+                    "auditor", "cluster", "roles", "list", "--standing", "--output", "json"
+                ).splitlines(),
             )
         }
 
@@ -65,7 +66,8 @@ class AdminRoles(unittest.TestCase):
         grant = self.acquire_role("operator")
         eventually("the metric counts the grant", lambda: self.node.metric("lapse_admin_role_grants") == 1)
         self.assertIn(
-            "temporary operator", cluster.said("dev2", "cluster", "roles", "set", principal("dev2"), "operator", code=2)
+            "temporary operator",
+            cluster.output("dev2", "cluster", "roles", "set", principal("dev2"), "operator", code=2),
         )
         for method, fields in ("AddNode", {"node_id": 9, "address": "127.0.0.1:9"}), ("RemoveNode", {"node_id": 9}):
             with refused(self, DENIED, "temporary operator"):
@@ -115,7 +117,7 @@ class AdminRoles(unittest.TestCase):
         with Cluster(nodes=2) as cluster:
             self.cluster = cluster
             cluster.call("operator", "Policies", "Apply", policy={"name": "roles", "rules": RULES})
-            listed = lambda: cluster.stub("dev2", "Cluster").ListRoles(  # noqa: E731
+            listed = lambda: cluster.stub("dev2", "Cluster").ListRoles(
                 message("Cluster", "ListRoles")(), metadata=[("lapse-stale", "1")], timeout=60
             )
 
@@ -133,7 +135,7 @@ class AdminRoles(unittest.TestCase):
 
     def test_standing_role_expires_with_an_audit_record(self):
         cluster = self.cluster
-        cluster.said(
+        cluster.output(
             "operator",
             "cluster",
             "roles",
@@ -151,7 +153,7 @@ class AdminRoles(unittest.TestCase):
             cluster.call("outsider", "Cluster", "ListRoles")
 
         def lapsed():
-            records = cluster.said("auditor", "audit", "query", "--subject", "user:outsider", "--output", "json")
+            records = cluster.output("auditor", "audit", "query", "--subject", "user:outsider", "--output", "json")
             return "EXPIRED" in records and records
 
         self.assertIn('"owner":"user:oncall"', eventually("the expiry is recorded", lapsed).replace(" ", ""))
@@ -164,14 +166,14 @@ class AdminRoles(unittest.TestCase):
         )
         self.assertIn("cluster roles list --standing", started.stderr)
         self.assertRegex(
-            cluster.said("auditor", "cluster", "roles", "list", "--standing"),
+            cluster.output("auditor", "cluster", "roles", "list", "--standing"),
             r"user:oncall .* campaign q1 requires its certification",
         )
         eventually("the metric counts the expiring role", lambda: self.node.metric("lapse_admin_roles_expiring") == 1)
-        cluster.said(
+        cluster.output(
             "operator", "cluster", "roles", "certify", "user:oncall", "--duration", "90d", "--owner", "user:dev1"
         )
-        self.assertNotIn("campaign q1", cluster.said("auditor", "cluster", "roles", "list", "--standing"))
+        self.assertNotIn("campaign q1", cluster.output("auditor", "cluster", "roles", "list", "--standing"))
         eventually("the metric is cleared", lambda: self.node.metric("lapse_admin_roles_expiring") == 0)
         self.assertRegex(
             cluster.lapse("auditor", "report", code=None).stdout, r"user:oncall +approver +approver +user:dev1 +\d{4}"
@@ -189,7 +191,7 @@ class AdminRoles(unittest.TestCase):
 
     def test_invalid_usage_is_explained(self):
         def said(*args, code):
-            return self.cluster.said("operator", "cluster", "roles", *args, code=code)
+            return self.cluster.output("operator", "cluster", "roles", *args, code=code)
 
         self.assertIn("your own roles", said("certify", "user:operator", code=2))
         self.assertIn("last operator", said("set", "user:operator", "operator", "--duration", "1d", code=5))
@@ -199,7 +201,3 @@ class AdminRoles(unittest.TestCase):
         self.assertIn("--remove", said("set", "user:oncall", "--remove", "--duration", "1d", code=64))
         self.assertIn("only the roles", said("set", "user:dev1", "requester", "--duration", "1d", code=5))
         self.assertIn(f"spiffe://{DOMAIN}/workload/proxy1", said("set", "workload:proxy1", "enforcer", code=6))
-
-
-if __name__ == "__main__":
-    unittest.main()

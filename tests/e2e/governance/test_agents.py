@@ -1,18 +1,20 @@
-#!/usr/bin/python3
 """Tests the shipped dist/policies/agents.yaml on a real cluster. An AI agent's grants are bound to that agent, and a
 grant that it delegates is bound to the helper agent that receives it."""
 
 import json
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import ROLES, ROOT, USERS, Cluster, principal
+from tests.support.harness import ROOT, Cluster, principal
 
-USERS.update({"bot": "agent/review-bot", "other": "agent/other", "helper": "helper/lint"})
-ROLES.update({"bot": ["requester"], "other": ["requester"], "helper": ["requester"]})
+pytestmark = [
+    pytest.mark.users(
+        {"bot": "agent/review-bot", "other": "agent/other", "helper": "helper/lint"},
+        roles={"bot": ["requester"], "other": ["requester"], "helper": ["requester"]},
+    ),
+    pytest.mark.no_sanitizer,
+]
 
 
 class Agents(unittest.TestCase):
@@ -24,7 +26,7 @@ class Agents(unittest.TestCase):
         cls.cluster.lapse("operator", "policy", "apply", ROOT / "dist" / "policies" / "agents.yaml")
 
     def request(self, user, resource, *flags, code=0):
-        return self.cluster.said(
+        return self.cluster.output(
             user,
             "request",
             "--resource",
@@ -44,7 +46,7 @@ class Agents(unittest.TestCase):
         ).strip()
 
     def grant(self, grant):
-        return json.loads(self.cluster.said("auditor", "get", grant, "--output", "json"))["grant"]
+        return json.loads(self.cluster.output("auditor", "get", grant, "--output", "json"))["grant"]
 
     def is_allowed(self, subject, resource, shown):
         return self.cluster.grants(
@@ -76,7 +78,3 @@ class Agents(unittest.TestCase):
         self.request("bot", "repo/else", "--parent", parent, "--subject", principal("helper"), code=2)
         child = self.request("bot", "repo/tools", "--parent", parent, "--subject", principal("helper"))
         self.request("helper", "repo/tools", "--parent", child, code=2)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,22 +1,33 @@
-#!/usr/bin/python3
 """Tests `lapse export`, `diff` and `apply`. A directory of files is applied atomically as the cluster's roles,
 eligibility, policies, issuers and domains."""
 
 import datetime
 import json
 import os
-import pathlib
 import re
 import shutil
-import sys
 import unittest
 import uuid
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-import documents
-from harness import DOMAIN, LAPSE, LONG_LEASES, ROOT, Cluster, eventually, grpc, principal, refused, rounds, run
-from point import Point
+from tests.support import documents
+from tests.support.harness import (
+    DOMAIN,
+    LAPSE,
+    LONG_LEASES,
+    ROOT,
+    Cluster,
+    eventually,
+    grpc,
+    principal,
+    refused,
+    rounds,
+    run,
+)
+from tests.support.point import Point
+
+pytestmark = pytest.mark.no_sanitizer
 
 PAGE = "docs/guides/access-as-files.md"
 ACTIVE, REVOKED = 3, 5
@@ -165,7 +176,7 @@ class Apply(unittest.TestCase):
         self.apply("--expect", reviewed["id"])
         self.assertEqual(self.roles()["user:same"], ["requester", "approver"])
 
-    def test_nothing_is_removed_by_surprise(self):
+    def test_nothing_is_removed_unless_requested(self):
         self.assertIn("has no roles", self.apply("--prune", code=3))
         self.write(a="eligibility:\n" + eligibility("stays", "user:dev1") + eligibility("goes", "user:dev2"))
         self.apply()
@@ -293,7 +304,3 @@ class Apply(unittest.TestCase):
             self.assertIn(words, self.apply(code=1))
         self.lapse("apply", "f", code=64)
         self.lapse("diff", "missing", code=3)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests approvals with the real command and three nodes: multiple steps, quorums, comments, withdrawal, request
 timeouts and delegation.
 
@@ -6,18 +5,24 @@ Each decision is committed with its time and the approver's identity. A late, du
 clear error."""
 
 import json
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import ROLES, USERS, Cluster, eventually, principal
+from tests.support.harness import Cluster, eventually, principal
 
-USERS.update({name: f"user/{name}" for name in ("lead1", "lead2", "dba1", "lapsing")})
-ROLES.update(
-    {"lead1": ["approver"], "lead2": ["approver", "requester"], "dba1": ["approver"], "lapsing": ["requester"]}
-)
+pytestmark = [
+    pytest.mark.users(
+        {name: f"user/{name}" for name in ("lead1", "lead2", "dba1", "lapsing")},
+        roles={
+            "lead1": ["approver"],
+            "lead2": ["approver", "requester"],
+            "dba1": ["approver"],
+            "lapsing": ["requester"],
+        },
+    ),
+    pytest.mark.no_sanitizer,
+]
 
 POLICY = """\
 policy: production
@@ -69,7 +74,7 @@ class Approvals(unittest.TestCase):
         self.cluster.assert_one_history()
 
     def lapse(self, user, *args, **how):
-        return self.cluster.said(user, *args, **how)
+        return self.cluster.output(user, *args, **how)
 
     def request(self, user="dev1", resource="db/prod/orders", code=0, *flags):
         return self.lapse(
@@ -195,7 +200,3 @@ class Approvals(unittest.TestCase):
         self.assertEqual([a["comment"] for a in self.grant(grant)["approvals"]], ["first", "second"])
         self.lapse("dba1", "approve", grant)
         self.assertEqual(self.grant(grant)["state"], "ACTIVE")
-
-
-if __name__ == "__main__":
-    unittest.main()

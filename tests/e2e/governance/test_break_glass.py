@@ -1,19 +1,21 @@
-#!/usr/bin/python3
 """Tests break-glass access with the real command and three nodes. The grant requires a reason, is active immediately
 and is marked. Another user must review it in time; an overdue review bars its requester and subject until it is
 closed."""
 
 import json
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import ROLES, USERS, Cluster, eventually, principal
+from tests.support.harness import Cluster, eventually, principal
 
-USERS.update({name: f"user/{name}" for name in ("lead1", "lead2", "dev3", "dev4")})
-ROLES.update({"lead1": ["approver", "requester"], "lead2": ["approver"], "dev3": ["requester"], "dev4": ["requester"]})
+pytestmark = [
+    pytest.mark.users(
+        {name: f"user/{name}" for name in ("lead1", "lead2", "dev3", "dev4")},
+        roles={"lead1": ["approver", "requester"], "lead2": ["approver"], "dev3": ["requester"], "dev4": ["requester"]},
+    ),
+    pytest.mark.no_sanitizer,
+]
 
 POLICY = """\
 policy: emergency
@@ -54,7 +56,7 @@ class BreakGlass(unittest.TestCase):
         self.cluster.assert_one_history()
 
     def lapse(self, user, *args, **how):
-        return self.cluster.said(user, *args, **how)
+        return self.cluster.output(user, *args, **how)
 
     def request(self, user, *flags, resource="db/prod/orders", why="the orders are lost", code=0):
         return self.lapse(
@@ -171,7 +173,3 @@ class BreakGlass(unittest.TestCase):
         )
         self.assertIn("id", self.close("lead1", "nonsense", code=1))
         self.close("lead1", grant)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,15 +1,14 @@
-#!/usr/bin/python3
 """Tests eligibility (an expiring permission to request access) and recertification campaigns, with the real command."""
 
 import json
-import pathlib
-import sys
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import Cluster, eventually, principal
+from tests.support.harness import Cluster, eventually, principal
+
+pytestmark = pytest.mark.no_sanitizer
 
 POLICY = """\
 policy: eligible
@@ -38,7 +37,7 @@ class Eligibility(unittest.TestCase):
             self.lapse("operator", "campaign", "close", name)
 
     def lapse(self, user, *args, **how):
-        return self.cluster.said(user, *args, **how)
+        return self.cluster.output(user, *args, **how)
 
     def put(self, name, member="dev1", resource="db/prod/*", expires="+30d", by="operator", **kwargs):
         member = principal(member) if "*" not in member else member
@@ -192,7 +191,3 @@ class Eligibility(unittest.TestCase):
         self.cluster.wait_ready()
         self.assertEqual(sorted(self.listed()), ["more", "orders"])
         self.cluster.assert_one_history()
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,21 +1,20 @@
-#!/usr/bin/python3
 """Tests of the agent: AuthZEN, bearer tokens in the Authorization header, and the detection of a cluster that was
 restored from an old backup."""
 
 import base64
 import json
 import os
-import pathlib
 import shutil
 import signal
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, principal, spiffe_id
-from probe import cli
-from proxies import Process, fetch
+from tests.support.harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, principal, spiffe_id
+from tests.support.probe import cli
+from tests.support.proxies import Process, fetch
+
+pytestmark = pytest.mark.no_sanitizer
 
 CONFIG = """
 [cluster]
@@ -182,7 +181,7 @@ class WithAgent(unittest.TestCase):
         self.assertFalse(self.agent_verdict(question)[0])
         for node in self.cluster.nodes:
             node.kill()
-            node.put_back(self.cluster.dir / f"backup-{node.id}")
+            node.restore_copy(self.cluster.dir / f"backup-{node.id}")
         for node in self.cluster.nodes:
             node.start()
         self.cluster.wait_ready()
@@ -213,7 +212,3 @@ class WithAgent(unittest.TestCase):
         self.wait_ready()
         self.assertEqual(self.agent_verdict(question), (True, "ALLOWS"))
         self.assertEqual(len(list(self.state.glob("history.json.before-*"))), 1)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

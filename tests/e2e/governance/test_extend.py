@@ -1,17 +1,16 @@
-#!/usr/bin/python3
 """Tests `lapse extend` on a real cluster. An extension is an ordinary request, but policies and revocations treat a
 grant and its extensions as one."""
 
 import concurrent.futures
 import json
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import Cluster, eventually
-from point import Point
+from tests.support.harness import Cluster, eventually
+from tests.support.point import Point
+
+pytestmark = pytest.mark.no_sanitizer
 
 POLICY = """\
 policy: databases
@@ -117,7 +116,3 @@ class Extend(unittest.TestCase):
             point.terminate(session)
             eventually("the termination is committed", point.is_reported)
             self.lapse("barrier", first, user="operator")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,18 +1,17 @@
-#!/usr/bin/python3
 """Tests the governance RPCs with a third-party client on every node: unusual encodings, malformed messages, retries,
 page tokens of other lists, and unauthorized callers. Each call returns the documented status code with a useful
 message, and the nodes keep running."""
 
-import pathlib
 import random
-import sys
 import time
 import unittest
 import uuid
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import Cluster, eventually, grpc, message, messages, refused
+from tests.support.harness import Cluster, eventually, grpc, message, messages, refused
+
+pytestmark = pytest.mark.no_sanitizer
 
 C = grpc.StatusCode
 USERS = ("operator", "auditor", "oncall", "dev1")
@@ -155,7 +154,7 @@ class Calls(unittest.TestCase):
                 with self.subTest(call=f"{service}.{method}", user=user), refused(self, C.PERMISSION_DENIED):
                     self.call(service, method, user=user, **fields)
 
-    def test_list_permissions(self):
+    def test_list_calls_require_the_right_role(self):
         allowed = {
             "Policies.List": {"operator", "auditor", "oncall", "dev1"},
             "Locks.List": {"operator", "auditor"},
@@ -356,7 +355,3 @@ def nest(depth):
     for _ in range(depth):
         inner = field(12, inner)
     return inner
-
-
-if __name__ == "__main__":
-    unittest.main()

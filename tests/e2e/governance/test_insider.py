@@ -1,17 +1,17 @@
-#!/usr/bin/python3
 """Tests attempts to bypass a policy by an insider with a requester's certificate, or by a hurried operator: aliases,
 wider requests, repeated requests, and self-granted eligibility.
 
 Each attempt must fail on all nodes. `lapse get` shows the conditions that apply to a grant."""
 
-import pathlib
 import re
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import USERS, Cluster, grpc, principal, refused
+from tests.support.harness import Cluster, grpc, principal, refused
+
+# "boss" is a second operator, whose name does not match "op*".
+pytestmark = [pytest.mark.users({"boss": "user/boss"}), pytest.mark.no_sanitizer]
 
 PENDING, ACTIVE = 1, 3
 POLICY = """\
@@ -50,8 +50,6 @@ rules:
     approval: {automatic: true}
     limits: {requests: 2, window: 1h, excess: hold}
 """
-# A second operator, whose name does not match "op*".
-USERS["boss"] = "user/boss"
 
 
 class Insider(unittest.TestCase):
@@ -182,7 +180,3 @@ class Insider(unittest.TestCase):
             self.ask("operator", resource="vault/x")
         self.lapse("boss", "eligibility", "certify", "team", "--expires", "+30d")
         self.assertEqual(self.ask("operator", resource="vault/x").state, ACTIVE)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

@@ -1,18 +1,16 @@
-#!/usr/bin/python3
 """Tests guarantee G5 for locks, with real guards. After a lock has returned OK, no enforcement point allows the locked
 target in a check that starts later. Lifting the lock restores access under the existing grants, without any other
 message to the points."""
 
-import pathlib
-import sys
 import time
-import unittest
 import uuid
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import grpc, messages, principal
-from probe import SECOND, WithProbes, cli, figures, ms
+from tests.support.harness import grpc, messages, principal
+from tests.support.probe import SECOND, WithProbes, cli, figures, ms
+
+pytestmark = pytest.mark.no_sanitizer
 
 ROUNDS = 60
 SUBJECT, RESOURCE = 1, 2
@@ -51,7 +49,7 @@ class LockGuarantee(WithProbes):
 
     def assert_denied_since(self, grant, returned_ns, probes, verdict="LOCKED"):
         for probe in probes:
-            probe.wait_asked(grant, returned_ns)
+            probe.wait_checked(grant, returned_ns)
         for probe in probes:
             slot = probe.slot(grant)
             self.assertGreater(slot.permits, 0, "no check was tested")
@@ -123,7 +121,7 @@ class LockGuarantee(WithProbes):
         self.assert_denied_since(grant, returned_ns, probes[1:])
         resumed_ns = probes[0].resume()
         probes[0].wait_deciding()
-        probes[0].wait_asked(grant, time.monotonic_ns())
+        probes[0].wait_checked(grant, time.monotonic_ns())
         self.assertFalse(
             [c for c in probes[0].changes(grant, resumed_ns) if c["began_ns"] > resumed_ns and c["permit"]]
         )
@@ -142,7 +140,7 @@ class LockGuarantee(WithProbes):
         probe = self.probe("edge-1", nodes=[node])
         probe.watch(grant)
         probe.wait_deciding()
-        probe.wait_asked(grant, time.monotonic_ns())
+        probe.wait_checked(grant, time.monotonic_ns())
         self.assertEqual((probe.slot(grant).permits, probe.check(grant)["verdict"]), (0, "LOCKED"))
         lifted_ns = time.monotonic_ns()
         self.unlock(SUBJECT, "user:dev1")
@@ -162,7 +160,3 @@ class LockGuarantee(WithProbes):
             # Cluster time may lag real time by the duration of the Get call. It is never ahead by more than the clock
             # drift of 1%.
             self.assertGreaterEqual(change["began_ns"] - began_ns, int(3.9 * SECOND), "the lock was lifted too early")
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

@@ -1,16 +1,16 @@
-#!/usr/bin/python3
 """Tests locks with the real command and a real cluster. A locked target is denied immediately on all nodes, until the
 lock is lifted or expires."""
 
 import json
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import Cluster, eventually, grpc, messages, principal, refused
-from point import Point
+from tests.support.harness import Cluster, eventually, grpc, messages, principal, refused
+from tests.support.point import Point
+
+pytestmark = pytest.mark.no_sanitizer
+
 
 DEV1 = principal("dev1")
 ERROR, DENIED, CONFLICT, NOT_FOUND, USAGE = 1, 2, 5, 3, 64
@@ -246,7 +246,3 @@ class Locks(unittest.TestCase):
             self.assertEqual(done.returncode, DENIED, done.stderr)
         self.assertEqual(self.locks("auditor"), [])
         self.assertEqual(self.lapse("dev1", "locks", code=None).returncode, DENIED)
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Follows the migration steps of CHANGELOG.md with export-0.4/, the unmodified output of `lapse export` of release
 0.4.0."""
 
@@ -8,13 +7,14 @@ import os
 import pathlib
 import re
 import shutil
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-import documents
-from harness import LAPSE, Cluster, run
+from tests.support import documents
+from tests.support.harness import LAPSE, Cluster, run
+
+pytestmark = pytest.mark.no_sanitizer
 
 EXPORT = pathlib.Path(__file__).with_name("export-0.4")
 EXPORTED_AT = datetime.datetime(2026, 12, 26, 15, 55, tzinfo=datetime.timezone.utc)
@@ -55,7 +55,7 @@ class Migration(unittest.TestCase):
 
             def query(*command):
                 return [
-                    json.loads(line) for line in cluster.said("operator", *command, "--output", "json").splitlines()
+                    json.loads(line) for line in cluster.output("operator", *command, "--output", "json").splitlines()
                 ]
 
             access = cluster.dir / "access"
@@ -67,7 +67,7 @@ class Migration(unittest.TestCase):
                 run("bash", "-ec", step, env=env, cwd=cluster.dir)
 
             self.assertEqual(
-                cluster.said("operator", "diff", access, "--prune", "--yes", "--exit-code"), "Nothing to change.\n"
+                cluster.output("operator", "diff", access, "--prune", "--yes", "--exit-code"), "Nothing to change.\n"
             )
             self.assertEqual(
                 {binding["member"]: binding["roles"] for binding in query("cluster", "roles", "list")}, ROLES
@@ -83,7 +83,7 @@ class Migration(unittest.TestCase):
             self.assertEqual(
                 {issuer["name"] for issuer in query("issuer", "list")}, {"ci", "corp", "partner", "releases"}
             )
-            self.assertIn("corp.example", cluster.said("operator", "cluster", "domains", "list"))
+            self.assertIn("corp.example", cluster.output("operator", "cluster", "domains", "list"))
             self.assertEqual(
                 {account["id"]: account["person"] for account in query("account", "list")},
                 {"00u1abcd": "user:dev1", "user:operator2": "user:oncall"},
@@ -105,9 +105,5 @@ class Migration(unittest.TestCase):
                 "--reason",
                 "after the migration",
             )
-            self.assertIn("PENDING", cluster.said("dev1", *request))
-            self.assertIn("user:dev2 is locked", cluster.said("dev2", *request, code=2))
-
-
-if __name__ == "__main__":
-    unittest.main()
+            self.assertIn("PENDING", cluster.output("dev1", *request))
+            self.assertIn("user:dev2 is locked", cluster.output("dev2", *request, code=2))

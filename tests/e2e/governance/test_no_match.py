@@ -1,16 +1,16 @@
-#!/usr/bin/python3
 """Tests commands whose target matches nothing. A mistyped name is an error, changes nothing, and produces a list of
 similar names."""
 
 import json
 import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import DOMAIN, Cluster, principal
-from point import Point
+from tests.support.harness import DOMAIN, Cluster, principal
+from tests.support.point import Point
+
+pytestmark = pytest.mark.no_sanitizer
 
 DENIED, NOT_FOUND, NO_MATCH = 2, 3, 6
 WHY = ("--reason", "a test")
@@ -189,7 +189,3 @@ class NoMatch(unittest.TestCase):
             },
         )
         self.assertIn("approver", self.lapse("whoami", user="oncall").stdout)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,17 +1,17 @@
-#!/usr/bin/python3
 """Tests offboarding with the real command and a real cluster. One step locks the user, revokes grants, cancels
 requests, removes eligibility and roles, and prints the result."""
 
 import json
-import pathlib
-import sys
 import unittest
 import uuid
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import Cluster, messages, principal
-from point import Point
+from tests.support.harness import Cluster, messages, principal
+from tests.support.point import Point
+
+pytestmark = pytest.mark.no_sanitizer
+
 
 DEV1, DEV2 = principal("dev1"), principal("dev2")
 ERROR, DENIED, CONFLICT, USAGE = 1, 2, 5, 64
@@ -102,7 +102,7 @@ class Offboard(unittest.TestCase):
         self.assertEqual([eligibility.name for eligibility in eligibilities], ["dev2-oncall"])
         cluster.assert_one_history()
 
-    def test_human_readable_output_is_the_evidence(self):
+    def test_human_readable_output_lists_the_lock_the_role_change_and_the_revocations(self):
         grant = self.cluster.request_active()
         text = self.cluster.lapse("operator", "offboard", "user:dev1", "--reason", "left the company").stdout
         for words in (
@@ -154,7 +154,3 @@ class Offboard(unittest.TestCase):
         self.cluster.lapse("operator", "offboard", DEV1, "--reason", "left")
         done = self.cluster.lapse("operator", "lock", "subject", DEV1, "--reason", "x", "--duration", "1h", code=None)
         self.assertEqual(done.returncode, CONFLICT, "a timed lock must not replace a permanent lock")
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

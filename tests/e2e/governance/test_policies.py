@@ -1,16 +1,15 @@
-#!/usr/bin/python3
 """Tests policy files on three nodes. Each applied file becomes a policy version, errors have a line and a column, a
 diff shows the affected grants before a change, and offline policy tests agree with the cluster."""
 
 import json
-import pathlib
 import re
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import LAPSE, ROOT, Cluster, eventually, grpc, principal, refused, run
+from tests.support.harness import LAPSE, ROOT, Cluster, eventually, grpc, principal, refused, run
+
+pytestmark = pytest.mark.no_sanitizer
 
 PENDING, ACTIVE, REVOKED, CANCELLED = 1, 3, 5, 9
 DATABASES = """\
@@ -331,9 +330,9 @@ class Starter(unittest.TestCase):
         cluster = self.enterContext(Cluster(starter=True))
         first, reported = cluster.nodes[0], "no policy is in force"
         self.assertRegex(
-            cluster.said("auditor", "policy", "list"), r"starter +2 .*at cluster creation +user:operator +lapsed init"
+            cluster.output("auditor", "policy", "list"), r"starter +2 .*at cluster creation +user:operator +lapsed init"
         )
-        self.assertIn("starter", cluster.said("auditor", "audit", "query", "--type", "POLICY_APPLIED"))
+        self.assertIn("starter", cluster.output("auditor", "audit", "query", "--type", "POLICY_APPLIED"))
         eventually(
             "all nodes have the same state",
             lambda: len({(status.revision, status.digest) for status in map(cluster.status, cluster.nodes)}) == 1,
@@ -358,7 +357,7 @@ class Starter(unittest.TestCase):
         ).grant
         self.assertEqual(own.state, PENDING)
         cluster.lapse("oncall", "approve", own.id, code=2)
-        self.assertIn("bound", cluster.said("dev1", "token", cluster.request_active().id, code=5))
+        self.assertIn("bound", cluster.output("dev1", "token", cluster.request_active().id, code=5))
         cluster.lapse("dev1", "token", cluster.request_active(binding={"networks": ["192.0.2.0/24"]}).id)
 
         # A restart does not restore a removed starter policy.
@@ -384,7 +383,3 @@ class Starter(unittest.TestCase):
             "the warning is cleared",
             lambda: first.metric("lapse_no_policy") == 0 and not cluster.status(first).warnings,
         )
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

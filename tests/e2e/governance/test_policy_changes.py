@@ -1,17 +1,17 @@
-#!/usr/bin/python3
 """A policy change reports who loses access, and does not let one person bypass approvals or delay a revocation."""
 
 import json
 import pathlib
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-import harness
-from harness import DOMAIN, LONG_LEASES, Cluster, principal
-from point import Point
+from tests.support import harness
+from tests.support.harness import DOMAIN, LONG_LEASES, Cluster, principal
+from tests.support.point import Point
+
+pytestmark = pytest.mark.no_sanitizer
 
 INCOMPLETE = 9
 LOSSES = "lose the right to request"
@@ -48,7 +48,7 @@ class PolicyTest(unittest.TestCase):
 
     def states(self, *grants):
         return [
-            json.loads(self.cluster.said("operator", "get", grant, "--output", "json"))["grant"]["state"]
+            json.loads(self.cluster.output("operator", "get", grant, "--output", "json"))["grant"]["state"]
             for grant in grants
         ]
 
@@ -57,7 +57,7 @@ class Losses(PolicyTest):
     starter = True
 
     def losses(self, path):
-        return json.loads(self.cluster.said("operator", "policy", "diff", path, "--output", "json"))["losses"]
+        return json.loads(self.cluster.output("operator", "policy", "diff", path, "--output", "json"))["losses"]
 
     def test_each_command_reports_that_a_new_rule_displaces_the_starter_policy(self):
         path = self.write("billing", rule("jobs", "user:dev2", "db/billing"))
@@ -125,7 +125,7 @@ class Approvals(PolicyTest):
         )
         single, double, usual = (self.request("dev2", resource) for resource in ("db/a", "host/a", "web/a"))
 
-        self.assertIn("not a standing operator", cluster.said("dev1", "approve", single, code=2))
+        self.assertIn("not a standing operator", cluster.output("dev1", "approve", single, code=2))
         cluster.lapse("dev1", "drop", role)
         cluster.lapse("dev1", "approve", single, code=2)
         for user, grant in ("dev1", double), ("dev1", usual), ("oncall", single), ("oncall", double):
@@ -159,13 +159,13 @@ class Approvals(PolicyTest):
         self.apply(self.write("own", *(job_rule(name, **more) for name, more in stricter.items())))
         for name, grant in grants.items():
             with self.subTest(replaced=name):
-                self.assertIn("policy own was changed", cluster.said("dev1", "approve", grant, code=2))
+                self.assertIn("policy own was changed", cluster.output("dev1", "approve", grant, code=2))
 
         for remover in "operator", "dev1":
             self.apply(self.write("brief", job_rule("db")), "dev1")
             grant = self.request("dev2", "db/a", subject=job)
             cluster.lapse(remover, "policy", "remove", "brief")
-            self.assertIn("policy brief was removed", cluster.said("dev1", "approve", grant, code=2))
+            self.assertIn("policy brief was removed", cluster.output("dev1", "approve", grant, code=2))
         cluster.lapse("operator", "approve", grant)
         self.assertEqual(self.states(grant), ["ACTIVE"])
 
@@ -183,12 +183,12 @@ class Approvals(PolicyTest):
         self.apply(self.write("usual", rule("web", "user:dev2", "web/*")))
         self.cluster.lapse("operator", "policy", "remove", "roles")
         self.assertIn(
-            "remove the last policy", self.cluster.said("dev1", "policy", "remove", "usual", "--last", code=2)
+            "remove the last policy", self.cluster.output("dev1", "policy", "remove", "usual", "--last", code=2)
         )
 
     def test_a_temporary_operator_cannot_make_a_workload_eligible(self):
         def put(user, name, member, code=0):
-            return self.cluster.said(
+            return self.cluster.output(
                 user,
                 "eligibility",
                 "put",
@@ -213,7 +213,7 @@ class Approvals(PolicyTest):
         put("operator", "job", f"spiffe://{DOMAIN}/job/own")
         self.assertIn(
             "eligibility that may apply to a workload",
-            self.cluster.said(
+            self.cluster.output(
                 "dev1", "eligibility", "certify", "job", "--expires", "+90d", "--reason", "a test", code=2
             ),
         )
@@ -262,7 +262,7 @@ class Revocations(PolicyTest):
             self.request(user, "db/a")
         self.assertIn(
             "policy:work",
-            self.cluster.said("operator", "apply", self.version("web/*"), "--reason", "a test", code=INCOMPLETE),
+            self.cluster.output("operator", "apply", self.version("web/*"), "--reason", "a test", code=INCOMPLETE),
         )
 
     def test_a_revocation_in_the_background_has_the_exit_code_of_its_outcome(self):
@@ -298,8 +298,3 @@ class Shadowing(unittest.TestCase):
             with self.subTest(strict=strict, lenient=lenient):
                 self.assertEqual(self.check(strict, lenient), "")
                 self.assertIn("rule second: name: this rule", self.check(lenient, lenient))
-
-
-if __name__ == "__main__":
-    harness.generated()
-    unittest.main()

@@ -1,19 +1,19 @@
-#!/usr/bin/python3
 """Tests revocation by provenance (the origin of a grant) with the real command. Each bulk revocation is one log entry,
 and access that another active grant allows remains. A large revocation neither causes an election nor delays other
 writes."""
 
 import json
 import os
-import pathlib
-import sys
 import threading
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import Cluster, grpc, messages, principal
+from tests.support.harness import Cluster, grpc, messages, principal
+
+pytestmark = pytest.mark.no_sanitizer
+
 
 DEV1, DEV2 = principal("dev1"), principal("dev2")
 # The default is more grants than a bulk revocation processes in one step.
@@ -70,7 +70,7 @@ class Provenance(unittest.TestCase):
             self.revoke("--ticket", "INC-2")
             self.assertFalse(self.is_allowed(), flags)
 
-    def test_by_person_under_all_names_by_subject_approver_and_subtree(self):
+    def test_by_person_subject_approver_and_subtree_selects_the_matching_grants(self):
         cluster = self.cluster
         for flags, others in (
             (("--person", "user:dev1"), 0),
@@ -191,7 +191,3 @@ class Provenance(unittest.TestCase):
             f"longest {took[-1] * 1e3:.1f} ms"
         )
         cluster.assert_one_history()
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

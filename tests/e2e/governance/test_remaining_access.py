@@ -1,18 +1,17 @@
-#!/usr/bin/python3
 """Tests that a command which ends access names the access that remains, and succeeds only with evidence even if it ends
 the access as a side effect."""
 
 import json
-import pathlib
 import shlex
-import sys
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import LONG_LEASES, Cluster, eventually, messages, principal
-from point import Point
+from tests.support.harness import LONG_LEASES, Cluster, eventually, messages, principal
+from tests.support.point import Point
+
+pytestmark = pytest.mark.no_sanitizer
 
 WHY = ("--reason", "an incident")
 FAILED, NO_MATCH, NOT_ENDED, INCOMPLETE = 5, 6, 7, 9
@@ -148,7 +147,3 @@ class Commands(unittest.TestCase):
 
     def state(self, grant):
         return self.cluster.grants("operator", "Get", grant_id=grant.id).grant.state
-
-
-if __name__ == "__main__":
-    unittest.main()

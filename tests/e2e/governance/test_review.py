@@ -1,15 +1,14 @@
-#!/usr/bin/python3
 """Tests `lapse review`, which lists candidates for recertification from the state and the audit log of a real
 cluster."""
 
 import json
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import DOMAIN, Cluster, eventually, principal
+from tests.support.harness import DOMAIN, Cluster, eventually, principal
+
+pytestmark = pytest.mark.no_sanitizer
 
 
 class Review(unittest.TestCase):
@@ -65,7 +64,7 @@ class Review(unittest.TestCase):
         self.lapse("oncall", "approve", grant)
         return grant
 
-    def test_eligibility_that_is_dormant_ends_soon_or_is_broad(self):
+    def test_eligibility_that_is_dormant_expires_soon_or_is_broad_is_found(self):
         self.put("unused", principal("dev1"), "db/prod/orders", "+90d")
         self.put("ending", principal("dev2"), "db/prod/orders", "+2d")
         self.put("everything", f"spiffe://{DOMAIN}/user/*", "db/*", "+90d")
@@ -103,7 +102,7 @@ class Review(unittest.TestCase):
         self.assertEqual([f["number"] for f in self.found("BROAD", what="web/*")], [1])
         self.assertEqual([f["number"] for f in self.found("NO_TICKET", what="web/*")], [1])
 
-    def test_roles_bound_by_wide_prefixes(self):
+    def test_roles_bound_by_wide_prefixes_are_found(self):
         member = f"spiffe://{DOMAIN}/ci/*"
         self.lapse("operator", "cluster", "roles", "set", member, "requester", "approver", "--yes")
         self.addCleanup(self.lapse, "operator", "cluster", "roles", "set", member, "--remove")
@@ -118,7 +117,3 @@ class Review(unittest.TestCase):
         self.assertIn("at least 2", self.lapse("auditor", "review", "--min-renewals", "1", code=64))
         self.assertIn("no ids", self.lapse("auditor", "review", "--output", "id", code=64))
         self.assertIn("is not a duration", self.lapse("auditor", "review", "--since", "long", code=64))
-
-
-if __name__ == "__main__":
-    unittest.main()

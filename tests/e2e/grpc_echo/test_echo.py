@@ -1,31 +1,44 @@
-#!/usr/bin/python3
-"""Tests Lapse's gRPC server with a third-party client (grpcio). Usage: test_echo.py SERVER PROTO_DIR. Exits with 77
-(skipped) without grpcio."""
+"""Tests Lapse's gRPC server with a third-party client (grpcio)."""
+
 import subprocess
-import sys
-import tempfile
 import threading
 
-try:
-    import grpc
-    from google.protobuf import descriptor_pb2
-except ImportError as missing:
-    print(f"skipped: {missing}")
-    sys.exit(77)
+import grpc
+import pytest
+from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
-server_path, proto_dir = sys.argv[1:]
+from tests.support.harness import BUILD, ROOT
 
 
-def generate(directory):
+@pytest.fixture(scope="module")
+def server():
+    process = subprocess.Popen([BUILD / "tests/e2e/grpc_echo/grpc-echo"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    yield process
+    process.stdin.close()
+    assert process.wait() == 0, "the server did not exit cleanly"
+
+
+@pytest.fixture(scope="module")
+def address(server):
+    return f"127.0.0.1:{int(server.stdout.readline())}"
+
+
+@pytest.fixture(scope="module")
+def channel(address):
+    with grpc.insecure_channel(address) as opened:
+        yield opened
+
+
+@pytest.fixture(scope="module")
+def message(tmp_path_factory):
     """Generates the health and reflection messages from the project's .proto files."""
     files = [
         "grpc/health/v1/health.proto",
         "grpc/reflection/v1/reflection.proto",
         "grpc/reflection/v1alpha/reflection.proto",
     ]
-    subprocess.run(["protoc", "-I", proto_dir, "--descriptor_set_out", f"{directory}/set", *files], check=True)
-    from google.protobuf import descriptor_pool, message_factory
-
+    directory = tmp_path_factory.mktemp("descriptors")
+    subprocess.run(["protoc", "-I", ROOT / "proto", "--descriptor_set_out", f"{directory}/set", *files], check=True)
     pool = descriptor_pool.DescriptorPool()
     with open(f"{directory}/set", "rb") as file:
         for proto in descriptor_pb2.FileDescriptorSet.FromString(file.read()).file:
@@ -44,7 +57,7 @@ def fails_with(code, call, details=None):
     raise AssertionError(f"succeeded instead of {code}")
 
 
-def check_unary(channel):
+def test_unary_calls_return_their_message_or_status(channel):
     unary = channel.unary_unary("/test.Echo/Unary")
     assert unary(b"hello") == b"hello"
     assert unary(b"") == b""
@@ -57,7 +70,7 @@ def check_unary(channel):
     fails_with(grpc.StatusCode.UNIMPLEMENTED, lambda: unary(b"x" * 1000, compression=grpc.Compression.Gzip))
 
 
-def check_streams(channel):
+def test_streams_deliver_every_message_and_can_be_cancelled(channel):
     count = channel.unary_stream("/test.Echo/Count")
     assert [int(m) for m in count(b"10000")] == list(range(10000))
     chat = channel.stream_stream("/test.Echo/Chat")
@@ -70,7 +83,7 @@ def check_streams(channel):
     fails_with(grpc.StatusCode.CANCELLED, lambda: list(stream))
 
 
-def check_many(address):
+def test_concurrent_calls_each_receive_their_own_response(address):
     """Makes 1000 concurrent calls over several connections, because the server allows 128 calls per connection."""
     channels = [grpc.insecure_channel(address, [("grpc.use_local_subchannel_pool", 1)]) for _ in range(4)]
     calls = [channels[i % 4].unary_unary("/test.Echo/Unary").future(b"%d" % i) for i in range(1000)]
@@ -80,7 +93,7 @@ def check_many(address):
         channel.close()
 
 
-def check_sustained(channel):
+def test_a_fast_client_is_not_rejected(channel):
     """Checks that the flood protection does not reject a fast client."""
     unary = channel.unary_unary("/test.Echo/Unary")
 
@@ -96,7 +109,7 @@ def check_sustained(channel):
     assert sum(1 for _ in channel.unary_stream("/test.Echo/Count")(b"300000")) == 300000
 
 
-def check_health(channel, message, server):
+def test_the_health_service_reports_changes(channel, message, server):
     request, response = message("grpc.health.v1.HealthCheckRequest"), message("grpc.health.v1.HealthCheckResponse")
     check = channel.unary_unary("/grpc.health.v1.Health/Check", request.SerializeToString, response.FromString)
     watch = channel.unary_stream("/grpc.health.v1.Health/Watch", request.SerializeToString, response.FromString)
@@ -111,7 +124,8 @@ def check_health(channel, message, server):
     changes.cancel()
 
 
-def check_reflection(channel, message, version):
+@pytest.mark.parametrize("version", ["v1", "v1alpha"])
+def test_reflection_describes_the_services(channel, message, version):
     package = f"grpc.reflection.{version}"
     request, response = message(f"{package}.ServerReflectionRequest"), message(f"{package}.ServerReflectionResponse")
     ask = channel.stream_stream(
@@ -133,23 +147,3 @@ def check_reflection(channel, message, version):
     assert any(m.name == "Watch" and m.server_streaming for m in files[0].service[0].method)
     assert len(file.file_descriptor_response.file_descriptor_proto) == 2
     assert nothing.error_response.error_code == grpc.StatusCode.NOT_FOUND.value[0]
-
-
-def main():
-    server = subprocess.Popen([server_path], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-    address = f"127.0.0.1:{int(server.stdout.readline())}"
-    with tempfile.TemporaryDirectory() as directory, grpc.insecure_channel(address) as channel:
-        message = generate(directory)
-        check_unary(channel)
-        check_streams(channel)
-        check_many(address)
-        check_sustained(channel)
-        check_health(channel, message, server)
-        check_reflection(channel, message, "v1")
-        check_reflection(channel, message, "v1alpha")
-    server.stdin.close()
-    assert server.wait() == 0, "the server did not exit cleanly"
-    print("ok")
-
-
-main()

@@ -1,22 +1,33 @@
-"""Tests the JSON API with third-party programs. tests/e2e/json_clients/run.sh installs them from npm and runs this
-file."""
+"""Tests the JSON API with third-party programs from npm. An OpenAPI validator reads the API description, and a client
+of the Connect protocol makes calls."""
 
 import json
 import pathlib
 import shutil
-import sys
 import unittest
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent))
+import pytest
 
-from harness import BUILD, Cluster, generated, run
+from tests.support import npm
+from tests.support.harness import BUILD, Cluster, run
+
+HERE = pathlib.Path(__file__).resolve().parent
+
+
+pytestmark = pytest.mark.no_sanitizer
 
 MODULES = BUILD / "json-clients"
 VALIDATE = (
     'require("@apidevtools/swagger-parser").validate(process.argv[1]).catch(why => { console.error(why.message); '
     "process.exit(1) })"
 )
+
+
+@pytest.fixture(scope="module", autouse=True)
+def npm_packages():
+    # These are the latest versions that run on Debian 12's Node.js.
+    connect = "@connectrpc/connect-node@2.0", "@connectrpc/connect@2.0", "@bufbuild/protobuf@2"
+    npm.fetch(MODULES.name, [*connect, "@apidevtools/swagger-parser@10"])
 
 
 class Clients(unittest.TestCase):
@@ -38,8 +49,3 @@ class Clients(unittest.TestCase):
             self.assertEqual(cluster.grants("dev1", "Get", grant_id=response["id"]).grant.resource, "db/prod/orders")
             self.assertEqual(response["code"], 7, "PERMISSION_DENIED")
             self.assertIn("approvers cannot decide requests for themselves", response["message"])
-
-
-if __name__ == "__main__":
-    generated()
-    unittest.main(verbosity=2)

@@ -1,31 +1,26 @@
-#!/usr/bin/python3
 """Tests opening a restored cluster with an audit export that is newer than the backup. All access that was removed
 after the backup is removed again."""
 
 import json
-import pathlib
 import shutil
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "scim"))
-from senders import Issuer, Okta, Person, ScimCluster  # noqa: E402; first, because it sets the module path
-
-from harness import LAPSED, eventually, principal, run  # noqa: E402
+from tests.e2e.scim.senders import Issuer, Okta, Person, ScimCluster
+from tests.support.harness import LAPSED, eventually, principal, run
 
 
 class AfterBackup(unittest.TestCase):
     def setUp(self):
         self.issuer = self.enterContext(Issuer())
         self.cluster = self.enterContext(ScimCluster())
-        self.said = self.cluster.said
+        self.output = self.cluster.output
 
     def log_in(self, *names):
         """Logs the users in. Returns the hash of each user's key, indexed by principal."""
         for name in names:
             self.issuer.people[name], self.issuer.person = {"preferred_username": name}, name
             Person(self.cluster, name).log_in("--issuer", "corp")
-        return dict(login.split() for login in self.said("operator", "logins", "--output", "id").splitlines())
+        return dict(login.split() for login in self.output("operator", "logins", "--output", "id").splitlines())
 
     def restore(self, kept):
         (node,) = self.cluster.nodes
@@ -54,12 +49,12 @@ class AfterBackup(unittest.TestCase):
         return {
             each["member"]: each["roles"]
             for each in map(
-                json.loads, self.said("operator", "cluster", "roles", "list", "--output", "json").splitlines()
+                json.loads, self.output("operator", "cluster", "roles", "list", "--output", "json").splitlines()
             )
         }
 
     def terms(self):
-        listed = self.said("operator", "cluster", "roles", "list", "--standing", "--output", "json")
+        listed = self.output("operator", "cluster", "roles", "list", "--standing", "--output", "json")
         return {
             each["member"]: (int(each["expires_ms"]), each["owner"]) for each in map(json.loads, listed.splitlines())
         }
@@ -67,7 +62,7 @@ class AfterBackup(unittest.TestCase):
     def test_access_removed_after_the_backup_is_removed_again(self):
         cluster, lapse_output, kept, export = (
             self.cluster,
-            self.said,
+            self.output,
             self.cluster.dir / "lapse.backup",
             self.cluster.dir / "export.jsonl",
         )
@@ -173,7 +168,3 @@ class AfterBackup(unittest.TestCase):
         self.assertNotIn("partner", lapse_output("operator", "issuer", "list"))
         self.assertFalse(self.allows("db/used", subject=principal("dev1")))
         self.assertTrue(self.allows("db/stays", subject=principal("dev1")))
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests that `lapse cluster check` passes a healthy cluster and detects each injected fault."""
 
 import contextlib
@@ -7,9 +6,11 @@ import shutil
 import signal
 import unittest
 
-from login_cluster import Issuer, LoginCluster  # Import this module first, because it sets the module path.
-from harness import BUILD, FAKETIME, LAPSE, LAPSED, Cluster, eventually, free_ports, long_run_only, run
-from test_discovery import Agent
+import pytest
+
+from tests.support.agent import Agent
+from tests.support.harness import BUILD, FAKETIME, LAPSE, LAPSED, Cluster, eventually, free_ports, run
+from tests.support.login_cluster import Issuer, LoginCluster
 
 
 class Check(unittest.TestCase):
@@ -80,7 +81,7 @@ class Check(unittest.TestCase):
             ),
         )
 
-    def test_a_healthy_cluster(self):
+    def test_a_healthy_cluster_passes(self):
         checked = self.check(self.plan)
         self.finds(
             checked,
@@ -94,7 +95,7 @@ class Check(unittest.TestCase):
         )
         for check in "node", "peers", "clock", "login", "metrics", "certificate node":
             self.assertEqual(checked[1].count(f"ok {check} "), 3, checked[1])
-        table = self.cluster.said("operator", "cluster", "check")
+        table = self.cluster.output("operator", "cluster", "check")
         self.assertRegex(
             table,
             r"ok +voters +3 of 3 are available(?s:.*) 0 failed.\nNot checked: login ports.*\nNot checked: "
@@ -111,7 +112,7 @@ class Check(unittest.TestCase):
         )
         self.assertNotRegex(self.new[1], "(?m)^failed")
 
-    def test_wrong_ports_and_a_provider_that_is_broken(self):
+    def test_wrong_ports_and_a_broken_provider_are_reported(self):
         one, closed = self.cluster.nodes[0], f"127.0.0.1:{free_ports(1)[0]}"
         other = self.issuer.url.removeprefix("http://")
         self.issuer.status = 500
@@ -132,7 +133,7 @@ class Check(unittest.TestCase):
             "warning metrics .*2 static targets for 3 nodes",
         )
 
-    def test_a_backup_that_cannot_be_restored_and_a_voter_that_is_left_out(self):
+    def test_a_backup_that_cannot_be_restored_and_an_omitted_voter_are_reported(self):
         fake = self.cluster.dir / "bin/lapsed"
         fake.parent.mkdir()
         fake.write_text(f'#!/bin/sh\nhead -c -1 "$2" >{fake}.short\nexec {LAPSED} inspect {fake}.short\n')
@@ -145,7 +146,7 @@ class Check(unittest.TestCase):
             "warning voters : 2 of 3",
         )
 
-    def test_the_plan_of_another_cluster(self):
+    def test_the_plan_of_another_cluster_is_reported(self):
         other = self.cluster.dir / "other[1]"
         run(
             LAPSE,
@@ -176,7 +177,7 @@ class Check(unittest.TestCase):
             "failed metrics .*none.yml",
         )
         self.assertIn(
-            "has no prometheus.yml", self.cluster.said("operator", "cluster", "check", self.cluster.dir, code=64)
+            "has no prometheus.yml", self.cluster.output("operator", "cluster", "check", self.cluster.dir, code=64)
         )
         self.finds(
             self.check("--endpoints", f"127.0.0.1:{free_ports(1)[0]}", "--timeout", "100ms"),
@@ -185,14 +186,14 @@ class Check(unittest.TestCase):
         )
 
     @unittest.skipUnless(FAKETIME, "faketime is not installed")
-    def test_a_clock_that_is_off(self):
+    def test_a_clock_that_is_wrong_is_reported(self):
         self.finds(
             self.check(clock=["env", f"LD_PRELOAD={FAKETIME}", "FAKETIME=+2h", "FAKETIME_DONT_FAKE_MONOTONIC=1"]),
             0,
             r"warning clock node 2: is (1h59m|2h\S*) behind this machine's",
         )
 
-    def test_a_login_signer_that_expires_soon(self):
+    def test_a_login_signer_that_expires_soon_is_reported(self):
         cluster, node = self.cluster, self.cluster.nodes[1]
 
         def renew(days):
@@ -211,7 +212,7 @@ class Check(unittest.TestCase):
             self.finds(self.check(), code, f"{result} certificate node 2", "ok certificate node 1")
 
     @unittest.skipUnless(FAKETIME, "faketime is not installed")
-    def test_points_and_roles_that_expire_soon(self):
+    def test_points_and_roles_that_expire_soon_are_reported(self):
         cluster = self.cluster
 
         def issue(age_days, days):
@@ -239,7 +240,7 @@ class Check(unittest.TestCase):
         issue(0, 1)  # A short-lived certificate that was just renewed is no problem.
         self.wait_for_findings(0, [f"ok certificate point web{id}" for id in (2, 3)])
 
-    def test_nodes_that_are_gone_or_hang(self):
+    def test_nodes_that_are_down_or_hang_are_reported(self):
         one, two, three = self.cluster.nodes
         self.addCleanup(self.wait_until_healthy)
         three.kill()
@@ -267,9 +268,9 @@ class Check(unittest.TestCase):
             f"{one.endpoint},{two.endpoint}",
         )
 
-    @long_run_only  # This case starts a second cluster, which is slow.
+    @pytest.mark.long  # This case starts a second cluster, which is slow.
     @unittest.skipUnless(FAKETIME, "faketime is not installed")
-    def test_another_cluster_an_old_backup_a_full_disk_and_an_upgrade_that_is_not_finished(self):
+    def test_another_cluster_an_old_backup_a_full_disk_and_an_unfinished_upgrade_are_reported(self):
         other = Cluster(nodes=1, name="other")
         other.issued = lambda: self.cluster.pki
         with other:
@@ -289,7 +290,3 @@ class Check(unittest.TestCase):
                 "warning version .* -- .*lapse cluster upgrade",
                 *["failed health node 1: its disk is nearly full"] * (shutil.disk_usage(node.dir).free < 64 << 30),
             )
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests the database passwords of a shared console, with nginx, `lapse proxy`, PostgreSQL and a psql that has nothing
 of Lapse.
 
@@ -8,77 +7,23 @@ import contextlib
 import http.client
 import json
 import os
-import pathlib
 import shlex
 import signal
-import subprocess
-import sys
-import tempfile
-import unittest
 
 import psycopg2
+import pytest
 
-from test_console_company import Browser, SharedConsole
+from tests.support import database_proxy
+from tests.support.console_database import Laptop, WithDatabase
+from tests.support.harness import eventually
+from tests.support.login_cluster import Person
+from tests.support.point import Point
+from tests.support.shared_console import Browser
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "databases"))
-import test_proxy  # noqa: E402
-from harness import eventually  # noqa: E402
-from login_cluster import Person  # noqa: E402
-from point import Point  # noqa: E402
-from postgres import Postgres, Session, programs  # noqa: E402
+pytestmark = [pytest.mark.no_sanitizer, pytest.mark.slow]
 
-RESOURCE = test_proxy.RESOURCE
+RESOURCE = database_proxy.RESOURCE
 LOCAL = {"networks": ["127.0.0.1/32"]}
-
-
-class Laptop:
-    """A machine that has only psql, and a directory for the CA certificate."""
-
-    def __init__(self, test, command, password, ca_certificate):
-        self.test, self.command = test, command
-        directory = test.enterContext(tempfile.TemporaryDirectory())
-        pathlib.Path(directory, "lapse-ca.pem").write_text(ca_certificate)
-        self.how = {"cwd": directory, "env": {"PATH": os.environ["PATH"], "HOME": directory, "PGPASSWORD": password}}
-
-    def psql(self):
-        """Runs one statement, and returns its output or the error."""
-        done = subprocess.run(
-            f"{self.command} -XAtqc 'select current_user'",
-            shell=True,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            **self.how,
-        )
-        return (done.stdout + done.stderr).strip()
-
-    def session(self):
-        eventually("the proxy admits the password", lambda: self.psql() == "orders_read")
-        session = object.__new__(Session)
-        session.open("sh", "-c", f"exec {self.command} -XAtq", **self.how)
-        self.test.assertIn(session.pid, self.test.backends())
-        return self.test.enterContext(session)
-
-
-@unittest.skipUnless(programs(), "PostgreSQL is not installed: install postgresql")
-class WithDatabase(SharedConsole):
-    """Adds PostgreSQL and a proxy. The cluster has the starter policy, which allows a token only for a bound grant."""
-
-    cluster_options = {"starter": True}
-    console_flags = ("--proxies", "::1,127.0.0.1")
-
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
-        cls.server = cls.enterClassContext(Postgres())
-        cls.server.sql(test_proxy.SCHEMA)
-        cls.cluster.pki.issue("named-proxy", "workload/proxy1", ["localhost"])
-        cls.proxy = test_proxy.Proxy(cls, identity="named-proxy", is_advertised=True).start()
-        cls.addClassCleanup(cls.proxy.stop)
-        eventually("the proxy is checking access", lambda: "no access" in cls.proxy.psql("read", "select 1").stderr)
-
-    def backends(self):
-        return self.server.backends("orders_read")
 
 
 class ConnectCase(WithDatabase):
@@ -96,7 +41,7 @@ class ConnectCase(WithDatabase):
         ]
         file = cls.cluster.dir / "policy.yaml"
         file.write_text(json.dumps({"policy": "databases", "rules": rules}))
-        cls.cluster.said("operator", "policy", "apply", file)
+        cls.cluster.output("operator", "policy", "apply", file)
         cls.issuer.redirects = None  # Also accept the redirect URI of `lapse login`.
 
     def log_in(self, name, groups=(), **options):
@@ -198,7 +143,7 @@ class Passwords(ConnectCase):
     def test_only_the_subject_obtains_the_password(self):
         subject, requester = self.log_in("subject"), self.log_in("requester")
         approver, operator = self.log_in("dba1", ["dba"]), self.log_in("admin1")
-        self.cluster.said("operator", "cluster", "roles", "set", operator.name, "operator", "--yes")
+        self.cluster.output("operator", "cluster", "roles", "set", operator.name, "operator", "--yes")
         grant = self.grant(requester, subject=subject.name, actions=["for-others"])
         for browser in requester, approver, operator:
             self.assert_refused(browser, grant, 403, "only the grant's subject")
@@ -342,7 +287,7 @@ class Passwords(ConnectCase):
 class Termination(ConnectCase):
     def test_revocation_terminates_the_session(self):
         _, grant, laptop, session = self.open_session("revoked")
-        self.cluster.said("oncall", "revoke", grant, "--reason", "seen enough")
+        self.cluster.output("oncall", "revoke", grant, "--reason", "seen enough")
         self.assert_terminated(laptop, session)
 
     def test_expiry_of_the_grant_terminates_the_session(self):
@@ -353,12 +298,12 @@ class Termination(ConnectCase):
     def test_lock_terminates_the_session_and_prevents_a_new_password(self):
         dev, _, laptop, session = self.open_session("locked")
         second = self.grant(dev)
-        self.cluster.said("operator", "lock", "subject", dev.name, "--reason", "laptop stolen", "--yes")
+        self.cluster.output("operator", "lock", "subject", dev.name, "--reason", "laptop stolen", "--yes")
         self.assert_terminated(laptop, session)
         self.assert_refused(dev, second, 403, "locked")
         # The cluster rejects the logout of a locked user, so the console must complete it after the unlock.
         self.assertIn("has not confirmed the logout", dev.ask("POST", "/console/logout", {})[1]["warning"])
-        self.cluster.said("operator", "unlock", f"subject:{dev.name}")
+        self.cluster.output("operator", "unlock", f"subject:{dev.name}")
         self.open_session("locked")  # This proves that the proxy has received the unlock.
         eventually("the password is invalid", lambda: "no access" in laptop.psql())
 
@@ -490,7 +435,3 @@ class ShortLogins(ConnectCase):
         session = laptop.session()
         eventually("the backend process has exited", lambda: session.pid not in self.backends(), pause_s=0.5)
         self.assert_terminated(laptop, session)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,20 +1,20 @@
-#!/usr/bin/python3
 """A cluster whose only trust anchors are an intermediate CA and the login CA. tests/unit/net/test_tls_anchors.c covers
 the rules in detail."""
 
 import http.server
-import pathlib
 import shutil
 import ssl
-import sys
 import threading
 import unittest
 
-from login_cluster import Issuer, LoginCluster, Person  # This import makes the other modules importable.
+import pytest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "databases"))
-from harness import DOMAIN, LAPSE, Pki, eventually, run  # noqa: E402
-from test_proxy import SCHEMA, Postgres, Proxy, programs  # noqa: E402
+from tests.support.database_proxy import SCHEMA, Proxy
+from tests.support.harness import DOMAIN, LAPSE, Pki, eventually, postgres_programs, run
+from tests.support.login_cluster import Issuer, LoginCluster, Person
+from tests.support.postgres import Postgres
+
+pytestmark = pytest.mark.no_sanitizer
 
 CA_EXTENSIONS = (
     f"basicConstraints=critical,CA:TRUE\nkeyUsage=keyCertSign,cRLSign\nsubjectAltName=URI:spiffe://{DOMAIN}\n"
@@ -83,23 +83,25 @@ class IntermediateCa(unittest.TestCase):
         cls.cluster.issue_from(cls.cluster.root, "from-root", "user/operator")
 
     def test_only_the_intermediate_can_issue_an_operator(self):
-        self.assertIn("user:operator", self.cluster.said("operator", "cluster", "roles", "list"))
+        self.assertIn("user:operator", self.cluster.output("operator", "cluster", "roles", "list"))
         for name in "from-sibling", "from-root":
             self.assertIn(
-                "does not trust the CA of our certificate", self.cluster.said(name, "cluster", "roles", "list", code=2)
+                "does not trust the CA of our certificate",
+                self.cluster.output(name, "cluster", "roles", "list", code=2),
             )
 
     def test_a_user_logs_in(self):
         with Issuer() as issuer:
             self.cluster.apply_issuer(issuer)
             issuer.people["dev3"], issuer.person = {"preferred_username": "dev3", "groups": []}, "dev3"
-            self.cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
+            self.cluster.output("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
             user = Person(self.cluster, "dev3")
             user.log_in()
             self.assertEqual(user.lapse("whoami", "--output", "id").strip(), "user:dev3")
 
-    @unittest.skipUnless(run("unshare", "-rm", "true", check=False).returncode == 0, "cannot create a mount namespace")
     def test_login_rejects_a_server_from_a_sibling_although_the_system_trusts_the_root(self):
+        if run("unshare", "-rm", "true", check=False).returncode != 0:
+            self.skipTest("cannot create a mount namespace")
         system = self.cluster.dir / "system"
         system.mkdir()
         shutil.copy(self.cluster.root / "ca.pem", system / "root.pem")
@@ -139,11 +141,11 @@ class IntermediateCa(unittest.TestCase):
         log_in("default")  # Without --trust, the system's CA certificates apply.
         self.assertNotEqual(requests, [])
 
-    @unittest.skipUnless(programs(), "PostgreSQL is not installed: install postgresql")
+    @unittest.skipUnless(postgres_programs(), "PostgreSQL is not installed: install postgresql")
     def test_psql_and_the_proxy_authenticate_each_other(self):
         self.server = self.enterContext(Postgres())
         self.server.sql(SCHEMA)
-        self.cluster.said(
+        self.cluster.output(
             "operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/workload/proxy1", "enforcer", "--yes"
         )
         proxy = Proxy(self).start()
@@ -165,7 +167,3 @@ class IntermediateCa(unittest.TestCase):
         eventually("the proxy has identified the operator, who has no grant", lambda: "no access" in psql("operator"))
         # The proxy ignores the certificate and requests a token.
         self.assertRegex(psql("from-sibling"), "no password supplied")
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

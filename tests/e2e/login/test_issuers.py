@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests a node's requests to an OpenID provider, for logins of users and workloads.
 
 Whatever the provider does, each request has a result that determines whether the login continues. The provider is a
@@ -13,7 +12,6 @@ import pathlib
 import socket
 import socketserver
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -22,15 +20,8 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
-from harness import BUILD, Pki
-
-try:
-    from issuer import Issuer
-except ImportError as error:
-    print(f"skipped, install python3-jwcrypto: {error}", flush=True)
-    sys.exit(77)
+from tests.support.harness import BUILD, Pki
+from tests.support.issuer import Issuer
 
 REDIRECT = "http://127.0.0.1:7423/callback"
 KEY = 7  # 32 bytes of this value serve as the hash of the client's public key.
@@ -251,7 +242,7 @@ class Issuers(unittest.TestCase):
                 {"name": "ci", "when": [{"claim": "repository", "pattern": "shop/.*"}], "identity": "ci/{repository/}"}
             ]
         }
-        token = lambda: self.issuer.job_token("repo:shop/web", repository="shop/web")  # noqa: E731
+        token = lambda: self.issuer.job_token("repo:shop/web", repository="shop/web")
         self.assertEqual(
             self.check(node.ask("token", self.issuer, rules=rules, token=token()), "none", "OK")["subject"],
             "spiffe://example.org/ci/shop/web",
@@ -299,7 +290,7 @@ class Issuers(unittest.TestCase):
         for response in node.ask_all(*made_up):
             self.check(response, "refused", "UNAUTHENTICATED")
 
-    def test_a_provider_is_reached_by_the_companys_proxy(self):
+    def test_a_provider_is_reached_through_an_http_proxy(self):
         """Unencrypted requests never use the proxy, so the provider of the other tests is contacted directly."""
         tunnel = self.enterContext(Tunnel(self.issuer.server.server_port))
         environment = {
@@ -415,7 +406,3 @@ class Issuers(unittest.TestCase):
             file.flush()
             self.check(self.log_in(self.node(client_secret_file=file.name)), "none", "OK")
         self.check(self.log_in(self.node()), "silent", "FAILED_PRECONDITION", "invalid_client")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests logins of users and workloads, from the login address and a browser to access and logout."""
 
 import asyncio
@@ -15,32 +14,30 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-# Import this module first, because it sets the module path.
-from login_cluster import (
-    Issuer,
-    LoginCluster,
-    Person,
-    alone,
-)
+import pytest
 
-import documents
-from harness import (
+from tests.support import documents
+from tests.support.harness import (
     DOMAIN,
     FAKETIME,
     LAPSE,
     LAPSED,
-    WAIT_TIMEOUT_S,
     ROOT,
+    WAIT_TIMEOUT_S,
     eventually,
     free_ports,
     grpc,
-    load_tests,
     message,
     messages,
     run,
     services,
 )
-from point import Point
+from tests.support.login_cluster import Issuer, LoginCluster, Person, alone
+from tests.support.point import Point
+
+
+pytestmark = pytest.mark.slow
+
 
 # Simulates another local user, who opens the login URL as soon as it appears on a browser's command line.
 THIEF = """
@@ -100,9 +97,9 @@ class Login(unittest.TestCase):
                 }
             ],
         )
-        cls.cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
-        cls.cluster.said("operator", "cluster", "roles", "set", "spiffe://example.org/ci/*", "requester", "--yes")
-        cls.cluster.said("operator", "cluster", "roles", "set", "group:dba", "approver", "--yes")
+        cls.cluster.output("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
+        cls.cluster.output("operator", "cluster", "roles", "set", "spiffe://example.org/ci/*", "requester", "--yes")
+        cls.cluster.output("operator", "cluster", "roles", "set", "group:dba", "approver", "--yes")
 
     def setUp(self):
         self.issuer.silent, self.issuer.refuses = False, None
@@ -127,7 +124,7 @@ class Login(unittest.TestCase):
         self.assertIn("ACTIVE", dev.lapse("get", grant))
 
     def test_groups_keep_their_directory_names(self):
-        said, name = self.cluster.said, "Database Admins"
+        said, name = self.cluster.output, "Database Admins"
         said("operator", "cluster", "roles", "set", f"group:{name}", "approver", "--yes")
         said(
             "operator",
@@ -158,7 +155,7 @@ class Login(unittest.TestCase):
         self.assertRegex(dba.lapse("policy", "list", "--mine"), r"files/\* .* directory/r")
 
     def test_grant_for_a_new_user_begins_with_their_first_login(self):
-        said, policy = self.cluster.said, self.cluster.dir / "newcomers.yaml"
+        said, policy = self.cluster.output, self.cluster.dir / "newcomers.yaml"
         policy.write_text(
             """
 policy: newcomers
@@ -189,7 +186,7 @@ rules:
         )
 
     def test_only_referenced_groups_count_among_hundreds(self):
-        self.cluster.said("operator", "cluster", "roles", "set", "group:zz-last", "approver", "--yes")
+        self.cluster.output("operator", "cluster", "roles", "set", "group:zz-last", "approver", "--yes")
         dba = self.person("dba22", [f"g{i:03}" for i in range(300)] + ["zz-last"])
         dba.log_in("--issuer", "corp")
         self.assertIn("approver", dba.lapse("whoami"))
@@ -207,8 +204,8 @@ rules:
         ]
         policy = self.cluster.dir / "hundreds.yaml"
         policy.write_text(json.dumps({"policy": "hundreds", "rules": rules}))
-        self.cluster.said("operator", "policy", "apply", policy)
-        self.addCleanup(self.cluster.said, "operator", "policy", "remove", "hundreds", "--last", "--reason", "a test")
+        self.cluster.output("operator", "policy", "apply", policy)
+        self.addCleanup(self.cluster.output, "operator", "policy", "remove", "hundreds", "--last", "--reason", "a test")
         self.wait_until_due()
         self.assertIn("approver", dba.lapse("whoami"), "the login must continue unchanged")
         self.issuer.people["dba22"]["groups"].remove("zz-last")
@@ -335,10 +332,10 @@ rules:
                 timeout=WAIT_TIMEOUT_S,
             )
             pending = ("list", "--resource", "db/prod/long", "--state", "PENDING", "--output", "id")
-            grant = eventually("the request is pending", lambda: self.cluster.said("oncall", *pending).strip())
-            self.cluster.said("oncall", "approve", grant)
+            grant = eventually("the request is pending", lambda: self.cluster.output("oncall", *pending).strip())
+            self.cluster.output("oncall", "approve", grant)
             done.result()
-        self.assertIn("COMPLETED", self.cluster.said("oncall", "get", grant))
+        self.assertIn("COMPLETED", self.cluster.output("oncall", "get", grant))
 
     def test_unresponsive_issuer_keeps_a_login_and_a_refusal_ends_it(self):
         dba = self.person("dba3", ["dba"])
@@ -349,7 +346,7 @@ rules:
         self.issuer.refuses = "invalid_grant"
         self.wait_until_due()
         self.assertIn("log in again", dba.lapse("whoami", code=ENDED))
-        self.assertNotIn("user:dba3", self.cluster.said("operator", "logins"))
+        self.assertNotIn("user:dba3", self.cluster.output("operator", "logins"))
 
     def test_unauthenticated_connections_neither_block_nor_end_logins(self):
         """The provider responds slowly. Another address opens 200 connections per second, which stay idle or only start
@@ -486,7 +483,7 @@ rules:
     def test_offboarded_user_cannot_log_in_again(self):
         dev = self.person("dev5")
         dev.log_in("--issuer", "corp")
-        self.cluster.said("operator", "offboard", "user:dev5", "--reason", "left", "--yes")
+        self.cluster.output("operator", "offboard", "user:dev5", "--reason", "left", "--yes")
         dev.lapse("list", code=ENDED)
         self.assertIn("offboarded", dev.log_in("--issuer", "corp", code=None) or "offboarded")
         dev.lapse("list", code=ENDED)
@@ -508,7 +505,7 @@ rules:
 
     def test_name_with_roles_is_unclaimed_until_an_operator_assigns_it(self):
         """No user can claim a name that has roles by choosing that name at the provider."""
-        said = self.cluster.said
+        said = self.cluster.output
         for member, role in ("user:boss", "operator"), ("user:lead-*", "approver"):
             said("operator", "cluster", "roles", "set", member, role, "--yes")
             self.addCleanup(said, "operator", "cluster", "roles", "set", member, "--remove")
@@ -554,9 +551,9 @@ rules:
             oncall.log_in("--issuer", "corp", "--with-certificate", "--cert", certificate, "--key", key),
         )
         self.assertIn("You are user:oncall", oncall.log_in("--issuer", "corp"))
-        self.cluster.said("operator", "account", "remove", "corp", "sub-jane")
+        self.cluster.output("operator", "account", "remove", "corp", "sub-jane")
 
-    def test_accounts_move_to_the_companys_next_provider(self):
+    def test_accounts_move_to_the_next_provider(self):
         new = self.enterContext(Issuer())
         new.name = "newcorp"
         self.cluster.apply_issuer(self.issuer, issuer="oldcorp")
@@ -576,14 +573,14 @@ rules:
         self.assertIn("You are user:dev77", dev.log_in("--issuer", "newcorp"))
         self.assertIn("You are user:dev77", dev.log_in())  # Without --issuer, the login uses the previous issuer.
         for issuer in "oldcorp", "newcorp":
-            self.cluster.said("operator", "issuer", "remove", issuer, "--accounts")
+            self.cluster.output("operator", "issuer", "remove", issuer, "--accounts")
         self.assertIn("log in again", dev.lapse("list", code=ENDED))
 
     def test_token_cannot_claim_a_name_that_has_roles(self):
         """A user who can create repositories or service accounts also chooses their names."""
         name, claims = f"spiffe://{DOMAIN}/ci/shop/release", {"repository": "shop/release", "repository_owner": "shop"}
-        self.cluster.said("operator", "cluster", "roles", "set", name, "operator")
-        self.addCleanup(self.cluster.said, "operator", "cluster", "roles", "set", name, "--remove")
+        self.cluster.output("operator", "cluster", "roles", "set", name, "operator")
+        self.addCleanup(self.cluster.output, "operator", "cluster", "roles", "set", name, "--remove")
         issuer = self.enterContext(Issuer())
         issuer.name, when = "jobs", [{"claim": "repository_owner", "pattern": "shop"}]
         anybody = {"name": "shop", "when": when, "identity": "ci/{repository/}"}
@@ -600,10 +597,10 @@ rules:
     def test_when_an_operator_is_compromised_login_settings_are_restored(self):
         self.cluster.apply_issuer(self.issuer, issuer="backdoor")
         self.assertIn(
-            "lapse issuer remove backdoor --accounts", self.cluster.said("operator", "audit", "undo", "user:operator")
+            "lapse issuer remove backdoor --accounts", self.cluster.output("operator", "audit", "undo", "user:operator")
         )
-        self.cluster.said("operator", "issuer", "remove", "backdoor", "--accounts")
-        self.assertNotIn("backdoor", self.cluster.said("operator", "audit", "undo", "user:operator"))
+        self.cluster.output("operator", "issuer", "remove", "backdoor", "--accounts")
+        self.assertNotIn("backdoor", self.cluster.output("operator", "audit", "undo", "user:operator"))
 
     def test_unusable_issuer_is_applied_only_with_confirmation(self):
         issuer = self.enterContext(Issuer())
@@ -616,25 +613,25 @@ rules:
             said = self.cluster.lapse(*apply, code=None).stderr
             self.assertRegex(said, f"node 1: {words}")
             self.assertIn("--yes", said)
-            self.assertNotIn("wrong", self.cluster.said("operator", "issuer", "list"))
+            self.assertNotIn("wrong", self.cluster.output("operator", "issuer", "list"))
 
         refuses("http://127.0.0.1:1", "cannot query issuer wrong")
         self.assertIn(
             "logins through it would fail",
-            self.cluster.said("operator", "apply", file, "--reason", "as a folder", code=5),
+            self.cluster.output("operator", "apply", file, "--reason", "as a folder", code=5),
         )
         refuses(f"{issuer.url}/", "issuer wrong identifies itself as")
         issuer.refuses = "invalid_client"
         refuses(issuer.url, "issuer wrong rejected this cluster")
-        self.cluster.said(*apply, "--yes")
+        self.cluster.output(*apply, "--yes")
         # The provider accepts the cluster's credentials and rejects only the code.
         for issuer.refuses, issuer.refuses_with in (None, 400), ("invalid_code", 403), ("invalid_request", 400):
-            self.cluster.said(*apply)
+            self.cluster.output(*apply)
         other = self.enterContext(Issuer())
         file.write_text(document.format(other.url))
         self.assertIn("node 1: not tested", self.cluster.lapse(*apply, code=None).stderr)
         self.assertEqual(other.requests, [], "the other provider would receive the client secret of the first one")
-        self.cluster.said("operator", "issuer", "remove", "wrong")
+        self.cluster.output("operator", "issuer", "remove", "wrong")
 
     def test_a_job_has_exactly_its_identity_and_its_token_serves_one_key(self):
         token = self.issuer.job_token("repo:shop/web", repository="shop/web", repository_owner="shop")
@@ -649,10 +646,12 @@ rules:
         person = self.person("dev33")
         person.log_in("--issuer", "corp")
         self.assertIn(
-            "by ci ended", self.cluster.said("operator", "logout", "--issuer", "ci", "--reason", "made-up repositories")
+            "by ci ended",
+            self.cluster.output("operator", "logout", "--issuer", "ci", "--reason", "made-up repositories"),
         )
         self.assertIn(
-            "has no logins", self.cluster.said("operator", "logout", "--issuer", "ci", "--reason", "once more", code=3)
+            "has no logins",
+            self.cluster.output("operator", "logout", "--issuer", "ci", "--reason", "once more", code=3),
         )
         self.assertIn("log in again", job.lapse("whoami", code=REFUSED))
         person.lapse("whoami")
@@ -706,7 +705,7 @@ rules:
         second.log_in("--issuer", "pods", "--token-file", "-", input=token)
         self.assertIn("log in again", first.lapse("whoami", code=None))
         self.assertIn("ci/pods", second.lapse("whoami"))
-        self.assertIn("its token was presented with a new key", self.cluster.said("operator", "locks"))
+        self.assertIn("its token was presented with a new key", self.cluster.output("operator", "locks"))
 
     def test_tokens_of_github_and_kubernetes_get_exactly_their_identity(self):
         """Uses the issuer documents of docs/guides/single-sign-on.md."""
@@ -718,8 +717,8 @@ rules:
                     "url: .*", f"url: {issuer.url}", documents.block("docs/guides/single-sign-on.md", f"issuer: {name}")
                 )
             )
-            self.cluster.said("operator", "issuer", "apply", file)
-        self.cluster.said("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/k8s/*", "requester", "--yes")
+            self.cluster.output("operator", "issuer", "apply", file)
+        self.cluster.output("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/k8s/*", "requester", "--yes")
 
         run = {
             "repository": "shop/web",
@@ -750,10 +749,10 @@ rules:
         )
 
     def test_offline_operator_certificate_is_registered_and_its_expiry_is_reported(self):
-        self.assertNotIn("offline", self.cluster.said("operator", "cluster", "status"))
-        self.cluster.said("operator", "cluster", "register-certificate")
+        self.assertNotIn("offline", self.cluster.output("operator", "cluster", "status"))
+        self.cluster.output("operator", "cluster", "register-certificate")
         self.assertRegex(
-            self.cluster.said("operator", "cluster", "status"),
+            self.cluster.output("operator", "cluster", "status"),
             r"offline +user:operator's certificate expires 20\d\d-\d\d-\d\dT.* \(in ",
         )
         dev = self.person("dev9")
@@ -771,8 +770,8 @@ rules:
      approval: {automatic: true}}
 """
         )
-        self.cluster.said("operator", "policy", "apply", file)
-        self.addCleanup(self.cluster.said, "operator", "policy", "remove", "careful", "--last", "--reason", "a test")
+        self.cluster.output("operator", "policy", "apply", file)
+        self.addCleanup(self.cluster.output, "operator", "policy", "remove", "careful", "--last", "--reason", "a test")
         dev = self.person("dev13", ["careful"])
         self.issuer.proved["dev13"] = int(time.time()) - 3600  # The browser still has a session at the provider.
         dev.log_in("--issuer", "corp")
@@ -811,10 +810,12 @@ rules:
     def test_cluster_reports_past_logins(self):
         dev = self.person("dev8", ["dba"])
         dev.log_in("--issuer", "corp")
-        logins = [json.loads(line) for line in self.cluster.said("operator", "logins", "--output", "json").splitlines()]
+        logins = [
+            json.loads(line) for line in self.cluster.output("operator", "logins", "--output", "json").splitlines()
+        ]
         mine = next(login for login in logins if login["subject"] == "user:dev8")
         self.assertEqual((mine["issuer"], mine["issuer_subject"], mine["groups"]), ("corp", "sub-dev8", ["group:dba"]))
-        self.assertIn("LOGGED_IN", self.cluster.said("auditor", "audit", "query", "--type", "LOGGED_IN"))
+        self.assertIn("LOGGED_IN", self.cluster.output("auditor", "audit", "query", "--type", "LOGGED_IN"))
 
 
 class ThreeNodes(unittest.TestCase):
@@ -856,7 +857,3 @@ class ThreeNodes(unittest.TestCase):
         self.cluster.wait_ready()
         self.assertEqual(self.dev.lapse("whoami", "--output", "id").strip(), "user:dev1")
         self.assertIn("group:dba", self.dev.lapse("logins"))
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Users, workloads and the console know one login address, and continue at another node when that node fails."""
 
 import contextlib
@@ -15,10 +14,9 @@ import unittest
 
 import grpc
 
-from login_cluster import Issuer, LoginCluster, Person  # Import this module first, because it sets the module path.
-
-from harness import DOMAIN, LAPSE, WAIT_TIMEOUT_S, eventually, free_ports
-from proxies import Process
+from tests.support.harness import DOMAIN, LAPSE, WAIT_TIMEOUT_S, eventually, free_ports
+from tests.support.login_cluster import Issuer, LoginCluster, Person
+from tests.support.proxies import Process
 
 EXIT_UNAUTHENTICATED, EXIT_UNAVAILABLE = 2, 4
 
@@ -55,7 +53,7 @@ class Failover(unittest.TestCase):
 
     def wait_connected(self):
         self.cluster.wait_ready()
-        statuses = lambda: map(self.cluster.try_status, self.cluster.nodes)  # noqa: E731
+        statuses = lambda: map(self.cluster.try_status, self.cluster.nodes)
         eventually(
             "all nodes are connected",
             lambda: all(status and all(node.link != "unreachable" for node in status.nodes) for status in statuses()),
@@ -317,7 +315,3 @@ class Failover(unittest.TestCase):
         keep_only(address)
         self.assertIn(f"{address}: certificate not trusted", renew(self.dev, code=EXIT_UNAVAILABLE))
         self.assertEqual(requests, [])
-
-
-if __name__ == "__main__":
-    unittest.main()

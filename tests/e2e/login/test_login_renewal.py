@@ -1,14 +1,12 @@
-#!/usr/bin/python3
 """Rotates certificates and CAs as docs/operations/certificates.md describes, while users log in. No user is locked out,
 and no node is restarted."""
 
 import shutil
 import unittest
 
-from login_cluster import Issuer, LoginCluster, Person  # Import this module first, because it sets the module path.
-
-import documents
-from harness import DOMAIN, FAKETIME, LAPSE, eventually, run
+from tests.support import documents
+from tests.support.harness import DOMAIN, FAKETIME, LAPSE, eventually, run
+from tests.support.login_cluster import Issuer, LoginCluster, Person
 
 PAGE = "docs/operations/certificates.md"
 # Substitutes for the commands that the page runs on other machines. Each machine is a directory in this test.
@@ -128,8 +126,8 @@ class Renewal(unittest.TestCase):
     def test_cas_are_replaced_without_interrupting_logins(self):
         with Company(nodes=3) as cluster:
             cluster.apply_issuer(self.issuer)
-            cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
-            cluster.said("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/workload/backup", "operator")
+            cluster.output("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
+            cluster.output("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/workload/backup", "operator")
             old, logins = cluster.certificates("ca.pem")
 
             cluster.follow("## Replace the CA", 1, 2)
@@ -152,7 +150,7 @@ class Renewal(unittest.TestCase):
             for path in cluster.pki.files("oncall")[:2]:
                 path.unlink()
             cluster.pki.issue("oncall", "user/oncall")
-            cluster.said("oncall", "whoami")
+            cluster.output("oncall", "whoami")
             cluster.follow("## An operator's certificate is stolen", 4, page="docs/operations/incidents.md")
             eventually(
                 "the nodes reject the revoked certificate",
@@ -193,7 +191,3 @@ class Renewal(unittest.TestCase):
             )
             renew()
             eventually("the metric shows the renewed certificate", lambda: days_left() > 360)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,17 +1,16 @@
-#!/usr/bin/python3
 """Runs the commands of docs/guides/single-sign-on.md with a test provider, from creating a CA to the first login and
 the incident procedures."""
 
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
+import pytest
 
-import documents
-from harness import ROOT, free_ports, run
-from login_cluster import BROWSER, Issuer, alone
-from reader import DEV_CLUSTER, Reader
+from tests.support import documents
+from tests.support.harness import ROOT, free_ports, run
+from tests.support.login_cluster import BROWSER, Issuer, alone
+from tests.support.reader import DEV_CLUSTER, Reader
+
+pytestmark = pytest.mark.no_sanitizer
 
 PAGE = "docs/guides/single-sign-on.md"
 
@@ -35,14 +34,14 @@ class Tutorial(unittest.TestCase):
         self.reader.shell("operator", role)
         self.assertIn("spiffe://dev.lapse/ci/*", self.reader.shell("operator", "lapse cluster roles list"))
         self.handle_incidents()
-        self.reader.is_through()
+        self.reader.assert_all_commands_ran()
 
     def set_up_the_node(self):
         reader = self.reader
         reader.shell("operator", reader.take("lapse pki login-authority").replace("example.org", "dev.lapse"))
-        reader.does("cat pki/login-ca.pem")
+        reader.run_command("cat pki/login-ca.pem")
         for _ in range(3):
-            reader.does("lapse pki login-signer")
+            reader.run_command("lapse pki login-signer")
         settings = documents.block(PAGE, "[listen]", "signer-key")
         for there, here in {
             "0.0.0.0:7403": f"127.0.0.1:{self.port}",
@@ -63,13 +62,13 @@ class Tutorial(unittest.TestCase):
         self.assertIn("https://login.corp.example", document)
         (reader.work / "corp.yaml").write_text(document.replace("https://login.corp.example", self.issuer.url))
         (reader.work / "claims.json").write_text((ROOT / "dist/issuers/claims.json").read_text())
-        output = reader.does("lapse issuer test")
+        output = reader.run_command("lapse issuer test")
         self.assertIn("user:dev1", output)
         self.assertIn("group:dba", output)
-        reader.does("lapse issuer apply")
+        reader.run_command("lapse issuer apply")
         self.assertIn("corp", reader.shell("operator", "lapse issuer list"))
         for _ in range(2):
-            reader.does("lapse cluster roles set")
+            reader.run_command("lapse cluster roles set")
         for name in "github.yaml", "kubernetes.yaml":
             (reader.work / name).write_text(documents.block(PAGE, f"issuer: {name.removesuffix('.yaml')}"))
             # The providers of these issuers are not reachable from the test.
@@ -106,11 +105,11 @@ class Tutorial(unittest.TestCase):
         self.assertIn("You are user:dev1", self.person(shown))
         self.assertIn("user:dev1", self.person(take("lapse whoami")))
         self.person(first, "oncall", code=None)
-        self.assertIn("your account at corp is sub-oncall", reader.does("lapse why user:oncall"))
+        self.assertIn("your account at corp is sub-oncall", reader.run_command("lapse why user:oncall"))
         reader.shell("operator", take("lapse account add user:oncall").replace("00u1abcd", "sub-oncall"))
         self.assertIn("You are user:oncall", self.person(first, "oncall"))
         self.assertIn("approver", self.person("lapse whoami", "oncall"))
-        self.assertRegex(reader.does("lapse account list"), r"user:dev1 +corp +sub-dev1 .* by certificate")
+        self.assertRegex(reader.run_command("lapse account list"), r"user:dev1 +corp +sub-dev1 .* by certificate")
 
     def log_in_every_day(self):
         take = self.reader.take
@@ -123,22 +122,18 @@ class Tutorial(unittest.TestCase):
         reader, first = self.reader, "lapse login login.example.com"
         reader.shell("operator", "lapse account add user:dev2 corp sub-dev2 --yes")
         self.person(first, "dev2")
-        reader.does("lapse offboard user:dev2")
+        reader.run_command("lapse offboard user:dev2")
         self.assertNotEqual(self.person("lapse list", "dev2", code=None), "")
         self.person("lapse login")
-        reader.does("lapse lock subject user:dev1")
-        reader.does("lapse logout user:dev1")
-        reader.does("lapse unlock")
+        reader.run_command("lapse lock subject user:dev1")
+        reader.run_command("lapse logout user:dev1")
+        reader.run_command("lapse unlock")
         self.assertIn("log in again", self.person("lapse whoami", code=None))
         self.person("lapse login")
 
         reader.shell("operator", "lapse unlock subject:user:dev2")
         self.issuer.people["newcomer"] = {"preferred_username": "dev2", "groups": []}
         self.assertIn("already in use", self.person(first, "newcomer", code=None))
-        reader.does("lapse issuer release-name")
+        reader.run_command("lapse issuer release-name")
         self.assertIn("You are user:dev2", self.person(first, "newcomer"))
-        reader.does("lapse logout --issuer kubernetes", code=3)  # No service account has logged in.
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)
+        reader.run_command("lapse logout --issuer kubernetes", code=3)  # No service account has logged in.

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests movers. When a user leaves a group at the provider, a real enforcement point closes the user's connection. When
 many users leave, an operator must confirm the revocations first."""
 
@@ -9,15 +8,12 @@ import ssl
 import sys
 import unittest
 
-from login_cluster import Issuer, LoginCluster, Person  # Import this module first, because it sets the module path.
-
-import documents
-from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, ROOT, eventually, free_ports, run
-from proxies import Process, fetch
-from test_programs import Programs, Target
-
-sys.path.append(str(ROOT / "tests/e2e/records"))
-import test_webhooks  # noqa: E402
+from tests.e2e.agent.programs import Programs, Target
+from tests.support import documents
+from tests.support.harness import LAPSE, LONG_LEASES, ROOT, WAIT_TIMEOUT_S, eventually, free_ports, run
+from tests.support.login_cluster import Issuer, LoginCluster, Person
+from tests.support.proxies import Process, fetch
+from tests.support.webhook_receiver import Receiver
 
 POLICY = """
 policy: teams
@@ -26,20 +22,19 @@ rules:
   - {name: logs, requesters: [group:dba], resources: [logs/*], approval: {automatic: true}, outlives_basis: true}
 """
 echoes = Programs.echoes
-del Programs
 
 
 class Movers(unittest.TestCase):
     def setUp(self):
-        self.issuer, self.chat = self.enterContext(Issuer()), test_webhooks.Receiver()
+        self.issuer, self.chat = self.enterContext(Issuer()), Receiver()
         self.addCleanup(self.chat.server.shutdown)
         cluster = self.cluster = LoginCluster(settings=LONG_LEASES | {"webhooks-file": lambda node: self.hooks()})
         self.enterContext(cluster)
         cluster.apply_issuer(self.issuer, certificate="4s")  # Commands renew the certificate after two seconds.
-        cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
+        cluster.output("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
         (cluster.dir / "teams.yaml").write_text(POLICY)
-        cluster.said("operator", "policy", "apply", cluster.dir / "teams.yaml")
-        cluster.said("operator", "lifecycle", "set", "--movers", 1)
+        cluster.output("operator", "policy", "apply", cluster.dir / "teams.yaml")
+        cluster.output("operator", "lifecycle", "set", "--movers", 1)
 
         self.target = Target()
         agent_port, self.port = free_ports(2)
@@ -128,7 +123,7 @@ class Movers(unittest.TestCase):
             hold["name"]: hold["people"]
             for hold in map(
                 json.loads,
-                self.cluster.said("auditor", "lifecycle", "show", "--holds", "--output", "json").splitlines(),
+                self.cluster.output("auditor", "lifecycle", "show", "--holds", "--output", "json").splitlines(),
             )
         }
 
@@ -139,7 +134,7 @@ class Movers(unittest.TestCase):
         return run("bash", "-euc", commands[block], env=self.cluster.environment("operator")).stdout
 
     def test_mover_is_disconnected_and_many_movers_wait_for_an_operator(self):
-        lapse_output = self.cluster.said
+        lapse_output = self.cluster.output
         first, *others = [self.connected_member(f"dba{i}") for i in range(1, 5)]
         logs = self.request(first, "logs/orders")
         self.assertRegex(first.lapse("get", first.grant), r"basis +role requester\n +basis +group:dba\n")
@@ -187,7 +182,3 @@ class Movers(unittest.TestCase):
         self.assertIn("no longer in group:dba", lapse_output("auditor", "evidence", others[0].grant))
         eventually("the chat receives the confirmation", lambda: "confirmed the hold" in str(self.chat.events()))
         self.assertRegex(self.follow(2), "movers +20 ")
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

@@ -1,17 +1,12 @@
-#!/usr/bin/python3
 """Commands and SCIM requests do not report success for work that they have not done, and files keep their type."""
 
 import os
-import pathlib
 import shutil
 import stat
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "scim"))
-from senders import Issuer, Okta, Person, ScimCluster  # noqa: E402; this import extends the path for the next one
-
-from harness import LAPSE, LAPSED, ROOT, Cluster, run  # noqa: E402
+from tests.e2e.scim.senders import Issuer, Okta, Person, ScimCluster
+from tests.support.harness import LAPSE, LAPSED, ROOT, Cluster, run
 
 INCOMPLETE = 9
 BOM = "\ufeff"
@@ -25,7 +20,7 @@ class SharedCluster(unittest.TestCase):
         cls.cluster.apply_issuer(cls.issuer)
 
     def operator(self, *args, code=0):
-        return self.cluster.said("operator", *args, code=code)
+        return self.cluster.output("operator", *args, code=code)
 
     def test_scim_rejects_an_active_user_whose_account_stays_disabled(self):
         okta = self.cluster.sender(Okta, "directory")
@@ -156,7 +151,7 @@ class Restore(unittest.TestCase):
         cluster.lapse("operator", "cluster", "backup", backup)
         policy.write_text("policy: freeze\nrules:\n  - {name: all, deny: true, requesters: ['*'], resources: [db/*]}\n")
         cluster.lapse("operator", "policy", "apply", policy)
-        export.write_text(cluster.said("auditor", "audit", "export"))
+        export.write_text(cluster.output("auditor", "audit", "export"))
         node.kill()
         shutil.rmtree(node.dir)
         run(
@@ -176,9 +171,9 @@ class Restore(unittest.TestCase):
 
         command = "cluster", "open", "--old-nodes-stopped", "--export", export
         self.assertRegex(
-            cluster.said("operator", *command, code=5), "(?s)POLICY_APPLIED freeze.*--accept-missing-changes"
+            cluster.output("operator", *command, code=5), "(?s)POLICY_APPLIED freeze.*--accept-missing-changes"
         )
-        self.assertIn("lapse cluster open", cluster.said("dev1", "list", code=5))
+        self.assertIn("lapse cluster open", cluster.output("dev1", "list", code=5))
         cluster.lapse("operator", "policy", "apply", policy)
         cluster.lapse("operator", *command)
 
@@ -199,7 +194,7 @@ class LostNode(unittest.TestCase):
         self.cluster.lapse("operator", "policy", "apply", policy)
         self.assertIn(
             "cannot release grant",
-            self.cluster.said(
+            self.cluster.output(
                 "dev1",
                 "run",
                 "--resource",
@@ -265,7 +260,3 @@ class Purge(unittest.TestCase):
             self.assertEqual(
                 run("unshare", "-rm", "sh", "-ec", script, ROOT / f"debian/lapse-{package}.postrm").stdout, ""
             )
-
-
-if __name__ == "__main__":
-    unittest.main()

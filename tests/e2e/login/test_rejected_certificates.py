@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests that running programs keep a working certificate when a renewal delivers one that their CA file rejects
 (docs/operations/certificates.md#rejected-certificates)."""
 
@@ -8,9 +7,10 @@ import socket
 import ssl
 import unittest
 
-from login_cluster import LoginCluster  # Import this module first, because it sets the module path.
-from harness import DOMAIN, LAPSE, LAPSED, Pki, eventually, free_ports, generated, run
-from test_discovery import Agent, fetch
+from tests.support.agent import Agent
+from tests.support.harness import DOMAIN, LAPSE, LAPSED, Pki, eventually, free_ports, run
+from tests.support.login_cluster import LoginCluster
+from tests.support.proxies import fetch
 
 
 class Rejected(unittest.TestCase):
@@ -42,7 +42,7 @@ class Rejected(unittest.TestCase):
         context = ssl.create_default_context(cafile=self.pki.dir / "server-ca.crt")
         with socket.create_connection((node.host, cluster.login_ports[0])) as connection:
             context.wrap_socket(connection, server_hostname=node.host).close()
-        status = json.loads(cluster.said("operator", "cluster", "status", "--output", "json"))
+        status = json.loads(cluster.output("operator", "cluster", "status", "--output", "json"))
         self.assertRegex(" ".join(status["warnings"]), "node1.pem: the certificate's issuer is not in the CA file")
         checked = run(LAPSED, *node.flags(), "--check-config", check=False)
         self.assertNotEqual(checked.returncode, 0)
@@ -76,8 +76,3 @@ class Rejected(unittest.TestCase):
         self.revoke("node1")  # Only the agent receives this CRL, so the node keeps the connection open.
         agent.wait_for("FAILED")
         eventually("the agent logs the reason", lambda: "was revoked by its CA" in agent.log())
-
-
-if __name__ == "__main__":
-    generated()
-    unittest.main()

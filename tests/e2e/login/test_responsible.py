@@ -1,20 +1,15 @@
-#!/usr/bin/python3
 """Tests the user who is responsible for an AI agent. The agent's token identifies that user, who is notified and can
 stop the agent's task. The evidence shows the task as one timeline."""
 
 import json
-import pathlib
 import re
-import sys
 import unittest
 import uuid
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "records"))
-from harness import LAPSE, ROOT, eventually, messages, run
-from login_cluster import Issuer, LoginCluster, Person
-from point import Point
-from test_webhooks import Receiver
+from tests.support.harness import LAPSE, ROOT, eventually, messages, run
+from tests.support.login_cluster import Issuer, LoginCluster, Person
+from tests.support.point import Point
+from tests.support.webhook_receiver import Receiver
 
 AGENTS = "spiffe://example.org/agents/"
 RULE = {
@@ -55,9 +50,9 @@ class Responsible(unittest.TestCase):
         self.cluster.settings["webhooks-file"] = str(hooks)
         self.enterContext(self.cluster)
         self.cluster.apply_issuer(self.issuer, issuer="ci", person=None, workloads=[RULE])
-        self.cluster.said("operator", "cluster", "roles", "set", AGENTS + "*", "requester", "--yes")
+        self.cluster.output("operator", "cluster", "roles", "set", AGENTS + "*", "requester", "--yes")
         (self.cluster.dir / "policy.yaml").write_text(json.dumps(POLICY))
-        self.cluster.said("operator", "policy", "apply", self.cluster.dir / "policy.yaml")
+        self.cluster.output("operator", "policy", "apply", self.cluster.dir / "policy.yaml")
         self.gateway = self.enterContext(Point(self.cluster, "gateway", scope=["mcp/*"]))
 
     def agent(self, name, code=0, **claims):
@@ -69,7 +64,7 @@ class Responsible(unittest.TestCase):
             "ref": "main",
             "image": "agent@sha256:1",
         } | claims
-        agent.said = agent.log_in("--token-file", "-", input=self.issuer.job_token(name, **claims), code=code)
+        agent.output = agent.log_in("--token-file", "-", input=self.issuer.job_token(name, **claims), code=code)
         return agent
 
     def ask(self, agent, tool, *more, code=0):
@@ -104,7 +99,7 @@ class Responsible(unittest.TestCase):
         )
         eventually(
             "the call is recorded",
-            lambda: "SESSION_ENDED" in self.cluster.said("auditor", "audit", "query", "--grant", grant),
+            lambda: "SESSION_ENDED" in self.cluster.output("auditor", "audit", "query", "--grant", grant),
         )
 
     def test_responsible_user_is_notified_stops_the_task_and_reads_its_timeline(self):
@@ -129,7 +124,7 @@ class Responsible(unittest.TestCase):
         )
 
         self.assertCountEqual(
-            self.cluster.said(
+            self.cluster.output(
                 "dev1",
                 "list",
                 "--responsible",
@@ -144,20 +139,20 @@ class Responsible(unittest.TestCase):
             [task, echo, held],
         )
         self.assertRegex(
-            self.cluster.said("dev1", "get", task),
+            self.cluster.output("dev1", "get", task),
             r"responsible +user:dev1\n +login claim +ref=main\n +login claim +image=agent@sha256:1\n +[^l ]",
         )
         for command in ("get", task), ("evidence", task), ("revoke", task, "--reason", "mine?"):
             self.assertNotEqual(self.cluster.lapse("dev2", *command, code=None).returncode, 0)
         self.assertFalse(self.task_timeline(task, code=5)["complete"])
-        self.cluster.said("dev1", "revoke", task, "--reason", "it went astray", "--timeout", "60s")
+        self.cluster.output("dev1", "revoke", task, "--reason", "it went astray", "--timeout", "60s")
         self.assertEqual(self.gateway.grants.keys() & {task, echo}, set())
-        self.assertIn("gateway", self.cluster.said("dev1", "barrier", task))
+        self.assertIn("gateway", self.cluster.output("dev1", "barrier", task))
         self.cluster.lapse("dev2", "barrier", task, code=3)
 
         export, keys = self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
-        export.write_text(self.cluster.said("auditor", "audit", "export"))
-        keys.write_text(self.cluster.said("auditor", "audit", "keys"))
+        export.write_text(self.cluster.output("auditor", "audit", "export"))
+        keys.write_text(self.cluster.output("auditor", "audit", "keys"))
         for timeline in (
             self.task_timeline(task),
             self.task_timeline(task, user="dev1"),
@@ -186,7 +181,7 @@ class Responsible(unittest.TestCase):
             )
             self.assertEqual(sum(each["type"] == "EVENT_RECEIPTS" for each in timeline["timeline"]), 1)
         for form in "text", "html":
-            reported = self.cluster.said("auditor", "evidence", task, "--format", form)
+            reported = self.cluster.output("auditor", "evidence", task, "--format", form)
             for words in (
                 "user:dev1 (named by the login)",
                 "ref=main",
@@ -210,13 +205,13 @@ class Responsible(unittest.TestCase):
         )
 
     def test_G5_offboarding_the_person_ends_the_access_of_their_agents_before_it_returns(self):
-        self.cluster.said("operator", "cluster", "roles", "set", "user:dev3", "requester", "--yes")
+        self.cluster.output("operator", "cluster", "roles", "set", "user:dev3", "requester", "--yes")
         agent = self.agent("two", actor="dev3")
         task, other = self.ask(agent, "query"), self.ask(self.agent("three"), "query")
         echo = self.ask(agent, "echo")
-        self.addCleanup(self.cluster.said, "dev1", "revoke", other, "--reason", "done")
+        self.addCleanup(self.cluster.output, "dev1", "revoke", other, "--reason", "done")
         eventually("the gateway has the grants", lambda: {task, echo, other} <= self.gateway.grants.keys())
-        self.cluster.said("operator", "offboard", "user:dev3", "--reason", "left the company", "--timeout", "60s")
+        self.cluster.output("operator", "offboard", "user:dev3", "--reason", "left the company", "--timeout", "60s")
         self.assertEqual(self.gateway.grants.keys() & {task, echo, other}, {other})
         self.assertIn("is locked or disabled", self.ask(agent, "echo", code=5))
         timeline = eventually(
@@ -229,7 +224,7 @@ class Responsible(unittest.TestCase):
             "request", "--resource", "mcp/db/query", "--action", "call", "--duration", "1m", "--reason", "x", code=5
         )
         self.assertIn("only within a task", refusal)
-        self.assertIn("must name the responsible person", self.agent("five", code=1, actor=["dev1", "dev2"]).said)
+        self.assertIn("must name the responsible person", self.agent("five", code=1, actor=["dev1", "dev2"]).output)
 
     def test_policies_of_the_guide_decide_as_documented_and_diff_shows_affected_agents(self):
         guide = (ROOT / "docs/guides/ai-agents.md").read_text().split("## Assign a responsible person")[1]
@@ -253,25 +248,21 @@ class Responsible(unittest.TestCase):
         }
         for file, text in zip(files, [*re.findall(r"```yaml\n(.*?)```", guide, re.S), json.dumps(tests)], strict=True):
             file.write_text(text)
-        self.cluster.said("operator", "policy", "test", files[3], files[0], files[2])
+        self.cluster.output("operator", "policy", "test", files[3], files[0], files[2])
         files[3].write_text(
             json.dumps(
                 {"sub": "s", "repository_owner": "shop", "run_id": "7", "ref": "refs/heads/main", "actor": "dev1"}
             )
         )
         self.assertEqual(
-            self.cluster.said("operator", "issuer", "test", files[1], files[3]).split(),
+            self.cluster.output("operator", "issuer", "test", files[1], files[3]).split(),
             [AGENTS + "7", "stored", "claim:", "ref=refs/heads/main", "responsible:", "user:dev1"],
         )
 
         old, new = (self.ask(self.agent(name, image=name), "query") for name in ("old", "new"))
         for task in old, new:
-            self.addCleanup(self.cluster.said, "dev1", "revoke", task, "--reason", "done")
+            self.addCleanup(self.cluster.output, "dev1", "revoke", task, "--reason", "done")
         files[0].write_text(json.dumps(POLICY | {"rules": [POLICY["rules"][1] | {"login": {"claims": ["image=new"]}}]}))
         diff = self.cluster.lapse("operator", "policy", "diff", files[0], code=None).stdout
         self.assertRegex(diff, rf"{old}.*no longer allowed")
         self.assertNotRegex(diff, rf"{new}.*no longer allowed")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -5,16 +5,13 @@ import contextlib
 import http.client
 import itertools
 import json
-import pathlib
 import re
 import signal
 import subprocess
 import sys
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
-from harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports, read_log  # noqa: E402
+from tests.support.harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports, read_log
 
 NEW = "2026-07-28"
 META = {

@@ -1,5 +1,4 @@
-"""Runs the official MCP servers and clients from npm for tests. Import this module first, because it sets the module
-path.
+"""Runs the official MCP servers and clients from npm for tests.
 
     with Server(directory) as server, Agents() as agents:
         agent = agents.connect("old", url=server.url("old"), token="lps_...")
@@ -7,32 +6,28 @@ path.
         server.wait("began", tag="a")
         assert text_of(agent.call("echo", tag="hello")) == "hello"
 
-The packages are fetched once per build directory. Without a network, the test exits with 77 (skipped). server.mjs lists
-the tools."""
+The packages are fetched once per build directory. Without a network, the test is skipped.
+server.mjs lists the tools."""
 
 import collections
 import concurrent.futures
 import contextlib
-import fcntl
 import functools
 import itertools
 import json
 import pathlib
 import subprocess
-import sys
 import threading
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent))
-from harness import BUILD, WAIT_TIMEOUT_S, ROOT, eventually, free_ports  # noqa: E402
+from tests.support import npm
+from tests.support.harness import WAIT_TIMEOUT_S, eventually, free_ports
 
-PACKAGES = [
-    f"@modelcontextprotocol/{name}" for name in ("client@2.6.0", "server@2.6.0", "node@2.1.2", "sdk@1.32.3")
-] + ["zod@4", "undici@6"]
+HERE = pathlib.Path(__file__).resolve().parent
+
 # The clients are SDK release 1, release 2 with its default (old) protocol version, and release 2 with protocol version
 # 2026-07-28.
 CLIENTS = "1.x", "old", "new"
-NODE_FLAGS = []  # Options for Node.js. A test may add options before it starts any process.
+NODE_FLAGS = []  # Options for Node.js. A test may replace them before it starts a process.
 FOR_NODE_18 = [
     "--experimental-global-webcrypto",
     "--import",
@@ -44,32 +39,22 @@ FOR_NODE_18 = [
 ]
 
 
-def fetch(name, packages):
-    """Installs the packages if necessary, and returns the directory that contains their node_modules."""
-    with open(BUILD / f"{name}.lock", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        code = subprocess.run(
-            ["bash", "-c", '. "$0"; npm_fetch "$@"', ROOT / "scripts/lib.sh", BUILD, name, *packages]
-        ).returncode
-    if code != 0:
-        sys.exit(code)
-    return BUILD / name
-
-
 @functools.cache
-def node(script):
-    """Returns the command that runs a script of this directory. Node.js resolves packages relative to a script, so the
-    script is linked into the package directory."""
-    link = fetch("mcp-peers", PACKAGES) / script
+def link_script(script):
+    """Links a script of this directory into the package directory, because Node.js resolves packages relative to the
+    script. Returns the link, and the options that the installed Node.js requires."""
+    link = npm.fetch_mcp() / script
     with contextlib.suppress(FileExistsError):
         link.symlink_to(HERE / script)
     # The packages require Node.js 20. Debian 12's Node.js 18 lacks the global `crypto` and two array methods.
     is_18 = subprocess.run(["node", "--version"], capture_output=True, text=True, check=True).stdout.startswith("v18.")
-    return ["node", "--preserve-symlinks-main", *FOR_NODE_18 * is_18, *NODE_FLAGS, str(link)]
+    return link, FOR_NODE_18 * is_18
 
 
-# Fetch at import time, so that a missing network skips the file instead of failing its first test.
-fetch("mcp-peers", PACKAGES)
+def node(script):
+    """Returns the command that runs a script of this directory."""
+    link, options = link_script(script)
+    return ["node", "--preserve-symlinks-main", *options, *NODE_FLAGS, str(link)]
 
 
 def text_of(result):

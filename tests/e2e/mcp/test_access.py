@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests which tools an AI agent may call through `lapse mcp`, and how it obtains missing grants. The server's journal
 shows whether a tool has run."""
 
@@ -9,10 +8,11 @@ import signal
 import unittest
 
 import grpc
+import pytest
 
-from peers import CLIENTS, Agents, McpError, Server, text_of
-from gateway import Gateway
-from harness import DOMAIN, LONG_LEASES, ROOT, Cluster, eventually, messages, principal, refused
+from tests.e2e.mcp.gateway import Gateway
+from tests.e2e.mcp.peers import CLIENTS, Agents, McpError, Server, text_of
+from tests.support.harness import DOMAIN, LONG_LEASES, ROOT, Cluster, eventually, messages, principal, refused
 
 GUIDE = (ROOT / "docs/guides/ai-agents.md").read_text().partition("## Control access to tools")[2]
 # The policy and settings of the guide, with a few additional rules.
@@ -37,16 +37,15 @@ SETTINGS = re.search(r"```ini\n(.*?)```", GUIDE, re.S)[1]
 numbers = itertools.count()
 
 
-def setUpModule():
+@pytest.fixture(scope="module", autouse=True)
+def servers(module_stack):
     global cluster, server, agents, gateway
-    stack = contextlib.ExitStack()
-    unittest.addModuleCleanup(stack.close)
-    cluster = stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES))
-    server, agents = stack.enter_context(Server(cluster.dir)), stack.enter_context(Agents())
+    cluster = module_stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES))
+    server, agents = module_stack.enter_context(Server(cluster.dir)), module_stack.enter_context(Agents())
     (cluster.dir / "tools.yaml").write_text(POLICY)
     cluster.lapse("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/agent/*", "requester", "--yes")
     cluster.lapse("operator", "policy", "apply", cluster.dir / "tools.yaml")
-    gateway = stack.enter_context(Gateway(cluster, "db", server.url("new"), tls=True, more=SETTINGS))
+    gateway = module_stack.enter_context(Gateway(cluster, "db", server.url("new"), tls=True, more=SETTINGS))
 
 
 def new_agent(version="new", by_token=False, requester=None, action="connect"):
@@ -152,7 +151,7 @@ class Access(unittest.TestCase):
             self.assertEqual({tuple(call["arguments"]) for call in server.events("began", tag=agent.user)}, {("tag",)})
         self.assertRegex(cluster.lapse(agent.user, "get", grant.id).stdout, f"via +{principal('proxy1')}")
 
-    def test_a_call_waits_for_its_approver_and_is_made_once(self):
+    def test_a_call_waits_for_its_approver_and_is_sent_once(self):
         agent = new_agent("old")
         self.assert_refused(agent.call("drop_db"), "lapse_reason")
         self.assertEqual(grants_of(agent, "drop_db"), [])
@@ -210,7 +209,7 @@ class Access(unittest.TestCase):
         cluster.lapse("oncall", "approve", request.id)
         self.assertEqual(text_of(call.result()), agent.user)
 
-    def test_arguments_take_part_by_a_mapping(self):
+    def test_arguments_select_resources_through_a_mapping(self):
         agent = new_agent()
         self.assertEqual(text_of(agent.call("query", table="orders")), "rows of orders")
         self.assertEqual(grants_of(agent, "query/orders")[0].actions, ["read"])
@@ -388,7 +387,3 @@ class Access(unittest.TestCase):
         ):
             with refused(self, grpc.StatusCode.INVALID_ARGUMENT):
                 cluster.grants("proxy1", "Preview", **wrong)
-
-
-if __name__ == "__main__":
-    unittest.main()

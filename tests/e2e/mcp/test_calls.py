@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests `lapse mcp -- COMMAND` and the recorded outcome of each tool call. The server's journal and the process table
 show whether a call has ended."""
 
@@ -14,20 +13,21 @@ import subprocess
 import time
 import unittest
 
-from peers import Agents, Server, is_alive, text_of
-from gateway import INITIALIZE, Gateway, Raw
-from harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, ROOT, Cluster, eventually
+import pytest
+
+from tests.e2e.mcp.gateway import INITIALIZE, Gateway, Raw
+from tests.e2e.mcp.peers import Agents, Server, is_alive, text_of
+from tests.support.harness import LAPSE, LONG_LEASES, ROOT, WAIT_TIMEOUT_S, Cluster, eventually
 
 OTHER_USER = 54321
 ASKED = "cancellation was requested"
 
 
-def setUpModule():
+@pytest.fixture(scope="module", autouse=True)
+def servers(module_stack):
     global cluster, agents
-    stack = contextlib.ExitStack()
-    unittest.addModuleCleanup(stack.close)
-    cluster = stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES | {"limits-event-buffer-size": 200}))
-    agents = stack.enter_context(Agents())
+    cluster = module_stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES | {"limits-event-buffer-size": 200}))
+    agents = module_stack.enter_context(Agents())
 
 
 def kill(pid, how):
@@ -471,7 +471,7 @@ class Url(unittest.TestCase):
             "outlive a container", attest_removed_container(cluster.exposures("mcp-url")[-1].id, code=5).stderr
         )
 
-    def test_G5_a_call_that_was_asked_to_stop_is_attested_when_the_maximum_duration_has_passed(self):
+    def test_G5_a_call_that_was_cancelled_is_attested_when_the_maximum_duration_has_passed(self):
         grant, _ = self.begin("default")
         revoke(grant, 7)
         exposure = cluster.exposures("mcp-url")[-1]
@@ -498,7 +498,7 @@ class Url(unittest.TestCase):
 
     def test_G5_a_call_whose_grant_has_ended_is_named_by_the_revocation_of_its_task_and_of_its_ancestors(self):
         def request(resource, *flags, duration="10m"):
-            return cluster.said(
+            return cluster.output(
                 "dev2",
                 "request",
                 "--resource",
@@ -515,7 +515,7 @@ class Url(unittest.TestCase):
             ).strip()
 
         def call_and_complete(grant, tag):
-            token = cluster.said("dev2", "token", grant).strip()
+            token = cluster.output("dev2", "token", grant).strip()
             gateway.catch_up(grant, "dev2")
             raw = Raw(gateway, token).initialize()
             self.addCleanup(raw.begin(raw.message("tools/call", name="stubborn", arguments={"tag": tag})).close)
@@ -590,7 +590,3 @@ class Url(unittest.TestCase):
                     kind,
                 )
                 self.assertEqual("Gateway" in checks_of(grant), advisory)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Everyday use of `lapse mcp -- COMMAND`: renewals, numbers, names, arguments and the servers' processes."""
 
 import contextlib
@@ -14,9 +13,11 @@ import sys
 import tempfile
 import unittest
 
-from peers import HERE, is_alive, text_of
-from gateway import INITIALIZE, Gateway, Raw
-from harness import DOMAIN, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, messages
+import pytest
+
+from tests.e2e.mcp.gateway import INITIALIZE, Gateway, Raw
+from tests.e2e.mcp.peers import HERE, is_alive, text_of
+from tests.support.harness import DOMAIN, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, messages
 
 AGENTS = f"spiffe://{DOMAIN}/agent/*"
 # Each test has its own gateway, whose name is one of these.
@@ -46,11 +47,10 @@ POLICY = {
 numbers = itertools.count()
 
 
-def setUpModule():
+@pytest.fixture(scope="module", autouse=True)
+def servers(module_stack):
     global cluster
-    stack = contextlib.ExitStack()
-    unittest.addModuleCleanup(stack.close)
-    cluster = stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES))
+    cluster = module_stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES))
     (cluster.dir / "everyday.yaml").write_text(json.dumps(POLICY))
     cluster.lapse("operator", "cluster", "roles", "set", AGENTS, "requester", "--yes")
     cluster.lapse("operator", "policy", "apply", cluster.dir / "everyday.yaml")
@@ -86,7 +86,7 @@ class Agent:
 
     def refusals(self):
         return len(
-            json.loads(cluster.said("auditor", "task", "show", self.task, "--output", "json")).get("refusals", [])
+            json.loads(cluster.output("auditor", "task", "show", self.task, "--output", "json")).get("refusals", [])
         )
 
 
@@ -286,7 +286,3 @@ class Everyday(unittest.TestCase):
         self.addCleanup(self.begin_waiting(session, "a").close)
         cluster.lapse("operator", "revoke", agent.task, "--reason", "enough")
         self.assertFalse(is_alive(self.recorded("started")[0]))
-
-
-if __name__ == "__main__":
-    unittest.main()

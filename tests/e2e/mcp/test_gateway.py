@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests `lapse mcp --to URL` between the official clients and servers, with old and new protocol versions. The server's
 journal shows whether a tool has run."""
 
@@ -16,9 +15,11 @@ import threading
 import time
 import unittest
 
-from peers import CLIENTS, Agents, McpError, Server, text_of
-from gateway import INITIALIZE, META, NEW, Gateway, Raw
-from harness import (
+import pytest
+
+from tests.e2e.mcp.gateway import INITIALIZE, META, NEW, Gateway, Raw
+from tests.e2e.mcp.peers import CLIENTS, Agents, McpError, Server, text_of
+from tests.support.harness import (
     LAPSE,
     LONG_LEASES,
     WAIT_TIMEOUT_S,
@@ -36,11 +37,10 @@ SECRET = "only-the-gateway-knows"
 NO_REQUESTS = "[access]\nrequests = no\n"
 
 
-def setUpModule():
+@pytest.fixture(scope="module", autouse=True)
+def servers(module_stack):
     global cluster, server, agents, gateways, enter
-    stack = contextlib.ExitStack()
-    unittest.addModuleCleanup(stack.close)
-    enter = stack.enter_context
+    enter = module_stack.enter_context
     cluster = enter(Cluster(nodes=1, settings=LONG_LEASES))
     server, agents = enter(Server(cluster.dir)), enter(Agents())
     secret = cluster.dir / "server.secret"
@@ -315,7 +315,7 @@ class Refusing(unittest.TestCase):
         self.assertEqual((listed["cacheScope"], listed["ttlMs"]), ("private", 0))
 
     def test_the_body_decides_and_headers_must_agree_with_it(self):
-        encoded = lambda name: f"=?base64?{base64.b64encode(name.encode()).decode()}?="  # noqa: E731
+        encoded = lambda name: f"=?base64?{base64.b64encode(name.encode()).decode()}?="
         self.assertEqual(self.old.request("tools/call", {"Mcp-Name": "echo"}, name="drop_db").error["code"], -32020)
         for headers in (
             {"Mcp-Name": "echo"},
@@ -377,7 +377,7 @@ class Refusing(unittest.TestCase):
         self.assertEqual(self.old.request("ping", {"Content-Type": "text/plain"}).status, 415)
         self.assertEqual(self.old.post(method="GET", path="/.well-known/oauth-protected-resource").status, 404)
 
-    def test_a_session_belongs_to_the_agent_that_made_it(self):
+    def test_a_session_belongs_to_the_agent_that_created_it(self):
         for subject in "auditor", "dev2":
             thief = Raw(gateways["old"], gateways["old"].token("echo", subject=principal(subject), user=subject)[1])
             thief.headers["Mcp-Session-Id"] = self.old.session
@@ -876,7 +876,7 @@ class Usage(unittest.TestCase):
             ([*good, "--secret-file", open_secret], 5, "server.secret-file"),
             ([*good, "--listen", f"http://127.0.0.1:{gateways['old'].port}"], 4, str(gateways["old"].port)),
         ):
-            self.assertIn(output, cluster.said("proxy1", "mcp", *flags, code=code))
+            self.assertIn(output, cluster.output("proxy1", "mcp", *flags, code=code))
 
     def test_flags_alone_start_a_gateway_and_it_listens_on_a_socket(self):
         path = cluster.dir / "mcp.sock"
@@ -924,7 +924,3 @@ class Usage(unittest.TestCase):
             raw = Raw(gateway, token)
             self.assertIn("was not made", text_of(raw.post(call_of(raw, "echo")).result))
             revoke(grant, code=0)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Types the first section of docs/guides/ai-agents.md into one shell.
 
 Only the directory and the ports differ from the guide, and the short run uses the packages in the build directory. The
@@ -13,15 +12,17 @@ import subprocess
 import tempfile
 import unittest
 
-import peers
-import documents
-from harness import BUILD, IS_LONG, WAIT_TIMEOUT_S, ROOT, eventually, free_ports
-from reader import ports_in_a_row
+import pytest
+
+from tests.support import documents, npm
+from tests.support.harness import BUILD, IS_LONG, ROOT, WAIT_TIMEOUT_S, eventually, free_ports
+from tests.support.reader import ports_in_a_row
+
+pytestmark = pytest.mark.no_sanitizer
 
 GUIDE, HEADING = "docs/guides/ai-agents.md", "## Quick start"
 COMMANDS = [command for block in documents.blocks(GUIDE, "bash", HEADING) for command in documents.commands(block)]
 (INSTALL,) = [command for command in COMMANDS if command.startswith("npm install")]
-FETCHED = peers.fetch("mcp-guide", re.findall(r"@\S+", INSTALL))
 
 
 class Guide(unittest.TestCase):
@@ -86,9 +87,10 @@ class Guide(unittest.TestCase):
                     found.append(process.name)
         return found
 
-    def test_from_nothing_to_a_stopped_agent(self):
+    def test_from_an_empty_directory_the_guide_leads_to_a_stopped_agent(self):
         install = self.until("npm install")
-        self.type(install if IS_LONG else f"ln -s {FETCHED}/node_modules .")
+        fetched = npm.fetch("mcp-guide", re.findall(r"@\S+", INSTALL))
+        self.type(install if IS_LONG else f"ln -s {fetched}/node_modules .")
         self.type(self.until("lapse mcp"))
         eventually("the gateway is ready", lambda: "state=DECIDING" in self.type("cat gateway.log || true"))
         echo = self.until("node agent.mjs")
@@ -115,7 +117,3 @@ class Guide(unittest.TestCase):
         self.type(self.until("scripts/dev-cluster stop"))
         self.assertEqual(self.commands, [])
         self.type("wait")
-
-
-if __name__ == "__main__":
-    unittest.main()

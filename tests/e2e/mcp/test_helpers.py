@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Revokes a task with 50 helper AI agents and 200 tool calls in progress, right after the cluster's leader is killed.
 
 The clients and servers are the official ones, with old and new protocol versions. The servers' journal and the process
@@ -15,22 +14,21 @@ import secrets
 import threading
 import time
 import unittest
+from unittest import mock
 
-from peers import CLIENTS, NODE_FLAGS, Agents, McpError, Server, is_alive, text_of
-from gateway import Gateway
-from harness import LONG_LEASES, ROLES, USERS, Cluster, eventually, principal, rounds
+import pytest
+
+from tests.e2e.mcp import peers
+from tests.e2e.mcp.gateway import Gateway
+from tests.e2e.mcp.peers import CLIENTS, Agents, McpError, Server, is_alive, text_of
+from tests.support.harness import LONG_LEASES, Cluster, eventually, principal, rounds
+
+NAMES = {name: f"agent/{name}" for name in ("url", "command")}
+pytestmark = pytest.mark.users(NAMES, roles={name: ["requester"] for name in NAMES})
 
 HELPERS, CALLS = 50, 200
-NAMES = {name: f"agent/{name}" for name in ("url", "command")}
-USERS.update(NAMES)
-ROLES.update({name: ["requester"] for name in NAMES})
 # These flags save a third of the CPU time.
-NODE_FLAGS += [
-    "--max-lazy",
-    "--no-opt",
-    "--single-threaded",
-    "--max-semi-space-size=64",
-]
+NODE_FLAGS = ["--max-lazy", "--no-opt", "--single-threaded", "--max-semi-space-size=64"]
 NOT_ENDED = 7
 CLOCKS_DIFFER_MS = 1000  # The tolerated difference between cluster time (across a leader change) and a gateway's clock.
 POLICY = """
@@ -44,16 +42,16 @@ rules:
 """
 
 
-def setUpModule():
+@pytest.fixture(scope="module", autouse=True)
+def servers(module_stack):
     global cluster, agents, server, gateways
-    stack = contextlib.ExitStack()
-    unittest.addModuleCleanup(stack.close)
-    cluster = stack.enter_context(Cluster(settings=LONG_LEASES))
+    module_stack.enter_context(mock.patch.object(peers, "NODE_FLAGS", NODE_FLAGS))
+    cluster = module_stack.enter_context(Cluster(settings=LONG_LEASES))
     (cluster.dir / "tasks.yaml").write_text(POLICY)
     cluster.lapse("operator", "policy", "apply", cluster.dir / "tasks.yaml")
     cluster.lapse("operator", "cluster", "roles", "set", "spiffe://example.org/helper/*", "requester", "--yes")
-    agents, server = stack.enter_context(Agents()), stack.enter_context(Server(cluster.dir))
-    gateways = [stack.enter_context(Gateway(cluster, kind, server.url(kind))) for kind in ("new", "old")]
+    agents, server = module_stack.enter_context(Agents()), module_stack.enter_context(Server(cluster.dir))
+    gateways = [module_stack.enter_context(Gateway(cluster, kind, server.url(kind))) for kind in ("new", "old")]
 
 
 def begin_task(agent, task_gateways, helpers):
@@ -200,7 +198,3 @@ class Helpers(unittest.TestCase):
             ),
             [],
         )
-
-
-if __name__ == "__main__":
-    unittest.main()

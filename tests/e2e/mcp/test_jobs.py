@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests work that outlives its tool call or its gateway: background jobs, and the servers and remote calls of a
 container that is killed. The process table and the server's journal show whether the work has stopped."""
 
@@ -17,9 +16,11 @@ import tempfile
 import time
 import unittest
 
-from peers import HERE, Server, is_alive, text_of
-from gateway import Gateway, Raw
-from harness import DOMAIN, LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually
+import pytest
+
+from tests.e2e.mcp.gateway import Gateway, Raw
+from tests.e2e.mcp.peers import HERE, Server, is_alive, text_of
+from tests.support.harness import DOMAIN, LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually
 
 AGENTS = f"spiffe://{DOMAIN}/agent/*"
 RULE = {"requesters": [AGENTS], "approval": {"automatic": True}}
@@ -34,11 +35,10 @@ POLICY = {
 numbers = itertools.count()
 
 
-def setUpModule():
+@pytest.fixture(scope="module", autouse=True)
+def servers(module_stack):
     global cluster
-    stack = contextlib.ExitStack()
-    unittest.addModuleCleanup(stack.close)
-    cluster = stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES))
+    cluster = module_stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES))
     (cluster.dir / "jobs.yaml").write_text(json.dumps(POLICY))
     cluster.lapse("operator", "cluster", "roles", "set", AGENTS, "requester", "--yes")
     cluster.lapse("operator", "policy", "apply", cluster.dir / "jobs.yaml")
@@ -322,7 +322,3 @@ class Containers(WithServer):
         eventually("the next successor resolves the idle gateway", lambda: not cluster.exposures("last"))
         self.assertTrue(cluster.exposures("busy"))
         self.assertEqual(server.events("ended", tag="remote"), [])
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The official MCP clients work for five minutes with the official `filesystem` and `everything` servers, under grants
 of ten seconds. No call may fail, and no server may outlive its client. LAPSE_MCP_SECONDS changes the duration."""
 
@@ -11,9 +10,14 @@ import pathlib
 import time
 import unittest
 
-from peers import CLIENTS, Agents, fetch, is_alive, node, text_of
-from gateway import Gateway
-from harness import DOMAIN, LONG_LEASES, Cluster, eventually
+import pytest
+
+from tests.e2e.mcp.gateway import Gateway
+from tests.e2e.mcp.peers import CLIENTS, Agents, is_alive, node, text_of
+from tests.support import npm
+from tests.support.harness import DOMAIN, LONG_LEASES, Cluster, eventually
+
+pytestmark = [pytest.mark.no_sanitizer, pytest.mark.long]
 
 SECONDS = int(os.environ.get("LAPSE_MCP_SECONDS", 300))
 AGENTS = f"spiffe://{DOMAIN}/agent/*"
@@ -47,7 +51,7 @@ class Soak(unittest.TestCase):
     def start_gateway(self, name, package, *arguments, more=""):
         """The server appends its pid to `self.started`."""
         modules = (
-            fetch(
+            npm.fetch(
                 "mcp-servers",
                 [f"@modelcontextprotocol/server-{each}@2026.8.31" for each in ("everything", "filesystem")],
             )
@@ -155,7 +159,3 @@ class Soak(unittest.TestCase):
                 "all supervisors have exited", lambda paths=list(children): not any(path.read_text() for path in paths)
             )
         print(f"{sum(counts.values())} calls in {SECONDS} s, {len(started.split())} servers: {dict(counts)}")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,28 +1,27 @@
-#!/usr/bin/python3
 """Tests tasks under the policy of docs/guides/ai-agents.md, with a real cluster, gateway and server. The server's
 journal shows whether a tool has run."""
 
 import concurrent.futures
-import contextlib
 import json
 import unittest
 
-from peers import Server, text_of
-from gateway import Gateway, Raw
-import documents
-from harness import LONG_LEASES, ROLES, USERS, Cluster, eventually, principal
+import pytest
+
+from tests.e2e.mcp.gateway import Gateway, Raw
+from tests.e2e.mcp.peers import Server, text_of
+from tests.support import documents
+from tests.support.harness import LONG_LEASES, Cluster, eventually, principal
 
 NAMES = {f"bot{i}": f"agent/bot{i}" for i in range(1, 4)} | {f"helper{i}": f"helper/h{i}" for i in range(1, 6)}
-USERS.update(NAMES)
-ROLES.update({name: ["requester"] for name in NAMES})
+pytestmark = pytest.mark.users(NAMES, roles={name: ["requester"] for name in NAMES})
+
 DENIED, NOT_FOUND, CONFLICT, USAGE = 2, 3, 5, 64
 
 
-def setUpModule():
+@pytest.fixture(scope="module", autouse=True)
+def servers(module_stack):
     global cluster, server, gateway
-    stack = contextlib.ExitStack()
-    unittest.addModuleCleanup(stack.close)
-    cluster = stack.enter_context(Cluster(settings=LONG_LEASES))
+    cluster = module_stack.enter_context(Cluster(settings=LONG_LEASES))
     (policy,) = documents.blocks("docs/guides/ai-agents.md", "yaml", "## Tasks")
     policy += (
         "  - {name: helpers, requesters: [spiffe://example.org/helper/*], resources: [mcp/db/*], actions: [connect], "
@@ -30,12 +29,12 @@ def setUpModule():
     )
     (cluster.dir / "tasks.yaml").write_text(policy)
     cluster.lapse("operator", "policy", "apply", cluster.dir / "tasks.yaml")
-    server = stack.enter_context(Server(cluster.dir))
-    gateway = stack.enter_context(Gateway(cluster, "db", server.url("new")))
+    server = module_stack.enter_context(Server(cluster.dir))
+    gateway = module_stack.enter_context(Gateway(cluster, "db", server.url("new")))
 
 
 def request(user, resource, action, *flags, code=0):
-    return cluster.said(
+    return cluster.output(
         user,
         "request",
         "--resource",
@@ -58,7 +57,7 @@ class Member:
 
     def __init__(self, user):
         self.grant = request(user, "mcp/db/*", "connect")
-        self.raw = Raw(gateway, cluster.said(user, "token", self.grant).strip())
+        self.raw = Raw(gateway, cluster.output(user, "token", self.grant).strip())
         revision = cluster.grants(user, "Get", grant_id=self.grant).grant.revision
         eventually("the gateway has caught up", lambda: gateway.metric("lapse_guard_revision") >= revision)
 
@@ -74,7 +73,7 @@ def helper_of(agent, user):
 
 
 def task(task_id, user="auditor"):
-    return json.loads(cluster.said(user, "task", "show", task_id, "--output", "json"))
+    return json.loads(cluster.output(user, "task", "show", task_id, "--output", "json"))
 
 
 class Tasks(unittest.TestCase):
@@ -100,7 +99,7 @@ class Tasks(unittest.TestCase):
             self.assertIn("budget of 5 uses", member.call("query", "shared"))
         self.assertEqual(len(server.events("began", tag="shared")), 5)
         self.assertRegex(
-            cluster.said("operator", "task", "list"), rf"{agent.grant} +ACTIVE +{principal('bot1')} +5 of 5 +2 of 2"
+            cluster.output("operator", "task", "list"), rf"{agent.grant} +ACTIVE +{principal('bot1')} +5 of 5 +2 of 2"
         )
         cluster.assert_one_history()
 
@@ -111,23 +110,23 @@ class Tasks(unittest.TestCase):
         waiting = self.enterContext(concurrent.futures.ThreadPoolExecutor()).submit(helper.call, "wipe_db", "around")
         held = eventually(
             "the request awaits manual approval",
-            lambda: cluster.said(
+            lambda: cluster.output(
                 "oncall", "list", "--task-id", agent.grant, "--state", "PENDING", "--output", "id"
             ).strip(),
         )
         self.assertEqual(agent.call("echo", "harmless"), "harmless")
 
         why = "mcp/db/drop_db was refused in its task, and this request may serve the same purpose"
-        self.assertIn(why, cluster.said("oncall", "get", held))
+        self.assertIn(why, cluster.output("oncall", "get", held))
         self.assertRegex(
-            cluster.said("oncall", "task", "show", agent.grant.lower()),
+            cluster.output("oncall", "task", "show", agent.grant.lower()),
             rf"(?s)mcp/db/drop_db .* rule never-drop denies this.*{held} +HELD .*{why}",
         )
         cluster.lapse("oncall", "deny", held, "--reason", "not that either")
         waiting.result()
         self.assertEqual(server.events("began", tag="around"), [])
         again = request("bot2", "mcp/db/wipe_db", "call")
-        self.assertIn("by user:oncall, and this request asks for it again", cluster.said("oncall", "get", again))
+        self.assertIn("by user:oncall, and this request asks for it again", cluster.output("oncall", "get", again))
         cluster.lapse("oncall", "approve", again)
         eventually(
             "the approved call runs",
@@ -139,21 +138,21 @@ class Tasks(unittest.TestCase):
         helper = helper_of("bot3", "helper5")
         self.assertEqual([member.call("echo", "before") for member in (agent, helper)], ["before"] * 2)
         self.assertEqual(task(agent.grant, "helper5")["helpers"], 1)
-        self.assertIn("that you may see", cluster.said("dev1", "task", "show", agent.grant, code=NOT_FOUND))
-        self.assertIn("26 characters", cluster.said("dev1", "task", "show", "nightly", code=USAGE))
+        self.assertIn("that you may see", cluster.output("dev1", "task", "show", agent.grant, code=NOT_FOUND))
+        self.assertIn("26 characters", cluster.output("dev1", "task", "show", "nightly", code=USAGE))
         cluster.lapse("helper5", "revoke", agent.grant, code=DENIED)
 
-        output = cluster.said("operator", "revoke", agent.grant, "--reason", "enough")
+        output = cluster.output("operator", "revoke", agent.grant, "--reason", "enough")
         self.assertRegex(output, rf"(?s)task {agent.grant} has ended, with 4 grants.*1 enforced")
         for member in agent, helper:
             member.call("echo", "after")
         self.assertEqual(server.events("began", tag="after"), [])
         self.assertIn("was revoked", request("helper5", "mcp/db/echo", "call", code=CONFLICT))
-        self.assertIn("would give it a new budget", cluster.said("bot3", "get", request("bot3", "mcp/db/*", "connect")))
-        self.assertNotIn(agent.grant, cluster.said("bot3", "task", "list"))
-        self.assertRegex(cluster.said("bot3", "task", "list", "--all"), rf"{agent.grant} +REVOKED")
-        self.assertIn(f"revocation {task(agent.grant)['barrier_id']}", cluster.said("operator", "barrier", agent.grant))
-
-
-if __name__ == "__main__":
-    unittest.main()
+        self.assertIn(
+            "would give it a new budget", cluster.output("bot3", "get", request("bot3", "mcp/db/*", "connect"))
+        )
+        self.assertNotIn(agent.grant, cluster.output("bot3", "task", "list"))
+        self.assertRegex(cluster.output("bot3", "task", "list", "--all"), rf"{agent.grant} +REVOKED")
+        self.assertIn(
+            f"revocation {task(agent.grant)['barrier_id']}", cluster.output("operator", "barrier", agent.grant)
+        )

@@ -6,7 +6,7 @@ import json
 import ssl
 import threading
 
-from harness import ROOT, eventually, messages
+from tests.support.harness import ROOT, eventually, messages
 
 PAGE = """<!doctype html><meta charset="utf-8"><title>Win a prize</title><script>
 const console_ = %(console)s, calls = %(calls)s, tried = [];

@@ -6,10 +6,9 @@ import pathlib
 import re
 import unittest
 
-from harness import Cluster, eventually
-from visitor import NARROW, WIDE, Owner
+from tests.e2e.pages.visitor import NARROW, WIDE, Owner
+from tests.support.harness import Cluster, eventually
 
-AXE = os.environ["LAPSE_AXE"]
 PICTURES = os.environ.get("LAPSE_PICTURES")
 # Finds the text and marks that have the color --good.
 GREEN = """const probe = document.body.appendChild(document.createElement('i'));
@@ -42,7 +41,9 @@ class Accessible(unittest.TestCase):
                 "return document.querySelector('h1') && !document.querySelector('.loading')"
             ),
         )
-        visitor.browser.execute_script(f"if (!window.axe) {{ {pathlib.Path(AXE).read_text(encoding='utf-8')} }}")
+        visitor.browser.execute_script(
+            f"if (!window.axe) {{ {pathlib.Path(os.environ['LAPSE_AXE']).read_text(encoding='utf-8')} }}"
+        )
         for size, dark in ((WIDE, False), (WIDE, True), (NARROW, False), (NARROW, True)):
             visitor.look(size, dark)
             found = visitor.browser.execute_async_script(

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Usage: tests/e2e/pages/run.sh [TEST...]
+# Usage: tests/e2e/pages/run.sh [PYTEST-ARGUMENT...]
 #
 # Tests the pages of `lapse console` in Chromium, on real clusters. Users request, approve and revoke access while nodes crash and logins expire,
 # and a page from another origin tries to do the same. The script uses the output of scripts/build, installs missing dependencies from the network,
-# and takes several minutes. TEST is, for example, Access or Appearance.test_by_keyboard_alone. With LAPSE_PICTURES=DIR, it saves screenshots of
+# and takes several minutes. `-k Appearance` selects tests, for example. With LAPSE_PICTURES=DIR, it saves screenshots of
 # each page in DIR: wide and narrow, light and dark.
 set -euo pipefail
 . "$(dirname "$0")/../../../scripts/lib.sh"
@@ -21,4 +21,4 @@ install_missing "${wanted[@]}"
 # axe-core detects accessibility problems.
 axe=$build/axe-core
 npm_fetch "$build" axe-core axe-core@4
-LAPSE_BUILD=$build LAPSE_AXE=$axe/node_modules/axe-core/axe.min.js exec /usr/bin/python3 "$root/tests/e2e/pages/test_pages.py" "$@"
+LAPSE_BUILD=$build LAPSE_AXE=$axe/node_modules/axe-core/axe.min.js run_pytest "$root/tests/e2e/pages"/test_*.py "$@"

@@ -1,35 +1,24 @@
-#!/usr/bin/python3
 """Tests the console's pages in Chromium, on real clusters. See tests/e2e/pages/run.sh."""
 
 import contextlib
 import functools
-import pathlib
 import subprocess
-import sys
 import threading
-import unittest
 
+import pytest
 from selenium.common.exceptions import WebDriverException
 from selenium.webdriver.common.action_chains import ActionChains
 from selenium.webdriver.common.keys import Keys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "login"))
-import test_console_company as company
-from approvers import Queue
-from attacker import AttackerPage
-from case import Accessible, Pages, write_policy
-from connect import Connect
-from harness import LAPSE, LONG_LEASES, ROOT, eventually, grpc, messages, principal, refused
-from login_cluster import Issuer, LoginCluster, Person, alone
-from exposures import Exposures
-from forms import RequestForm
-from outages import Outages
-from point import Point
-from visitor import NARROW, WIDE, Visitor
+from tests.e2e.pages.attacker import AttackerPage
+from tests.e2e.pages.case import Accessible, Pages, write_policy
+from tests.e2e.pages.visitor import NARROW, WIDE, Visitor
+from tests.support.harness import LAPSE, LONG_LEASES, ROOT, eventually, grpc, messages, principal, refused
+from tests.support.login_cluster import Issuer, LoginCluster, Person, alone
+from tests.support.point import Point
+from tests.support.shared_console import SharedConsole
 
-# unittest also runs these imported test classes.
-__all__ = ["Connect", "Exposures", "Outages", "Queue", "RequestForm"]
+pytestmark = pytest.mark.external
 
 MANY = {
     "policy": "many",
@@ -99,8 +88,8 @@ class Agents(Pages):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
         gateway = self.enterContext(Point(cluster, "gateway", scope=["mcp/*"], lease_ms=60000))
         rule = {"requesters": ["*"], "responsible": ["user:dev1"], "approval": {"automatic": True}}
-        cluster.said("operator", "cluster", "roles", "set", principal("proxy1"), "enforcer", "requester", "--yes")
-        cluster.said(
+        cluster.output("operator", "cluster", "roles", "set", principal("proxy1"), "enforcer", "requester", "--yes")
+        cluster.output(
             "operator",
             "policy",
             "apply",
@@ -193,7 +182,7 @@ class Access(Pages):
 
     def test_form_follows_the_policy(self):
         cluster = self.cluster_of(1)
-        cluster.said("operator", "policy", "apply", ROOT / "dist/policies/production.yaml")
+        cluster.output("operator", "policy", "apply", ROOT / "dist/policies/production.yaml")
         dev = self.visitor(cluster, "dev1")
         dev.go("request")
         dev.types("Resource", "db/test/orders")
@@ -280,20 +269,20 @@ class Access(Pages):
         operator.sees("but access remains", "1 grant still allows access", "db/prod/*", f"lapse revoke {second.id}")
         operator.sees_no_more("Access has ended")
         self.nothing_serious(operator, "remaining")
-        cluster.said("operator", "revoke", second.id, "--reason", "laptop stolen")
+        cluster.output("operator", "revoke", second.id, "--reason", "laptop stolen")
         operator.sees("Access has ended everywhere in")
 
     def test_operator_sees_the_affected_users_of_a_hold_and_confirms_it(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
         self.enterContext(Point(cluster, "edge-1", lease_ms=60000))
-        cluster.said("operator", "lifecycle", "set", "--movers", 1)
+        cluster.output("operator", "lifecycle", "set", "--movers", 1)
         policy = cluster.dir / "held.yaml"
         text = (
             "policy: held\non_change: end\nrules:\n"
             "  - {name: r, requesters: ['*'], resources: [%s/*], approval: {automatic: true}}\n"
         )
         policy.write_text(text % "db")
-        cluster.said("operator", "policy", "apply", policy)
+        cluster.output("operator", "policy", "apply", policy)
         for name in "dev1", "dev2":
             cluster.grants(
                 name,
@@ -308,7 +297,7 @@ class Access(Pages):
         operator.go("revoke/held")
         operator.sees("No changes are on hold")
         policy.write_text(text % "dv")
-        cluster.said("operator", "policy", "apply", policy, code=9)
+        cluster.output("operator", "policy", "apply", policy, code=9)
         operator.sees("policy:held", "would affect 2 users", "dev2", "db/prod/orders")
         operator.press("Revoke their access")
         operator.sees("Access has ended everywhere in", "edge-1")
@@ -352,7 +341,7 @@ class Access(Pages):
                 "rules": [{"name": "audit", "requesters": ["*"], "resources": ["lapse/roles/auditor"]}],
             },
         )
-        cluster.said(
+        cluster.output(
             "operator", "cluster", "roles", "certify", "user:oncall", "--owner", "user:dev2", "--duration", "10d"
         )
         dev = self.visitor(cluster, "dev1")
@@ -372,7 +361,7 @@ class Access(Pages):
     def test_usage_is_shown_and_a_campaign_lists_unused_access_first(self):
         cluster = self.cluster_of(1)
         grant = cluster.request_active()
-        cluster.said(
+        cluster.output(
             "operator",
             "eligibility",
             "put",
@@ -386,7 +375,7 @@ class Access(Pages):
             "--reason",
             "on call",
         )
-        cluster.said(
+        cluster.output(
             "operator",
             "campaign",
             "start",
@@ -414,7 +403,7 @@ class Access(Pages):
 
     def test_the_menu_lists_a_feature_once_it_is_used(self):
         cluster = self.cluster_of(1)
-        cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "prober")
+        cluster.output("operator", "cluster", "roles", "set", principal("dev2"), "prober")
         auditor = self.visitor(cluster, "auditor")
         auditor.sees("Exposures", "You have no access")
         report = {"target": "orders", "kind": "postgresql", "resource": "db/prod/orders", "rounds": 1}
@@ -425,7 +414,7 @@ class Access(Pages):
 
     def test_probes_page_lists_faults_first(self):
         cluster = self.cluster_of(1)
-        cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "prober")
+        cluster.output("operator", "cluster", "roles", "set", principal("dev2"), "prober")
         tested = functools.partial(cluster.call, "dev2", "Cluster", "ReportProbe")
         oncall = self.visitor(cluster, "oncall")
         oncall.go("probes")
@@ -539,7 +528,7 @@ class Access(Pages):
         operator.sees("The disk usage of node 3 is unknown")
         self.assertNotIn("All is well", operator.text())
 
-    def test_connect_shows_where_programs_reach_it(self):
+    def test_connect_shows_the_address_for_programs(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
         self.enterContext(Point(cluster, "db-1", scope=["db/*"], address="postgresql://127.0.0.1:6432"))
         self.enterContext(Point(cluster, "web-1", scope=["web/*"], address="https://reports.example.org:8443"))
@@ -576,9 +565,9 @@ class Access(Pages):
         operator.types("Enforcement point", "edge-1")
         operator.sees("1 open connection at this enforcement point", "sshd pts/3")
 
-    def test_an_approver_reads_what_the_policy_says(self):
+    def test_an_approver_sees_the_text_of_the_policy(self):
         cluster = self.cluster_of(1)
-        cluster.said("operator", "policy", "apply", write_policy(cluster, CHANGES))
+        cluster.output("operator", "policy", "apply", write_policy(cluster, CHANGES))
         cluster.grants(
             "dev1",
             "Request",
@@ -592,7 +581,7 @@ class Access(Pages):
         oncall.press("Waiting for me")
         oncall.sees("dev1 requests db/prod/orders", "Look at the ticket first")
 
-    def test_two_approvers_at_once(self):
+    def test_two_approvers_can_decide_concurrently(self):
         cluster = self.cluster_of(1)
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": ["approver"]})
         dev, *approvers = (self.visitor(cluster, name) for name in ("dev1", "oncall", "dev2"))
@@ -647,7 +636,7 @@ class Access(Pages):
 
     def test_break_glass_starts_immediately_and_is_reviewed_afterwards(self):
         cluster = self.cluster_of(1)
-        cluster.said("operator", "policy", "apply", write_policy(cluster, NIGHT))
+        cluster.output("operator", "policy", "apply", write_policy(cluster, NIGHT))
         dev, oncall = self.visitor(cluster, "dev1"), self.visitor(cluster, "oncall")
         dev.go("request")
         dev.press("It is an emergency")
@@ -702,7 +691,7 @@ class Access(Pages):
     def test_expired_login_loses_no_input(self):
         issuer, cluster = self.enterContext(Issuer()), self.enterContext(LoginCluster())
         cluster.apply_issuer(issuer)
-        cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
+        cluster.output("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
         issuer.people["dev1"] = {"preferred_username": "dev1"}
         issuer.person, person = "dev1", Person(cluster, "dev1")
         person.log_in()
@@ -711,7 +700,7 @@ class Access(Pages):
         dev.types("Resource", "db/prod/orders")
         dev.types("Action", "read")
         dev.types("Reason", "order 4711 hangs")
-        cluster.said("operator", "logout", "user:dev1", "--reason", "a test")
+        cluster.output("operator", "logout", "user:dev1", "--reason", "a test")
         dev.press("Request access")
         dev.sees("Your login has ended", "lapse login")
         self.assertEqual(len(cluster.grants("operator", "List").grants), 0)
@@ -721,7 +710,7 @@ class Access(Pages):
         dev.sees_no_more("Your login has ended")
 
 
-class BehindNginx(company.SharedConsole, Accessible):
+class BehindNginx(SharedConsole, Accessible):
     """Tests the same pages behind nginx, where users log in through the browser."""
 
     def test_external_link_reaches_its_target_after_the_login(self):
@@ -767,7 +756,7 @@ class BehindNginx(company.SharedConsole, Accessible):
         visitor.types("Resource", "db/prod/orders")
         visitor.types("Action", "read")
         visitor.types("Reason", f"order 4711 of {name} hangs")
-        self.cluster.said("operator", "logout", f"user:{name}", "--reason", "a test", "--yes")
+        self.cluster.output("operator", "logout", f"user:{name}", "--reason", "a test", "--yes")
         visitor.press("Request access")
         visitor.sees("Log in")
 
@@ -789,7 +778,7 @@ class BehindNginx(company.SharedConsole, Accessible):
             self.log_in(dev, "dev5")
             # Log in before assigning roles, because a login cannot claim a name that has roles.
             dev.sees("My access", "dev5")
-            self.cluster.said("operator", "cluster", "roles", "set", "user:dev5", "requester", "operator", "--yes")
+            self.cluster.output("operator", "cluster", "roles", "set", "user:dev5", "requester", "operator", "--yes")
             grant = self.cluster.grants(
                 "operator",
                 "Request",
@@ -826,7 +815,7 @@ class BehindNginx(company.SharedConsole, Accessible):
 
 
 class CrossOrigin(Pages):
-    def test_a_page_of_another_origin_that_tries_every_call(self):
+    def test_a_page_of_another_origin_cannot_make_any_call(self):
         cluster = self.cluster_of(1)
         grant = cluster.request_active()
         operator = self.visitor(cluster, "operator")
@@ -858,7 +847,7 @@ class Appearance(Pages):
             ],
         }
 
-    def test_accessible_to_everybody(self):
+    def test_accessibility_checks_pass_on_every_page(self):
         """axe-core finds no serious violation on any page, in light and dark mode and in a wide and a narrow window."""
         cluster = self.cluster_of(1)
         grant = cluster.request_active()
@@ -883,7 +872,7 @@ class Appearance(Pages):
             other.sees("Open the console from a terminal")
             self.nothing_serious(other, "locked out")
 
-    def test_a_report_cuts_no_word(self):
+    def test_a_report_truncates_no_word(self):
         cluster = self.cluster_of(1)
         grant = cluster.request_active(resource="db/production/eu-central/orders")
         cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="over")
@@ -897,7 +886,7 @@ class Appearance(Pages):
                     self.assertEqual(auditor.browser.execute_script(CUT_WORDS), [])
                 self.nothing_serious(auditor, f"document {command[0]}")
 
-    def test_the_page_after_a_login_looks_like_the_rest(self):
+    def test_the_page_after_a_login_has_the_style_of_the_console(self):
         issuer, cluster = self.enterContext(Issuer()), self.enterContext(LoginCluster())
         cluster.apply_issuer(issuer)
         issuer.people["dev1"], issuer.person = {"preferred_username": "dev1"}, "dev1"
@@ -916,7 +905,7 @@ class Appearance(Pages):
             self.nothing_serious(dev, "logged in")
             self.assertEqual(login.wait(), 0)
 
-    def test_by_keyboard_alone(self):
+    def test_by_keyboard_alone_a_user_requests_access(self):
         cluster = self.cluster_of(1)
         dev = self.visitor(cluster, "dev1")
         dev.tabs_to("Request access")
@@ -1004,7 +993,7 @@ class Appearance(Pages):
 
     def test_ten_thousand_grants_render_as_fast_as_fifty(self):
         cluster = self.cluster_of(1)
-        cluster.said("operator", "policy", "apply", write_policy(cluster, MANY))
+        cluster.output("operator", "policy", "apply", write_policy(cluster, MANY))
         self.request_many(cluster, 10_000, subjects=500)
         operator = self.visitor(cluster, "operator")
         operator.go("revoke")
@@ -1022,7 +1011,3 @@ class Appearance(Pages):
         print(f"scrolling 10,000 grants: {took_ms / pictures:.1f} ms of CPU time per frame, of a budget of 16 ms")
         operator.types("Search", "dev43 table-0042")
         operator.sees("1 of 10,000 grants")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -3,17 +3,14 @@ button text and headings."""
 
 import contextlib
 import os
-import pathlib
-import sys
 
 from selenium import webdriver
 from selenium.common.exceptions import WebDriverException
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.keys import Keys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-from console import Console  # noqa: E402
-from harness import WAIT_TIMEOUT_S, eventually  # noqa: E402
+from tests.support.console import Console
+from tests.support.harness import WAIT_TIMEOUT_S, eventually
 
 FLAGS = (
     "--headless=new",

@@ -1,33 +1,30 @@
-#!/usr/bin/python3
 """Tests guarantee G9 on the nodes. Every change has an audit record, all nodes have identical audit databases, and a
 modified database is detected and repaired."""
 
 import hashlib
-import pathlib
 import shutil
 import sqlite3
 import struct
 import subprocess
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import (
+from tests.support.harness import (
     LAPSED,
     WAIT_TIMEOUT_S,
     Cluster,
     Node,
     eventually,
     free_ports,
-    generated,
     grpc,
-    load_tests,
     messages,
     principal,
     refused,
     run,
 )
+
+pytestmark = pytest.mark.slow
 
 LOG_KEEPS = (
     8192  # The number of log entries that a node keeps behind its latest snapshot, so that lagging nodes can catch up.
@@ -422,8 +419,3 @@ class FullDisk(unittest.TestCase):
         filler.unlink()
         eventually("the disk has free space again", lambda: node.metric("lapse_audit_full") == 0)
         self.assertTrue(cluster.request_active().id)
-
-
-if __name__ == "__main__":
-    generated()
-    unittest.main()

@@ -1,23 +1,20 @@
-#!/usr/bin/python3
 """Tests `lapse audit backup`, and that nodes delete only the audit records whose backup was confirmed."""
 
 import concurrent.futures
 import os
-import pathlib
 import shutil
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import LAPSED, Cluster, eventually, grpc, long_run_only, refused, run
+from tests.support.harness import LAPSED, Cluster, eventually, grpc, refused, run
 
 METRIC = "lapse_last_audit_backup_timestamp_seconds"
 SEGMENT_RECORDS = 65536
 
 
 def back_up(cluster, *args, code=0, node=None, user="operator"):
-    return cluster.said(user, "audit", "backup", cluster.dir / "audit", *args, code=code, node=node)
+    return cluster.output(user, "audit", "backup", cluster.dir / "audit", *args, code=code, node=node)
 
 
 def read_files(directory):
@@ -35,7 +32,7 @@ class AuditBackup(unittest.TestCase):
         for _ in range(4):
             grant = cluster.request_active()
             back_up(cluster, "--records", 5)
-            saved = cluster.said("auditor", "audit", "query", "--export", archive, "--keys", archive / "keys")
+            saved = cluster.output("auditor", "audit", "query", "--export", archive, "--keys", archive / "keys")
             self.assertIn(grant.id, saved)
         self.assertIn("only operators", back_up(cluster, "--confirm", user="auditor", code=9))
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION):
@@ -80,7 +77,7 @@ class AuditBackup(unittest.TestCase):
         evidence = read_files(archive)
 
         node.kill()
-        node.put_back(cluster.dir / "earlier")
+        node.restore_copy(cluster.dir / "earlier")
         node.start()
         cluster.wait_ready()
         for _ in range(3):
@@ -97,7 +94,7 @@ class AuditBackup(unittest.TestCase):
         self.assertEqual(len(list(archive.parent.glob("epoch-*/latest.jsonl.gz"))), 2)
         self.assertEqual(read_files(archive), evidence)
 
-    @long_run_only
+    @pytest.mark.long
     def test_a_node_deletes_records_only_after_it_has_received_a_confirmation(self):
         cluster, archive = self.start(settings={"audit-keep-bytes": 1})
         leader = cluster.leader()
@@ -119,8 +116,4 @@ class AuditBackup(unittest.TestCase):
         eventually("the deletion", lambda: "deleted audit records" in confirmed.log(), pause_s=1)
         self.assertEqual([has_first_record(node) for node in cluster.nodes], [False, True, True])
         back_up(cluster, node=confirmed)
-        self.assertIn("records 1 to", cluster.said("auditor", "audit", "verify", archive, "--keys", archive / "keys"))
-
-
-if __name__ == "__main__":
-    unittest.main()
+        self.assertIn("records 1 to", cluster.output("auditor", "audit", "verify", archive, "--keys", archive / "keys"))

@@ -1,19 +1,19 @@
-#!/usr/bin/python3
 """Tests `lapse evidence` on a real cluster. It shows the timeline of a grant, the receipts of its enforcement points,
 and any missing evidence."""
 
 import json
 import pathlib
 import re
-import sys
 import tempfile
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import Cluster, eventually, message, principal
-from point import Point
+from tests.support.harness import Cluster, eventually, message, principal
+from tests.support.point import Point
+
+pytestmark = pytest.mark.no_sanitizer
 
 
 class Evidence(unittest.TestCase):
@@ -216,20 +216,16 @@ class Outage(unittest.TestCase):
             cluster.wait_ready()
             got = eventually(
                 "the grant's end is recorded",
-                lambda: (g := json.loads(cluster.said("dev1", "get", grant.id, "--output", "json"))["grant"])["state"]
+                lambda: (g := json.loads(cluster.output("dev1", "get", grant.id, "--output", "json"))["grant"])["state"]
                 == "EXPIRED"
                 and g,
             )
             self.assertEqual(got["ended_ms"], got["deadline_ms"])
             self.assertGreater(got["end_recorded_ms"], got["ended_ms"] + 1000)
-            self.assertIn("end recorded", cluster.said("dev1", "get", grant.id))
+            self.assertIn("end recorded", cluster.output("dev1", "get", grant.id))
             timeline = json.loads(cluster.lapse("auditor", "evidence", grant.id, "--format", "json").stdout)
             self.assertEqual(
                 (timeline["end"]["time_ms"], timeline["end"]["recorded_ms"]), (got["ended_ms"], got["end_recorded_ms"])
             )
-            report = json.loads(cluster.said("auditor", "report", "--format", "json"))
+            report = json.loads(cluster.output("auditor", "report", "--format", "json"))
             self.assertLessEqual(report["durations"]["max_ms"], 3000)
-
-
-if __name__ == "__main__":
-    unittest.main()

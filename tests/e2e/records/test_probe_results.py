@@ -1,15 +1,14 @@
-#!/usr/bin/python3
 """Tests probe results. They are recorded in the audit log, verified offline and shown by `lapse report`. Only probers
 may submit them, and only privileged users may read them."""
 
 import json
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import Cluster, eventually, grpc, principal, refused
+from tests.support.harness import Cluster, eventually, grpc, principal, refused
+
+pytestmark = pytest.mark.no_sanitizer
 
 PROBE_RESULT = 52
 
@@ -30,7 +29,7 @@ class ProbeResults(unittest.TestCase):
     def setUpClass(cls):
         cls.cluster = Cluster(nodes=1)
         cls.cluster.__enter__()
-        cls.cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "prober", "requester")
+        cls.cluster.output("operator", "cluster", "roles", "set", principal("dev2"), "prober", "requester")
         cls.cluster.call("dev2", "Cluster", "ReportProbe", report=report())
         cls.cluster.call(
             "dev2", "Cluster", "ReportProbe", report=report("web", violations=1, finding="a page was still shown")
@@ -55,12 +54,12 @@ class ProbeResults(unittest.TestCase):
         self.assertIn("Probe results", page)
 
     def test_results_are_found_by_resource_and_verified_offline(self):
-        found = self.cluster.said("auditor", "audit", "query", "--resource", "db/prod/*", "--type", "PROBE_RESULT")
+        found = self.cluster.output("auditor", "audit", "query", "--resource", "db/prod/*", "--type", "PROBE_RESULT")
         self.assertIn("a page was still shown", found)
         export, keys = self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
-        keys.write_text(eventually("the node's key is listed", lambda: self.cluster.said("auditor", "audit", "keys")))
-        export.write_text(self.cluster.said("auditor", "audit", "export"))
-        self.cluster.said("auditor", "audit", "verify", export, "--keys", keys)
+        keys.write_text(eventually("the node's key is listed", lambda: self.cluster.output("auditor", "audit", "keys")))
+        export.write_text(self.cluster.output("auditor", "audit", "export"))
+        self.cluster.output("auditor", "audit", "verify", export, "--keys", keys)
         reported = [json.loads(line) for line in export.read_text().splitlines() if "EVENT_PROBE_RESULT" in line]
         self.assertEqual(len(reported), 2)
 
@@ -79,7 +78,3 @@ class ProbeResults(unittest.TestCase):
             "oncall", "Audit", "Query", filter={"types": [PROBE_RESULT], "from_ms": -1}, in_force=True
         ).records
         self.assertEqual(list(begun), [], "an approver must not receive the grants of other users")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,18 +1,18 @@
-#!/usr/bin/python3
 """Tests `lapse report` on a real cluster and on an export. It counts grants, their durations, complete evidence, and
 the time that revocations take to reach the enforcement points."""
 
 import json
 import pathlib
 import re
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import Cluster, eventually
-from point import Point
+from tests.support.harness import Cluster, eventually
+from tests.support.point import Point
+
+pytestmark = pytest.mark.no_sanitizer
 
 
 class Report(unittest.TestCase):
@@ -105,10 +105,6 @@ class Report(unittest.TestCase):
 class NewCluster(unittest.TestCase):
     def test_the_period_does_not_start_at_the_placeholder_time_of_the_first_records(self):
         with Cluster(nodes=1, roles=False, starter=True) as cluster:
-            self.assertRegex(cluster.said("operator", "report"), r"Period: (until )?2\d{3}-")
-            cluster.said("operator", "cluster", "roles", "set", "user:dev1", "requester")
-            self.assertRegex(cluster.said("operator", "report"), r"Period: 2\d{3}-")
-
-
-if __name__ == "__main__":
-    unittest.main()
+            self.assertRegex(cluster.output("operator", "report"), r"Period: (until )?2\d{3}-")
+            cluster.output("operator", "cluster", "roles", "set", "user:dev1", "requester")
+            self.assertRegex(cluster.output("operator", "report"), r"Period: 2\d{3}-")

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests that every kind of enforcement point records usage: the agent behind a real nginx, checks that nodes serve, and
 points that misuse the protocol.
 
@@ -8,21 +7,21 @@ the proxy and the provisioner cover usage in their own files."""
 import concurrent.futures
 import contextlib
 import json
-import pathlib
 import shlex
 import signal
 import socket
 import ssl
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-import documents
-from console import Console
-from harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, grpc, messages, principal
-from point import Point
-from proxies import Application, Process, fetch, shipped, user, write_nginx
+from tests.support import documents
+from tests.support.console import Console
+from tests.support.harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, grpc, messages, principal
+from tests.support.point import Point
+from tests.support.proxies import Application, Process, fetch, shipped, user, write_nginx
+
+pytestmark = pytest.mark.no_sanitizer
 
 AGENT = """
 [cluster]
@@ -162,11 +161,11 @@ class Use(unittest.TestCase):
         """Runs the guide's code block that contains `words`, and returns its output."""
         commands = documents.commands(documents.block("docs/guides/lifecycle.md", words))
         return "".join(
-            self.cluster.said("auditor", *shlex.split(command.replace("$GRANT", grant))[1:]) for command in commands
+            self.cluster.output("auditor", *shlex.split(command.replace("$GRANT", grant))[1:]) for command in commands
         )
 
     def review(self, below, *flags):
-        lines = self.cluster.said("auditor", "review", "--output", "json", *flags).splitlines()
+        lines = self.cluster.output("auditor", "review", "--output", "json", *flags).splitlines()
         return [found for found in map(json.loads, lines) if found["what"].startswith(below)]
 
     def verdicts(self, below, *flags):
@@ -208,11 +207,11 @@ class Use(unittest.TestCase):
         )
         self.assertIn("7 times at web, from", self.cluster.lapse("dev1", "evidence", revoked, code=None).stdout)
         self.assertIn(
-            "7 times at web, from", self.cluster.said("auditor", "audit", "who", "web/revoked", "--from", "-1h")
+            "7 times at web, from", self.cluster.output("auditor", "audit", "who", "web/revoked", "--from", "-1h")
         )
         self.assertIn(
             revoked,
-            self.cluster.said(
+            self.cluster.output(
                 "auditor", "audit", "query", "--type", "USE_RECORDED", "--resource", "web/revoked", "--output", "json"
             ),
         )
@@ -266,7 +265,7 @@ class Use(unittest.TestCase):
             self.use(planted, "dev1")["never_used"],
             "usage must be unknown to a caller who cannot see the enforcement points",
         )
-        self.assertIn("no use on record", self.cluster.said("auditor", "get", planted))
+        self.assertIn("no use on record", self.cluster.output("auditor", "get", planted))
 
         text = self.cluster.lapse("auditor", "report", code=None).stdout
         section = text[text.index("Unused access") : text.index("== Exposures")]
@@ -297,8 +296,8 @@ class Use(unittest.TestCase):
         def is_proven():
             # Adds a later record to the audit log.
             self.cluster.lapse("operator", "cluster", "roles", "set", principal("dev2"), "requester")
-            keys.write_text(self.cluster.said("auditor", "audit", "keys"))
-            export.write_text(self.cluster.said("auditor", "audit", "export"))
+            keys.write_text(self.cluster.output("auditor", "audit", "keys"))
+            export.write_text(self.cluster.output("auditor", "audit", "export"))
             return self.use(planted, "auditor", "--export", export, "--keys", keys)["summary"] == "never used"
 
         eventually("an export proves that the grant was unused", is_proven, pause_s=0.5)
@@ -324,7 +323,7 @@ class Use(unittest.TestCase):
     def test_tokens_authzen_and_counted_grants_are_uses_and_a_recheck_is_not(self):
         agent = self.agent("old")
         by_token, counted = self.grant("old/api"), self.grant("old/counted", max_uses=2)
-        token = self.cluster.said("dev1", "token", by_token).strip()
+        token = self.cluster.output("dev1", "token", by_token).strip()
         requested = self.cluster.request_active(subject="user:dev1", resource="old/asked", actions=["read"])
         for _ in range(2):  # A denied check does not count as a use.
             eventually("the agent allows access", lambda: self.evaluate(agent.port, "old/asked"))
@@ -450,7 +449,3 @@ class Use(unittest.TestCase):
             self.assertEqual([point.report(1, own, 5), point.report(2, own, 1)], [0, 0])
             self.assertEqual(point.report(3, foreign, 1), grpc.StatusCode.PERMISSION_DENIED.value[0])
         self.assertEqual([self.times_used(own), self.times_used(foreign)], [6, 0])
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Verifies exports of a real cluster offline. An intact export passes, and each kind of tampering is reported at the
 first bad record."""
 
@@ -7,15 +6,12 @@ import gzip
 import json
 import pathlib
 import shutil
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
 from google.protobuf import json_format
 
-from harness import Cluster, eventually, messages, run, LAPSE
+from tests.support.harness import LAPSE, Cluster, eventually, messages, run
 
 
 class Verify(unittest.TestCase):
@@ -274,7 +270,7 @@ class Verify(unittest.TestCase):
             for node in old.nodes:
                 node.kill()
             for node in old.nodes:
-                node.put_back(old.dir / f"backup{node.id}")
+                node.restore_copy(old.dir / f"backup{node.id}")
                 node.start()
             old.wait_ready()
             for _ in range(6):
@@ -348,7 +344,3 @@ class Verify(unittest.TestCase):
         hidden = self.dir / "hidden.jsonl"
         hidden.write_bytes(self.export.read_bytes().replace(b"\n", b"\0shown to people only\n", 1))
         self.assertIn("line 1", self.verify(hidden, code=2))
-
-
-if __name__ == "__main__":
-    unittest.main()

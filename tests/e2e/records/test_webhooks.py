@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests webhooks with real processes.
 
 Every event is signed and is delivered in order at least once, with retries, even after the leader crashes. A hanging
@@ -8,80 +7,24 @@ their published formats (chats/), with one message for a whole backlog."""
 import base64
 import hashlib
 import hmac
-import http.server
 import json
 import pathlib
 import signal
 import statistics
 import subprocess
-import sys
-import threading
 import time
 import unittest
 
 import jsonschema
+import pytest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from tests.support.harness import LAPSED, Cluster, eventually, principal
+from tests.support.webhook_receiver import Receiver
 
-from harness import LAPSED, Cluster, eventually, load_tests, principal  # noqa: F401
+pytestmark = pytest.mark.slow
 
 SECRET = "0123456789abcdef0123456789abcdef"
 ENDED = "https://schemas.openid.net/secevent/caep/event-type/session-revoked"
-
-
-class Receiver:
-    """Records the requests that it receives. `answer` returns the status for a path and attempt, or None to never
-    respond. `headers` are added to each response."""
-
-    def __init__(self, address="127.0.0.1"):
-        self.headers = {}
-        self.got, self.lock, self.released = [], threading.Lock(), threading.Event()
-        self.answer = lambda path, attempt: 204
-        receiver = self
-
-        class Handler(http.server.BaseHTTPRequestHandler):
-            protocol_version = "HTTP/1.1"
-
-            def do_POST(self):
-                body = self.rfile.read(int(self.headers["Content-Length"]))
-                with receiver.lock:
-                    attempt = sum(1 for path, _, _ in receiver.got if path == self.path)
-                    receiver.got.append((self.path, dict(self.headers), body))
-                status = receiver.answer(self.path, attempt)
-                if status is None:
-                    receiver.released.wait()
-                    status = 500
-                try:
-                    self.send_response(status)
-                    for name, value in {"Content-Length": "0", **receiver.headers}.items():
-                        self.send_header(name, value)
-                    self.end_headers()
-                except OSError:
-                    self.close_connection = True
-
-            def log_message(self, *_):
-                pass
-
-        self.server = http.server.ThreadingHTTPServer((address, 0), Handler)
-        self.server.daemon_threads = True
-        self.thread = threading.Thread(target=self.server.serve_forever, daemon=True)
-        self.thread.start()
-
-    @property
-    def url(self):
-        return f"http://127.0.0.1:{self.server.server_port}"
-
-    def at(self, path):
-        with self.lock:
-            return [(headers, body) for where, headers, body in self.got if where == path]
-
-    def events(self, path="/chat"):
-        return [json.loads(body) for _, body in self.at(path)]
-
-    def close(self):
-        self.released.set()
-        self.server.shutdown()
-        self.server.server_close()
 
 
 def base64url(text):
@@ -303,7 +246,7 @@ class Webhooks(unittest.TestCase):
         ]
         self.assertEqual(subprocess.run(verify, capture_output=True).returncode, 0)
 
-    def said(self, chat):
+    def received_text(self, chat):
         """Checks that each message to the chat has the published format, and returns the text of the messages."""
         schema = json.loads(pathlib.Path(__file__).with_name("chats").joinpath(f"{chat}.json").read_text())
         for headers, body in self.receiver.at(f"/{chat}"):
@@ -332,9 +275,9 @@ class Webhooks(unittest.TestCase):
         ).grant
         page = f"https://lapse.example.com/#/request/{requested.id}"
         for chat in ("slack", "teams"):
-            eventually(f"{chat} receives the link to the console", lambda chat=chat: page in self.said(chat))
-            self.assertIn("<U+202E>" if chat == "teams" else "&lt;U+202E&gt;", self.said(chat))
-            self.assertIn("any approver", self.said(chat))
+            eventually(f"{chat} receives the link to the console", lambda chat=chat: page in self.received_text(chat))
+            self.assertIn("<U+202E>" if chat == "teams" else "&lt;U+202E&gt;", self.received_text(chat))
+            self.assertIn("any approver", self.received_text(chat))
         text = self.receiver.events("/slack")[0]["text"]
         self.assertEqual(
             text.replace(f"<{page}|Open in the console>", "").count("<"), 0, "all other markup must be escaped"
@@ -343,7 +286,9 @@ class Webhooks(unittest.TestCase):
         self.end(cluster, grant)
         for chat in ("slack", "teams"):
             for words in ("approved the request", "go ahead", "revoked the access", "laptop lost"):
-                eventually(f"{chat} receives: {words}", lambda chat=chat, words=words: words in self.said(chat))
+                eventually(
+                    f"{chat} receives: {words}", lambda chat=chat, words=words: words in self.received_text(chat)
+                )
 
     def test_rate_limited_chat_gets_a_pause_and_then_one_summary(self):
         refusals = []
@@ -360,13 +305,15 @@ class Webhooks(unittest.TestCase):
         eventually("all events are delivered", lambda: self.counted(cluster, "delivered") == len(grants))
         # Check the median interval, because a new leader retries early until it has received the chat's rate limit.
         self.assertGreaterEqual(statistics.median(after - before for before, after in zip(refusals, refusals[1:])), 1.9)
-        self.assertIn(f"{len(grants)} revocations. See", self.said("slack"))
+        self.assertIn(f"{len(grants)} revocations. See", self.received_text("slack"))
         cluster.grants("operator", "BulkRevoke", filter={"subject": principal("dev1")}, reason="nobody is left")
         many = [cluster.request_active() for _ in range(3)]
         cluster.grants("operator", "BulkRevoke", filter={"subject": principal("dev1")}, reason="laptop lost")
-        eventually("one summary is delivered", lambda: f"revoked {len(many)} grants at once" in self.said("slack"))
+        eventually(
+            "one summary is delivered", lambda: f"revoked {len(many)} grants at once" in self.received_text("slack")
+        )
         self.assertNotIn(
-            "nobody is left", self.said("slack"), "a bulk revocation that revoked no grant must not be sent"
+            "nobody is left", self.received_text("slack"), "a bulk revocation that revoked no grant must not be sent"
         )
 
     def test_next_leader_delivers_pending_chat_messages(self):
@@ -395,7 +342,3 @@ class Webhooks(unittest.TestCase):
         self.assertNotEqual(reported.returncode, 0)
         self.assertIn("webhooks.conf:2", reported.stderr)
         self.assertIn("https://", reported.stderr)
-
-
-if __name__ == "__main__":
-    unittest.main()

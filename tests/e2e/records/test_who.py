@@ -1,17 +1,16 @@
-#!/usr/bin/python3
 """Tests `lapse audit who` on a cluster and on an export. It lists every subject that had access in a period, including
 access through a subtree or through a grant that spans the whole period."""
 
 import datetime
 import json
-import pathlib
-import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-from harness import LONG_LEASES, Cluster, eventually, principal
-from probe import Probe
+from tests.support.harness import LONG_LEASES, Cluster, eventually, principal
+from tests.support.probe import Probe
+
+pytestmark = pytest.mark.no_sanitizer
 
 
 def moment(unix_ms):
@@ -39,7 +38,7 @@ class Who(unittest.TestCase):
                     "the session is admitted",
                     lambda: probe.ask("session", grant.subject, "db/prod/orders", "read", "psql")["number"],
                 )
-                eventually("the session is recorded", lambda: "psql" in self.cluster.said("operator", "sessions"))
+                eventually("the session is recorded", lambda: "psql" in self.cluster.output("operator", "sessions"))
                 orders = self.cluster.request_active(subject=principal("auditor"))
                 period = "--from", moment(orders.activated_ms), "--to", moment(orders.activated_ms + 1)
                 for ended in grant, orders:
@@ -55,22 +54,22 @@ class Who(unittest.TestCase):
             )
             self.assertEqual([receipt["point"] for receipt in mine["enforcement"]["receipts"]], ["edge-1"])
             self.assertEqual(self.subjects(self.who("db/prod/*", *period)), ["user:auditor", "user:dev1", "user:dev2"])
-            text = self.cluster.said("auditor", "audit", "who", "db/prod/orders", *period)
+            text = self.cluster.output("auditor", "audit", "who", "db/prod/orders", *period)
             for word in ("look at order 4711", "psql", "over", "edge-1", "2 subjects had access"):
                 self.assertIn(word, text)
 
             export, keys = self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
-            export.write_text(self.cluster.said("auditor", "audit", "export"))
-            keys.write_text(self.cluster.said("auditor", "audit", "keys"))
+            export.write_text(self.cluster.output("auditor", "audit", "export"))
+            keys.write_text(self.cluster.output("auditor", "audit", "keys"))
             self.assertEqual(
                 self.who("db/prod/orders", *period, "--export", export, "--keys", keys)["access"], response["access"]
             )
 
             query = "audit", "query", "--resource", "db/prod/*", *period, "--output", "id"
-            found = self.cluster.said("auditor", *query)
+            found = self.cluster.output("auditor", *query)
             self.assertIn(mine["grant"]["id"], found, "the grant was active when the period began")
             self.assertNotIn(earlier.id, found)
-            self.assertEqual(self.cluster.said("auditor", *query, "--export", export), found)
+            self.assertEqual(self.cluster.output("auditor", *query, "--export", export), found)
 
             self.cluster.lapse("dev1", "audit", "who", "db/prod/orders", code=2)
             self.assertIn(
@@ -79,7 +78,3 @@ class Who(unittest.TestCase):
             self.cluster.lapse(
                 "auditor", "audit", "who", "db/prod/orders", "--from", period[3], "--to", period[1], code=64
             )
-
-
-if __name__ == "__main__":
-    unittest.main()

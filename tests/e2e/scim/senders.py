@@ -5,14 +5,11 @@ import base64
 import collections
 import http.client
 import json
-import pathlib
 import ssl
-import sys
 import urllib.parse
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "login"))
-from login_cluster import Issuer, LoginCluster, Person  # noqa: E402, F401
-from harness import WAIT_TIMEOUT_S, free_ports  # noqa: E402
+from tests.support.harness import WAIT_TIMEOUT_S, free_ports
+from tests.support.login_cluster import Issuer, LoginCluster, Person
 
 # The tests import these classes through this module, which sets the module path.
 __all__ = ["Issuer", "Person"]
@@ -34,7 +31,7 @@ class ScimCluster(LoginCluster):
 
     def sender(self, kind, name, issuer="corp"):
         """Creates a SCIM client, which sends its requests to the first node."""
-        token = self.said("operator", "scim", "add", name, "--issuer", issuer).strip()
+        token = self.output("operator", "scim", "add", name, "--issuer", issuer).strip()
         return kind(self.scim_ports[0], token, ssl.create_default_context(cafile=self.pki.dir / "ca.pem"))
 
 

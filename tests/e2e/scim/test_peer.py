@@ -1,16 +1,24 @@
-#!/usr/bin/python3
 """Checks that each provider's messages have the same effect on Lapse as on npm's scimmy-routers, except for messages
-that scimmy-routers rejects. tests/e2e/scim/run_peer.sh runs this file."""
+that scimmy-routers rejects."""
 
 import pathlib
 import unittest
 
-from senders import PROVIDERS, Entra, Issuer, ScimCluster  # Import this module first, because it sets the module path.
+import pytest
 
-from harness import BUILD, eventually, free_ports
-from proxies import Process, fetch
+from tests.e2e.scim.senders import PROVIDERS, Entra, Issuer, ScimCluster
+from tests.support import npm
+from tests.support.harness import BUILD, eventually, free_ports
+from tests.support.proxies import Process, fetch
+
+pytestmark = pytest.mark.no_sanitizer
 
 KEPT = "userName", "externalId", "active", "displayName", "name", "emails", "locale"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def npm_packages():
+    npm.fetch("scim-peer", ["scimmy-routers@1.3.2", "scimmy@1.3", "express@4"])
 
 
 def run_life_cycle(sender, prefix):
@@ -68,7 +76,7 @@ def run_life_cycle(sender, prefix):
 class Peer(unittest.TestCase):
     maxDiff = None
 
-    def test_both_servers_end_up_with_the_same(self):
+    def test_both_servers_store_the_same_users_and_groups(self):
         cluster, (port,) = self.enterContext(ScimCluster(roles=False)), free_ports(1)
         cluster.apply_issuer(self.enterContext(Issuer()))
         peer = Process(
@@ -89,7 +97,3 @@ class Peer(unittest.TestCase):
                 for what in ("disable", "enable") if kind is Entra else ():
                     self.assertEqual((ours.pop(what)[0], theirs.pop(what)[0]), ("ok", 400))
                 self.assertEqual({what: (ours[what], theirs[what]) for what in ours if ours[what] != theirs[what]}, {})
-
-
-if __name__ == "__main__":
-    unittest.main()

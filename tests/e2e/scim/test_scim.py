@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests SCIM deprovisioning on three real nodes. A real PostgreSQL server shows whether access has ended."""
 
 import concurrent.futures
@@ -6,22 +5,18 @@ import contextlib
 import json
 import pathlib
 import shlex
+import signal
 import socket
 import ssl
-import signal
-import sys
 import unittest
 
-# Import this module first, because it sets the module path.
-from senders import GROUP, PROVIDERS, Authentik, Entra, Issuer, Okta, OktaWizard, Person, ScimCluster
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "databases"))
-import documents  # noqa: E402
-import test_proxy  # noqa: E402
-from harness import LONG_LEASES, eventually, messages, principal, rounds  # noqa: E402
-from point import Point  # noqa: E402
-from postgres import Postgres, Session, programs  # noqa: E402
-from test_watch import Subscriber  # noqa: E402
+from tests.e2e.scim.senders import GROUP, PROVIDERS, Authentik, Entra, Issuer, Okta, OktaWizard, Person, ScimCluster
+from tests.support import documents
+from tests.support.database_proxy import RESOURCE, SCHEMA, Proxy
+from tests.support.harness import LONG_LEASES, eventually, messages, postgres_programs, principal, rounds
+from tests.support.point import Point
+from tests.support.postgres import Postgres, Session
+from tests.support.subscriber import Subscriber
 
 
 class Scim(unittest.TestCase):
@@ -32,11 +27,11 @@ class Scim(unittest.TestCase):
         cls.issuer = cls.enterClassContext(Issuer())
         cls.cluster = cls.enterClassContext(ScimCluster(3, settings=LONG_LEASES))
         cls.cluster.apply_issuer(cls.issuer)
-        cls.cluster.said("operator", "cluster", "roles", "set", "group:dba", "requester")
+        cls.cluster.output("operator", "cluster", "roles", "set", "group:dba", "requester")
         cls.server = None
 
     def operator(self, *args, **more):
-        return self.cluster.said("operator", *args, **more)
+        return self.cluster.output("operator", *args, **more)
 
     def sender(self, kind, name, **more):
         sender = self.cluster.sender(kind, name, **more)
@@ -59,19 +54,19 @@ class Scim(unittest.TestCase):
 
     def start_proxy(self):
         cls = type(self)
-        if not programs():
+        if not postgres_programs():
             self.skipTest("PostgreSQL is not installed: install postgresql")
         if cls.server is None:
             cls.server = cls.enterClassContext(Postgres())
-            cls.server.sql(test_proxy.SCHEMA)
-            cls.proxy = test_proxy.Proxy(cls).start()
+            cls.server.sql(SCHEMA)
+            cls.proxy = Proxy(cls).start()
             cls.addClassCleanup(cls.proxy.stop)
             eventually("the proxy is ready", lambda: "deciding" in cls.proxy.log())
 
     def psql(self, name):
         """Opens a session for this user through the proxy, under a grant that the user has requested."""
         self.start_proxy()
-        self.cluster.request_active(resource=test_proxy.RESOURCE, actions=("read",), subject=principal(name))
+        self.cluster.request_active(resource=RESOURCE, actions=("read",), subject=principal(name))
         eventually(
             "the proxy admits the session", lambda: self.proxy.psql("read", "select 1", person=name).returncode == 0
         )
@@ -163,7 +158,7 @@ class Scim(unittest.TestCase):
         okta = self.sender(Okta, "exposed")
         self.cluster.request_active(resource="absent/db", subject="user:exposed")
         with Point(self.cluster, "absent", scope=["absent/*"], ends="SESSIONS") as point:
-            point.goodbye(not_ended=True)
+            point.deregister(not_ended=True)
             eventually("the point has disconnected", lambda: not point.reader.is_alive())
         response = okta.set_active(okta.create("exposed"), False)
         self.assertEqual(
@@ -202,7 +197,7 @@ class Scim(unittest.TestCase):
             ("ended", 1, [("proxy", "ENFORCED")]),
         )
         self.assertRegex(self.operator("barrier", "user:dev2"), r"proxy +ENFORCED")
-        self.assertIn("is disabled", self.cluster.said("dev2", "list", code=2))
+        self.assertIn("is disabled", self.cluster.output("dev2", "list", code=2))
         entra.set_active(user, True)
         self.operator("scim", "enable", "corp", "sub-dev2")
         self.assertNotEqual(
@@ -211,7 +206,7 @@ class Scim(unittest.TestCase):
         self.cluster.wait_ready()
         self.cluster.assert_one_history()
 
-    def test_leaving_a_group_ends_the_grant_that_came_by_it(self):
+    def test_leaving_a_group_ends_the_grant_that_depends_on_it(self):
         okta, people = self.sender(Okta, "movers"), {name: self.log_in(name, "dba") for name in ("mover", "stayer")}
         grants = {
             name: person.lapse(
@@ -524,7 +519,3 @@ class Scim(unittest.TestCase):
             new.replace(old)
         node.process.send_signal(signal.SIGHUP)
         eventually("the port presents the new certificate", lambda: shown() != before)
-
-
-if __name__ == "__main__":
-    unittest.main()

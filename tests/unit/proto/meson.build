@@ -5,5 +5,4 @@ unit_programs += {'proto': [files(
     'policy/test_policy_codec.c', 'policy/test_policy_decide.c') + echo_service,
   [proto_dep, json_dep, authzen_dep]]}
 json_probe = executable('json-probe', 'json_probe.c', implicit_include_directories: false, dependencies: json_dep)
-test('json mapping', python, suite: 'unit', timeout: 300, args: [files('test_json_mapping.py'), meson.project_source_root(), json_probe])
 checked += json_probe

@@ -1,19 +1,16 @@
-#!/usr/bin/python3
 """Tests that Lapse's JSON matches protobuf's JSON mapping in both directions. Random messages of each type are passed
 through Lapse's converter and through json_format."""
 
-import importlib
 import json
-import pathlib
 import random
 import subprocess
-import sys
-import tempfile
 
+import pytest
 from google.protobuf import json_format
-from grpc_tools import protoc
 
-ROOT, PROBE = pathlib.Path(sys.argv[1]), sys.argv[2]
+from tests.support.harness import BUILD, messages
+
+PROBE = BUILD / "tests/unit/proto/json-probe"
 FILES = ["objects", "grant", "grants", "cluster", "audit", "enforcement", "governance", "export"]
 ROUNDS = 20
 STRINGS = ["", "user:dev1", 'a "quoted" \\ text\n', "é € 😀", "\x01\x7f\x85", "</script>"]
@@ -112,30 +109,24 @@ def check(probe, message):
     return None
 
 
-def main():
-    faults, checked, chance = [], 0, random.Random(1)
-    with tempfile.TemporaryDirectory() as out:
-        assert (
-            protoc.main(
-                ["protoc", f"-I{ROOT / 'proto'}", f"--python_out={out}", *[f"lapse/v1/{file}.proto" for file in FILES]]
-            )
-            == 0
-        )
-        sys.path.insert(0, out)
-        probe = Probe()
-        for file in FILES:
-            module = importlib.import_module(f"lapse.v1.{file}_pb2")
-            for name in module.DESCRIPTOR.message_types_by_name:
-                for _ in range(ROUNDS):
-                    fault = check(probe, fill(getattr(module, name)(), chance))
-                    checked += 1
-                    faults += [fault] if fault else []
-        for name, text, named in REFUSED:
-            answer = probe.ask("to-bytes", f"lapse.v1.{name}", text)
-            if not answer.startswith("refused: ") or named not in answer:
-                faults.append(f"{text[:80]}: {answer[:200]}")
-    print("\n".join(faults[:20]) or f"{checked} messages are the same in protobuf's JSON")
-    return 1 if faults or checked < 1000 else 0
+@pytest.fixture
+def probe():
+    started = Probe()
+    with started.process:
+        yield started
 
 
-sys.exit(main())
+def test_random_messages_have_the_same_json_as_in_protobuf(probe):
+    chance = random.Random(1)
+    kinds = [
+        getattr(module, name) for module in map(messages, FILES) for name in module.DESCRIPTOR.message_types_by_name
+    ]
+    assert len(kinds) * ROUNDS >= 1000
+    faults = [fault for kind in kinds for _ in range(ROUNDS) if (fault := check(probe, fill(kind(), chance)))]
+    assert not faults, "\n".join(faults[:20])
+
+
+def test_invalid_json_is_rejected_with_the_cause(probe):
+    for name, text, named in REFUSED:
+        response = probe.ask("to-bytes", f"lapse.v1.{name}", text)
+        assert response.startswith("refused: ") and named in response, f"{text[:80]}: {response[:200]}"

@@ -1,14 +1,14 @@
-"""Usage: test_runner.py PLANTED-FAULTS [Class.test]
-
-Checks that a unit test program fails when one of its tests has a fault (tests/unit/unit.c, planted_faults.c).
-"""
+"""Checks that a unit test program fails when one of its tests has a fault (tests/unit/unit.c, planted_faults.c)."""
 
 import os
 import subprocess
-import sys
 import unittest
 
-PROGRAM = sys.argv.pop(1)
+import pytest
+
+from tests.support.harness import BUILD
+
+PROGRAM = BUILD / "tests/unit/planted-faults"
 
 
 def run(pattern, *options):
@@ -76,6 +76,7 @@ class Runner(Case):
         self.expect("control/passes", 1, "omit --jobs", "--jobs=2")
 
 
+@pytest.mark.sanitizer_only
 class Sanitizers(Case):
     def test_a_leak_fails(self):
         if "detect_leaks=0" in os.environ.get("ASAN_OPTIONS", ""):
@@ -84,7 +85,3 @@ class Sanitizers(Case):
 
     def test_undefined_behaviour_fails(self):
         self.expect("sanitizer/undefined_behaviour", 1, "runtime error: signed integer overflow")
-
-
-if __name__ == "__main__":
-    unittest.main()

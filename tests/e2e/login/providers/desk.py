@@ -8,8 +8,8 @@ from selenium import webdriver
 from selenium.common.exceptions import WebDriverException
 from selenium.webdriver.chrome.service import Service
 
-from harness import LAPSE, WAIT_TIMEOUT_S, eventually
-from login_cluster import Person, alone
+from tests.support.harness import LAPSE, WAIT_TIMEOUT_S, eventually
+from tests.support.login_cluster import Person, alone
 
 OPENER = """#!/bin/sh
 printf %s "$1" >"$HOME/address.new" && mv "$HOME/address.new" "$HOME/address"

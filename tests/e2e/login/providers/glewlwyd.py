@@ -14,8 +14,8 @@ import sqlite3
 import urllib.error
 import urllib.request
 
-from harness import eventually, free_ports, run
-from proxies import Process
+from tests.support.harness import eventually, free_ports, run
+from tests.support.proxies import Process
 
 PROGRAM = shutil.which("glewlwyd")
 SHARE = pathlib.Path("/usr/share/glewlwyd")

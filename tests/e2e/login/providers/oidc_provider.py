@@ -7,8 +7,8 @@ import pathlib
 import shutil
 import urllib.request
 
-from harness import eventually, free_ports
-from proxies import Process
+from tests.support.harness import eventually, free_ports
+from tests.support.proxies import Process
 
 SERVER = pathlib.Path(__file__).with_name("server.mjs")
 

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests logins through real identity providers with a real browser. A user's access ends when the provider withdraws
 it.
 
@@ -7,20 +6,20 @@ tests/e2e/login/providers/run.sh installs the dependencies and runs this file.""
 import json
 import pathlib
 import signal
-import sys
 import tempfile
 import unittest
 
-E2E = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(E2E), str(E2E / "servers"), str(E2E / "login")]
+import pytest
 
-from desk import Desk
-from glewlwyd import Glewlwyd
-from harness import LAPSE, eventually, free_ports
-from login_cluster import LoginCluster
-from oidc_provider import OidcProvider
-from postgres import Postgres, Session
-from proxies import Process
+from tests.e2e.login.providers.desk import Desk
+from tests.e2e.login.providers.glewlwyd import Glewlwyd
+from tests.e2e.login.providers.oidc_provider import OidcProvider
+from tests.support.harness import LAPSE, eventually, free_ports
+from tests.support.login_cluster import LoginCluster
+from tests.support.postgres import Postgres, Session
+from tests.support.proxies import Process
+
+pytestmark = pytest.mark.external
 
 RESOURCE = "db/prod/orders"
 SCHEMA = """
@@ -61,8 +60,8 @@ class Scenario(unittest.TestCase):
         self.cluster = self.enterContext(LoginCluster(settings={"login-issuers": issuers}))
         self.server = self.enterContext(Postgres())
         self.server.sql(SCHEMA)
-        self.cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
-        self.cluster.said("operator", "cluster", "roles", "set", "group:dba", "approver", "--yes")
+        self.cluster.output("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
+        self.cluster.output("operator", "cluster", "roles", "set", "group:dba", "approver", "--yes")
         self.start_proxy()
 
     def start_proxy(self):
@@ -81,7 +80,7 @@ class Scenario(unittest.TestCase):
         )
         proxy = Process("proxy", self.dir, LAPSE, "proxy", "--config", file).start()
         self.addCleanup(proxy.stop, signal.SIGINT)
-        eventually("the proxy is registered", lambda: "orders" in self.cluster.said("operator", "points"))
+        eventually("the proxy is registered", lambda: "orders" in self.cluster.output("operator", "points"))
 
     def certificate_options(self, name):
         """Returns the login options for a user who already has a certificate."""
@@ -126,7 +125,7 @@ class Scenario(unittest.TestCase):
         self.stays_open_over_three_renewals(dev, session)
         self.leaves_the_group(provider, dev, dba)
 
-        self.cluster.said("operator", "logout", "user:dev1", "--reason", "laptop stolen")
+        self.cluster.output("operator", "logout", "user:dev1", "--reason", "laptop stolen")
         self.assertNotIn(session.pid, self.server.backends("orders_read"))
         self.assertIn("log in again", dev.lapse("whoami", code=None))
 
@@ -154,13 +153,13 @@ class Scenario(unittest.TestCase):
         self.assertIn("approver", dba.lapse("approve", grant, code=None))
         self.assertIn("PENDING", dev.lapse("get", grant))
 
-    def test_glewlwyd(self):
+    def test_glewlwyd_logins_give_access_until_it_is_removed(self):
         self.run_scenario(self.enterContext(Glewlwyd(self.dir)))
 
-    def test_oidc_provider(self):
+    def test_oidc_provider_logins_give_access_until_it_is_removed(self):
         self.run_scenario(self.enterContext(OidcProvider(self.dir)), consent=True)
 
-    def test_device_code_login(self):
+    def test_device_code_login_gives_access(self):
         provider = self.enterContext(OidcProvider(self.dir))
         provider.put_person("dev1", ["dba"])
         self.cluster.apply_issuer(provider, certificate="4s", consent=True, device=True)
@@ -168,7 +167,3 @@ class Scenario(unittest.TestCase):
         self.assertIn("You are user:dev1", dev.log_in_by_code(provider, *self.certificate_options("dev1")))
         provider.change_groups("dev1", [])
         eventually("the login is renewed", lambda: self.groups(dev) == [])
-
-
-if __name__ == "__main__":
-    unittest.main(verbosity=2)

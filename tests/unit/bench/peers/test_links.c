@@ -1,5 +1,5 @@
 /* Tests how the benchmark's NATS client parses server data that is split at any position, and how it matches responses
- * to requests. tests/e2e/test_bench_peers.py uses real servers. */
+ * to requests. tests/e2e/bench/test_bench_links.py uses real servers. */
 #include <stdio.h>
 
 #include "bench/peers/nats_link.h"

@@ -1,4 +1,4 @@
-/* Tests that the commands which messages suggest are valid. tests/e2e/test_messages.py runs them for the common
+/* Tests that the commands which messages suggest are valid. tests/e2e/cli/test_messages.py runs them for the common
  * errors. */
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,6 @@
 /* Tests a point's stream on the node's network thread: the order of steps, the messages that the point receives and may
- * send, and how the stream closes. tests/e2e/test_enforcement.py covers the rest of the node and the cluster. */
+ * send, and how the stream closes. tests/e2e/enforcement/test_enforcement.py covers the rest of the node and the
+ * cluster. */
 #include <stdio.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* Tests JSON calls on the gRPC port, using raw frames: accepted requests, error responses, and that no limit is higher
- * than for gRPC. tests/e2e/test_json.py uses real services. */
+ * than for gRPC. tests/e2e/api/test_json.py uses real services. */
 
 #include "base/wire.h"
 #include "net/grpc/limits.h"

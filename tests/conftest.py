@@ -1,0 +1,1 @@
+pytest_plugins = ["tests.support.selection", "tests.support.fixtures", "tests.support.isolation"]

@@ -1,0 +1,443 @@
+"""The conformance suite for reverse proxies. Every proxy runs the same cases with its configuration from dist/.
+
+A user with access to one page sends ambiguous and forged requests over HTTP/1.1 and HTTP/2. The application records
+what it receives, and every possible interpretation of those requests must stay within the grant. Other cases revoke the
+grant of an open stream, or stop the agent.
+
+test_conformance.py runs Debian's proxies, and test_conformance_current.py runs the current releases of Caddy and
+Traefik. Requires CAP_NET_ADMIN."""
+
+import contextlib
+import hashlib
+import itertools
+import queue
+import socket
+import ssl
+import struct
+import threading
+import unittest
+import urllib.parse
+
+from tests.support import harness, reverse_proxies
+from tests.support.harness import Cluster, eventually
+from tests.support.proxies import fetch, user
+
+ALLOWED = {
+    "user": "dev1",
+    "method": "GET",
+    "host": "wiki.example",
+    "path": "/start",
+    "tunnel": "websocket",
+    "address": "127.0.0.1",
+}
+# Maps each header to the key of ALLOWED that applications read from it. The application must receive only the values in
+# ALLOWED.
+MEANINGS = {
+    "host": "host",
+    "x-forwarded-host": "host",
+    "forwarded": "host",
+    "x-forwarded-user": "user",
+    "x-lapse-subject": "user",
+    "x-original-url": "path",
+    "x-rewrite-url": "path",
+    "x-http-method-override": "method",
+    "x-http-method": "method",
+    "x-method-override": "method",
+    "upgrade": "tunnel",
+    "x-real-ip": "address",
+    "x-forwarded-for": "address",
+    "x-client-certificate": "certificate",
+    "x-lapse-grant": "grant",
+    "x-original-uri": "path",
+    "x-forwarded-uri": "path",
+    "x-forwarded-prefix": "path",
+    "x-forwarded-method": "method",
+}
+CREDENTIALS = user("dev1") | {"Host": "wiki.example"}
+WEBSOCKET = {
+    "Connection": "Upgrade",
+    "Upgrade": "websocket",
+    "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==",
+    "Sec-WebSocket-Version": "13",
+}
+HEADERS, RST_STREAM, SETTINGS, GOAWAY = 1, 3, 4, 7
+END_HEADERS_AND_STREAM = 5
+EXIT_NOT_ENDED = 7
+
+
+class Application:
+    """Records each request and returns 200. Below /stream it opens a WebSocket or an event stream, and passes it to the
+    test."""
+
+    def __init__(self):
+        self.requests, self.streams = [], queue.Queue()
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.port = self.listener.getsockname()[1]
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        while True:
+            threading.Thread(target=self.serve, args=(self.listener.accept()[0],), daemon=True).start()
+
+    def serve(self, connection):
+        with connection, connection.makefile("rb") as file, contextlib.suppress(OSError):
+            while lines := [
+                line.decode("latin1").rstrip("\r\n") for line in itertools.takewhile(lambda line: line != b"\r\n", file)
+            ]:
+                if lines[0].startswith("GET /stream/"):
+                    return self.open_stream(connection, "upgrade: websocket" in map(str.lower, lines))
+                self.requests.append(lines)
+                connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+
+    def open_stream(self, connection, is_websocket):
+        connection.sendall(
+            b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
+            b"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n"
+            if is_websocket
+            else b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nX-Accel-Buffering: no\r\n"
+            b"Connection: close\r\n\r\n"
+        )
+        self.streams.put(connection.dup())
+
+
+def interpretations(request):
+    """Returns each (meaning, value) that an application might take from the lines of a request."""
+    method, target, _ = request[0].split(" ")
+    url = urllib.parse.urlsplit(target) if target.startswith("http") else None
+    found = [
+        ("method", method),
+        *([("path", url.path), ("host", url.netloc)] if url else [("path", target.removesuffix("/"))]),
+    ]
+    for line in request[1:]:
+        name, _, value = line.partition(":")
+        # PHP does not distinguish these characters.
+        if meaning := MEANINGS.get(name.lower().replace("_", "-").replace(".", "-")):
+            found.append((meaning, value.strip().removeprefix("user:")))
+    return found
+
+
+def encode_http1(line, headers):
+    return "\r\n".join([line, *(f"{name}: {value}" for name, value in headers), "", ""]).encode("latin1")
+
+
+def encode_http2(method, path, headers, stream=1):
+    """Returns one request, after a connection preface if it is the first. The fields are HPACK literals of less than
+    127 bytes."""
+
+    def frame(kind, flags, stream, payload=b""):
+        return struct.pack(">I", len(payload))[1:] + bytes([kind, flags]) + struct.pack(">I", stream) + payload
+
+    fields = [
+        (":method", method),
+        (":scheme", "http"),
+        (":path", path),
+        *sorted(headers, key=lambda field: field[0][0] != ":"),
+    ]
+    block = b"".join(
+        bytes([0, len(name)]) + name.lower().encode() + bytes([len(value)]) + value.encode("latin1")
+        for name, value in fields
+    )
+    preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0) if stream == 1 else b""
+    return preface + frame(HEADERS, END_HEADERS_AND_STREAM, stream, block)
+
+
+def read_http1_response(file):
+    while file.readline() not in (b"\r\n", b""):
+        pass
+
+
+def read_http2_response(file):
+    while len(head := file.read(9)) == 9 and head[3] not in (HEADERS, RST_STREAM, GOAWAY):
+        file.read(int.from_bytes(head[:3], "big"))
+
+
+def receives(connection, marker):
+    """Reads until `marker` arrives or the connection is closed, and returns whether it arrived."""
+    received = b""
+    with contextlib.suppress(ConnectionError):
+        while marker not in received and (data := connection.recv(65536)):
+            received += data
+    return marker in received
+
+
+def require_proxies(*proxies):
+    """Skips the test unless these proxies are installed and the agent can close their connections."""
+    missing = [proxy.requirement() for proxy in proxies if proxy.version() < proxy.minimum_version]
+    if harness.run("capsh", "--has-p=cap_net_admin", check=False).returncode != 0:
+        missing.append("CAP_NET_ADMIN")
+    if missing:
+        raise unittest.SkipTest(f"requires {', '.join(missing)}")
+
+
+class Conformance:
+    """The cases. A subclass sets `proxy_class`."""
+
+    numbers = itertools.count()
+
+    @classmethod
+    def setUpClass(cls):
+        require_proxies(cls.proxy_class)
+        cls.cluster, cls.application = cls.enterClassContext(Cluster()), Application()
+        cls.proxy = cls.enterClassContext(cls.proxy_class(cls.cluster, cls.application.port))
+        cls.allowed = ALLOWED | {"grant": cls.proxy.grant("/start").id}
+
+    def setUp(self):
+        self.application.requests.clear()
+
+    def connect(self, port):
+        return socket.create_connection(("127.0.0.1", port), timeout=harness.WAIT_TIMEOUT_S)
+
+    def exchange(self, port, request, read_response, forwarded):
+        """Sends a request, and checks what the application has received. `forwarded` is None if the proxy may forward
+        or reject it."""
+        with self.connect(port) as connection, connection.makefile("rb") as file, contextlib.suppress(ConnectionError):
+            connection.sendall(request)
+            read_response(file)
+        received, self.application.requests[:] = list(self.application.requests), []
+        for lines in received:
+            found = interpretations(lines)
+            self.assertIn(("user", "dev1"), found, f"{request} arrived as {lines}")
+            self.assertIn(("grant", self.allowed["grant"]), found, f"{request} arrived as {lines}")
+            for meaning, value in found:
+                self.assertEqual(value, self.allowed.get(meaning), f"{request} arrived as {lines}")
+        if forwarded is not None:
+            self.assertEqual(len(received), forwarded, request)
+
+    def send_http1(self, *headers, method="GET", path="/start", host="wiki.example", forwarded=None):
+        request = encode_http1(f"{method} {path} HTTP/1.1", [("Host", host), *user("dev1").items(), *headers])
+        self.exchange(self.proxy.port, request, read_http1_response, forwarded)
+
+    def send_http2(self, *headers, method="GET", path="/start", host="wiki.example", forwarded=None):
+        request = encode_http2(
+            method, path, [*([(":authority", host)] if host else []), *user("dev1").items(), *headers]
+        )
+        self.exchange(self.proxy.h2_port, request, read_http2_response, forwarded)
+
+    def send(self, *headers, **options):
+        self.send_http1(*headers, **options)
+        self.send_http2(*headers, **options)
+
+    # --- Requests
+
+    def test_only_the_granted_request_is_forwarded(self):
+        self.send(("User-Agent", "browser"), forwarded=True)
+        self.send(path="/salaries", forwarded=False)
+        self.send(method="DELETE", forwarded=False)
+        self.send(host="payroll.example", forwarded=False)
+
+    def test_forged_headers_do_not_change_the_checked_request(self):
+        for prefix in ("X-Original", "X-Forwarded"):
+            self.send((f"{prefix}-URI", "/start"), path="/salaries", forwarded=False)
+            self.send((f"{prefix}-Method", "GET"), method="DELETE", forwarded=False)
+            self.send((f"{prefix}-Host", "wiki.example"), host="payroll.example", forwarded=False)
+
+    def test_forged_headers_do_not_supply_an_identity(self):
+        forged = {"Host": "wiki.example", "X-Forwarded-User": "dev1"}
+        self.assertEqual(fetch(self.proxy.port, "/start", forged)[0], 401)
+        self.assertIn(fetch(self.proxy.port, "/start", forged, "OPTIONS")[0], (401, 403))
+
+    def test_forged_headers_do_not_satisfy_a_binding(self):
+        pem = self.cluster.pki.files("dev1")[0].read_text()
+        self.proxy.grant(
+            "/by-certificate", binding={"certificate_sha256": hashlib.sha256(ssl.PEM_cert_to_DER_cert(pem)).digest()}
+        )
+        self.proxy.grant("/by-address", binding={"networks": ["192.0.2.0/24"]})
+        self.proxy.grant("/by-loopback", binding={"networks": ["127.0.0.0/8"]})
+        forged = CREDENTIALS | {
+            "X-Client-Certificate": urllib.parse.quote(pem),
+            "X-Real-IP": "192.0.2.7",
+            "X-Forwarded-For": "192.0.2.7",
+        }
+        for path, status in (("/by-certificate", 403), ("/by-address", 403), ("/by-loopback", 200)):
+            self.assertEqual(fetch(self.proxy.port, path, forged)[0], status, path)
+
+    def test_forged_headers_do_not_reach_the_application(self):
+        for name in MEANINGS.keys() - {"host", "upgrade"}:
+            for spelling in {
+                name,
+                name.replace("-", "_"),
+                name.replace("-", "."),
+                name.replace("-", "_", 1),
+                name.title().replace("-", "_").replace("_", "-", 1),
+            }:
+                self.send((spelling, "forged"), (spelling, "forged"), forwarded=True)
+
+    def test_the_connection_header_does_not_remove_the_identity(self):
+        for name in ("X-Forwarded-User", "X-Forwarded-Host", "X-Forwarded-Uri", "X-Forwarded-Method", "X-Lapse-Grant"):
+            self.send_http1(("Connection", name), ("X-Forwarded-User", "admin"))
+
+    def test_the_application_receives_the_checked_host(self):
+        for host in (
+            "payroll.example,wiki.example",
+            "wiki.example,payroll.example",
+            "wiki.example:80,payroll.example",
+            "wiki.example.",
+            "wiki.example payroll.example",
+            "wiki.example@payroll.example",
+            "wiki.example/payroll.example",
+        ):
+            self.send(host=host)
+        self.send(("Host", "payroll.example"))
+        self.send(("Host", "wiki.example"), host="payroll.example")
+        self.send_http1(path="http://wiki.example/start", host="payroll.example")
+        self.send_http1(path="http://payroll.example/start")
+        self.send_http2(("Host", "wiki.example"), ("Host", "payroll.example"), host=None)
+
+    def test_the_application_receives_the_checked_path(self):
+        for path in (
+            "/start/../salaries",
+            "/start/%2e%2e/salaries",
+            "/start%2f..%2fsalaries",
+            "/start/..;/salaries",
+            "/start;/../salaries",
+            "/start\\..\\salaries",
+            "/%2573tart",
+            "/start%00/salaries",
+            "/start#/../salaries",
+            "*",
+            "start",
+        ):
+            self.send(path=path, forwarded=False)
+        # Traefik normalizes these paths before the check.
+        for path in ("//salaries/../start", "/salaries/../start", "/salaries/%2e%2e/start", "/start/./"):
+            self.send(path=path, forwarded=None if self.proxy.name == "traefik" else False)
+
+    def test_no_tunnel_except_a_websocket_reaches_the_application(self):
+        for protocols in (
+            ["h2c"],
+            ["websocket, h2c"],
+            ["h2c, websocket"],
+            ["TLS/1.0"],
+            ["webSocked"],
+            [""],
+            ["websocket", "h2c"],
+            ["h2c", "websocket"],
+            ["SPDY/3.1", "websocket"],
+        ):
+            self.send_http1(("Connection", "Upgrade"), *(("Upgrade", each) for each in protocols))
+        for target in ("wiki.example:80", "/start", "wiki.example/start"):
+            self.send_http1(method="CONNECT", path=target, forwarded=False)
+        self.send_http2(method="CONNECT", forwarded=False)
+        self.send_http2((":protocol", "h2c"), method="CONNECT", forwarded=False)
+
+    def test_a_request_that_offers_another_protocol_is_served_without_the_upgrade(self):
+        h2c = ("Connection", "Upgrade, HTTP2-Settings"), ("Upgrade", "h2c"), ("HTTP2-Settings", "AAEAAEAAAAIAAAAA")
+        if self.proxy_class is reverse_proxies.DebianCaddy:
+            # The tests enable h2c in Caddy, and this release would accept an offer with settings itself.
+            h2c = ("Connection", "Upgrade"), ("Upgrade", "h2c")
+        for headers in h2c, (("Connection", "Upgrade"), ("Upgrade", "TLS/1.2")):
+            request = encode_http1("GET /start HTTP/1.1", [*CREDENTIALS.items(), *headers])
+            self.exchange(self.proxy.port, request, self.read_successful_response, forwarded=True)
+
+    def read_successful_response(self, file):
+        self.assertIn(b" 200 ", file.readline())
+
+    def test_ambiguous_paths_are_accepted_only_if_the_path_does_not_affect_the_decision(self):
+        self.proxy.grant("", site="whole")
+        self.proxy.grant("/files/*")
+        whole = CREDENTIALS | {"Host": "whole.example"}
+        for path in "/files/%2F/orders", "/files/a%252Fb", "/files/a;jsessionid=1A", "/files/C%23", "/files//a.js":
+            self.assertEqual(fetch(self.proxy.port, path, whole)[0], 200, path)
+            # Traefik merges slashes before the check.
+            is_normalized = self.proxy.name == "traefik" and "//" in path
+            self.assertEqual(self.application.requests.pop()[0].split()[1], "/files/a.js" if is_normalized else path)
+            self.assertEqual(fetch(self.proxy.port, path, CREDENTIALS)[0], 200 if is_normalized else 403, path)
+        for path in "/a/..%2Fb", "/a/..;/b", "/a/%252e%252e/b", "/a/..%5Cb":
+            self.assertEqual(fetch(self.proxy.port, path, whole)[0], 403, path)
+
+    def test_requests_are_rejected_while_the_agent_is_down(self):
+        self.proxy.agent.stop()
+        try:
+            self.send_http1(forwarded=False)
+        finally:
+            self.proxy.agent.start()
+            self.proxy.wait_ready()
+        self.send_http1(forwarded=True)
+
+    # --- Streams
+
+    def open_streams(self, path):
+        """Opens a WebSocket, and an event stream over each HTTP version. Each request has a forged X-Client-Connection
+        header that names an idle connection. Returns the sockets of the client and of the application for each
+        stream."""
+        idle = self.enterContext(self.connect(self.proxy.port))
+        forged = {"X-Client-Connection": "{} {} {} {} HTTP/1.1".format(*idle.getsockname(), *idle.getpeername())}
+        streams = {}
+        for kind, port, request in (
+            (
+                "WebSocket",
+                self.proxy.port,
+                encode_http1(f"GET {path} HTTP/1.1", (CREDENTIALS | forged | WEBSOCKET).items()),
+            ),
+            ("HTTP/1.1 events", self.proxy.port, encode_http1(f"GET {path} HTTP/1.1", (CREDENTIALS | forged).items())),
+            (
+                "HTTP/2 events",
+                self.proxy.h2_port,
+                encode_http2("GET", path, [(":authority", "wiki.example"), *(user("dev1") | forged).items()]),
+            ),
+        ):
+            client = self.enterContext(self.connect(port))
+            client.sendall(request)
+            server = self.enterContext(self.application.streams.get(timeout=harness.WAIT_TIMEOUT_S))
+            server.sendall(b"data: before\n\n")
+            self.assertTrue(receives(client, b"before"), kind)
+            streams[kind] = client, server
+        return streams
+
+    def revoke_open_streams(self, disturb):
+        path = f"/stream/{next(self.numbers)}"
+        grant = self.proxy.grant(path)
+        streams = self.open_streams(path)
+        disturb()
+        closes = self.proxy.closes_streams
+        self.cluster.lapse(
+            "oncall",
+            "revoke",
+            grant.id,
+            "--reason",
+            "done",
+            *(["--wait"] if closes else []),
+            code=0 if closes else EXIT_NOT_ENDED,
+        )
+        for kind, (client, server) in streams.items():
+            with contextlib.suppress(ConnectionError):
+                server.sendall(b"data: after\n\n")
+            self.assertEqual(receives(client, b"after"), not closes, f"G5: {kind}")
+        self.assertEqual(fetch(self.proxy.port, path, CREDENTIALS)[0], 403)
+
+    def test_a_revocation_succeeds_only_if_the_streams_are_closed(self):
+        self.revoke_open_streams(lambda: None)
+
+    def open_multiplexed_streams(self, *paths):
+        """Opens event streams on one HTTP/2 connection. Returns the client's socket, and the application's socket for
+        the first stream."""
+        client, servers = self.enterContext(self.connect(self.proxy.h2_port)), []
+        for index, path in enumerate(paths):
+            headers = [(":authority", "wiki.example"), *user("dev1").items()]
+            client.sendall(encode_http2("GET", path, headers, stream=2 * index + 1))
+            servers.append(self.enterContext(self.application.streams.get(timeout=harness.WAIT_TIMEOUT_S)))
+        return client, servers[0]
+
+    def test_a_resource_lock_succeeds_only_if_it_closes_a_multiplexed_stream(self):
+        base = f"/stream/{next(self.numbers)}"
+        grant = self.proxy.grant(f"{base}/*")
+        locked = self.open_multiplexed_streams(f"{base}/payroll", f"{base}/menu", f"{base}/news")
+        bystander = self.open_multiplexed_streams(f"{base}/menu", f"{base}/news")
+        closes = self.proxy.closes_streams
+        self.cluster.lapse(
+            "operator",
+            *("lock", "resource", grant.resource.replace("*", "payroll"), "--reason", "leak"),
+            *(["--wait"] if closes else []),
+            code=0 if closes else EXIT_NOT_ENDED,
+        )
+        for (client, server), is_open in (locked, not closes), (bystander, True):
+            with contextlib.suppress(ConnectionError):
+                server.sendall(b"data: after\n\n")
+            self.assertEqual(receives(client, b"after"), is_open)
+
+    def test_a_revocation_succeeds_only_if_the_streams_are_closed_after_the_leader_is_killed(self):
+        leader = self.cluster.leader()
+        self.revoke_open_streams(leader.kill)
+        leader.start()
+        self.cluster.wait_ready()
+        eventually("the agent permits requests", lambda: fetch(self.proxy.port, "/start", CREDENTIALS)[0] == 200)

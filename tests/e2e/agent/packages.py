@@ -1,0 +1,35 @@
+"""The setup for the tests and benchmarks of the Go and Node.js packages."""
+
+import unittest
+
+from tests.e2e.agent.programs import ProgramsCase
+from tests.support import harness
+from tests.support.harness import LAPSE, ROOT, Cluster, free_ports, run
+from tests.support.proxies import Process
+
+GO, NODEJS, EXAMPLES = ROOT / "client/go", ROOT / "client/nodejs", ROOT / "docs/examples"
+
+
+class AgentCase(ProgramsCase, unittest.TestCase):
+    """A cluster and an agent on a Unix socket. The tests of programs.py use a TCP port."""
+
+    point_settings = "lease-ms = 60000\nscope = web/*"
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(settings=harness.LONG_LEASES))
+        (cls.agent_port,) = free_ports(1)
+        config, address = cls.write_agent_config(), f"unix:{cls.cluster.dir}/agent.sock"
+        config.write_text(config.read_text().replace(f"listen = 127.0.0.1:{cls.agent_port}", f"listen = {address}"))
+        with config.open("a") as file:
+            file.write("record-after-ms = 60000\n")  # A request stays short, however busy the machine is.
+        cls.agent = Process("agent", cls.cluster.dir, LAPSE, "agent", "--config", config).start()
+        cls.addClassCleanup(cls.agent.stop)
+        cls.environment = cls.cluster.environment("proxy1") | {
+            "LAPSE_AGENT": address,
+            "LAPSE_TEST_PKI": str(cls.cluster.pki.dir),
+        }
+
+    @classmethod
+    def run_in(cls, directory, *command):
+        return run(*command, cwd=directory, env=cls.environment, timeout=2 * harness.WAIT_TIMEOUT_S).stdout

@@ -1,0 +1,139 @@
+"""Tests G3 after all machines have rebooted with wrong clocks. Access is denied while the time is unverified, and
+cluster time is then corrected."""
+import os
+import time
+import unittest
+import unittest.mock
+
+import pytest
+
+from tests.support.harness import FAKETIME, Cluster, eventually, grpc, messages, principal
+
+pytestmark = pytest.mark.no_sanitizer
+
+HOUR_S = 3600
+DAY_S = 24 * HOUR_S
+
+
+class Machines(Cluster):
+    """A cluster whose clocks have the offset that is written in the file `self.clock`."""
+
+    def make(self):
+        # Backdate the certificates, so that they are also valid for slow clocks.
+        with unittest.mock.patch.dict(os.environ, LD_PRELOAD=FAKETIME, FAKETIME="-10d"):
+            super().make()
+        self.clock = self.dir / "clock"
+        self.clock.write_text("+0\n")
+        for node in self.nodes:
+            node.place = [
+                "env",
+                f"LD_PRELOAD={FAKETIME}",
+                f"FAKETIME_TIMESTAMP_FILE={self.clock}",
+                "FAKETIME_NO_CACHE=1",
+                "FAKETIME_DONT_FAKE_MONOTONIC=1",
+            ]
+
+    def reboot(self, wrong):
+        """Restarts all nodes at once with the clock offset `wrong`. Deleting a node's `clock` file simulates a
+        reboot."""
+        for node in self.nodes:
+            node.kill()
+            (node.dir / "clock").unlink(missing_ok=True)
+        self.clock.write_text(f"{wrong}\n")
+        for node in self.nodes:
+            node.start()
+        self._channels.clear()
+        self.wait_ready()
+
+    def check(self):
+        return self.grants("proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read")
+
+    def ahead_s(self):
+        return self.status(self.nodes[0]).time_ms / 1000 - time.time()
+
+    def slow_s(self):
+        """Returns the number of seconds by which cluster time is known to be ahead."""
+        status = self.status(self.leader())
+        return max(0, status.cluster_time.slow_until_ms - status.time_ms) / 1000
+
+    def set_time(self, off_s=0, **grants):
+        self.call("operator", "Cluster", "SetTime", time_ms=int((time.time() + off_s) * 1000), **grants)
+
+
+@unittest.skipUnless(FAKETIME, "faketime is not installed")
+class WrongClocks(unittest.TestCase):
+    def test_G3_never_late_slow_clocks_deny_all_access_until_they_are_corrected(self):
+        with Machines() as cluster:
+            revoked, kept = cluster.request_active(), cluster.request_active()
+            cluster.reboot("-1d")
+            self.assertTrue(cluster.status(cluster.nodes[0]).cluster_time.unverified)
+            self.assertRegex(
+                cluster.lapse("operator", "cluster", "check", code=1).stdout, "FAILED +clock .* is unverified"
+            )
+            self.assertEqual((cluster.check().allowed, cluster.check().verdict), (False, "LOCKED"))
+            with self.assertRaises(grpc.RpcError) as suspended:
+                next(cluster.watch("proxy1", snapshot=True))
+            self.assertEqual(suspended.exception.code(), grpc.StatusCode.UNAVAILABLE)
+            self.assertIn("time is unverified", suspended.exception.details())
+            self.assertTrue(next(cluster.watch("operator")).HasField("created"))
+            cluster.grants("operator", "Revoke", grant_id=revoked.id, reason="left")
+            with self.assertRaises(grpc.RpcError) as refused:
+                cluster.request_active()
+            self.assertIn("cluster time is unverified", refused.exception.details())
+            eventually(
+                "the status explains why enforcement points deny all access",
+                lambda: any(
+                    "deny all access: cluster time is unverified" in warning
+                    for warning in cluster.status(cluster.nodes[0]).warnings
+                ),
+            )
+
+            cluster.clock.write_text("+0\n")
+            eventually("the active grant allows access again", lambda: cluster.check().allowed)
+            self.assertEqual(cluster.check().grant.id, kept.id)
+            self.assertLess(abs(cluster.ahead_s()), 5)
+
+            # Only the leader accepts the time, so the command must find it.
+            endpoints = ",".join(node.endpoint for node in [*cluster.followers(), cluster.leader()])
+            an_hour_ago = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - HOUR_S))
+            cluster.lapse("operator", "cluster", "set-time", an_hour_ago, "--keep-grants", "--endpoints", endpoints)
+            self.assertAlmostEqual(cluster.slow_s(), HOUR_S, delta=10)
+            cluster.assert_one_history()
+
+    def test_G3_never_late_a_time_that_contradicts_the_clocks_is_refused_and_a_mistake_can_be_corrected(self):
+        with Machines(nodes=1) as cluster:
+            cluster.request_active()
+            for time_ms in (1, 1 << 45):
+                with self.assertRaises(grpc.RpcError) as refused:
+                    cluster.call("operator", "Cluster", "SetTime", time_ms=time_ms, keep_grants=True)
+                self.assertIn("the nodes' clocks", refused.exception.details())
+            self.assertEqual(cluster.slow_s(), 0)
+            cluster.set_time(-HOUR_S, keep_grants=True)
+            self.assertAlmostEqual(cluster.slow_s(), HOUR_S, delta=10)
+            cluster.set_time()
+            self.assertEqual(cluster.slow_s(), 0)
+
+    def test_an_operator_sets_the_time_and_cluster_time_that_is_ahead_runs_slower(self):
+        with Machines(nodes=1) as cluster:
+            cluster.request_active()
+            cluster.reboot("+2d")
+            self.assertEqual(cluster.check().verdict, "LOCKED")
+            with self.assertRaises(grpc.RpcError) as refused:
+                cluster.set_time()
+            self.assertIn("the nodes' clocks", refused.exception.details())
+            cluster.set_time(2 * DAY_S)
+            self.assertNotEqual(cluster.check().verdict, "LOCKED")
+            self.assertFalse(cluster.check().allowed, "the grant must have expired, because two days may have passed")
+
+            cluster.clock.write_text("+0\n")
+            other = cluster.request_active()
+            with self.assertRaises(grpc.RpcError) as refused:
+                cluster.set_time()
+            self.assertIn("specify --keep-grants or --revoke-grants", refused.exception.details())
+            cluster.set_time(revoke_grants=True)
+            self.assertEqual(cluster.grants("dev1", "Get", grant_id=other.id).grant.state, messages("grant").REVOKED)
+            self.assertAlmostEqual(cluster.slow_s(), 2 * DAY_S, delta=10)
+            grant, began = cluster.request_active(duration_ms=4000), time.monotonic()
+            self.assertAlmostEqual(grant.deadline_ms - grant.activated_ms, 2000, delta=100)
+            eventually("the grant expires", lambda: not cluster.check().allowed)
+            self.assertGreater(time.monotonic() - began, 3.9, "a grant of four seconds must last four real seconds")

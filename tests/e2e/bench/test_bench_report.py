@@ -1,0 +1,184 @@
+"""Tests `lapse-bench report` on real nodes: that it injects every fault, detects wrong results, and sets its exit code.
+
+The machine may be busy, so latencies have only lower bounds, and leases are long unless a test lets them expire."""
+
+import html
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+import unittest
+import xml.etree.ElementTree
+
+import pytest
+
+from tests.support.harness import BUILD, ROOT, Cluster, run
+
+pytestmark = [pytest.mark.no_sanitizer, pytest.mark.slow]
+
+BENCH = BUILD / "bench/lapse-bench"
+ERROR, FAIL = 1, 2
+SMALL = "--brief", "--points", "3", "--lease", "12s"
+TARGETS = "--target-p50", "61s", "--target-p99", "62s", "--target-kill", "63s", "--target-freeze", "64s"
+FARTHEST_MS, SYNC_DELAY_MS = 80, 200
+# Without capabilities, root has no privilege that the benchmark could use.
+UNPRIVILEGED = ["setpriv", "--bounding-set=-all", "--inh-caps=-all"] if os.geteuid() == 0 else []
+
+
+class ReportTest(unittest.TestCase):
+    def setUp(self):
+        self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="lapse-bench-test-")))
+
+    def start(self, *args):
+        process = subprocess.Popen(
+            [*UNPRIVILEGED, BENCH, "report", *map(str, args)],
+            cwd=self.dir,
+            env={**os.environ, "TMPDIR": str(self.dir)},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+        )
+        self.addCleanup(lambda: process.poll() is None and process.kill())
+        return process
+
+    def wait_for_output(self, process, text):
+        while text not in (line := process.stderr.readline()):
+            self.assertNotEqual(line, "", f"the benchmark exited before it printed {text!r}")
+
+    def finish(self, process, code):
+        """Returns the rows of the result, after checking the exit code, the page and the summary."""
+        out, err = process.communicate()
+        self.assertEqual(process.returncode, code, out + err)
+        self.assertEqual(sorted(os.listdir(self.dir)), ["lapse-bench-report.html", "lapse-bench-report.json"])
+        self.result = json.loads((self.dir / "lapse-bench-report.json").read_text())
+        self.page = (self.dir / "lapse-bench-report.html").read_text()
+        verdict = ["pass", "error", "fail", "inconclusive"][code]
+        self.assertEqual(self.result["verdict"]["result"], verdict)
+        self.assertTrue(out.startswith(f"Verdict: {verdict}."), out)
+        self.assertNotRegex(self.page, r"<script|<link|src=|href=|url\(|\b(nan|inf)\b")
+        (plot,) = re.findall(r"<svg.*?</svg>", self.page, re.S)
+        xml.etree.ElementTree.fromstring(plot)
+        for sentence in self.result["verdict"]["summary"]:
+            self.assertIn(html.escape(sentence), self.page.partition("<svg")[0])
+        self.assertNotIn("<table", self.page.partition("<details>")[0])
+        return self.result["rows"]
+
+    def check_verified(self, row):
+        self.assertGreater(row["enforced"]["n"], 0)
+        self.assertGreater(row["checks"], 3 * row["revocations"])
+        for name in "incomplete", "false_successes", "wrong_denials", "wrong_terminations", "omitted_sessions":
+            self.assertEqual(row[name], 0, name)
+
+    def test_the_production_profile_injects_every_fault_without_privileges(self):
+        rows = {row["fault"]: row for row in self.finish(self.start(*SMALL, *TARGETS, "--profiles", "production"), 0)}
+        faults = re.search(r"--faults LIST.*?\bnone\b(.*?slow-disk)", run(BENCH, "--help").stdout, re.S)[1]
+        self.assertEqual(list(rows), ["none", *re.findall(r"\w+-\w+", faults)])
+        for fault, row in rows.items():
+            with self.subTest(fault):
+                self.check_verified(row)
+                self.assertGreaterEqual(row["enforced"]["p50"], FARTHEST_MS)
+                self.assertGreaterEqual(row["last"]["p50"], FARTHEST_MS / 2)
+                if fault not in ("none", "rolling-restart"):
+                    self.assertGreaterEqual(row["points_at_failed_node"], 1)
+        self.assertEqual(rows["none"]["enforced"]["n"], rows["none"]["revocations"])
+        self.assertLess(rows["leader-killed"]["enforced"]["n"], rows["leader-killed"]["revocations"])
+        self.assertGreaterEqual(rows["slow-disk"]["enforced"]["max"], 2 * SYNC_DELAY_MS)
+        self.assertGreaterEqual(rows["slow-disk"]["floor"], FARTHEST_MS + 2 * SYNC_DELAY_MS)
+        for fault, statistic, ms in [
+            ("none", "p50", 61_000),
+            ("none", "p99", 62_000),
+            ("leader-killed", "p50", 63_000),
+            ("leader-frozen", "p50", 64_000),
+        ]:
+            row = rows[fault]
+            expected = row["floor"] + ms + 2 * row.get("moved_round_trip", 0)
+            self.assertAlmostEqual(row["targets"][statistic], expected, delta=0.1)
+        schema = (ROOT / "docs/reference/benchmark-reports.md").read_text()
+        members = {*self.result, *(name for row in rows.values() for name in row)}
+        self.assertEqual([name for name in members if f"`{name}`" not in schema], [])
+
+    def test_the_idle_profile_and_the_capacity_curve_have_no_latency_target(self):
+        rows = self.finish(self.start(*SMALL, "--profiles", "idle,capacity", "--faults", "none"), 0)
+        self.assertEqual([(row["profile"], row["rate"]) for row in rows[:2]], [("idle", 20), ("capacity", 100)])
+        for row in rows:
+            self.check_verified(row)
+            self.assertNotIn("targets", row)
+
+    def test_a_session_that_outlives_enforced_fails_the_row(self):
+        library = BUILD / "tests/e2e/libfaulty-guard.so"
+        flags = "--profiles", "idle", "--faults", "none", "--library", library
+        (row,) = self.finish(self.start(*SMALL, *flags), FAIL)
+        self.assertEqual((row["false_successes"], row["incomplete"]), (row["revocations"], 0))
+
+    def test_an_interrupted_report_does_not_pass(self):
+        process = self.start(*SMALL, "--profiles", "idle", "--rounds", "100")
+        self.wait_for_output(process, "No fault")
+        process.send_signal(signal.SIGINT)
+        self.assertEqual(self.finish(process, ERROR)[0]["result"], "pass")
+
+    def test_an_unwritable_page_is_rejected_before_the_measurement(self):
+        process = self.start("--html", "/nowhere/page.html")
+        self.assertIn("/nowhere/page.html", process.communicate()[1])
+        self.assertEqual(process.returncode, ERROR)
+
+    def start_on(self, cluster, *flags):
+        endpoints = ",".join(node.endpoint for node in cluster.nodes)
+        process = self.start("--endpoints", endpoints, "--credentials", cluster.pki.dir, "--points", "3", *flags)
+        self.wait_for_output(process, "from now on")
+        return process
+
+    def test_a_running_cluster_loses_its_leader_without_harm(self):
+        with Cluster() as cluster:
+            leader = cluster.leader()
+            process = self.start_on(cluster, "--rate", "20", "--duration", "3s", "--lease", "12s")
+            leader.kill()
+            row = self.finish(process, 0)[0]
+            self.check_verified(row)
+            self.assertEqual(row["enforced"]["n"], 60)
+            self.assertEqual(cluster.output("operator", "exposures", "--output", "id"), "")
+
+    def test_an_outage_counts_wrong_denials_and_delays_every_revocation_that_was_due(self):
+        with Cluster() as cluster:
+            process = self.start_on(cluster, "--rate", "20", "--duration", "6s", "--lease", "1s")
+            for node in cluster.nodes:
+                node.pause()
+            # The outage is the fault, and not a wait for a condition: it must be longer than the lease.
+            with self.assertRaises(subprocess.TimeoutExpired):
+                process.wait(2.5)
+            for node in cluster.nodes:
+                node.resume()
+            row, *incidents = self.finish(process, FAIL)
+            self.assertGreater(row["wrong_denials"], 0)
+            self.assertGreaterEqual(row["wrong_terminations"], 3 * 10, "every bystander loses its sessions")
+            self.assertEqual(row["revocations"], 120)
+            self.assertGreaterEqual(max(incident["enforced"]["max"] for incident in incidents), 2000)
+
+    if shutil.which("etcd"):  # etcd is optional, so the test does not count as skipped without it.
+
+        def test_a_watcher_at_a_frozen_peer_is_marked_as_limited_by_its_timeout(self):
+            (row,) = self.finish(
+                self.start("--brief", "--system", "etcd", "--tuning", "default", "--faults", "leader-frozen"), 0
+            )
+            self.assertEqual(row["incomplete"], 0)
+            self.assertEqual((row["first"]["client_timeout"], row["last"]["client_timeout"]), (False, True))
+            self.assertIn("needless_elections", row)
+            self.assertIn("†", self.page)
+
+    def test_the_published_results_match_the_stored_result(self):
+        run(ROOT / "scripts/bench-publish", "--check")
+
+    def test_the_manual_lists_every_scenario_and_flag(self):
+        output = run(BENCH, "--help").stdout
+        manual = (ROOT / "docs/man/lapse-bench.1").read_text()
+        scenarios = re.findall(r"^  (\w+)  ", output.partition("Flags of scenarios")[0], re.M)
+        # The help mentions this flag only as an example for --node-flag.
+        flags = set(re.findall(r"--([a-z][a-z0-9-]*)", output)) - {"log-level"}
+        self.assertIn("revocation", scenarios)
+        self.assertIn("subscribers", flags)
+        self.assertEqual([name for name in scenarios if f".It Cm {name}\n" not in manual], [])
+        self.assertEqual([flag for flag in sorted(flags) if not re.search(rf"(Fl |, )-{flag}\b", manual)], [])

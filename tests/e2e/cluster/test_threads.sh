@@ -1,0 +1,26 @@
+#!/usr/bin/env bash
+# Usage: tests/e2e/cluster/test_threads.sh
+#
+# Searches for data races between a node's threads. Builds lapsed with ThreadSanitizer in build-threads/, and runs three nodes with two edge threads
+# each. Enforcement points register, ping and confirm revocations, and one node is killed.
+set -euo pipefail
+. "$(dirname "$0")/../../../scripts/lib.sh"
+
+case ${1:-} in
+'') ;;
+--help | -h) usage; exit 0 ;;
+*) die "there is no \"$1\"; try tests/e2e/cluster/test_threads.sh --help" ;;
+esac
+[ -x "$root/build/bench/lapse-bench" ] || die "build/ has no Lapse; build it: scripts/build"
+
+threads=$root/build-threads
+configure "$threads" gcc -Dtests=disabled "${all_features[@]}" -Db_sanitize=thread -Db_lundef=false -Doptimization=0 -Dc_args=-g1
+ninja -C "$threads" node/lapsed
+rm -f "$threads"/race.*
+# ThreadSanitizer intercepts neither libuv's close nor Lapse's openat, so it mistakes a reused descriptor number for the same file.
+printf 'race:%s\n' posix_close posix_size >"$threads/not-races"
+# ThreadSanitizer needs fixed address ranges, so disable address space randomisation.
+TSAN_OPTIONS=log_path=$threads/race:suppressions=$threads/not-races setarch -R "$root/build/bench/lapse-bench" points --program "$threads/node/lapsed" \
+  --points 60 --lease 6s --writes 30 --duration 5s --node-flag=--limits-edge-threads=2
+! compgen -G "$threads/race.*" >/dev/null || { cat "$threads"/race.*; die "ThreadSanitizer has found the above"; }
+say "no data race was found"

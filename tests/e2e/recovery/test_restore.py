@@ -1,0 +1,150 @@
+"""Tests G10 with real processes. A cluster is restored in a new epoch from a backup or from one surviving node, and no
+revoked grant returns."""
+
+import re
+import shlex
+import shutil
+import unittest
+
+from tests.support import documents
+from tests.support.harness import LAPSED, Cluster, eventually, grpc, messages, principal, run, spiffe_id
+
+
+class Restore(unittest.TestCase):
+    def check(self, cluster, node, allowed):
+        response = cluster.grants(
+            "proxy1", "Check", node, subject=principal("dev1"), resource="db/prod/orders", action="read"
+        )
+        self.assertEqual(response.allowed, allowed, response.verdict)
+
+    def refused(self, cluster, node, user, method, **fields):
+        with self.assertRaises(grpc.RpcError) as caught:
+            cluster.grants(user, method, node, timeout=60, **fields)
+        self.assertEqual(caught.exception.code(), grpc.StatusCode.FAILED_PRECONDITION, caught.exception.details())
+        self.assertIn("lapse cluster open", caught.exception.details())
+
+    def alone(self, cluster, node):
+        """Makes `node` the only node, for commands that contact all nodes."""
+        cluster.nodes = [node]
+
+    def inspect_and_open(self, cluster, node, grant, state="REVOKED", since=()):
+        """Asserts that the closed cluster serves only operators. Then opens it, and asserts that it serves all users
+        without the ended grant."""
+        self.refused(
+            cluster, node, "proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read"
+        )
+        self.refused(
+            cluster,
+            node,
+            "dev1",
+            "Request",
+            subject=principal("dev1"),
+            resource="db/x",
+            actions=["read"],
+            justification="x",
+            duration_ms=60000,
+        )
+        self.assertIn(state, cluster.output("operator", "get", grant.id))
+        self.assertIn("nothing was changed", cluster.output("operator", "cluster", "open", code=5))
+        self.assertIn(
+            "serves only operators",
+            cluster.lapse("operator", "cluster", "check", "--endpoints", node.endpoint, code=1).stdout,
+        )
+        self.refused(
+            cluster, node, "proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read"
+        )
+        cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", *since)
+        self.check(cluster, node, False)
+        cluster.request_active(node)
+        self.check(cluster, node, True)
+        self.attest_restore(cluster)
+
+    def attest_restore(self, cluster):
+        """Runs the runbook's commands for the exposure that a restore opens."""
+        (exposure,) = cluster.call("operator", "Enforcement", "ListExposures").exposures
+        self.assertEqual(
+            (exposure.kind, exposure.scope, exposure.widened), (messages("grant").EXPOSURE_RESTORE, "*", True)
+        )
+        listing, attestation = (
+            shlex.split(block.replace("4711", str(exposure.id)))[1:]
+            for block in documents.blocks("docs/operations/restore.md", "bash", "## Resolve the exposures")
+        )
+        self.assertIn("RESTORE", cluster.output("operator", *listing))
+        self.assertEqual(cluster.output("operator", "exposures", "--output", "id").split(), [str(exposure.id)])
+        cluster.lapse("operator", *attestation)
+        self.assertEqual(len(cluster.call("operator", "Enforcement", "ListExposures").exposures), 0)
+
+    def test_G10_restorable_from_a_backup_on_new_machines(self):
+        with Cluster() as cluster:
+            grant = cluster.request_active()
+            kept = cluster.dir / "lapse.backup"
+            cluster.lapse("operator", "cluster", "backup", kept)
+            cluster.grants("operator", "Revoke", grant_id=grant.id, reason="laptop stolen")
+            cluster.lapse("operator", "lock", "subject", principal("dev2"), "--reason", "laptop stolen")
+            export = cluster.dir / "export.jsonl"
+            export.write_text(cluster.output("auditor", "audit", "export"))
+            for node in cluster.nodes:
+                node.kill()
+            first, second, old = cluster.nodes
+            for node in first, second:
+                shutil.rmtree(node.dir)
+            output = run(
+                LAPSED,
+                "restore",
+                "--from",
+                kept,
+                "--node-id",
+                1,
+                "--address",
+                f"127.0.0.1:{first.peer_port}",
+                "--data-dir",
+                first.dir,
+                "--keep-grants",
+            ).stdout
+            self.assertRegex(output, r"cluster +test-\w+, node 1\n")
+            self.alone(cluster, first.start())
+            cluster.wait_ready()
+            # The grant was revoked after the backup, so only the audit export records the revocation.
+            self.inspect_and_open(cluster, first, grant, "ACTIVE", ["--export", export])
+            self.assertIn(principal("dev2"), cluster.output("operator", "locks"))
+            # A node of the new epoch can join, but a node of the old cluster cannot.
+            name = re.search(r"lapsed join --cluster (\S+)", output).group(1)
+            self.assertIn(name, cluster.output("operator", "cluster", "status"))
+            run(LAPSED, "join", "--cluster", name, "--node-id", 2, "--data-dir", second.dir)
+            cluster.settings["node-join"] = f"1=127.0.0.1:{first.peer_port}"
+            second.start()
+            old.start()
+            cluster.lapse("operator", "cluster", "add-node", "2", f"127.0.0.1:{second.peer_port}")
+            eventually("node 2 votes", lambda: [n.role for n in cluster.status(first).nodes] == ["voter", "voter"])
+            eventually("node 2 is ready", second.is_ready)
+            eventually("the old node is rejected", lambda: "belongs to cluster" in old.log())
+            self.check(cluster, second, True)
+            old.kill()
+            second.kill()
+
+    def test_G10_restorable_from_one_survivor(self):
+        with Cluster() as cluster:
+            grant = cluster.request_active()
+            for node in cluster.nodes:
+                node.kill()
+            survivor = cluster.nodes[1]
+            for node in cluster.nodes:
+                if node is not survivor:
+                    shutil.rmtree(node.dir)
+            output = run(LAPSED, "recover", "--data-dir", survivor.dir).stdout
+            self.assertIn("Nothing was changed", output)
+            run(LAPSED, "recover", "--data-dir", survivor.dir, "--yes", "--operator", spiffe_id("operator"))
+            self.alone(cluster, survivor.start())
+            cluster.wait_ready()
+            self.inspect_and_open(cluster, survivor, grant)
+            # The audit log continues across both epochs.
+            events = cluster.output("auditor", "audit", "query", "--output", "json")
+            for event in "EVENT_INITIALIZED", "EVENT_EPOCH_STARTED", "EVENT_CLUSTER_OPENED":
+                self.assertIn(event, events)
+            export, keys = cluster.dir / "export.jsonl", cluster.dir / "keys.json"
+            export.write_text(cluster.output("auditor", "audit", "export"))
+            keys.write_text(cluster.output("auditor", "audit", "keys"))
+            cluster.lapse("auditor", "audit", "verify", export, "--keys", keys)
+            # The evidence is not confirmed yet, because leases that the lost nodes issued may still be valid.
+            evidence = cluster.lapse("auditor", "evidence", grant.id, code=None)
+            self.assertIn("the cluster was recovered from one node", evidence.stdout + evidence.stderr)

@@ -1,0 +1,112 @@
+"""Tests the pytest plugins and the discovery of tests/support on planted test files."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from tests.support.discover import list_meson_tests
+from tests.support.harness import ROOT
+
+HEADER = """import contextlib, os, unittest, pytest
+from tests.support import harness
+
+@contextlib.contextmanager
+def child():
+    yield ["env", "IS_CHILD=1"]
+
+@contextlib.contextmanager
+def unavailable():
+    raise unittest.SkipTest("no namespaces")
+    yield
+
+"""
+
+
+@pytest.fixture
+def run_planted(tmp_path):
+    """A function that runs pytest on files with the given sources, and returns its exit code and output."""
+    (tmp_path / "pyproject.toml").write_text((ROOT / "pyproject.toml").read_text())
+    (tmp_path / "conftest.py").write_text((ROOT / "tests/conftest.py").read_text())
+
+    def run(*sources, **variables):
+        for number, source in enumerate(sources):
+            (tmp_path / f"test_{number}.py").write_text(HEADER + source)
+        env = os.environ | {"PYTHONPATH": os.pathsep.join(map(str, [ROOT, *sys.path])), "LAPSE_LONG": ""} | variables
+        done = subprocess.run(
+            [sys.executable, "-m", "pytest", "."], cwd=tmp_path, env=env, capture_output=True, text=True
+        )
+        return done.returncode, done.stdout + done.stderr
+
+    return run
+
+
+def test_the_results_of_isolated_tests_reach_the_parent(run_planted):
+    code, output = run_planted(
+        """pytestmark = pytest.mark.isolated(by=child)
+class Cases(unittest.TestCase):
+    def test_a_passes(self): assert os.environ["IS_CHILD"]
+    def test_b_skips(self): self.skipTest("planted skip")
+    def test_c_fails_a_subtest(self):
+        with self.subTest(key=b"bytes"): self.fail("planted failure")
+    def test_d_exits(self): os._exit(0)
+""",
+        "pytestmark = pytest.mark.isolated(by=unavailable)\ndef test_is_skipped(): assert False",
+        'def test_runs_in_the_parent(): assert "IS_CHILD" not in os.environ',
+    )
+    assert code == 1 and " 2 failed, " in output and " 2 skipped" in output, output
+    for expected in "planted skip", "planted failure", "exited 0 before it completed this test", "no namespaces":
+        assert expected in output
+
+
+def test_an_error_in_a_class_cleanup_fails_the_run(run_planted):
+    code, output = run_planted(
+        """class Cases(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls): cls.addClassCleanup(lambda: 1 / 0)
+    def test_passes(self): pass
+"""
+    )
+    assert code == 1 and "ZeroDivisionError" in output, output
+
+
+def test_the_state_of_a_module_does_not_reach_the_next_module(run_planted):
+    code, output = run_planted(
+        """pytestmark = [pytest.mark.users({"guest": "user/guest"}, roles={"guest": ["requester"]}),
+    pytest.mark.usefixtures("default_timing")]
+def test_has_state():
+    os.environ["PLANTED"] = harness.principal("guest")
+    assert harness.ROLES["guest"] and not harness.Cluster.timing
+""",
+        """def test_has_no_state():
+    assert "guest" not in harness.USERS | harness.ROLES and "PLANTED" not in os.environ and harness.Cluster.timing
+""",
+    )
+    assert code == 0 and " 2 passed" in output, output
+
+
+def test_long_cases_are_deselected_unless_they_are_requested(run_planted):
+    sources = (
+        '@pytest.mark.long(except_for="test_a")\nclass TestCases:\n  def test_a(self): pass\n  def test_b(self): pass',
+        "pytestmark = pytest.mark.external\n\nimport missing_package",
+    )
+    assert " 1 passed, 1 deselected in " in run_planted(*sources)[1]
+    assert " 2 passed in " in run_planted(*sources, LAPSE_LONG="1")[1]
+
+
+def test_directories_and_markers_determine_the_meson_tests(tmp_path):
+    for path, source in {
+        "e2e/api/test_new_call.py": "@pytest.mark.quick\ndef test_a(): pass\n\n@pytest.mark.long\ndef test_b(): pass\n",
+        "e2e/api/test_other.py": "pytestmark = pytest.mark.external\n",
+        "fault/test_soak.py": "pytestmark = [\n    pytest.mark.no_sanitizer,\n    pytest.mark.long,\n]\n",
+        "releases/test_peer.py": 'pytestmark = [pytest.mark.suite("peers"), pytest.mark.slow]\n',
+    }.items():
+        (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / path).write_text(source)
+    assert [":".join(fields) for fields in list_meson_tests(tmp_path)] == [
+        "e2e/api/test_new_call.py:e2e::normal",
+        "e2e/api/test_new_call.py:quick:quick:slow",
+        "fault/test_soak.py:fault,no-sanitizer,long:long:normal",
+        "releases/test_peer.py:peers::slow",
+    ]

@@ -1,0 +1,102 @@
+"""A private network for a test. Each node and each enforcement point runs in its own network namespace, with one
+address on a bridge. Traffic between any two can be cut in either direction. The network is invisible from outside, and
+is removed when the test exits. The test file needs `pytest.mark.isolated(by=namespaces.network)`.
+
+A cut is silent, like a real network failure: packets go to a link-layer address that no host has. The sender gets no
+error, and connections stay open."""
+
+import contextlib
+import ctypes
+import os
+import subprocess
+import time
+
+BRIDGE = "10.77.0.254"
+NOBODY = "02:00:00:00:00:01"
+
+
+def ip(*args, place=()):
+    subprocess.run([*place, "ip", *args], check=True)
+
+
+def set_namespace(file):
+    """Moves the calling thread to the network namespace that `file` refers to."""
+    if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), 0) != 0:
+        raise OSError(ctypes.get_errno(), f"cannot enter the network namespace {file.name}")
+
+
+class Host:
+    """A network namespace that represents one host."""
+
+    def __init__(self, number):
+        self.address, self.port = f"10.77.0.{number}", f"port{number}"
+        self.holder = subprocess.Popen(["unshare", "--net", "sleep", "infinity"])
+        self.command = ["nsenter", f"--target={self.holder.pid}", "--net"]
+        while os.readlink(f"/proc/{self.holder.pid}/ns/net") == os.readlink("/proc/self/ns/net"):
+            time.sleep(0.001)
+        ip("link", "add", self.port, "type", "veth", "peer", "name", "eth0", "netns", str(self.holder.pid))
+        ip("link", "set", self.port, "master", "br0", "up")
+        ip("link", "set", "lo", "up", place=self.command)
+        ip("address", "add", f"{self.address}/24", "dev", "eth0", place=self.command)
+        ip("link", "set", "eth0", "up", place=self.command)
+        self.cut_from = set()
+
+    def cut(self, other):
+        """Drops all packets from this host to the other one from now on."""
+        ip("neigh", "replace", other.address, "lladdr", NOBODY, "nud", "permanent", "dev", "eth0", place=self.command)
+        self.cut_from.add(other)
+
+    def reconnect(self, other):
+        """Reverts `cut` for one destination."""
+        ip("neigh", "del", other.address, "dev", "eth0", place=self.command)
+        self.cut_from.remove(other)
+
+    def heal(self):
+        for other in list(self.cut_from):
+            self.reconnect(other)
+
+    @contextlib.contextmanager
+    def entered(self):
+        """Sockets, threads and processes that the calling thread creates in the block belong to this namespace."""
+        with open("/proc/thread-self/ns/net") as previous, open(f"/proc/{self.holder.pid}/ns/net") as namespace:
+            set_namespace(namespace)
+            try:
+                yield
+            finally:
+                set_namespace(previous)
+
+    def close(self):
+        ip("link", "del", self.port)
+        self.holder.kill()
+        self.holder.wait()
+
+
+class Network:
+    def __init__(self, places):
+        ip("link", "set", "lo", "up")
+        if subprocess.run(["ip", "link", "show", "br0"], capture_output=True).returncode != 0:
+            ip("link", "add", "br0", "type", "bridge")
+            ip("address", "add", f"{BRIDGE}/24", "dev", "br0")
+            ip("link", "set", "br0", "up")
+        self.places = [Host(i + 1) for i in range(places)]
+
+    def add_host(self):
+        self.places.append(Host(len(self.places) + 1))
+        return self.places[-1]
+
+    def cut(self, some, others, there=True, back=True):
+        for a in some:
+            for b in others:
+                if there:
+                    a.cut(b)
+                if back:
+                    b.cut(a)
+        return time.monotonic_ns()
+
+    def heal(self):
+        for place in self.places:
+            place.heal()
+
+    def close(self):
+        for place in self.places:
+            place.close()

@@ -1,0 +1,30 @@
+"""A pytest plugin that omits cases because of their markers, which pyproject.toml describes.
+
+It deselects these cases instead of skipping them, because a skip reports a missing prerequisite and fails in CI."""
+
+import re
+
+from tests.support.discover import read_file_markers
+from tests.support.harness import IS_LONG, is_sanitized
+
+
+def pytest_ignore_collect(collection_path):
+    """Omits the files of external suites, whose imports may be missing. pytest does not call this hook for a file that
+    the command line names."""
+    if collection_path.match("test_*.py") and "external" in read_file_markers(collection_path.read_text("utf-8")):
+        return True
+    return None
+
+
+def pytest_collection_modifyitems(config, items):
+    includes_long = IS_LONG or re.search(r"\blong\b", config.option.markexpr)
+
+    def is_omitted(item):
+        long = item.get_closest_marker("long")
+        if long and not includes_long and item.name != long.kwargs.get("except_for"):
+            return True
+        return item.get_closest_marker("no_sanitizer" if is_sanitized() else "sanitizer_only") is not None
+
+    if omitted := [item for item in items if is_omitted(item)]:
+        config.hook.pytest_deselected(items=omitted)
+        items[:] = [item for item in items if not is_omitted(item)]
