@@ -1,9 +1,7 @@
 #include "base/fair_queue.h"
 
-#include <stdatomic.h>
-
 #include "base/check.h"
-#include "base/random.h"
+#include "base/hash_table.h"
 
 void fair_queue_init(struct fair_queue *queue)
 {
@@ -12,26 +10,9 @@ void fair_queue_init(struct fair_queue *queue)
         LIST_INIT(&queue->buckets[i]);
 }
 
-/* Returns the process's random hash seed, which prevents a client from choosing a name that collides with another. */
-static uint64_t get_seed(void)
-{
-    static _Atomic(uint64_t) seed;
-    uint64_t none = 0, fresh = 0;
-    if (atomic_load_explicit(&seed, memory_order_relaxed) == 0) {
-        random_bytes(&fresh, sizeof fresh);
-        (void)atomic_compare_exchange_strong(&seed, &none, fresh | 1);
-    }
-    return atomic_load_explicit(&seed, memory_order_relaxed);
-}
-
 uint32_t fair_queue_owner(struct slice name)
 {
-    uint64_t hash = get_seed();
-    for (size_t i = 0; i < name.len; i++) {
-        hash = (hash ^ name.data[i]) * 0x9E3779B97F4A7C15u;
-        hash ^= hash >> 32;
-    }
-    return (uint32_t)hash;
+    return (uint32_t)hash_keyed(name);
 }
 
 void fair_queue_put(struct fair_queue *queue, uint32_t owner, struct fair_entry *entry)
