@@ -17,6 +17,7 @@
 #include "node/leases/lease_frame.h"
 #include "node/leases/lease_leader.h"
 #include "proto/command/levels.h"
+#include "proto/grant/hash.h"
 
 #define START_MS 1767225600000LL
 #define NODES 3u
@@ -76,7 +77,8 @@ static int64_t cpu_ns(void)
 static struct random_id instance_of(uint32_t i)
 {
     struct random_id id = {{0}};
-    const uint32_t words[] = {i * 0x9E3779B1u, i, 1};
+    /* Real IDs are random. The second word lets point_of find the point. */
+    const uint32_t words[] = {(uint32_t)hash_chain(0, &i, sizeof i), i, 1};
     memcpy(id.bytes, words, sizeof words);
     return id;
 }
