@@ -136,7 +136,7 @@
 /* Maximum number of grants in one report of grant usage, which then takes about 7 KiB
  * (docs/design/audit.md#use-records). */
 #define LIMIT_USE_BATCH 128u
-/* Maximum number of grants whose unreported usage an enforcement point or node buffers. Each grant takes about 100
+/* Maximum number of grants whose unreported usage an enforcement point or node buffers. Each grant takes about 150
  * bytes. */
 #define LIMIT_USE_LEDGER 1048576u
 /* Time from the first use of a grant until an enforcement point reports that use. The interval doubles with each

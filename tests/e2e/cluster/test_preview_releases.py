@@ -3,7 +3,7 @@ modified.
 
 release-0.4.tar.xz was written by the 0.4.0 binaries: the data directory of a one-node cluster with one grant (without
 its preallocated space and its audit key), a backup of that cluster, and the state directory of an agent.
-tests/unit/raft/test_peers.c covers peers."""
+tests/unit/raft/peers/test_peers.c covers peers."""
 
 import pathlib
 import tarfile

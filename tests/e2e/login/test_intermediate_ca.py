@@ -1,4 +1,4 @@
-"""A cluster whose only trust anchors are an intermediate CA and the login CA. tests/unit/net/test_tls_anchors.c covers
+"""A cluster whose only trust anchors are an intermediate CA and the login CA. tests/unit/net/tls/test_tls_anchors.c covers
 the rules in detail."""
 
 import http.server
