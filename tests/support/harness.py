@@ -105,6 +105,24 @@ def prepare_process():
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+def kill_at_once(*pids):
+    """Kills processes so that none of them can clean up after another.
+
+    Stopping them first is not enough, because the kernel continues a stopped process group when the exit of another
+    process orphans it. Real-time priority, which requires root, prevents a delay between the signals."""
+    for pid in pids:
+        os.kill(pid, signal.SIGSTOP)
+    policy = os.sched_getscheduler(0)
+    with contextlib.suppress(PermissionError):
+        os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
+    try:
+        for pid in pids:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+    finally:
+        os.sched_setscheduler(0, policy, os.sched_param(0))
+
+
 def eventually(what, attempt, pause_s=0.02):
     """Calls `attempt` until it returns a true value, and returns that value.
 

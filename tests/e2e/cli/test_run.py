@@ -9,7 +9,7 @@ import unittest
 
 import pytest
 
-from tests.support.harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, principal
+from tests.support.harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, kill_at_once, principal
 
 DENIED = 2
 # A script that writes its pid and runs until it is terminated.
@@ -225,9 +225,7 @@ class Run(unittest.TestCase):
     def test_the_program_dies_when_both_processes_are_killed_at_once(self):
         run, grant = self.approved(WAITS)
         pid, both = self.pid(), (run.pid, int(pathlib.Path(f"/proc/{run.pid}/task/{run.pid}/children").read_text()))
-        for sig in signal.SIGSTOP, signal.SIGKILL:  # Stop both first, so that neither cleans up after the other.
-            for each in reversed(both):
-                os.kill(each, sig)
+        kill_at_once(*reversed(both))
         eventually("the program is dead", lambda: not runs(pid))
         self.cluster.grants("operator", "Revoke", grant_id=grant, reason="nobody was left to complete it")
 

@@ -17,7 +17,7 @@ import pytest
 
 from tests.e2e.mcp.gateway import INITIALIZE, Gateway, Raw
 from tests.e2e.mcp.peers import Agents, Server, is_alive, text_of
-from tests.support.harness import LAPSE, LONG_LEASES, ROOT, WAIT_TIMEOUT_S, Cluster, eventually
+from tests.support.harness import LAPSE, LONG_LEASES, ROOT, WAIT_TIMEOUT_S, Cluster, eventually, kill_at_once
 
 OTHER_USER = 54321
 ASKED = "cancellation was requested"
@@ -303,9 +303,7 @@ class Command(unittest.TestCase):
         server = self.server.events("began")[0]["pid"]
         # Keeps the server's input open, because the server would exit at end of file.
         self.addCleanup(os.close, os.open(f"/proc/{server}/fd/0", os.O_WRONLY))
-        for how in signal.SIGSTOP, signal.SIGKILL:
-            for pid in *supervisors, gateway.pid:
-                kill(pid, how)
+        kill_at_once(*supervisors, gateway.pid)
         gateway.wait()
         eventually("the server dies with its process group", lambda: not is_alive(server))
         self.start_successor()

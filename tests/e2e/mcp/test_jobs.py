@@ -20,7 +20,7 @@ import pytest
 
 from tests.e2e.mcp.gateway import Gateway, Raw
 from tests.e2e.mcp.peers import HERE, Server, is_alive, text_of
-from tests.support.harness import DOMAIN, LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually
+from tests.support.harness import DOMAIN, LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, kill_at_once
 
 AGENTS = f"spiffe://{DOMAIN}/agent/*"
 RULE = {"requesters": [AGENTS], "approval": {"automatic": True}}
@@ -284,9 +284,8 @@ class Containers(WithServer):
         (gateway,) = self.children_of(init)
         (outer,) = self.children_of(gateway)
         (inner,) = self.children_of(outer)
-        for how, pid in itertools.product((signal.SIGSTOP, signal.SIGKILL), (init, gateway, outer, inner)):
-            if (how, pid) != (signal.SIGKILL, init):
-                os.kill(pid, how)
+        os.kill(init, signal.SIGSTOP)
+        kill_at_once(gateway, outer, inner)
         new = self.start("alive", "fourth")
         stop_access("revoke", agent.task, code=7)
         eventually("the successor reports the record", lambda: "did not confirm the termination" in new.log())
