@@ -255,6 +255,11 @@ class Load:
         return lost
 
 
+@pytest.fixture(scope="module", autouse=True)
+def programs_on_path():
+    os.environ["PATH"] = f"{BUILD}/client:{BUILD}/node:{os.environ['PATH']}"
+
+
 class Rendering(unittest.TestCase):
     def test_invalid_values_are_rejected_with_their_name(self):
         for setting, message in {
@@ -394,7 +399,6 @@ class Installation(unittest.TestCase):
         cls.enterClassContext(unittest.mock.patch.dict(VALUES, copy.deepcopy(VALUES)))
         cls.enterClassContext(unittest.mock.patch.multiple(__name__, PODS=list(PODS)))
         os.environ.update(
-            PATH=f"{BUILD}/client:{BUILD}/node:{os.environ['PATH']}",
             LAPSE_CA_FILE="pki/ca.pem",
             LAPSE_CERTIFICATE="pki/operator.pem",
             LAPSE_KEY="pki/operator.key",
