@@ -147,6 +147,8 @@ def use(cluster):
     cluster.output("oncall", "revoke", grant.id)
     assert session.wait() < 0, "the session's program was not ended"
     cluster.output("operator", "cluster", "backup", cluster.dir / "lapse.backup")
+    cluster.output("operator", "audit", "backup", cluster.dir / "audit-backup")
+    cluster.output("operator", "audit", "backup", cluster.dir / "audit-backup", "--confirm")
 
 
 def check_exposure_alert(cluster, prometheus):
