@@ -17,10 +17,17 @@ uint64_t hash_keyed(struct slice bytes);
 
 #define HASH_FUNCTION(key, len, hash) ((hash) = (unsigned)hash_keyed(slice_of(key, len)))
 #define uthash_malloc(size) mem_alloc(size)
+
+/* A table stops growing at this number of buckets (8 MiB). uthash rehashes all items whenever one bucket is full, which
+ * also happens by chance while items are replaced. For a million items, that would block an event loop for longer than
+ * an election timeout. */
+#define HASH_TABLE_BUCKETS_MAX (1u << 19)
+#define uthash_expand_fyi(table) ((table)->noexpand |= (table)->num_buckets >= HASH_TABLE_BUCKETS_MAX)
 #include <uthash.h>
 
 /* A table grows when a bucket has this many items. uthash's default of 10 leaves two to four items per bucket, and a
- * lookup in a large table has a cache miss for each of them. This value leaves about one item in two buckets. */
+ * lookup in a large table has a cache miss for each of them. A smaller value also lets a large table reach its final
+ * size while a rehash is still cheap. */
 #undef HASH_BKT_CAPACITY_THRESH
 #define HASH_BKT_CAPACITY_THRESH 6U
 

@@ -57,11 +57,30 @@ Test(hash_table, a_table_uses_the_keyed_hash_and_iterates_in_insertion_order)
         expect_eq(entry, key < n ? &entries[key] : NULL);
     }
     uint32_t n_visited = 0;
-    HASH_ITER(hh, table, entry, next)
-    {
+    HASH_ITER (hh, table, entry, next) {
         expect_eq(entry->key, n_visited++);
         HASH_DEL(table, entry);
     }
     expect_eq(n_visited, n);
     expect_null(table);
+}
+
+Test(hash_table, a_table_stops_growing_at_its_maximum_number_of_buckets)
+{
+    const uint32_t n = 2 * HASH_TABLE_BUCKETS_MAX;
+    struct entry {
+        uint32_t key;
+        UT_hash_handle hh;
+    } *entries = mem_calloc(n, sizeof *entries), *table = NULL, *entry;
+    for (uint32_t i = 0; i < n; i++) {
+        entries[i].key = i;
+        HASH_ADD(hh, table, key, sizeof i, &entries[i]);
+    }
+    expect_eq(table->hh.tbl->num_buckets, HASH_TABLE_BUCKETS_MAX);
+    for (uint32_t key = 0; key < n; key += 1000) {
+        HASH_FIND(hh, table, &key, sizeof key, entry);
+        expect_eq(entry, &entries[key]);
+    }
+    HASH_CLEAR(hh, table);
+    free(entries);
 }
