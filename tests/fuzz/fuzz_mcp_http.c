@@ -127,7 +127,7 @@ static void take_chunks(struct slice *input, struct buf *body)
         struct slice line = take_line(input);
         CHECK(line.len < LIMIT_MCP_HEAD_BYTES);
         size = take_number(&line, 16);
-        CHECK(line.len == 0 || line.data[0] == ';' || line.data[0] == ' ');
+        CHECK(line.len == 0 || line.data[0] == ';');
         append(body, take_bytes(input, size));
         CHECK(take_line(input).len == 0); /* After the last chunk, this excludes trailers. */
     }

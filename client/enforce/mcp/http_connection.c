@@ -229,8 +229,11 @@ static bool accept_framing(struct http_connection *connection, uint8_t byte)
         connection->expected = "\n";
     else if (byte == ' ' && ++connection->n_spaces == 2)
         connection->expected = "HTTP/1.1\r\n"; /* The parser accepts any bytes in place of "TTP/". */
-    /* In a chunk's size, the parser reads every byte above 127 as the digit 0. */
-    return byte != '\n' && !is_folded && (connection->announced != UINT64_MAX || isascii(byte));
+    if (connection->announced != UINT64_MAX)
+        return byte != '\n' && !is_folded;
+    /* In a chunk's size, the parser reads a byte above 127 as the digit 0, and ignores everything after a space. */
+    connection->in_extension = byte == ';' || (connection->in_extension && byte != '\r');
+    return byte == '\r' || (connection->in_extension ? byte >= ' ' && byte <= '~' : hex_digit_value(byte) >= 0);
 }
 
 /* Returns the length of the next part of `bytes`, or 0 if its framing is invalid. A part contains either data of a body

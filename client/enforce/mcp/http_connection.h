@@ -48,6 +48,7 @@ struct http_connection {
     uint64_t n_spaces;    /* Number of spaces in the request so far. The second precedes the HTTP version. */
     const char *expected; /* The bytes that must follow, or "". */
     uint8_t last_byte;
+    bool in_extension; /* The line of a chunk's size has reached its first semicolon. */
 };
 
 /* Call it from the callback that accepts `stream`. */

@@ -37,6 +37,7 @@ static void seed_mcp_http(void)
         {"bad-lf-in-extension", POST CHUNKED "2;\nxx\r\n{}\r\n0\r\n\r\n" GET("/mcp")},
         {"bad-chunk-size", POST CHUNKED "0\xE0\r\n\r\n" GET("/mcp")},
         {"bad-chunk-end", POST CHUNKED "2\r\n{}xx0\r\n\r\n" GET("/mcp")},
+        {"bad-space-in-size", POST CHUNKED "0 1c\r\n\r\n" GET("/mcp")},
         {"bad-version", "GET /mcp H\r\nP/1.1\r\n\r\n" GET("/mcp")},
         {"bad-trailer", POST CHUNKED "0\r\nOrigin: a\r\n\r\n" GET("/mcp")},
     };
