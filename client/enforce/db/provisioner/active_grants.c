@@ -65,19 +65,21 @@ void active_grants_remove(struct active_grants *grants, const char *id)
     free(entry);
 }
 
-static int compare_ids(const struct active_grant_entry *a, const struct active_grant_entry *b)
+static int compare_ids(const void *a, const void *b)
 {
-    return strcmp(a->grant.id, b->grant.id);
+    return strcmp(((const struct active_grant *)a)->id, ((const struct active_grant *)b)->id);
 }
 
 struct active_grant *active_grants_copy(struct active_grants *grants, size_t *n)
 {
     CHECK(pthread_mutex_lock(&grants->lock) == 0);
-    HASH_SORT(grants->by_id, compare_ids);
     *n = HASH_COUNT(grants->by_id);
     struct active_grant *all = *n == 0 ? NULL : mem_calloc(*n, sizeof *all), *copy = all;
     for (const struct active_grant_entry *entry = grants->by_id; entry != NULL; entry = entry->hh.next)
         *copy++ = entry->grant;
     CHECK(pthread_mutex_unlock(&grants->lock) == 0);
+    /* Sort without the lock, for which the guard's thread waits. */
+    if (all != NULL)
+        qsort(all, *n, sizeof *all, compare_ids);
     return all;
 }
