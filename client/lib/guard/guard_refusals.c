@@ -29,6 +29,7 @@ struct guard_refusals *guard_refusals_new(void)
 {
     struct guard_refusals *refusals = aligned_alloc(64, sizeof *refusals);
     CHECK(refusals != NULL);
+    (void)hash_keyed(slice_str("")); /* Generates the secret now, so that an access check makes no system call. */
     memset(refusals->sets, 0, sizeof refusals->sets);
     for (uint32_t i = 0; i < LIMIT_GUARD_REFUSAL_SETS; i++) {
         CHECK(pthread_mutex_init(&refusals->sets[i].lock, NULL) == 0);
