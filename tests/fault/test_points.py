@@ -482,7 +482,7 @@ class Points(unittest.TestCase):
                 self.assertEqual(
                     (answer.barrier.points, answer.barrier.enforced),
                     (1, 1),
-                    "the revocation must wait only for the honest point",
+                    f"the revocation must wait only for the honest point (its error: {honest.error}): {answer.barrier}",
                 )
                 slowest = max(slowest, took)
             listed = self.cluster.call("operator", "Enforcement", "ListPoints").points
