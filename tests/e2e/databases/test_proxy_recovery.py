@@ -175,6 +175,28 @@ class RecoveryTest(ProxyCase):
         eventually("the session is closed", lambda: re.search(handled, first.log()[logged:]))
         self.assertEqual(preparing.ask("commit prepared 'one'"), "")
 
+    def test_G11_a_closing_session_spares_a_transaction_that_is_prepared_while_the_watchdog_waits(self):
+        proxy = self.start_proxy("slow-server")
+        self.grant("write")
+        closing, preparing = self.connect(proxy, "write"), self.connect(proxy, "write")
+        eventually("the proxy has scanned its server", lambda: SCAN_COMPLETE in proxy.log())
+        controls = self.server.backends("lapse_proxy")
+        logged = len(proxy.log())
+        try:
+            for pid in controls:
+                os.kill(pid, signal.SIGSTOP)
+            closing.process.stdin.close()
+            eventually("the backend has exited", lambda: closing.pid not in self.server.backends("orders_write"))
+            self.assertEqual(
+                preparing.ask("begin; update orders set state = 'prepared'; prepare transaction 'one'"), ""
+            )
+        finally:
+            for pid in controls:
+                os.kill(pid, signal.SIGCONT)
+        handled = "'one' of orders_write|session ended"
+        eventually("the session is closed", lambda: re.search(handled, proxy.log()[logged:]))
+        self.assertEqual(preparing.ask("commit prepared 'one'"), "")
+
     def test_G5_a_scan_rolls_back_an_orphaned_prepared_transaction_while_a_sibling_is_connected(self):
         first, sibling = self.start_proxy("crashing"), self.start_proxy("remaining")
         self.grant("read")
@@ -359,6 +381,7 @@ class RecoveryTest(ProxyCase):
         proxy = self.start_proxy("switchover", server=servers, ca_file=self.cluster.pki.dir / "ca.pem")
         grant = self.grant("write")
         self.connect(proxy, "write").ask("begin; update orders set state = 'prepared'; prepare transaction 'one'")
+        self.assertEqual(old.sql("select gid from pg_prepared_xacts"), "one")
         position = old.sql("select pg_current_wal_lsn()")
         eventually("the standby is current", lambda: new.sql(f"select pg_last_wal_replay_lsn() >= '{position}'") == "t")
         old.stop(signal.SIGQUIT)
@@ -366,7 +389,6 @@ class RecoveryTest(ProxyCase):
         self.grant("read")
         bystander = self.connect(proxy, "read")
         self.assertFalse(self.revoked(grant)[0])
-        self.assertEqual(new.sql("select gid from pg_prepared_xacts"), "one")
 
         (old.data / "standby.signal").touch()
         old.start()

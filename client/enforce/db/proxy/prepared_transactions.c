@@ -70,10 +70,11 @@ bool prepared_transactions_roll_back(const struct proxy_database *database, stru
                                " and p.database = current_database() limit 1";
     /* The server does not record which session prepared a transaction. Any backend of the role may still commit it,
      * including those of other proxies. */
-    static const char find_idle_time[] =
-        "select extract(epoch from statement_timestamp()) where not exists (select from pg_stat_activity"
+    static const char find_newest_if_idle[] =
+        "select extract(epoch from coalesce((select max(prepared) from pg_prepared_xacts), now()))"
+        " where not exists (select from pg_stat_activity"
         " where usesysid = $1::oid and datname = current_database() and pid <> all($2::int[]))";
-    char role[LIMIT_DATABASE_NAME + 1], number[16], idle_at[32];
+    char role[LIMIT_DATABASE_NAME + 1], number[16], newest[PREPARED_TIME_SIZE], until[PREPARED_TIME_SIZE];
     const char *const others[] = {number, transactions->harmless_pids};
     const char *const whose[] = {number, transactions->since};
     (void)snprintf(number, sizeof number, "%u", transactions->role);
@@ -81,12 +82,19 @@ bool prepared_transactions_roll_back(const struct proxy_database *database, stru
         return false;
     if (role[0] == '\0')
         return !is_left_as_another(pg_server, whose, error);
-    if (!pg_server_query(pg_server, find_idle_time, others, 2, idle_at, sizeof idle_at, error))
+    memcpy(until, transactions->found_until, sizeof until);
+    transactions->found_until[0] = '\0';
+    if (!pg_server_query(pg_server, find_newest_if_idle, others, 2, newest, sizeof newest, error))
         return false;
-    if (idle_at[0] == '\0')
+    if (newest[0] == '\0') {
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "another session that may have prepared it is open");
-    else if (prepared_transactions_roll_back_role(database, pg_server, role, transactions->since, idle_at, error))
-        return !is_left_as_another(pg_server, whose, error);
+    } else if (until[0] == '\0') {
+        memcpy(transactions->found_until, newest, sizeof newest);
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "a prepared transaction has not been rolled back yet");
+        return false;
+    } else if (prepared_transactions_roll_back_role(database, pg_server, role, transactions->since, until, error)) {
+        return prepared_transactions_roll_back(database, pg_server, transactions, error); /* Verifies the result. */
+    }
     name_transactions(pg_server, role, error);
     return false;
 }

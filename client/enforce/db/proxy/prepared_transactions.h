@@ -17,8 +17,16 @@ struct prepared_transactions {
     const char *since; /* The start of the session, in seconds by the server's clock. */
     /* The PIDs of this proxy's sessions that cannot own a transaction that is still in use, as an array. */
     const char *harmless_pids;
+    /* PREPARED_TIME_SIZE bytes that the caller retains between calls, initially an empty string. They hold the time of
+     * the newest transaction that the previous call has found. */
+    char *found_until;
 };
-/* Rolls the transactions back. Returns false, and names them in `error`, if some are left. */
+#define PREPARED_TIME_SIZE 32
+/* Rolls the transactions back. Returns false, and names them in `error`, if some are left.
+ *
+ * A session may prepare a transaction after the caller has listed it as harmless. A call therefore rolls back only the
+ * transactions that the previous call has found. If it returns false with a time in `found_until`, the caller must
+ * update `harmless_pids` and call it again. */
 bool prepared_transactions_roll_back(const struct proxy_database *database, struct pg_server *pg_server,
                                      const struct prepared_transactions *transactions, struct lapse_error *error);
 

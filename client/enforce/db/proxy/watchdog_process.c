@@ -52,8 +52,9 @@ struct backend {
     bool is_lost_reported;
     bool in_table; /* The backend is also visible in this machine's process table. */
     char id[WATCHDOG_ID_SIZE];
-    char since[24];      /* When the backend was first seen, in seconds by the server's clock. */
-    int64_t deadline_ms; /* from WATCHDOG_SET_DEADLINE; 0 if there is none */
+    char since[24];                       /* When the backend was first seen, in seconds by the server's clock. */
+    char found_until[PREPARED_TIME_SIZE]; /* See struct prepared_transactions. */
+    int64_t deadline_ms;                  /* from WATCHDOG_SET_DEADLINE; 0 if there is none */
 };
 
 struct state {
@@ -284,10 +285,13 @@ static bool is_primary(struct pg_server *pg_server)
  * back on the new primary. */
 static bool leaves_nothing(struct state *state, struct backend *backend, const char *harmless_pids)
 {
-    const struct prepared_transactions transactions = {
-        .role = backend->role, .since = backend->since, .harmless_pids = harmless_pids};
+    const struct prepared_transactions transactions = {.role = backend->role,
+                                                       .since = backend->since,
+                                                       .harmless_pids = harmless_pids,
+                                                       .found_until = backend->found_until};
     struct pg_server *own = server_of(state, backend), *current = &state->pg_servers.items[state->pg_servers.current];
     struct lapse_error error;
+    const bool is_first_attempt = backend->found_until[0] == '\0';
     const bool is_demoted = (backend->began_on_primary || backend->prepared) && !is_primary(own);
     const bool checks_current = (is_demoted || backend->prepared) && current != own &&
                                 pg_server_has_same_origin(own, current) && is_primary(current);
@@ -296,7 +300,9 @@ static bool leaves_nothing(struct state *state, struct backend *backend, const c
     else if ((is_demoted || prepared_transactions_roll_back(state->database, own, &transactions, &error)) &&
              (!checks_current || prepared_transactions_roll_back(state->database, current, &transactions, &error)))
         return true;
-    report_lost(state, backend, error.message);
+    /* The first attempt only finds the transactions, and the next one follows after SOON_MS. */
+    if (!is_first_attempt || backend->found_until[0] == '\0')
+        report_lost(state, backend, error.message);
     return false;
 }
 
