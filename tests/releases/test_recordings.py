@@ -165,14 +165,23 @@ class Recordings:
                 return {ids.get(grant_id, grant_id)}
             return response.keys() - {"epoch", "hash"} if call.path == SUBSCRIBE else set()
 
+        def receive():
+            message = call.receive()
+            self.assertIsNotNone(message, f"{call.path} completed with {call.trailers} instead of sending {recorded}")
+            unmatched.append(self.schema.decode_response(call.path, message))
+
+        def revision_of(response):
+            return int(response.get("progress", {}).get("revision", 0))
+
+        # The recorded agent acknowledges the revision of a progress message, so the node must have sent it.
+        while call.path == SUBSCRIBE and revision_of(recorded) > max(map(revision_of, unmatched), default=0):
+            receive()
         if kind_of(recorded) & PERIODIC:
             return
         if "pong" in recorded:  # Its other fields depend on timing.
             recorded["pong"] = {"sequence": recorded["pong"]["sequence"]}
         while (current := next((each for each in unmatched if kind_of(each) == kind_of(recorded)), None)) is None:
-            message = call.receive()
-            self.assertIsNotNone(message, f"{call.path} completed with {call.trailers} instead of sending {recorded}")
-            unmatched.append(self.schema.decode_response(call.path, message))
+            receive()
         unmatched.remove(current)
         self.assertEqual(list(find_differences(recorded, current, ids, call.path)), [])
 
