@@ -48,7 +48,7 @@ static void append_item(struct buf *list, bool is_first, struct slice item)
 
 /* Appends one item for each address of the host, because libpq would block for a DNS lookup at every connection. If no
  * address is known, hostaddr is empty and libpq resolves the name. */
-static void append_host(struct address *pg_server, struct slice host, struct slice port)
+static void append_host(struct address *address, struct slice host, struct slice port)
 {
     char name[AGENT_PATH_SIZE];
     struct resolver_addresses found;
@@ -56,15 +56,15 @@ static void append_host(struct address *pg_server, struct slice host, struct sli
         !lapse_is_ok(resolver_resolve(name, RESOLVER_VERIFIED, RESOLVE_TIMEOUT_MS, &found, NULL)))
         found = (struct resolver_addresses){.count = 1};
     for (unsigned i = 0; i < found.count; i++) {
-        const bool is_first = pg_server->hosts.len == 0;
-        append_item(&pg_server->hosts, is_first, host);
-        append_item(&pg_server->numeric_hosts, is_first, slice_str(found.items[i]));
-        append_item(&pg_server->ports, is_first, port);
+        const bool is_first = address->hosts.len == 0;
+        append_item(&address->hosts, is_first, host);
+        append_item(&address->numeric_hosts, is_first, slice_str(found.items[i]));
+        append_item(&address->ports, is_first, port);
     }
 }
 
 /* Converts "a:1,[::1]:2" to libpq's format, "a,::1" and "1,2". */
-static void split_hosts(const char *server, struct address *pg_server)
+static void split_hosts(const char *server, struct address *address)
 {
     while (*server != '\0') {
         size_t len = strcspn(server, ",");
@@ -72,18 +72,18 @@ static void split_hosts(const char *server, struct address *pg_server)
         while (colon > server && *colon != ':')
             colon--;
         bool bracketed = *server == '[' && colon[-1] == ']';
-        append_host(pg_server, slice_of(server + bracketed, (size_t)(colon - server - 2 * bracketed)),
+        append_host(address, slice_of(server + bracketed, (size_t)(colon - server - 2 * bracketed)),
                     slice_of(colon + 1, (size_t)(server + len - colon - 1)));
         server += len + (server[len] == ',');
     }
 }
 
-static void split_socket(const char *server, struct address *pg_server)
+static void split_socket(const char *server, struct address *address)
 {
     const char *path = server + strlen("unix:"), *name = strstr(path, "/.s.PGSQL.");
     CHECK(name != NULL); /* config.c has validated the address. */
-    append_item(&pg_server->hosts, true, slice_of(path, (size_t)(name - path)));
-    append_item(&pg_server->ports, true, slice_str(name + strlen("/.s.PGSQL.")));
+    append_item(&address->hosts, true, slice_of(path, (size_t)(name - path)));
+    append_item(&address->ports, true, slice_str(name + strlen("/.s.PGSQL.")));
 }
 
 static void add_list(struct parameters *parameters, const char *name, struct buf *list)
@@ -93,14 +93,14 @@ static void add_list(struct parameters *parameters, const char *name, struct buf
 }
 
 static void add_address(struct parameters *parameters, const struct proxy_database *database, const char *at,
-                        struct address *pg_server)
+                        struct address *address)
 {
     bool beside = proxy_database_is_local(database);
     const char *server = at == NULL || *at == '\0' ? database->server : at;
-    (beside ? split_socket : split_hosts)(server, pg_server);
-    add_list(parameters, "host", &pg_server->hosts);
-    add_list(parameters, "hostaddr", &pg_server->numeric_hosts);
-    add_list(parameters, "port", &pg_server->ports);
+    (beside ? split_socket : split_hosts)(server, address);
+    add_list(parameters, "host", &address->hosts);
+    add_list(parameters, "hostaddr", &address->numeric_hosts);
+    add_list(parameters, "port", &address->ports);
     add_parameter(parameters, "passfile", database->passwords);
     if (beside)
         return;
@@ -160,11 +160,11 @@ static PGconn *open_connection(const struct proxy_database *database, const stru
                                connect_cb connect)
 {
     struct parameters parameters = {.n = 0};
-    struct address pg_server;
+    struct address address;
     struct buf options;
-    buf_init(&pg_server.hosts, LIST_BYTES_MAX);
-    buf_init(&pg_server.numeric_hosts, LIST_BYTES_MAX);
-    buf_init(&pg_server.ports, LIST_BYTES_MAX);
+    buf_init(&address.hosts, LIST_BYTES_MAX);
+    buf_init(&address.numeric_hosts, LIST_BYTES_MAX);
+    buf_init(&address.ports, LIST_BYTES_MAX);
     buf_init(&options, 256 * 1024);
     /* PostgreSQL uses the last of several values, so the client's settings follow those of the file. */
     const char *setting = login->startup_settings == NULL ? "" : login->startup_settings;
@@ -179,7 +179,7 @@ static PGconn *open_connection(const struct proxy_database *database, const stru
     for (size_t i = 0; i < ARRAY_LEN(own_settings) && !login->for_people; i++)
         write_option(&options, own_settings[i].name, own_settings[i].value);
     CHECK(lapse_is_ok(buf_append(&options, "", 1)));
-    add_address(&parameters, database, login->at, &pg_server);
+    add_address(&parameters, database, login->at, &address);
     add_parameter(&parameters, "user", login->role);
     add_parameter(&parameters, "dbname", database->database);
     add_parameter(&parameters, "application_name", login->application);
@@ -188,9 +188,9 @@ static PGconn *open_connection(const struct proxy_database *database, const stru
     add_parameter(&parameters, "gssencmode", "disable");
     PGconn *made = connect(parameters.names, parameters.values, 0);
     buf_free(&options);
-    buf_free(&pg_server.hosts);
-    buf_free(&pg_server.numeric_hosts);
-    buf_free(&pg_server.ports);
+    buf_free(&address.hosts);
+    buf_free(&address.numeric_hosts);
+    buf_free(&address.ports);
     return made;
 }
 

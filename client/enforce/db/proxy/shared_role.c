@@ -113,10 +113,10 @@ static bool read_settings(const struct proxy_database *database, const char *rol
                 buf_printf(startup_settings, "%s=%s%c", PQgetvalue(pg_result, i, 0), PQgetvalue(pg_result, i, 1), '\0');
     }
     CHECK(lapse_is_ok(buf_append(startup_settings, "", 1)) && lapse_is_ok(buf_append(names, "", 1)));
-    bool message = PQresultStatus(pg_result) == PGRES_TUPLES_OK;
+    bool is_queried = PQresultStatus(pg_result) == PGRES_TUPLES_OK;
     PQclear(pg_result);
     PQfinish(server);
-    return message;
+    return is_queried;
 }
 
 static lapse_result reset_as(PGconn *connection, const struct proxy_database *database, struct lapse_error *error)
@@ -140,7 +140,7 @@ static bool reset_settings(const struct proxy_database *database, const char *ro
     struct buf startup_settings, names;
     buf_init(&startup_settings, STARTUP_SETTINGS_MAX);
     buf_init(&names, STARTUP_SETTINGS_MAX);
-    bool message = read_settings(database, role, &startup_settings, &names);
+    bool is_queried = read_settings(database, role, &startup_settings, &names);
     const struct server_login login = {
         .role = role, .application = "lapse proxy: settings", .startup_settings = (const char *)startup_settings.data};
     if (*names.data != '\0') {
@@ -158,7 +158,7 @@ static bool reset_settings(const struct proxy_database *database, const char *ro
     }
     buf_free(&names);
     buf_free(&startup_settings);
-    return message;
+    return is_queried;
 }
 
 lapse_result shared_role_log_in(const struct proxy_database *database, const struct server_login *login,

@@ -1,6 +1,7 @@
 /* The watchdog process: one loop that receives commands, queries the servers and sends reports.
  *
- *   TAKE: find the backend --SEEN--> (END: until its connection closes) --LEFT: verify that it is gone--> GONE
+ *   TRACK: find the backend --SEEN--> (TERMINATE: until its connection closes)
+ *     --CHECK_REMNANTS: verify that it is gone--> GONE
  */
 #include <errno.h>
 #include <poll.h>
@@ -46,8 +47,8 @@ struct backend {
     int pid;       /* 0 if the process is gone, although its prepared transactions may remain. */
     unsigned role; /* The OID of the backend's role. */
     int pg_server;
-    unsigned startup_settings; /* Pending actions, as INTENT_ flags. */
-    bool prepared;             /* The backend has prepared at least one transaction. */
+    unsigned intents; /* Pending actions, as INTENT_ flags. */
+    bool prepared;    /* The backend has prepared at least one transaction. */
     bool began_on_primary;
     bool is_lost_reported;
     bool in_table; /* The backend is also visible in this machine's process table. */
@@ -98,7 +99,7 @@ static void queue_report(struct state *state, enum watchdog_report_kind kind, vo
 static struct backend *find_backend(struct state *state, const void *session)
 {
     for (uint32_t i = state->n; i > 0; i--)
-        if (state->backends[i - 1].session == session && (state->backends[i - 1].startup_settings & INTENT_DROP) == 0)
+        if (state->backends[i - 1].session == session && (state->backends[i - 1].intents & INTENT_DROP) == 0)
             return &state->backends[i - 1];
     return NULL;
 }
@@ -113,7 +114,7 @@ static void remove_dropped(struct state *state)
 {
     for (uint32_t i = state->n; i > 0; i--) {
         struct backend *backend = &state->backends[i - 1];
-        if ((backend->startup_settings & INTENT_DROP) == 0)
+        if ((backend->intents & INTENT_DROP) == 0)
             continue;
         if (backend->pg_server != NO_SERVER)
             server_of(state, backend)->n--;
@@ -124,7 +125,7 @@ static void remove_dropped(struct state *state)
 static void drop_backend(struct state *state, struct backend *backend, enum watchdog_report_kind last,
                          const char *reason)
 {
-    backend->startup_settings = INTENT_DROP;
+    backend->intents = INTENT_DROP;
     queue_report(state, last, backend->session, reason);
 }
 
@@ -144,13 +145,13 @@ struct batch {
     char others[BATCH * WATCHDOG_ID_SIZE + 2];
 };
 
-static bool next_batch(const struct state *state, int pg_server, unsigned startup_settings, struct batch *batch)
+static bool next_batch(const struct state *state, int pg_server, unsigned intents, struct batch *batch)
 {
     size_t pids = 0, others = 0;
     uint32_t taken = 0;
     for (batch->from = batch->to; batch->to < state->n && taken < BATCH; batch->to++) {
         const struct backend *backend = &state->backends[batch->to];
-        if ((backend->startup_settings & startup_settings) == 0 || backend->pg_server != pg_server)
+        if ((backend->intents & intents) == 0 || backend->pg_server != pg_server)
             continue;
         char before = taken++ == 0 ? '{' : ',';
         pids += (size_t)snprintf(batch->pids + pids, sizeof batch->pids - pids, "%c%d", before, backend->pid);
@@ -217,9 +218,9 @@ static void find_new_on(struct state *state, int pg_server)
              sscanf(at, "%d %u %23s %16s%n", &seen.pid, &seen.role, seen.since, seen.id, &used) == 4; at += used)
             for (uint32_t i = batch.from; i < batch.to; i++) {
                 struct backend *backend = &state->backends[i];
-                if (strcmp(backend->id, seen.id) != 0 || (backend->startup_settings & INTENT_FIND) == 0)
+                if (strcmp(backend->id, seen.id) != 0 || (backend->intents & INTENT_FIND) == 0)
                     continue;
-                backend->startup_settings &= ~(unsigned)INTENT_FIND;
+                backend->intents &= ~(unsigned)INTENT_FIND;
                 backend->role = seen.role;
                 backend->pg_server = pg_server;
                 backend->began_on_primary = !pg_server_was_standby(&state->pg_servers.items[pg_server]);
@@ -231,10 +232,10 @@ static void find_new_on(struct state *state, int pg_server)
     }
 }
 
-static bool has_pending(const struct state *state, unsigned startup_settings)
+static bool has_pending(const struct state *state, unsigned intents)
 {
     for (uint32_t i = 0; i < state->n; i++)
-        if ((state->backends[i].startup_settings & startup_settings) != 0)
+        if ((state->backends[i].intents & intents) != 0)
             return true;
     return false;
 }
@@ -257,7 +258,7 @@ static void find_new_backends(struct state *state)
             find_new_on(state, state->pg_servers.current);
     }
     for (uint32_t i = 0; i < state->n; i++)
-        if ((state->backends[i].startup_settings & INTENT_FIND) != 0)
+        if ((state->backends[i].intents & INTENT_FIND) != 0)
             drop_backend(state, &state->backends[i], WATCHDOG_UNSEEN, reason);
     remove_dropped(state);
 }
@@ -267,7 +268,7 @@ static char *list_harmless_pids(const struct state *state)
 {
     char *pids = mem_alloc(12 * (size_t)state->n + 4), *end = stpcpy(pids, "{0");
     for (const struct backend *backend = state->backends; backend != ARRAY_END(state->backends, state->n); backend++)
-        if (!backend->prepared || (backend->startup_settings & (INTENT_CLEAN_UP | INTENT_DROP)) != 0)
+        if (!backend->prepared || (backend->intents & (INTENT_CLEAN_UP | INTENT_DROP)) != 0)
             end += sprintf(end, ",%d", backend->pid);
     (void)stpcpy(end, "}");
     return pids;
@@ -334,8 +335,7 @@ static void terminate_on(struct state *state, int at)
         char *harmless_pids = pg_server->prepares ? list_harmless_pids(state) : NULL;
         for (uint32_t i = batch.from; i < batch.to; i++) {
             struct backend *backend = &state->backends[i];
-            if (backend->pg_server != at || (backend->startup_settings & INTENT_CLEAN_UP) == 0 ||
-                is_listed(still, backend->pid))
+            if (backend->pg_server != at || (backend->intents & INTENT_CLEAN_UP) == 0 || is_listed(still, backend->pid))
                 continue;
             backend->pid = 0;
             if (!pg_server->prepares || leaves_nothing(state, backend, harmless_pids))
@@ -359,11 +359,11 @@ static void handle_unreachable(struct state *state)
             continue;
         /* One of several configured servers can return at its own address, however long it has been down. */
         const bool elsewhere = has_current && (pg_server->at[0] == '\0' || pg_server->is_replaced);
-        if ((backend->startup_settings & INTENT_CLEAN_UP) != 0 && backend->in_table && !pg_server->prepares &&
+        if ((backend->intents & INTENT_CLEAN_UP) != 0 && backend->in_table && !pg_server->prepares &&
             !is_in_table(backend->pid))
             drop_backend(state, backend, WATCHDOG_GONE, "");
         /* A later proxy would scan only the new server, so only an operator can resolve this session's exposure. */
-        else if (elsewhere && (backend->startup_settings & INTENT_CLEAN_UP) != 0 &&
+        else if (elsewhere && (backend->intents & INTENT_CLEAN_UP) != 0 &&
                  (state->is_stopping || clock_boot_ms() >= pg_server->lost_ms + ABANDON_MS))
             drop_backend(state, backend, WATCHDOG_ABANDONED, replaced);
         else if (clock_boot_ms() >= pg_server->lost_ms + LOST_MS)
@@ -376,7 +376,7 @@ static bool ends_soon(struct state *state)
     for (uint32_t i = 0; i < state->n; i++) {
         const struct backend *backend = &state->backends[i];
         const struct pg_server *pg_server = server_of(state, backend);
-        if ((backend->startup_settings & INTENT_CLEAN_UP) != 0 && !backend->is_lost_reported && pg_server != NULL &&
+        if ((backend->intents & INTENT_CLEAN_UP) != 0 && !backend->is_lost_reported && pg_server != NULL &&
             pg_server->connection != NULL)
             return true;
     }
@@ -409,9 +409,9 @@ static void cancel_statements(struct state *state)
     }
     for (uint32_t i = 0; i < state->n; i++) {
         struct backend *backend = &state->backends[i];
-        if ((backend->startup_settings & INTENT_CANCEL) != 0)
+        if ((backend->intents & INTENT_CANCEL) != 0)
             queue_report(state, WATCHDOG_CANCELLED, backend->session, "");
-        backend->startup_settings &= ~(unsigned)INTENT_CANCEL;
+        backend->intents &= ~(unsigned)INTENT_CANCEL;
     }
 }
 
@@ -430,7 +430,7 @@ static void publish_claims(struct state *state)
         buf_clear(&pids);
         for (const struct backend *backend = state->backends; backend != ARRAY_END(state->backends, state->n);
              backend++)
-            if (backend->pg_server == at && (backend->startup_settings & (INTENT_TERMINATE | INTENT_CLEAN_UP)) == 0)
+            if (backend->pg_server == at && (backend->intents & (INTENT_TERMINATE | INTENT_CLEAN_UP)) == 0)
                 CHECK(lapse_is_ok(buf_printf(&pids, "%s%d", pids.len == 0 ? "" : ",", backend->pid)));
         CHECK(lapse_is_ok(buf_append(&pids, "", 1)));
         claims_publish(&state->pg_servers.items[at], (const char *)pids.data);
@@ -486,14 +486,14 @@ static void connect_to_server(struct state *state)
 /* Applies a command, and returns the actions that it requires on the server. */
 static unsigned apply_command(struct state *state, const struct watchdog_command *command)
 {
-    static const unsigned startup_settings[] = {[WATCHDOG_TRACK] = INTENT_FIND,
-                                                [WATCHDOG_TERMINATE] = INTENT_TERMINATE,
-                                                [WATCHDOG_CHECK_REMNANTS] = INTENT_CLEAN_UP,
-                                                [WATCHDOG_CANCEL] = INTENT_CANCEL,
-                                                [WATCHDOG_MARK_PREPARED] = 0,
-                                                [WATCHDOG_SET_DEADLINE] = 0,
-                                                [WATCHDOG_ALLOW] = 0,
-                                                [WATCHDOG_CONFIRM] = 0};
+    static const unsigned intents[] = {[WATCHDOG_TRACK] = INTENT_FIND,
+                                       [WATCHDOG_TERMINATE] = INTENT_TERMINATE,
+                                       [WATCHDOG_CHECK_REMNANTS] = INTENT_CLEAN_UP,
+                                       [WATCHDOG_CANCEL] = INTENT_CANCEL,
+                                       [WATCHDOG_MARK_PREPARED] = 0,
+                                       [WATCHDOG_SET_DEADLINE] = 0,
+                                       [WATCHDOG_ALLOW] = 0,
+                                       [WATCHDOG_CONFIRM] = 0};
     struct backend *backend =
         command->session == NULL || command->kind == WATCHDOG_TRACK ? NULL : find_backend(state, command->session);
     if (command->kind == WATCHDOG_CONFIRM) {
@@ -505,23 +505,23 @@ static unsigned apply_command(struct state *state, const struct watchdog_command
         ARRAY_GROW(state->backends, state->n, state->capacity);
         backend = &state->backends[state->n++];
         *backend = (struct backend){
-            .session = command->session, .pid = command->pid, .pg_server = NO_SERVER, .startup_settings = INTENT_FIND};
+            .session = command->session, .pid = command->pid, .pg_server = NO_SERVER, .intents = INTENT_FIND};
         memcpy(backend->id, command->id, sizeof backend->id);
     } else if (backend == NULL) {
         return 0;
     } else {
-        backend->startup_settings |= startup_settings[command->kind];
+        backend->intents |= intents[command->kind];
     }
     if (command->kind == WATCHDOG_MARK_PREPARED)
         backend->prepared = true;
     if (command->kind == WATCHDOG_SET_DEADLINE)
         backend->deadline_ms = command->until_ms;
-    return startup_settings[command->kind];
+    return intents[command->kind];
 }
 
 /* Reads all pending commands before terminating anything, so that a thousand sessions need only two statements. Returns
  * false if the proxy has exited. */
-static bool read_commands(struct state *state, unsigned *startup_settings)
+static bool read_commands(struct state *state, unsigned *intents)
 {
     uint8_t *bytes = (uint8_t *)state->commands;
     ssize_t n;
@@ -529,7 +529,7 @@ static bool read_commands(struct state *state, unsigned *startup_settings)
         state->n_bytes += (size_t)n;
         size_t whole = state->n_bytes / sizeof *state->commands;
         for (size_t i = 0; i < whole; i++)
-            *startup_settings |= apply_command(state, &state->commands[i]);
+            *intents |= apply_command(state, &state->commands[i]);
         state->n_bytes -= whole * sizeof *state->commands;
         memmove(bytes, state->commands + whole, state->n_bytes);
     }
@@ -547,7 +547,7 @@ static unsigned mark_overdue(struct state *state, bool proxy_is_there)
         if (proxy_is_there && now_ms < state->allowed_until_ms &&
             (backend->deadline_ms == 0 || now_ms < backend->deadline_ms))
             continue;
-        backend->startup_settings |= intent;
+        backend->intents |= intent;
         added = intent;
     }
     return added;
@@ -597,22 +597,21 @@ _Noreturn void watchdog_run(int fd, const struct proxy_database *database, const
     isolate_process(fd);
     log_queue_start(); /* libpq prints the server's warnings to standard error. */
     while (proxy_is_there || (state.n > 0 && clock_boot_ms() < alone_until_ms)) {
-        unsigned startup_settings = 0;
+        unsigned intents = 0;
         connect_to_server(&state);
         flush_reports(&state);
         wait_for_commands(&state, proxy_is_there);
-        if (proxy_is_there && !read_commands(&state, &startup_settings)) {
+        if (proxy_is_there && !read_commands(&state, &intents)) {
             proxy_is_there = false;
             alone_until_ms = clock_boot_ms() + ALONE_MS;
             pg_servers_rename(&state.pg_servers);
         }
-        startup_settings |= mark_overdue(&state, proxy_is_there);
-        if ((startup_settings & (INTENT_TERMINATE | INTENT_CLEAN_UP)) != 0 ||
-            (state.n > 0 && clock_boot_ms() >= state.again_ms))
+        intents |= mark_overdue(&state, proxy_is_there);
+        if ((intents & (INTENT_TERMINATE | INTENT_CLEAN_UP)) != 0 || (state.n > 0 && clock_boot_ms() >= state.again_ms))
             terminate_backends(&state);
-        if ((startup_settings & INTENT_FIND) != 0)
+        if ((intents & INTENT_FIND) != 0)
             find_new_backends(&state);
-        if ((startup_settings & INTENT_CANCEL) != 0)
+        if ((intents & INTENT_CANCEL) != 0)
             cancel_statements(&state);
         remove_dropped(&state);
         flush_reports(&state);
