@@ -380,7 +380,7 @@ static void note_failure(struct client_link *link, struct link_endpoint *endpoin
     /* Ignore transient failures of fallback endpoints here, so that they do not hide that all members reject the
      * certificate. */
     if (link_is_permanent_failure(code) || !endpoint->is_fallback)
-        link->is_permanent = link_is_permanent_failure(code) ? link->is_permanent + 1 : 0;
+        link->n_permanent_failures = link_is_permanent_failure(code) ? link->n_permanent_failures + 1 : 0;
     schedule_attempt(link, link->only != NULL || next_endpoint(link) == NULL);
 }
 
@@ -402,7 +402,7 @@ void link_succeeded(struct client_link *link)
         begin_round(link);
     if (link->current != NULL)
         link->current->has_succeeded = true;
-    link->failures = link->rounds = link->is_permanent = link->handshake_timeouts = 0;
+    link->failures = link->rounds = link->n_permanent_failures = link->handshake_timeouts = 0;
 }
 
 /* --- Connections -------------------------------------------------------------------------------------------------- */
@@ -519,7 +519,7 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
         /* A fallback endpoint is tried last, so its error would replace the error that explains why the members have
          * failed. */
         if (!connection->endpoint->is_fallback || connection->fault.code != LAPSE_OK || !has_primary(link))
-            link->handler.on_failure(link->arg, &error, link->is_permanent >= link->n_endpoints);
+            link->handler.on_failure(link->arg, &error, link->n_permanent_failures >= link->n_endpoints);
     }
     link_endpoint_unref(connection->endpoint);
     free(connection);
@@ -637,7 +637,7 @@ static void dial_next_endpoint(struct client_link *link)
     }
     note_failure(link, endpoint, error.code);
     (void)lapse_fail(&named, error.code, "%s: %s", endpoint->text, error.message);
-    link->handler.on_failure(link->arg, &named, link->is_permanent >= link->n_endpoints);
+    link->handler.on_failure(link->arg, &named, link->n_permanent_failures >= link->n_endpoints);
 }
 
 bool link_is_usable(struct client_link *link, const struct link_connection *connection)

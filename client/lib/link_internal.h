@@ -120,12 +120,12 @@ struct client_link {
     TAILQ_HEAD(, link_connection) connections;
     /* The connection for new calls, which may still be connecting; NULL while the link is idle or in backoff. */
     struct link_connection *current;
-    uint32_t failures;           /* Number of consecutive failed attempts. */
-    uint32_t rounds;             /* Consecutive rounds in which all endpoints have failed. */
-    uint32_t is_permanent;       /* Number of consecutive attempts in which the certificate was rejected. */
-    int64_t failed_ms;           /* Time of the last failed attempt. */
-    uint32_t handshake_timeouts; /* Number of handshakes that have timed out since the last success. */
-    int64_t budget_full_ms;      /* Time on the boot clock at which the retry budget is full again. */
+    uint32_t failures;             /* Number of consecutive failed attempts. */
+    uint32_t rounds;               /* Consecutive rounds in which all endpoints have failed. */
+    uint32_t n_permanent_failures; /* Number of consecutive attempts in which the certificate was rejected. */
+    int64_t failed_ms;             /* Time of the last failed attempt. */
+    uint32_t handshake_timeouts;   /* Number of handshakes that have timed out since the last success. */
+    int64_t budget_full_ms;        /* Time on the boot clock at which the retry budget is full again. */
     uv_timer_t pause;
     bool pausing;
     bool closing;

@@ -123,7 +123,7 @@ lapse_result audit_source_read(const struct audit_source *source, audit_record_c
 {
     struct lapse_audit_head newest = {0};
     lapse_result result = lapse_ok();
-    struct audit_proof result_proof = {.with_keys = source->keys != NULL || source->client != NULL};
+    struct audit_proof verified = {.with_keys = source->keys != NULL || source->client != NULL};
     if (source->client != NULL)
         result = lapse_audit_head(source->client, NULL, source->timeout_ms, &newest, error);
     if (!lapse_is_ok(result))
@@ -133,10 +133,10 @@ lapse_result audit_source_read(const struct audit_source *source, audit_record_c
         audit_verify_new(source->keys != NULL || source->client == NULL ? source->keys : own, on_record, arg);
     result = read_all(source, verify, &newest.head, error);
     if (lapse_is_ok(result))
-        result = audit_verify_end(verify, &result_proof.verdict, error);
+        result = audit_verify_end(verify, &verified.verdict, error);
     if (lapse_is_ok(result)) {
-        describe_proof(source, &result_proof);
-        *proof = result_proof;
+        describe_proof(source, &verified);
+        *proof = verified;
     }
     audit_verify_free(verify);
     audit_keys_free(own);

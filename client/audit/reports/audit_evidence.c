@@ -531,11 +531,11 @@ static void handle_point(struct grant_evidence *evidence, const json_t *event)
 static void handle_policy(struct grant_evidence *evidence, const json_t *event)
 {
     const json_t *policy = audit_member(event, "policy");
-    json_t *copy =
+    json_t *summary =
         json_pack("{s:I, s:s, s:s, s:I, s:s}", "version", (json_int_t)audit_number(policy, "version"), "source",
                   audit_text(policy, "source"), "applied_by", audit_text(policy, "applied_by"), "applied_ms",
                   (json_int_t)audit_number(policy, "applied_ms"), "description", audit_text(policy, "description"));
-    json_object_set_new(evidence->policies, audit_text(policy, "name"), copy);
+    json_object_set_new(evidence->policies, audit_text(policy, "name"), summary);
 }
 
 static bool lock_has_name(const json_t *lock, const char *name)

@@ -26,7 +26,7 @@ struct point_usage {
 struct use_gaps {
     struct point_usage *points;
     size_t n, capacity;
-    json_t *by_instance; /* Maps an instance to its index in `places`. */
+    json_t *by_instance; /* Maps an instance to its index in `points`. */
     bool has_all, is_listed;
     int64_t since_ms, until_ms;
     const char *before; /* A static string that explains why uses before `since_ms` are unknown. */

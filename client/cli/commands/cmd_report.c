@@ -28,7 +28,7 @@ struct reporting {
     struct record_range records;
     /* Only one of these two sources is used, and `records` borrows from it. */
     struct audit_proof proof;
-    struct record_source proof_source;
+    struct record_source unverified_source;
 };
 
 /* Returns whether a probe found a violation. Probe targets with a violation are listed first. */
@@ -102,7 +102,7 @@ static lapse_result read_types(struct reporting *reporting, uint64_t last, struc
         LAPSE_EVENT_PROBE_RESULT};
     enum { STANDING = 16 };
     _Static_assert(ARRAY_LEN(types) == STANDING + 21, "the events that change lasting state must come first");
-    const struct record_range *range = &reporting->proof_source.range;
+    const struct record_range *range = &reporting->unverified_source.range;
     const int64_t earliest_ms = reporting->period.from_ms - LIMIT_DURATION_MS_MAX;
     const bool has_older = earliest_ms > range->first_ms;
     const struct lapse_audit_tail_args old = {
@@ -132,10 +132,10 @@ static lapse_result read_needed(struct reporting *reporting, struct lapse_error 
         result = record_source_grants(cli->client, cli->timeout_ms, &filter, report_add_grant, reporting->report,
                                       &live_at, error);
     if (lapse_is_ok(result))
-        result = record_source_open(cli->client, cli->timeout_ms, &reporting->proof_source, error);
+        result = record_source_open(cli->client, cli->timeout_ms, &reporting->unverified_source, error);
     if (lapse_is_ok(result))
         result = read_types(reporting, live_at, error);
-    reporting->records = reporting->proof_source.range;
+    reporting->records = reporting->unverified_source.range;
     const struct lapse_audit_tail_args since = {.from_revision = live_at + 1, .to_revision = reporting->records.last};
     if (lapse_is_ok(result))
         result = record_source_read(cli->client, cli->timeout_ms, &since, &callbacks, reporting->report, error);
@@ -155,7 +155,7 @@ static int cmd_report(struct cli *cli)
     reporting.report = report_new(reporting.period.from_ms, reporting.period.to_ms);
     lapse_result result = record_flags_given(cli) ? read_all(&reporting, &error) : read_needed(&reporting, &error);
     code = lapse_is_ok(result) ? print_report(&reporting) : cli_fail_records(&error);
-    record_source_close(&reporting.proof_source);
+    record_source_close(&reporting.unverified_source);
     report_free(reporting.report);
     return code;
 }

@@ -29,7 +29,7 @@ struct access_query {
     struct record_range records;
     /* Only one of these two sources is used, and `records` borrows from it. */
     struct audit_proof proof;
-    struct record_source proof_source;
+    struct record_source unverified_source;
     uint64_t malformed; /* Revision of an invalid record; 0: none. */
     /* Matches grants for the resource, for a subtree that contains it, or for a part of it. */
     struct lapse_audit_filter covering;
@@ -209,10 +209,10 @@ static lapse_result read_timelines(struct access_query *access_query, struct lap
 static lapse_result query_cluster(struct access_query *access_query, struct lapse_error *error)
 {
     lapse_result result = record_source_open(access_query->cli->client, access_query->cli->timeout_ms,
-                                             &access_query->proof_source, error);
+                                             &access_query->unverified_source, error);
     if (!lapse_is_ok(result))
         return result;
-    access_query->records = access_query->proof_source.range;
+    access_query->records = access_query->unverified_source.range;
     if (access_query->period.to_ms > access_query->records.until_ms)
         access_query->period.to_ms = INT64_MAX;
     access_query->who =
@@ -267,7 +267,7 @@ static int cmd_audit_who(struct cli *cli)
     lapse_result result =
         record_flags_given(cli) ? query_all(&access_query, &error) : query_cluster(&access_query, &error);
     code = lapse_is_ok(result) ? print_result(&access_query) : cli_fail_records(&error);
-    record_source_close(&access_query.proof_source);
+    record_source_close(&access_query.unverified_source);
     who_free(access_query.who);
     return code;
 }

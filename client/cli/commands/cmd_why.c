@@ -226,13 +226,14 @@ static void print_last_ended_grant(struct cli *cli, const char *subject, int64_t
         .descending = true};
     struct lapse_audit_page page;
     struct lapse_error error;
-    bool rows = false;
+    bool is_found = false;
     if (!lapse_is_ok(lapse_audit_query(cli->client, &args, cli->timeout_ms, &page, &error)))
         return;
-    for (size_t i = 0; i < page.n_records && !rows; i++) {
+    for (size_t i = 0; i < page.n_records && !is_found; i++) {
         json_t *event = audit_event_json(slice_of(page.records[i].event.data, page.records[i].event.len), NULL, &error);
-        rows = event != NULL && was_for(event, cli->operands[cli->n_operands - 2], cli->operands[cli->n_operands - 1]);
-        if (rows) {
+        is_found =
+            event != NULL && was_for(event, cli->operands[cli->n_operands - 2], cli->operands[cli->n_operands - 1]);
+        if (is_found) {
             char when[96];
             value_format_time(audit_moment(event), now_ms, when, sizeof when);
             fprintf(cli->out, "Before that: grant %s was %s at %s", audit_text(event, "grant.id"),

@@ -12,12 +12,12 @@
 
 /* The states of a call:
  *
- *                        .--a list's result--> LISTING
- *                        |--the server needs another round--> REPEATING --the client retries--.
- *   ASKING --permit--> RUNNING <--------------------------------------------------------------'
- *                        |--the AI agent cancels--> CANCELLED
- *                        |                             |
- *                        '--it loses access-------> STOPPING
+ *                             .--a list's result--> LISTING
+ *                             |--the server needs another round--> REPEATING --the client retries--.
+ *   AUTHORIZING --permit--> RUNNING <--------------------------------------------------------------'
+ *                             |--the AI agent cancels--> CANCELLED
+ *                             |                             |
+ *                             '--it loses access-------> STOPPING
  *
  * A call can finish in any state. The back end reports when it has given up on a CANCELLED or STOPPING call. CANCELLED
  * and REPEATING last at most LIMIT_MCP_CANCELLED_MS. */

@@ -12,7 +12,7 @@
 struct probe_connection {
     const struct probe_target *target;
     const char *url;
-    struct http_client client;
+    struct http_client http;
     struct curl_slist *headers;
     char error[CURL_ERROR_SIZE];
 };
@@ -21,7 +21,7 @@ static void close_connection(struct probe_connection *client)
 {
     if (client == NULL)
         return;
-    http_client_close(&client->client);
+    http_client_close(&client->http);
     curl_slist_free_all(client->headers);
     free(client);
 }
@@ -34,7 +34,7 @@ static bool has_refused(const struct probe_connection *client, const struct buf 
     struct curl_header *header = NULL;
     if (*words != '\0')
         return page->len > 0 && memmem(page->data, page->len, words, strlen(words)) != NULL;
-    if (curl_easy_header(client->client.curl, "X-Lapse-Reason", 0, CURLH_HEADER, -1, &header) == CURLHE_OK)
+    if (curl_easy_header(client->http.curl, "X-Lapse-Reason", 0, CURLH_HEADER, -1, &header) == CURLHE_OK)
         *reason = header->value;
     return **reason != '\0' && strcmp(*reason, "ALLOWS") != 0;
 }
@@ -53,7 +53,7 @@ static bool is_connection_rejected(const struct probe_connection *client, CURLco
 {
     static const char *const alerts[] = {"alert certificate required", "alert unknown ca", NULL};
     long cause = 0;
-    (void)curl_easy_getinfo(client->client.curl, CURLINFO_OS_ERRNO, &cause);
+    (void)curl_easy_getinfo(client->http.curl, CURLINFO_OS_ERRNO, &cause);
     return code == CURLE_COULDNT_CONNECT ? cause == ECONNREFUSED : probe_contains_any(slice_str(client->error), alerts);
 }
 
@@ -65,9 +65,9 @@ static void send_request(struct probe_connection *client, struct probe_response 
     buf_init(&page, RESPONSE_MAX);
     const struct http_request request = {
         .url = client->url, .headers = client->headers, .timeout_ms = client->target->timeout_ms, .response = &page};
-    CURLcode code = http_client_send(&client->client, &request, &status);
+    CURLcode code = http_client_send(&client->http, &request, &status);
     if (status == 0) {
-        probe_response(response, PROBE_UNKNOWN, "%s", http_client_fault(&client->client, code));
+        probe_response(response, PROBE_UNKNOWN, "%s", http_client_fault(&client->http, code));
         response->is_rejected = is_connection_rejected(client, code);
     } else {
         enum probe_outcome outcome = classify_response(client, status, &page, &reason);
@@ -85,13 +85,13 @@ static struct probe_connection *attempt_access(const struct probe_target *target
     struct probe_connection *client = mem_calloc(1, sizeof *client);
     client->target = target;
     client->url = address;
-    http_client_open(&client->client, target->ca_file, RESPONSE_MAX, false);
-    (void)curl_easy_setopt(client->client.curl, CURLOPT_ERRORBUFFER, client->error);
+    http_client_open(&client->http, target->ca_file, RESPONSE_MAX, false);
+    (void)curl_easy_setopt(client->http.curl, CURLOPT_ERRORBUFFER, client->error);
     for (uint32_t i = 0; i < target->n_headers; i++)
         client->headers = curl_slist_append(client->headers, target->headers[i]);
     if (target->bound) {
-        (void)curl_easy_setopt(client->client.curl, CURLOPT_SSLCERT, identity->certificate);
-        (void)curl_easy_setopt(client->client.curl, CURLOPT_SSLKEY, identity->key);
+        (void)curl_easy_setopt(client->http.curl, CURLOPT_SSLCERT, identity->certificate);
+        (void)curl_easy_setopt(client->http.curl, CURLOPT_SSLKEY, identity->key);
     }
     send_request(client, response);
     if (response->outcome == PROBE_ALLOWED)

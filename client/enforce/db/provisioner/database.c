@@ -789,10 +789,10 @@ static int wait_for_notification(struct database *database, uint32_t ms)
     CHECK(pthread_mutex_lock(&database->lock) == 0);
     while (!database->needs_round && !database->stops && waited == 0)
         waited = pthread_cond_timedwait(&database->changed, &database->lock, &until);
-    int pending = database->stops ? -1 : database->needs_round ? 0 : 1;
+    int wait_result = database->stops ? -1 : database->needs_round ? 0 : 1;
     database->needs_round = false;
     CHECK(pthread_mutex_unlock(&database->lock) == 0);
-    return pending;
+    return wait_result;
 }
 
 /* Returns the delay until the next round. A notification causes a second round, because the grants of a snapshot take
@@ -809,10 +809,10 @@ static void *run_thread(void *arg)
 {
     struct database *database = arg;
     uint32_t pause_ms = RETRY_MS;
-    int pending;
+    int wait_result;
     thread_set_name(database->config->name);
-    while ((pending = wait_for_notification(database, pause_ms)) >= 0)
-        pause_ms = pause_after(database, pending == 0, run_round(database));
+    while ((wait_result = wait_for_notification(database, pause_ms)) >= 0)
+        pause_ms = pause_after(database, wait_result == 0, run_round(database));
     return NULL;
 }
 

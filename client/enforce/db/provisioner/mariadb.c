@@ -891,9 +891,9 @@ static lapse_result check_leftovers(struct server *server, const char *role, ser
     return report_rows(rows, result, each, arg);
 }
 
-/* The tables that the provisioner reads, and why. */
+/* The tables that the provisioner reads, and the information that each reveals. */
 static const struct {
-    const char *table, *columns, *reason;
+    const char *table, *columns, *reveals;
 } readable_tables[] = {
     {"mysql.user", " (User, Host, is_role, Select_priv, Insert_priv, Process_priv)", "which accounts exist"},
     {"mysql.roles_mapping", "", "which accounts have a role"},
@@ -919,7 +919,7 @@ static lapse_result check_read_access(struct server *server, server_fault_cb eac
             result =
                 execute_format(server, &rows, error,
                                "SELECT CONCAT(\"the provisioner cannot see %s: GRANT SELECT%s ON %s TO \", " SELF ")",
-                               readable_tables[i].reason, readable_tables[i].columns, readable_tables[i].table);
+                               readable_tables[i].reveals, readable_tables[i].columns, readable_tables[i].table);
             result = report_rows(rows, result, each, arg);
             lacks_required = lacks_required || i < REQUIRED_TABLES;
         }
