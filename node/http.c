@@ -91,7 +91,7 @@ static void route_request(const char *path, const char *method, struct http_repl
 }
 
 /* The responses are not web pages, so the headers forbid a browser to run anything in them. */
-static enum MHD_Result respond_request(struct MHD_Connection *connection, const char *path, const char *method)
+static enum MHD_Result respond_to_request(struct MHD_Connection *connection, const char *path, const char *method)
 {
     struct http_reply response;
     buf_init(&response.body, LIMIT_METRICS_BYTES);
@@ -120,7 +120,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
         *state = &seen;
         return MHD_YES;
     }
-    return respond_request(connection, url, method);
+    return respond_to_request(connection, url, method);
 }
 
 lapse_result http_start(const char *host, uint16_t port, struct http_server **server, struct lapse_error *error)

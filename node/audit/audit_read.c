@@ -141,7 +141,7 @@ static lapse_result with_database(struct audit *audit, const struct reader_work 
     return result;
 }
 
-static lapse_result respond_late(const struct audit *audit, struct audit_job *job)
+static lapse_result fail_aborted_job(const struct audit *audit, struct audit_job *job)
 {
     if (atomic_load(&job->abandoned))
         return lapse_fail(&job->error, LAPSE_CANCELLED, "the client cancelled the request");
@@ -161,7 +161,7 @@ static void complete_job(struct audit *audit, const struct reader_work *work)
         /* A check of a signed head gets a verdict even if the database lags. */
         result = with_database(audit, work, &job->error);
     else if (should_abort(audit, job, clock_boot_us()))
-        result = respond_late(audit, job);
+        result = fail_aborted_job(audit, job);
     else
         result = with_database(audit, work, &job->error);
     result = lapse_is_ok(result) ? result : translate_error(result, &job->error);

@@ -250,13 +250,13 @@ void core_issuer_tried(struct core_call *call, const char *fault)
  * name, so testing a changed URL would send the secret to that address without leaving an audit record. */
 static bool has_another_url(const struct store *store, const struct issuer *issuer)
 {
-    struct issuer *was_installed;
+    struct issuer *installed;
     const struct object *object = store_object(store, OBJECT_ISSUER, issuer->name);
     if (object == NULL)
         return false;
-    CHECK(lapse_is_ok(issuer_decode(object->value, &was_installed, NULL)));
-    bool another = !slice_equal(was_installed->url, issuer->url);
-    issuer_free(was_installed);
+    CHECK(lapse_is_ok(issuer_decode(object->value, &installed, NULL)));
+    bool another = !slice_equal(installed->url, issuer->url);
+    issuer_free(installed);
     return another;
 }
 

@@ -213,21 +213,21 @@ void core_refusals_at_edge(const struct core_call *rejected, const char *message
 
 static void respond_to_explain(struct core_call *call)
 {
-    const struct grant_query *rejected = &call->explain.query;
+    const struct grant_query *explained = &call->explain.query;
     int64_t at_ms = call->explain.at_ms, now_ms = call->time_ms;
     if (at_ms <= 0) /* The time is relative to now. */
         at_ms = at_ms < -now_ms ? 0 : now_ms + at_ms;
-    const struct refusals_query query = {rejected->subject, rejected->resource, rejected->action, at_ms};
+    const struct refusals_query query = {explained->subject, explained->resource, explained->action, at_ms};
     struct explain_response head = {.epoch = call->epoch,
                                     .revision = call->revision,
                                     .time_ms = call->time_ms,
                                     .node_id = call->core->config.node_id,
-                                    .subject = rejected->subject};
+                                    .subject = explained->subject};
     struct refusal *found = mem_calloc(LIMIT_REFUSALS_FOUND, sizeof *found);
     struct grant nearest;
     bool is_near = false;
-    if (rejected->resource.len > 0) {
-        enum grant_verdict verdict = store_check(core_call_store(call), rejected, call->time_ms, &nearest, &is_near);
+    if (explained->resource.len > 0) {
+        enum grant_verdict verdict = store_check(core_call_store(call), explained, call->time_ms, &nearest, &is_near);
         head.verdict = slice_str(grant_verdict_name(verdict));
         head.grant = is_near && core_call_may_see(call, &nearest) ? &nearest : NULL;
         head.valid_for_ms = verdict == GRANT_ALLOWS ? nearest.deadline_ms - call->time_ms : 0;

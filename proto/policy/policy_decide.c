@@ -80,10 +80,10 @@ static uint32_t actions_in(const struct policy_patterns *actions, const struct g
 }
 
 static bool resource_in(const struct policy_patterns *resources, struct slice resource,
-                        bool (*rule_matches)(struct slice pattern, struct slice resource))
+                        bool (*pattern_matches)(struct slice pattern, struct slice resource))
 {
     for (uint32_t i = 0; i < resources->n; i++)
-        if (rule_matches(resources->items[i], resource))
+        if (pattern_matches(resources->items[i], resource))
             return true;
     return false;
 }

@@ -46,7 +46,7 @@
 
 struct replica_peer {
     uint64_t id;
-    uint64_t incarnation, stamp; /* The process ID and the timestamp in the peer's latest frame. */
+    uint64_t incarnation, stamp; /* The incarnation and the timestamp in the peer's latest frame. */
     int64_t last_contact_us;
     /* When this node first sent the peer a frame that expects a response, since `last_contact_us`. 0 if there is no
      * such frame. */
@@ -64,8 +64,8 @@ struct replica_peer {
     /* Whether the peer last reported that it waits to write a snapshot, or is writing one. */
     enum snapshot_status snapshot_status;
     int64_t snapshot_status_us; /* When the peer reported `snapshot_status`. */
-    uint64_t fit_incarnation;   /* The peer's process ID at the last check of its fitness to lead (replica_prefer.c). */
-    uint32_t fit_checks;        /* Number of consecutive checks that found the peer fit to lead. */
+    uint64_t fit_incarnation; /* The peer's incarnation at the last check of its fitness to lead (replica_prefer.c). */
+    uint32_t fit_checks;      /* Number of consecutive checks that found the peer fit to lead. */
     struct link_window window;
 };
 

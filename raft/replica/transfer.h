@@ -35,7 +35,7 @@
 struct transfer_send {
     uint64_t to; /* The recipient, or 0 if the sender is idle. */
     uint64_t id;
-    uint64_t incarnation;      /* The process ID of the recipient. */
+    uint64_t incarnation;      /* Identifies the recipient's process (replica_incarnation). */
     struct snapshot_meta meta; /* The snapshot's metadata, known after the first read. */
     uint64_t size;
     uint64_t read, acked; /* Byte offsets up to which the file was read, and acknowledged by the follower. */

@@ -58,10 +58,10 @@ lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint3
         by_login = login.responsible;
     } else if (apply->token_slot != 0) {
         /* Use the claims of the grant whose token was presented, because that grant's requester holds the token. */
-        struct grant visible;
-        slot_read_shared(store, apply->token_slot, &visible);
-        memcpy(terms->claims, visible.claims, visible.n_claims * sizeof visible.claims[0]);
-        terms->n_claims = visible.n_claims;
+        struct grant token_grant;
+        slot_read_shared(store, apply->token_slot, &token_grant);
+        memcpy(terms->claims, token_grant.claims, token_grant.n_claims * sizeof token_grant.claims[0]);
+        terms->n_claims = token_grant.n_claims;
     }
 
     policy_propose_responsible(terms, requester, find_inherited(apply, terms, parent), by_login);

@@ -41,7 +41,7 @@ static void add_object(struct sorted_list *list, const struct object *object)
     sorted_list_insert(list, find_position(list, key_of(object)), (uintptr_t)object);
 }
 
-/* Removes the object if the order has it. */
+/* Removes the object if the list contains it. */
 static void remove_object(struct sorted_list *list, const struct object *object)
 {
     const uint32_t position = find_position(list, key_of(object));

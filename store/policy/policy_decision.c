@@ -25,10 +25,10 @@ static bool is_eligible(void *arg, const struct policy_request *request)
 }
 
 static void count_usage(void *arg, const struct policy_request *request, const struct policy *policy,
-                        const struct policy_rule *rule, struct policy_usage *count_usage)
+                        const struct policy_rule *rule, struct policy_usage *usage)
 {
     const struct lookup_context *context = arg;
-    policy_usage_count(context->apply->store, request, policy, rule, count_usage);
+    policy_usage_count(context->apply->store, request, policy, rule, usage);
 }
 
 /* Appends the patterns, separated by spaces, to a buffer that has capacity for all patterns of a rule. */

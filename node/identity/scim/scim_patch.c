@@ -13,9 +13,9 @@ enum verb { VERB_ADD, VERB_REPLACE, VERB_REMOVE };
 
 void scim_draft_init(struct scim_draft *draft, enum scim_type type, const struct scim_resource *resource)
 {
-    json_t *copy = resource == NULL || resource->attributes.len == 0
-                       ? NULL
-                       : json_loadb((const char *)resource->attributes.data, resource->attributes.len, 0, NULL);
+    json_t *stored = resource == NULL || resource->attributes.len == 0
+                         ? NULL
+                         : json_loadb((const char *)resource->attributes.data, resource->attributes.len, 0, NULL);
     *draft = (struct scim_draft){.type = type, .attributes = json_object(), .members = json_object()};
     if (resource != NULL)
         json_object_set_new(draft->attributes, scim_name_attribute(type),
@@ -25,8 +25,8 @@ void scim_draft_init(struct scim_draft *draft, enum scim_type type, const struct
                             json_stringn((const char *)resource->external_id.data, resource->external_id.len));
     if (type == SCIM_USERS)
         json_object_set_new(draft->attributes, "active", json_boolean(resource == NULL || !resource->inactive));
-    json_object_update_missing(draft->attributes, copy);
-    json_decref(copy);
+    json_object_update_missing(draft->attributes, stored);
+    json_decref(stored);
 }
 
 void scim_draft_free(struct scim_draft *draft)
@@ -139,23 +139,23 @@ static void change_elements(json_t *list, const struct scim_path *path, const js
 static void change_complex(json_t *attributes, enum verb verb, const struct scim_path *path, const json_t *value)
 {
     const struct scim_attribute *attribute = path->attribute;
-    json_t *copy = json_object_get(attributes, attribute->name);
-    if (attribute->is_list ? !json_is_array(copy) : !json_is_object(copy))
-        json_object_set_new(attributes, attribute->name, copy = attribute->is_list ? json_array() : json_object());
+    json_t *current = json_object_get(attributes, attribute->name);
+    if (attribute->is_list ? !json_is_array(current) : !json_is_object(current))
+        json_object_set_new(attributes, attribute->name, current = attribute->is_list ? json_array() : json_object());
     if (!attribute->is_list) {
-        set_parts(copy, path, value);
+        set_parts(current, path, value);
     } else if (path->filter != NULL || path->part != NULL) {
-        change_elements(copy, path, value);
+        change_elements(current, path, value);
     } else {
         if (verb != VERB_ADD)
-            json_array_clear(copy);
+            json_array_clear(current);
         for (size_t i = 0; i < count_of(value) && i < LIST_MAX; i++) {
             json_t *element = json_object();
             set_parts(element, path, element_of(value, i));
-            append_element(copy, element);
+            append_element(current, element);
         }
     }
-    if (json_array_size(copy) + json_object_size(copy) == 0)
+    if (json_array_size(current) + json_object_size(current) == 0)
         json_object_del(attributes, attribute->name);
 }
 

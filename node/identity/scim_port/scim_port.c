@@ -124,7 +124,7 @@ static bool admit_request(struct scim_exchange *exchange)
         return scim_fail(&exchange->error, 413, NULL, "the request body exceeds the limit of %zu bytes", most);
     size_t n = 0, bytes = exchange->body_max = (size_t)announced;
     const struct scim_exchange *other;
-    LIST_FOREACH (other, &port->visits, entry) {
+    LIST_FOREACH (other, &port->exchanges, entry) {
         bool is_own = memcmp(other->token, exchange->token, sizeof exchange->token) == 0;
         n += is_own;
         bytes += is_own ? other->body_max : 0;
@@ -281,7 +281,7 @@ static enum MHD_Result accept_request(struct scim_port *port, struct MHD_Connect
     struct scim_exchange *exchange = memcpy(mem_alloc(sizeof first), &first, sizeof first);
     read_address(exchange);
     buf_init(&exchange->body, exchange->body_max);
-    LIST_INSERT_HEAD(&port->visits, exchange, entry);
+    LIST_INSERT_HEAD(&port->exchanges, exchange, entry);
     *state = exchange;
     return MHD_YES;
 }

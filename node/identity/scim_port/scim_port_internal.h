@@ -24,7 +24,7 @@ struct scim_port {
     struct tls_watch watch; /* Used on the core loop. */
     struct https_server https;
     uint16_t number;
-    LIST_HEAD(, scim_exchange) visits; /* Used on the HTTPS thread. */
+    LIST_HEAD(, scim_exchange) exchanges; /* Used on the HTTPS thread. */
     pthread_mutex_t large; /* Held while a response with more than SCIM_MANY_MEMBERS group members is built. */
     pthread_mutex_t lock;  /* Protects the following members. */
     pthread_cond_t idle;   /* Signalled when `threads` reaches 0. */
