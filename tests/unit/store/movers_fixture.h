@@ -18,17 +18,17 @@ enum { DBA = 1, ENG = 2, OPS = 4 }; /* Groups, as bit flags. */
  * users (fewer than 100) are logged in and belong to `groups`. */
 struct store *movers_store(uint32_t most, uint32_t people, uint32_t groups);
 /* Returns the user's name, which is valid until the program exits. */
-const char *sso_person(uint32_t person);
+const char *movers_person(uint32_t person);
 /* Returns a LOG_IN or RENEW_LOGIN command with these groups. */
-struct command sso_groups(enum command_type type, uint32_t person, uint32_t groups);
+struct command movers_groups(enum command_type type, uint32_t person, uint32_t groups);
 /* Returns the command that applies the policy. `databases` is the resource pattern of the rule "db", and `dba` is its
  * first group. With `for_all`, any user may also request any resource from an approver. */
-struct command sso_policy(const char *databases, const char *dba, bool for_all);
+struct command movers_policy(const char *databases, const char *dba, bool for_all);
 /* Returns the user's request for two hours of access for themselves, made with their login. */
-struct command sso_request(uint64_t number, uint32_t person, const char *resource);
-struct command sso_eligibility(const char *name, const char *member, const char *resource, int64_t expires_ms);
+struct command movers_request(uint64_t number, uint32_t person, const char *resource);
+struct command movers_eligibility(const char *name, const char *member, const char *resource, int64_t expires_ms);
 /* Returns a command by user:ops about the object `name`. */
-struct command sso_named(enum command_type type, const char *name);
-struct command sso_limit(uint32_t most);
+struct command movers_named(enum command_type type, const char *name);
+struct command movers_limit(uint32_t most);
 
 #endif

@@ -1161,7 +1161,7 @@ Test(store_exposures, G5_the_last_use_of_the_ancestor_of_a_task_root_waits_for_t
 static struct store *store_with_movers(uint32_t movers_max, bool has_ancestor)
 {
     struct store *store = store_for_tasks();
-    must_apply(store, sso_limit(movers_max));
+    must_apply(store, movers_limit(movers_max));
     must_apply(store, give_roles("user:p*", ROLE_REQUESTER));
     if (has_ancestor)
         must_apply(store, task_request(5, "user:p1", NULL, "mcp/*"));
@@ -1187,7 +1187,7 @@ Test(store_exposures, G5_a_confirmed_hold_of_movers_waits_for_the_helpers_of_the
 {
     struct store *store = store_with_movers(1, true);
     expect_eq(fixture_state(store, 5), GRANT_ACTIVE);
-    must_apply(store, sso_named(COMMAND_CONFIRM_HOLD, "roles"));
+    must_apply(store, movers_named(COMMAND_CONFIRM_HOLD, "roles"));
     expect_helper_covered(store);
 }
 

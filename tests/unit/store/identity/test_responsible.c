@@ -50,8 +50,8 @@ static struct command policy_for_branch(const char *branch)
 static struct store *store_with_agents(void)
 {
     struct store *store = movers_store(10, 2, DBA);
-    fixture_must(store, sso_groups(COMMAND_LOG_IN, 2, 0), T0);
-    fixture_must(store, sso_groups(COMMAND_LOG_IN, 3, 0), T0);
+    fixture_must(store, movers_groups(COMMAND_LOG_IN, 2, 0), T0);
+    fixture_must(store, movers_groups(COMMAND_LOG_IN, 3, 0), T0);
     fixture_must(store, give_roles("spiffe://a/*", ROLE_REQUESTER), T0);
     fixture_must(store, policy_for_branch("ref=main"), T0);
     return store;
@@ -119,7 +119,7 @@ Test(store_responsible, the_login_the_request_the_requester_or_the_rule_names_th
     expect_responsible(store, agent_request(6, P0, 0, "own/x", ""), P0, RESPONSIBLE_BY_REQUESTER);
     expect_responsible(store, agent_request(7, AGENT, 0, "db/x", ""), "",
                        RESPONSIBLE_BY_NONE); /* No person is responsible, as for a grant from before an upgrade. */
-    expect_responsible(store, sso_request(8, 3, "dba/x"), "", RESPONSIBLE_BY_NONE); /* a person's own grant */
+    expect_responsible(store, movers_request(8, 3, "dba/x"), "", RESPONSIBLE_BY_NONE); /* a person's own grant */
     points_finish(store);
 }
 

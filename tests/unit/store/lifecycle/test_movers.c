@@ -38,7 +38,7 @@ static struct store_outcome apply_and_settle(struct command command)
 
 static void change_groups(uint32_t person, uint32_t groups)
 {
-    apply_and_settle(sso_groups(COMMAND_RENEW_LOGIN, person, groups));
+    apply_and_settle(movers_groups(COMMAND_RENEW_LOGIN, person, groups));
 }
 
 /* Creates the company. Unless `resource` is NULL, user i gets grant i + 1 on it. */
@@ -46,7 +46,7 @@ static void setup(uint32_t people, uint32_t groups, const char *resource)
 {
     store = movers_store(MOST, people, groups);
     for (uint32_t person = 0; resource != NULL && person < people; person++)
-        apply_and_settle(sso_request(person + 1, person, resource));
+        apply_and_settle(movers_request(person + 1, person, resource));
 }
 
 static uint64_t count_active(void)
@@ -78,8 +78,8 @@ Test(movers, a_grant_remembers_its_group_eligibility_and_role)
     setup(1, DBA | ENG, "db/x");
     apply_and_settle(give_roles("group:eng", ROLE_REQUESTER));
     apply_and_settle(give_roles("user:p*", 0));
-    apply_and_settle(sso_eligibility("shop", "user:p0", "web/*", DAY_END));
-    apply_and_settle(sso_request(2, 0, "web/shop"));
+    apply_and_settle(movers_eligibility("shop", "user:p0", "web/*", DAY_END));
+    apply_and_settle(movers_request(2, 0, "web/shop"));
     const struct grant_basis first = fixture_get(store, 1).basis, second = fixture_get(store, 2).basis;
     expect_text(first.role, "requester");
     expect_text(first.role_group, "");
@@ -87,7 +87,7 @@ Test(movers, a_grant_remembers_its_group_eligibility_and_role)
     expect_text(second.role_group, "group:eng");
     expect_text(second.group, "");
     expect_text(second.eligibility, "shop");
-    struct command forged = sso_request(3, 0, "db/x");
+    struct command forged = movers_request(3, 0, "db/x");
     forged.request.terms.basis.outlives = true;
     expect_refused(store, forged, LAPSE_INVALID_ARGUMENT, "omit them from the request");
 }
@@ -109,12 +109,12 @@ Test(movers, leaving_a_group_revokes_its_grants_under_a_barrier)
 Test(movers, another_group_eligibility_or_role_keeps_a_grant)
 {
     setup(1, DBA, "db/x");
-    apply_and_settle(sso_eligibility("a", "user:p0", "web/*", DAY_END));
-    apply_and_settle(sso_eligibility("b", "group:ops", "web/*", DAY_END));
-    apply_and_settle(sso_request(2, 0, "web/shop"));
+    apply_and_settle(movers_eligibility("a", "user:p0", "web/*", DAY_END));
+    apply_and_settle(movers_eligibility("b", "group:ops", "web/*", DAY_END));
+    apply_and_settle(movers_request(2, 0, "web/shop"));
     apply_and_settle(give_roles("group:ops", ROLE_REQUESTER));
     change_groups(0, OPS);
-    apply_and_settle(sso_named(COMMAND_REMOVE_ELIGIBILITY, "a"));
+    apply_and_settle(movers_named(COMMAND_REMOVE_ELIGIBILITY, "a"));
     apply_and_settle(give_roles("user:p*", 0));
     expect_eq(count_active(), 2);
     change_groups(0, ENG);
@@ -124,8 +124,8 @@ Test(movers, another_group_eligibility_or_role_keeps_a_grant)
 Test(movers, a_rule_that_needs_an_approver_keeps_only_what_was_approved)
 {
     setup(1, DBA, "db/x");
-    apply_and_settle(sso_policy("db/*", "group:dba", true));
-    apply_and_settle(sso_request(2, 0, "hr/x"));
+    apply_and_settle(movers_policy("db/*", "group:dba", true));
+    apply_and_settle(movers_request(2, 0, "hr/x"));
     apply_and_settle(fixture_about(COMMAND_APPROVE, 2, "user:app1"));
     change_groups(0, ENG);
     expect_eq(fixture_state(store, 1), GRANT_REVOKED);
@@ -147,7 +147,7 @@ Test(movers, a_role_that_is_narrowed_or_lost_with_a_group_ends_grants)
     apply_and_settle(give_roles("user:p*", ROLE_APPROVER));
     expect_revoked(1, "user:p0 no longer has the requester role");
     apply_and_settle(give_roles("group:eng", ROLE_REQUESTER));
-    apply_and_settle(sso_request(3, 0, "db/x"));
+    apply_and_settle(movers_request(3, 0, "db/x"));
     change_groups(0, DBA);
     expect_revoked(3, "user:p0 is no longer in group:eng");
     expect_eq(count_active(), 1);
@@ -158,15 +158,15 @@ Test(movers, an_eligibility_that_is_removed_narrowed_expired_or_not_certified_en
     static const char *const names[] = {"removed", "narrowed", "expired", "uncertified"};
     struct buf value;
     setup(4, ENG, NULL);
-    apply_and_settle(sso_limit(4));
+    apply_and_settle(movers_limit(4));
     for (uint32_t person = 0; person < 4; person++) {
         apply_and_settle(
-            sso_eligibility(names[person], sso_person(person), "web/*", person == 2 ? T0 + 1000 : DAY_END));
-        apply_and_settle(sso_request(person + 1, person, "web/shop"));
+            movers_eligibility(names[person], movers_person(person), "web/*", person == 2 ? T0 + 1000 : DAY_END));
+        apply_and_settle(movers_request(person + 1, person, "web/shop"));
     }
-    apply_and_settle(sso_named(COMMAND_REMOVE_ELIGIBILITY, "removed"));
+    apply_and_settle(movers_named(COMMAND_REMOVE_ELIGIBILITY, "removed"));
     expect_revoked(1, "eligibility removed of user:p0 has ended");
-    apply_and_settle(sso_eligibility("narrowed", "user:p1", "web/blog", DAY_END));
+    apply_and_settle(movers_eligibility("narrowed", "user:p1", "web/blog", DAY_END));
     expect_revoked(2, "eligibility narrowed of user:p1 no longer covers this grant");
     const struct campaign campaign = {
         .name = S("q1"), .members = {S("user:p3")}, .n_members = 1, .due_ms = T0 + 2000, .reason = S("quarter")};
@@ -187,12 +187,12 @@ Test(movers, an_eligibility_that_is_removed_narrowed_expired_or_not_certified_en
 Test(movers, groups_are_removed_with_their_account_but_unknown_groups_do_not_count_as_left)
 {
     setup(2, DBA, "db/x");
-    apply_and_settle(sso_named(COMMAND_REMOVE_ACCOUNT, "corp user:p0"));
+    apply_and_settle(movers_named(COMMAND_REMOVE_ACCOUNT, "corp user:p0"));
     expect_revoked(1, "user:p0 is no longer in group:dba");
     /* The same steps as `lapse account move`. */
     apply_and_settle(
         put_account("user:ops", &(struct account){.issuer = S("corp"), .id = S("new"), .person = S("user:p1")}));
-    apply_and_settle(sso_named(COMMAND_REMOVE_ACCOUNT, "corp user:p1"));
+    apply_and_settle(movers_named(COMMAND_REMOVE_ACCOUNT, "corp user:p1"));
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
     struct login login = login_of("user:p1", 200, "group:eng");
     login.issuer_subject = S("new");
@@ -206,13 +206,13 @@ Test(movers, removing_an_issuer_removes_its_groups_and_is_held_like_a_mistyped_c
     setup(4, DBA, "db/x");
     for (uint32_t person = 0; person < 4; person++) {
         char account[32];
-        (void)snprintf(account, sizeof account, "corp %s", sso_person(person));
-        apply_and_settle(sso_named(COMMAND_REMOVE_ACCOUNT, account));
+        (void)snprintf(account, sizeof account, "corp %s", movers_person(person));
+        apply_and_settle(movers_named(COMMAND_REMOVE_ACCOUNT, account));
     }
-    apply_and_settle(sso_named(COMMAND_REMOVE_ISSUER, "corp"));
+    apply_and_settle(movers_named(COMMAND_REMOVE_ISSUER, "corp"));
     apply_and_settle(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
     expect(count_active() == 4 - MOST && count_held("no-groups") == 4 - MOST);
-    apply_and_settle(sso_named(COMMAND_CONFIRM_HOLD, "no-groups"));
+    apply_and_settle(movers_named(COMMAND_CONFIRM_HOLD, "no-groups"));
     expect_eq(count_active(), 0);
 }
 
@@ -229,14 +229,14 @@ Test(movers, an_older_login_cannot_restore_groups_that_a_newer_one_removed)
     setup(1, DBA, "db/x");
     apply_and_settle(log_in("user:p0", 200, "group:eng"));
     expect_eq(count_active(), 0);
-    expect_refused(store, sso_request(2, 0, "db/x"), LAPSE_PERMISSION_DENIED, "no longer in group:dba");
+    expect_refused(store, movers_request(2, 0, "db/x"), LAPSE_PERMISSION_DENIED, "no longer in group:dba");
 }
 
 Test(movers, requests_extensions_and_derived_grants_end_too)
 {
     setup(2, DBA, "db/x");
-    apply_and_settle(sso_request(3, 0, "hr/x"));
-    struct command more = sso_request(4, 0, "db/x"), child = sso_request(5, 1, "db/x");
+    apply_and_settle(movers_request(3, 0, "hr/x"));
+    struct command more = movers_request(4, 0, "db/x"), child = movers_request(5, 1, "db/x");
     more.request.terms = (struct grant){.extends = fixture_id(1), .justification = S("not done"), .duration_ms = 1000};
     apply_and_settle(more);
     child.request.terms.subject = S("user:p0");
@@ -252,7 +252,7 @@ Test(movers, requests_extensions_and_derived_grants_end_too)
 Test(movers, a_grant_for_another_user_needs_the_basis_of_both_users)
 {
     setup(4, DBA, NULL);
-    struct command by_dba = sso_request(1, 0, "db/x"), for_dba = sso_request(2, 2, "team/x");
+    struct command by_dba = movers_request(1, 0, "db/x"), for_dba = movers_request(2, 2, "team/x");
     by_dba.request.terms.subject = S("user:p1");
     for_dba.request.terms.subject = S("user:p3");
     apply_and_settle(by_dba);
@@ -271,7 +271,7 @@ Test(movers, a_grant_for_another_user_needs_the_basis_of_both_users)
 Test(movers, a_mistyped_claim_revokes_only_the_first_few_and_a_correction_keeps_the_rest)
 {
     setup(6, DBA, "db/x");
-    apply_and_settle(sso_request(7, 5, "hr/x"));
+    apply_and_settle(movers_request(7, 5, "hr/x"));
     for (uint32_t person = 0; person < 6; person++, now_ms += 60000)
         change_groups(person, 0);
     expect_eq(count_active(), 6 - MOST);
@@ -280,7 +280,7 @@ Test(movers, a_mistyped_claim_revokes_only_the_first_few_and_a_correction_keeps_
     expect_refused(store, fixture_about(COMMAND_APPROVE, 7, "user:app1"), LAPSE_FAILED_PRECONDITION, "group:dba");
     for (uint32_t person = 0; person < 6; person++)
         change_groups(person, DBA);
-    expect_refused(store, sso_named(COMMAND_CONFIRM_HOLD, "no-groups"), LAPSE_NOT_FOUND, "resolved");
+    expect_refused(store, movers_named(COMMAND_CONFIRM_HOLD, "no-groups"), LAPSE_NOT_FOUND, "resolved");
     expect_eq(count_active(), 6 - MOST);
     apply_and_settle(fixture_about(COMMAND_APPROVE, 7, "user:app1"));
 }
@@ -299,15 +299,15 @@ Test(movers, the_count_covers_one_hour)
 Test(movers, a_mistyped_policy_ends_nothing_and_a_change_for_few_ends_immediately)
 {
     setup(4, DBA, "db/x");
-    apply_and_settle(sso_policy("dv/*", "group:dba", false));
+    apply_and_settle(movers_policy("dv/*", "group:dba", false));
     expect(count_active() == 4 && count_held("policy:p") == 4);
-    apply_and_settle(sso_policy("db/*", "group:dba", false));
+    apply_and_settle(movers_policy("db/*", "group:dba", false));
     expect(count_active() == 4 && count_held("policy:p") == 0);
-    apply_and_settle(sso_policy("db/*", "group:dbs", false));
+    apply_and_settle(movers_policy("db/*", "group:dbs", false));
     expect(count_active() == 4 && count_held("policy:p") == 4);
-    apply_and_settle(sso_policy("db/*", "group:dba", false));
-    apply_and_settle(sso_request(5, 0, "db/y"));
-    fixture_must(store, sso_policy("db/x", "group:dba", false), now_ms);
+    apply_and_settle(movers_policy("db/*", "group:dba", false));
+    apply_and_settle(movers_request(5, 0, "db/y"));
+    fixture_must(store, movers_policy("db/x", "group:dba", false), now_ms);
     expect(count_active() == 4 && fixture_state(store, 5) == GRANT_REVOKED);
 }
 
@@ -317,7 +317,7 @@ Test(movers, a_confirmation_revokes_the_still_ineligible_grants_under_one_barrie
     setup(4, DBA, "db/x");
     apply_and_settle(give_roles("user:p*", 0));
     expect(count_active() == 4 && count_held("roles") == 4);
-    struct command confirm = sso_named(COMMAND_CONFIRM_HOLD, "roles");
+    struct command confirm = movers_named(COMMAND_CONFIRM_HOLD, "roles");
     confirm.confirm_hold.max_people = 3;
     expect_refused(store, confirm, LAPSE_FAILED_PRECONDITION, "4 users");
     confirm.confirm_hold.max_people = 4;
@@ -342,7 +342,7 @@ static void confirm_with_unverified_session(uint64_t grant, enum outcome expecte
     apply_and_settle(give_roles("user:p3", ROLE_REQUESTER));
     const struct unverified_session session = fixture_unverified(1, grant);
     apply_and_settle(fixture_report(1, (struct exposure_report){.version = 2}, &session, 1));
-    const uint64_t id = apply_and_settle(sso_named(COMMAND_CONFIRM_HOLD, "roles")).revision;
+    const uint64_t id = apply_and_settle(movers_named(COMMAND_CONFIRM_HOLD, "roles")).revision;
     apply_and_settle(fixture_receipt(id, 1, RECEIPT_ENFORCED, now_ms));
     expect(store_barrier_get(store, id, &barrier) && barrier.outcome == expected);
 }
@@ -361,7 +361,7 @@ Test(movers, a_dismissal_applies_to_the_current_loss_and_not_to_the_next)
 {
     setup(4, DBA, "db/x");
     apply_and_settle(give_roles("user:p*", 0));
-    apply_and_settle(sso_named(COMMAND_DISMISS_HOLD, "roles"));
+    apply_and_settle(movers_named(COMMAND_DISMISS_HOLD, "roles"));
     apply_and_settle(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
     expect(count_active() == 4 && count_held("roles") == 0);
     apply_and_settle(give_roles("user:p0", ROLE_REQUESTER));
@@ -376,7 +376,7 @@ Test(movers, a_loss_that_is_held_or_dismissed_hides_no_other)
     change_groups(0, ENG);
     expect_revoked(1, "user:p0 is no longer in group:dba");
     expect_eq(count_held("roles"), 3);
-    apply_and_settle(sso_named(COMMAND_DISMISS_HOLD, "roles"));
+    apply_and_settle(movers_named(COMMAND_DISMISS_HOLD, "roles"));
     change_groups(1, ENG);
     expect_eq(count_active(), 2);
 }
@@ -393,15 +393,15 @@ Test(movers, a_hold_ends_with_the_last_of_its_grants)
 Test(movers, neither_fake_accounts_nor_an_unrelated_hold_preserve_access)
 {
     setup(6, DBA | ENG, NULL);
-    apply_and_settle(sso_eligibility("eng", "group:eng", "web/*", DAY_END));
+    apply_and_settle(movers_eligibility("eng", "group:eng", "web/*", DAY_END));
     for (uint32_t person = 1; person < 6; person++) {
-        struct command for_puppet = sso_request(10 + person, 0, "db/x");
-        for_puppet.request.terms.subject = S(sso_person(person));
+        struct command for_puppet = movers_request(10 + person, 0, "db/x");
+        for_puppet.request.terms.subject = S(movers_person(person));
         apply_and_settle(for_puppet);
-        apply_and_settle(sso_request(person, person, "web/shop"));
+        apply_and_settle(movers_request(person, person, "web/shop"));
         change_groups(person, DBA);
     }
-    apply_and_settle(sso_request(20, 0, "db/x"));
+    apply_and_settle(movers_request(20, 0, "db/x"));
     expect_eq(count_held("group:eng"), 5 - MOST);
     change_groups(0, ENG);
     expect_revoked(20, "user:p0 is no longer in group:dba");
@@ -413,8 +413,8 @@ static void begin_with_broker(void)
 {
     setup(5, DBA, NULL);
     for (uint32_t person = 0; person < 5; person++) {
-        struct command command = sso_request(person + 1, 0, "db/x");
-        command.request.terms.subject = S(sso_person(person));
+        struct command command = movers_request(person + 1, 0, "db/x");
+        command.request.terms.subject = S(movers_person(person));
         apply_and_settle(command);
     }
     apply_and_settle(give_roles("user:p0", ROLE_REQUESTER));
@@ -434,7 +434,7 @@ Test(movers, grants_that_a_broker_requested_for_many_users_are_held)
     apply_and_settle(give_roles("user:x*", ROLE_REQUESTER)); /* Triggers a check of all grants. */
     expect(holds_find(store, S("by:user:p0"), &after) && after.revision == before.revision && after.people == 4);
     now_ms += 1;
-    apply_and_settle(sso_named(COMMAND_CONFIRM_HOLD, "by:user:p0"));
+    apply_and_settle(movers_named(COMMAND_CONFIRM_HOLD, "by:user:p0"));
     expect_revoked(5, "user:p0 no longer has the requester role");
     expect(count_active() == 0 && store_object_at(store, OBJECT_HOLD, 0) == NULL);
 }
@@ -445,7 +445,7 @@ Test(movers, a_brokers_hold_is_resolved_or_dismissed_like_any_other)
     apply_and_settle(give_roles("user:p0", ROLE_REQUESTER));
     expect_eq(count_held("by:user:p0"), 0);
     apply_and_settle(give_roles("user:p0", 0));
-    apply_and_settle(sso_named(COMMAND_DISMISS_HOLD, "by:user:p0"));
+    apply_and_settle(movers_named(COMMAND_DISMISS_HOLD, "by:user:p0"));
     now_ms += LIMIT_MOVERS_WINDOW_MS;
     apply_and_settle(give_roles("user:x*", ROLE_REQUESTER));
     expect(count_active() == 4 && store_object_at(store, OBJECT_HOLD, 0) == NULL);
@@ -457,11 +457,11 @@ Test(movers, one_user_who_leaves_many_groups_causes_no_hold)
     for (uint32_t i = 0; i < MOST * LIMIT_MOVERS_CAUSES; i++) {
         char group[24];
         (void)snprintf(group, sizeof group, "group:own%u", i);
-        apply_and_settle(sso_eligibility(group + strlen("group:"), group, "web/*", DAY_END));
+        apply_and_settle(movers_eligibility(group + strlen("group:"), group, "web/*", DAY_END));
         struct login login = login_of("user:p0", 1, "group:dba");
         login.groups[login.n_groups++] = S(group);
         apply_and_settle(issuer_command(COMMAND_RENEW_LOGIN, login));
-        apply_and_settle(sso_request(10 + i, 0, "web/shop"));
+        apply_and_settle(movers_request(10 + i, 0, "web/shop"));
         change_groups(0, DBA);
     }
     change_groups(0, ENG);
@@ -475,10 +475,10 @@ Test(movers, all_causes_together_have_a_limit)
     for (uint32_t person = 0; person <= LIMIT_MOVERS_CAUSES * MOST; person++) {
         char group[24];
         (void)snprintf(group, sizeof group, "group:own%u", person);
-        apply_and_settle(sso_eligibility(group + strlen("group:"), group, "web/*", DAY_END));
+        apply_and_settle(movers_eligibility(group + strlen("group:"), group, "web/*", DAY_END));
         apply_and_settle(
-            issuer_command(COMMAND_RENEW_LOGIN, login_of(sso_person(person), (uint8_t)(person + 1), group)));
-        apply_and_settle(sso_request(person + 1, person, "web/shop"));
+            issuer_command(COMMAND_RENEW_LOGIN, login_of(movers_person(person), (uint8_t)(person + 1), group)));
+        apply_and_settle(movers_request(person + 1, person, "web/shop"));
         change_groups(person, ENG);
     }
     expect(count_active() == 1 && count_held("group:own20") == 1);
@@ -499,7 +499,7 @@ Test(movers, groups_beyond_the_login_limit_keep_no_grant)
     apply_and_settle(issuer_command(COMMAND_LOG_IN, login));
     now_ms++;
     change_groups(0, DBA);
-    apply_and_settle(sso_request(1, 0, "db/x"));
+    apply_and_settle(movers_request(1, 0, "db/x"));
     change_groups(0, DBA | ENG);
     expect_eq(count_active(), 1);
     change_groups(0, ENG);
@@ -537,7 +537,7 @@ Test(movers, the_leader_limits_the_size_of_a_slice_and_many_rules_reduce_it)
     char names[RULES][8];
     setup(1, DBA, NULL);
     for (uint64_t number = 1; number <= GRANTS; number++)
-        apply_and_settle(sso_request(number, 0, "db/x"));
+        apply_and_settle(movers_request(number, 0, "db/x"));
     fixture_must(store, give_roles("user:x*", ROLE_REQUESTER), now_ms);
     expect(slices_of_a_round(100) >= 5);
 
@@ -549,7 +549,7 @@ Test(movers, the_leader_limits_the_size_of_a_slice_and_many_rules_reduce_it)
     for (uint32_t i = 0; i < 8; i++)
         apply_and_settle(fixture_applying(&(struct policy){.name = S(names[i]), .rules = rules, .n_rules = RULES}));
     /* Another group keeps the grants allowed, so all rules are evaluated for each grant. */
-    fixture_must(store, sso_groups(COMMAND_RENEW_LOGIN, 0, OPS), now_ms);
+    fixture_must(store, movers_groups(COMMAND_RENEW_LOGIN, 0, OPS), now_ms);
     expect(slices_of_a_round(LIMIT_ADVANCE_BATCH) >= 4);
     expect_eq(count_active(), GRANTS);
 }
@@ -560,11 +560,11 @@ Test(movers, many_eligibilities_make_a_slice_smaller)
     for (uint32_t i = 0; i < 100; i++) {
         char name[8];
         (void)snprintf(name, sizeof name, "e%u", i);
-        apply_and_settle(sso_eligibility(name, "group:eng", "web/*", DAY_END));
+        apply_and_settle(movers_eligibility(name, "group:eng", "web/*", DAY_END));
     }
     for (uint64_t number = 1; number <= 200; number++)
-        apply_and_settle(sso_request(number, 0, "web/shop"));
-    fixture_must(store, sso_groups(COMMAND_RENEW_LOGIN, 0, ENG), now_ms);
+        apply_and_settle(movers_request(number, 0, "web/shop"));
+    fixture_must(store, movers_groups(COMMAND_RENEW_LOGIN, 0, ENG), now_ms);
     expect(slices_of_a_round(LIMIT_ADVANCE_BATCH) >= 5);
     change_groups(0, DBA);
     expect_eq(count_active(), 0);
@@ -577,9 +577,9 @@ Test(movers, one_mover_with_many_grants_is_not_held_and_they_end_in_slices)
     struct lapse_error error;
     setup(2, DBA, NULL);
     for (uint64_t number = 1; number <= GRANTS; number++)
-        fixture_must(store, sso_request(number, number % 5 == 0, "db/x"), now_ms);
+        fixture_must(store, movers_request(number, number % 5 == 0, "db/x"), now_ms);
     apply_and_settle(fixture_advance(1));
-    fixture_must(store, sso_groups(COMMAND_RENEW_LOGIN, 0, ENG), now_ms);
+    fixture_must(store, movers_groups(COMMAND_RENEW_LOGIN, 0, ENG), now_ms);
     struct store *twin = NULL;
     for (uint32_t slices = 0; store_next_due_ms(store) <= now_ms; slices++) {
         if (slices == 1 || slices == 7) {
@@ -604,8 +604,8 @@ Test(movers, settings_have_defaults_and_bounds)
 {
     store = store_with_issuer();
     expect_eq(store_lifecycle(store).movers_max, LIMIT_MOVERS_DEFAULT);
-    apply_and_settle(sso_limit(7));
+    apply_and_settle(movers_limit(7));
     expect(store_lifecycle(store).movers_max == 7 && store_lifecycle(store).leavers_max == LIMIT_LEAVERS_DEFAULT);
-    expect_refused(store, sso_limit(LIMIT_MOVERS_MAX + 1), LAPSE_OUT_OF_RANGE, "the limits are");
-    expect_refused(store, sso_limit(0), LAPSE_INVALID_ARGUMENT, "at least one");
+    expect_refused(store, movers_limit(LIMIT_MOVERS_MAX + 1), LAPSE_OUT_OF_RANGE, "the limits are");
+    expect_refused(store, movers_limit(0), LAPSE_INVALID_ARGUMENT, "at least one");
 }

@@ -53,8 +53,8 @@ static bool is_allowed(const struct world *world, const struct modelled *grant)
 
 static bool is_listed(const struct world *world, struct slice hold, const struct modelled *grant)
 {
-    return holds_find_person(world->store, hold, slice_str(sso_person(grant->requester))) != NULL ||
-           holds_find_person(world->store, hold, slice_str(sso_person(grant->subject))) != NULL;
+    return holds_find_person(world->store, hold, slice_str(movers_person(grant->requester))) != NULL ||
+           holds_find_person(world->store, hold, slice_str(movers_person(grant->subject))) != NULL;
 }
 
 static void check_event(void *arg, const struct store_event *event)
@@ -108,7 +108,7 @@ static void decide_hold(struct world *world)
     (void)snprintf(name, sizeof name, "%.*s", (int)hold->name.len, hold->name.data);
     for (uint32_t i = 1; dismisses && i <= world->n_grants; i++)
         world->grants[i].dismissed |= is_listed(world, hold->name, &world->grants[i]);
-    expect(apply_to_both(world, sso_named(dismisses ? COMMAND_DISMISS_HOLD : COMMAND_CONFIRM_HOLD, name)));
+    expect(apply_to_both(world, movers_named(dismisses ? COMMAND_DISMISS_HOLD : COMMAND_CONFIRM_HOLD, name)));
 }
 
 static void random_request(struct world *world, uint32_t person)
@@ -117,8 +117,8 @@ static void random_request(struct world *world, uint32_t person)
     *grant = (struct modelled){person, person, (enum rule)fixture_pick(&world->random, RULES)};
     if (grant->rule == TEAM || (grant->rule == DB && fixture_pick(&world->random, 4) == 0))
         grant->subject = fixture_pick(&world->random, PEOPLE);
-    struct command command = sso_request(world->n_grants, person, resources[grant->rule]);
-    command.request.terms.subject = slice_str(sso_person(grant->subject));
+    struct command command = movers_request(world->n_grants, person, resources[grant->rule]);
+    command.request.terms.subject = slice_str(movers_person(grant->subject));
     grant->live = apply_to_both(world, command);
     expect(grant->rule == LOG || grant->live == is_allowed(world, grant), "the model is wrong about a request");
 }
@@ -128,8 +128,8 @@ static void toggle_eligibility(struct world *world, bool *is_there, const char *
 {
     const char *name = strchr(member, ':') + 1;
     *is_there = !*is_there;
-    expect(apply_to_both(world, *is_there ? sso_eligibility(name, member, "web/*", LATER)
-                                          : sso_named(COMMAND_REMOVE_ELIGIBILITY, name)));
+    expect(apply_to_both(world, *is_there ? movers_eligibility(name, member, "web/*", LATER)
+                                          : movers_named(COMMAND_REMOVE_ELIGIBILITY, name)));
 }
 
 static void random_change(struct world *world)
@@ -139,9 +139,9 @@ static void random_change(struct world *world)
         random_request(world, person);
     } else if (dice < 75) {
         world->groups[person] = fixture_pick(&world->random, 8);
-        expect(apply_to_both(world, sso_groups(COMMAND_RENEW_LOGIN, person, world->groups[person])));
+        expect(apply_to_both(world, movers_groups(COMMAND_RENEW_LOGIN, person, world->groups[person])));
     } else if (dice < 83) {
-        toggle_eligibility(world, &world->eligible[person], sso_person(person));
+        toggle_eligibility(world, &world->eligible[person], movers_person(person));
     } else if (dice < 85) {
         toggle_eligibility(world, &world->eng_is_eligible, "group:eng");
     } else if (dice < 88) {
@@ -152,7 +152,7 @@ static void random_change(struct world *world)
         expect(apply_to_both(world, give_roles("group:eng", world->eng_requests ? ROLE_REQUESTER : 0)));
     } else if (dice < 93) {
         world->mistyped = dice == 90;
-        expect(apply_to_both(world, sso_policy(world->mistyped ? "dv/*" : "db/*", "group:dba", false)));
+        expect(apply_to_both(world, movers_policy(world->mistyped ? "dv/*" : "db/*", "group:dba", false)));
     } else {
         decide_hold(world);
     }

@@ -46,7 +46,7 @@ static void expect_nothing(struct store *store, struct command command, enum lap
 
 static struct command eligibility_command(const char *name, const char *member)
 {
-    return sso_eligibility(name, member, "web/*", T0 + DAY_MS);
+    return movers_eligibility(name, member, "web/*", T0 + DAY_MS);
 }
 
 static struct command domain_command(const char *name, bool own)
@@ -104,7 +104,7 @@ Test(store_change_sets, a_rejected_item_rolls_back_the_earlier_ones)
     fixture_must(store, eligibility_command("old", "user:dev2"), T0);
     expect_nothing(store,
                    CHANGES(store, domain_command("new.example", true), ending_policy("test", "db/*"),
-                           give_roles("user:app1", 0), sso_named(COMMAND_REMOVE_ELIGIBILITY, "old"),
+                           give_roles("user:app1", 0), movers_named(COMMAND_REMOVE_ELIGIBILITY, "old"),
                            eligibility_command("mine", "user:ops")),
                    LAPSE_PERMISSION_DENIED, "eligibility mine: you cannot make yourself eligible");
     expect_eq(store_local_domains(store)->len, 0);
@@ -174,9 +174,9 @@ Test(store_change_sets, a_set_cannot_lock_out_its_author_or_remove_the_last_poli
     expect_nothing(store, CHANGES(store, give_roles("user:ops", 0)), LAPSE_FAILED_PRECONDITION, "the last operator");
     expect_nothing(store, CHANGES(store, give_roles("user:op2", ROLE_OPERATOR), give_roles("user:ops", 0)),
                    LAPSE_FAILED_PRECONDITION, "you would no longer be an operator");
-    expect_nothing(store, CHANGES(store, sso_named(COMMAND_REMOVE_POLICY, "test")), LAPSE_FAILED_PRECONDITION,
+    expect_nothing(store, CHANGES(store, movers_named(COMMAND_REMOVE_POLICY, "test")), LAPSE_FAILED_PRECONDITION,
                    "no policy would be left");
-    fixture_must(store, CHANGES(store, sso_named(COMMAND_REMOVE_POLICY, "test"), ending_policy("p", "db/*")), T0);
+    fixture_must(store, CHANGES(store, movers_named(COMMAND_REMOVE_POLICY, "test"), ending_policy("p", "db/*")), T0);
     store_free(store);
 }
 
@@ -213,8 +213,8 @@ Test(store_change_sets, each_policy_that_ends_grants_names_its_barrier)
     struct change_item item;
     struct barrier barrier;
     fixture_must(store, ending_policy("q", "k8s/*"), T0);
-    fixture_must(store, sso_request(1, 0, "db/orders"), T0);
-    fixture_must(store, sso_request(2, 1, "k8s/prod"), T0);
+    fixture_must(store, movers_request(1, 0, "db/orders"), T0);
+    fixture_must(store, movers_request(2, 1, "k8s/prod"), T0);
     struct command point = fixture_register("edge", 1, "*");
     fixture_must(store, point, T0);
     (void)apply_told(store, CHANGES(store, ending_policy("p", "db/test"), ending_policy("q", "k8s/test")), &told);
@@ -229,11 +229,11 @@ Test(store_change_sets, a_change_that_revokes_many_grants_is_held)
 {
     struct store *store = movers_store(2, 4, DBA);
     for (uint32_t i = 0; i < 4; i++)
-        fixture_must(store, sso_request(1 + i, i, "db/orders"), T0);
+        fixture_must(store, movers_request(1 + i, i, "db/orders"), T0);
     fixture_must(store, CHANGES(store, ending_policy("p", "db/test")), T0);
     catch_up_to(store, T0);
     expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
-    fixture_must(store, sso_named(COMMAND_CONFIRM_HOLD, "policy:p"), T0);
+    fixture_must(store, movers_named(COMMAND_CONFIRM_HOLD, "policy:p"), T0);
     catch_up_to(store, T0);
     expect_eq(fixture_state(store, 1), GRANT_REVOKED);
     store_free(store);
