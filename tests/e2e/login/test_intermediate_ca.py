@@ -1,5 +1,5 @@
-"""A cluster whose only trust anchors are an intermediate CA and the login CA. tests/unit/net/tls/test_tls_anchors.c covers
-the rules in detail."""
+"""A cluster whose only trust anchors are an intermediate CA and the login CA. tests/unit/net/tls/test_tls_anchors.c
+covers the rules in detail."""
 
 import http.server
 import shutil
