@@ -199,12 +199,13 @@ END
   : >"$work/kills"
   until { echo 'cd; . ./.bashrc'; echo "$(runbook $page "Install the nodes" 3) $steps"; } | in_plan >"$work/printed" 2>&1; do
     (cd "$work" && grep -sH '' ./*/disk/root/interrupted || true) | sed 's,^\./,killed on ,; s,/disk/root/interrupted:,: ,' >"$work/kills.new"
-    grep -vxFf "$work/kills" "$work/kills.new" || die "run.sh failed without an interruption: $(tail -n 20 "$work/printed")"
+    grep -vxFf "$work/kills" "$work/kills.new" | tee "$work/kills.last" ||
+      die "run.sh failed without an interruption: $(tail -n 20 "$work/printed")"
     mv "$work/kills.new" "$work/kills"
     runs=$((runs + 1)) steps=''
     # Repeating the finished steps takes most of the time, so only every tenth run repeats them. The other runs start at the step that was killed.
     # After a kill on another machine, run.sh has continued, so all steps are repeated.
-    ((runs % 10 == 0)) || grep -q 'this work remains' "$work/printed" ||
+    ((runs % 10 == 0)) || grep -qv '^killed on admin:' "$work/kills.last" ||
       steps=$(grep -o "$(<"$work/admin/disk/root/step").*" <<<'keys prepare sign nodes others revoke check')
   done
   [ "$(wc -l <"$work/kills")" -gt 40 ] && [ -d "$work/lapse1/disk/root/apt-killed" ] ||
