@@ -24,7 +24,7 @@ say "the packages contain every file that the documents mention"
 for package in "$work"/packages/*.deb; do
   dpkg-deb --fsys-tarfile "$package" | tar -t
 done | sed 's/^\.//; s/\/$//' | sort -u >"$work/files"
-absent=$(cd "$root" && grep -rhoE '/usr/share/(doc/)?lapse[a-z./-]*[a-z]' docs/{getting-started,concepts,guides,operations,reference,man} dist | sort -u | comm -23 - "$work/files")
+absent=$(cd "$root" && grep -rhoE '/usr/share/(doc/)?lapse[a-z0-9./-]*[a-z0-9]' docs/{getting-started,concepts,guides,operations,reference,man} dist | sort -u | comm -23 - "$work/files")
 [ -z "$absent" ] || die "no package has $absent"
 
 say "starting a machine"
