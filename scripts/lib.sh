@@ -102,7 +102,7 @@ is_supported_debian() {
 
 # Succeeds on Ubuntu 24.04 and later.
 is_supported_ubuntu() {
-  grep -qsx ID=ubuntu /etc/os-release && [ "$(sed -n 's/^VERSION_ID="\([0-9]*\).*/\1/p' /etc/os-release)" -ge 24 ]
+  grep -qsx ID=ubuntu /etc/os-release && grep -qE '^VERSION_ID="(2[4-9]|[3-9][0-9])\.' /etc/os-release
 }
 
 as_root() {
