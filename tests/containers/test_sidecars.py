@@ -51,7 +51,9 @@ class Sidecars(unittest.TestCase):
         cls.cluster = cls.enterClassContext(Cluster(nodes=1, settings=LONG_LEASES))
         cls.dir = cls.cluster.dir
         cls.cluster.pki.issue("point", "workload/proxy1", ["127.0.0.1"])
-        cls.addClassCleanup(run, "podman", "volume", "rm", "--force", "lapse-log", "lapse-agent", "lapse-root")
+        cls.addClassCleanup(
+            run, "podman", "volume", "rm", "--force", "lapse-log", "lapse-agent", "lapse-proxy", "lapse-root"
+        )
         page = (ROOT / "docs/getting-started/containers.md").read_text()
         cls.options, *cls.commands = re.search(r"(?s)## Sidecars.*?```bash\n(.*?)```", page)[1].splitlines()
 
