@@ -418,21 +418,19 @@ class Installation(unittest.TestCase):
         issue_secret("lapse-backup", "workload/backup")
         issue_secret("lapse-agent-reports", "workload/agent-reports", "shop")
 
-    def run(self, result):
-        super().run(result)
-        if not result.wasSuccessful():
-            print(
-                kubectl("get", "pods,pvc", "--all-namespaces").stdout,
-                kubectl("events", "--all-namespaces", "--types=Warning").stdout,
-            )
-            print(
-                *(
-                    line
-                    for line in self.kubernetes.log_lines()
-                    if not re.search("INFO +(changed|answered|denied|grant ended) ", line)
-                ),
-                sep="\n",
-            )
+    def print_diagnostics(self):
+        print(
+            kubectl("get", "pods,pvc", "--all-namespaces").stdout,
+            kubectl("events", "--all-namespaces", "--types=Warning").stdout,
+        )
+        print(
+            *(
+                line
+                for line in self.kubernetes.log_lines()
+                if not re.search("INFO +(changed|answered|denied|grant ended) ", line)
+            ),
+            sep="\n",
+        )
 
     def assert_refused(self, message, *args):
         done = lapse_nodes(*args, check=False)

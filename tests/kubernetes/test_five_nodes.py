@@ -98,12 +98,9 @@ class FiveNodes(unittest.TestCase):
             run("lapse", "pki", "issue", f"user/{user}")
         os.environ.update(LAPSE_CA_FILE="pki/ca.pem", LAPSE_ENDPOINTS=",".join(f"{host(pod)}:7400" for pod in PODS))
 
-    def run(self, result):
-        problems = len(result.failures + result.errors)
-        super().run(result)
-        if len(result.failures + result.errors) > problems:
-            for log in sorted(pathlib.Path().glob("pod*.log")):
-                print(log, *log.read_text().splitlines()[-10:], sep="\n")
+    def print_diagnostics(self):
+        for log in sorted(pathlib.Path().glob("pod*.log")):
+            print(log, *log.read_text().splitlines()[-10:], sep="\n")
 
     def verify_cluster(self, family, service):
         """Verifies that the cluster works on a network with only `family`, also after two nodes have failed."""

@@ -1,4 +1,4 @@
-"""The pytest fixtures that every test file can use."""
+"""The pytest fixtures and hooks that every test file can use."""
 
 import contextlib
 import os
@@ -46,3 +46,11 @@ def checked_class_cleanups(request):
     yield
     for _, error, _ in getattr(request.cls, "tearDown_exceptions", []):
         raise error
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item, call):
+    """After a test has failed, calls its method `print_diagnostics`, if it has one."""
+    report = (yield).get_result()
+    if call.when == "call" and report.failed and hasattr(item.instance, "print_diagnostics"):
+        item.instance.print_diagnostics()
