@@ -183,7 +183,7 @@ class Load:
     def _check(self):
         for resource, is_allowed in ("web/granted", True), ("web/revoked", False):
             decision = check(resource)
-            assert decision["permit"] == is_allowed, (resource, decision)
+            assert decision["permit"] == is_allowed, f"{resource}: {decision}"
             self.checks += 1
 
     def _is_acknowledged(self, done, code=0):
@@ -205,7 +205,7 @@ class Load:
             return
         self.possible_states[grant] = {"ACTIVE"}
         decision = check(resource, int(json.loads(approved.stdout)["revision"]))
-        assert decision["permit"], (resource, decision)
+        assert decision["permit"], f"{resource}: {decision}"
         if len(self.possible_states) % 8 == 0:
             return
         self.possible_states[grant].add("REVOKED")
