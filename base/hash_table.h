@@ -11,8 +11,9 @@
 
 #include "base/bytes.h"
 
-/* Returns the hash of `bytes` under a random secret of this process (XXH3 with a 192-byte secret). A client that
- * chooses the bytes therefore cannot choose collisions. Never store or send the result. Any thread may call this. */
+/* Returns the hash of `bytes` under a random secret of this process (XXH3 with a 192-byte secret), so that a client
+ * cannot compute collisions in advance. XXH3 is not a cryptographic function, so never store or send the result. Any
+ * thread may call this. */
 uint64_t hash_keyed(struct slice bytes);
 
 #define HASH_FUNCTION(key, len, hash) ((hash) = (unsigned)hash_keyed(slice_of(key, len)))
