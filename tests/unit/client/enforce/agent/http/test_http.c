@@ -221,7 +221,7 @@ Test(agent_http, the_url_of_a_page_is_omitted_if_it_could_overflow_the_buffer_of
 
 Test(agent_http, the_page_escapes_every_value)
 {
-    const char *const reasons[] = {"NO_GRANT", "OTHER_RESOURCE" MARKUP, "NOT_ACTIVE"};
+    const char *const reasons[] = {"NO_GRANT", ("OTHER_RESOURCE" MARKUP), "NOT_ACTIVE"};
     char request[1024];
     for (size_t i = 0; i < 2 * ARRAY_LEN(reasons); i++) {
         if (i == ARRAY_LEN(reasons))
