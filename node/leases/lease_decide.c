@@ -56,10 +56,11 @@ void lease_cancel_check(struct lease_leader *leader, struct lease_point *point)
 /* Proposes the deregistration, which serves as the instance's receipt for every barrier that still waits for it. */
 static void propose_end(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
-    struct command command = {.type = COMMAND_DEREGISTER_POINT,
-                              .deregister_point = {.instance = point->instance,
-                                                   .cause = point->decided,
-                                                   .confirmed_revision = point->enforced}};
+    /* If the point has never reported to this leader, only its receipts show what it has confirmed. */
+    const uint64_t confirmed = max_u64(point->enforced, store_point_confirmed(leader->store, point->instance));
+    struct command command = {
+        .type = COMMAND_DEREGISTER_POINT,
+        .deregister_point = {.instance = point->instance, .cause = point->decided, .confirmed_revision = confirmed}};
     point->proposed_us = now_us;
     leader->io.propose(leader->arg, &command);
 }

@@ -400,9 +400,12 @@ static void record_receipt(struct apply *apply, uint32_t item, uint32_t point, c
     entry->time_ms = u48_of((uint64_t)decided->time_ms);
     entry->reason = strings_intern(&store->strings, receipt.reason);
     receipt_list_count(receipts, u48_get(barrier_at(barriers, item)->id), at, store->strings.chunks, &store->sum);
-    CHECK(receipts->counts[0] > 0 && points_at(&store->points, point)->waits > 0);
+    struct point_item *derived = points_at(&store->points, point);
+    CHECK(receipts->counts[0] > 0 && derived->waits > 0);
     receipts->counts[0]--;
-    points_at(&store->points, point)->waits--;
+    derived->waits--;
+    if (level == RECEIPT_ENFORCED && u48_get(receipts->revision) > u48_get(derived->confirmed))
+        derived->confirmed = receipts->revision;
     update_barrier(apply, item);
 }
 

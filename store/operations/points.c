@@ -15,6 +15,12 @@ bool store_point_get(const struct store *store, struct random_id instance, struc
     return true;
 }
 
+uint64_t store_point_confirmed(const struct store *store, struct random_id instance)
+{
+    const uint32_t item = points_find(&store->points, &instance);
+    return item == 0 ? 0 : u48_get(points_at(&store->points, item)->confirmed);
+}
+
 bool store_point_at(const struct store *store, uint32_t i, struct point *point)
 {
     if (i >= store->points.n)

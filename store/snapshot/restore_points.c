@@ -265,6 +265,8 @@ static const char *insert_receipt_entry(struct store *store, const struct barrie
     };
     receipt_list->members += receipt_member(record->point);
     point->refs++;
+    if (record->level == RECEIPT_ENFORCED && u48_get(receipt_list->revision) > u48_get(point->confirmed))
+        point->confirmed = receipt_list->revision;
     if (record->level == 0) {
         point->waits++;
         receipt_list->counts[0]++;

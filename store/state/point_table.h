@@ -45,6 +45,7 @@ struct point_item {
     uint32_t refs;                    /* Number of receipt entries, in all barriers, that refer to this instance. */
     uint32_t sessions;                /* Number of open sessions. */
     uint32_t first_session;           /* Head of its list of sessions. */
+    struct u48 confirmed;             /* See store_point_confirmed(). It is in no digest, and no rule may read it. */
     struct store_digest sessions_sum; /* Sum of the sessions' digests, so that they are removed in one step. */
     /* The remaining replicated state. */
     struct u48 registered_ms;

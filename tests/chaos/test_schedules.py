@@ -20,6 +20,16 @@ def offboard_after_failed_revocation(run, visit):
         visit.offboard()
 
 
+def offboard_after_point_and_leader_fail(run, visit):
+    """A revocation stays confirmed although the new leader has never received a report from the point."""
+    agent = run.deployment.agents[0]
+    visit.revoke(visit.connect(visit.grant(agent)))
+    with run.faults.kill(agent):
+        with run.faults.kill(*run.deployment.nodes):
+            pass
+        visit.offboard()
+
+
 def freeze_container_during_call(run, visit):
     """An expired lease is no evidence that a tool call has stopped."""
     gateway = run.deployment.gateway
@@ -96,6 +106,7 @@ def revoke_during_partition(run, visit):
 
 SCHEDULES = [
     offboard_after_failed_revocation,
+    offboard_after_point_and_leader_fail,
     freeze_container_during_call,
     lock_after_failed_revocation,
     revoke_after_lease_expired,

@@ -74,6 +74,8 @@ static int64_t time_ms(void *arg)
     return T0;
 }
 
+static const struct lease_leader_io leader_io = {on_send, on_propose, evidence_us, time_ms};
+
 static void run_leader(struct desk *desk, int64_t ms)
 {
     desk->now_us += ms * MS;
@@ -125,7 +127,6 @@ static void report_one(struct desk *desk, struct lease_item item)
 /* Returns a long-established leader, and a node that has received its first session ID from that leader. */
 static struct desk *desk_new(uint32_t points)
 {
-    static const struct lease_leader_io io = {on_send, on_propose, evidence_us, time_ms};
     static const uint64_t ids[] = {NODE};
     struct desk *desk = mem_calloc(1, sizeof *desk);
     char id[16];
@@ -135,7 +136,7 @@ static struct desk *desk_new(uint32_t points)
         (void)snprintf(id, sizeof id, "p%u", i);
         fixture_must(desk->store, fixture_register(id, i, "db/*"), T0);
     }
-    desk->leader = lease_leader_new(desk->store, 0, &io, desk);
+    desk->leader = lease_leader_new(desk->store, 0, &leader_io, desk);
     lease_leader_set_members(desk->leader, ids, ARRAY_LEN(ids), 0);
     lease_leader_begin(desk->leader, TERM, desk->now_us);
     run_leader(desk, 10000);
@@ -222,6 +223,40 @@ Test(lease_races, the_end_of_an_instance_carries_the_revision_that_it_has_confir
     expect_eq(store_points(desk->store), 0);
     expect_eq(desk->confirmed_at_end, first);
     desk_free(desk);
+}
+
+Test(lease_races, a_new_leader_takes_the_confirmed_revision_of_an_absent_instance_from_its_receipts)
+{
+    static const uint64_t ids[] = {NODE};
+    for (int uses_snapshot = 0; uses_snapshot < 2; uses_snapshot++) {
+        struct desk *desk = desk_new(1);
+        report_one(desk, item_of(1, LEASE_REQUESTED, 5, 0));
+        run_leader(desk, 1);
+        const uint64_t confirmed = revoke_grant(desk, 1), received = revoke_grant(desk, 2);
+        run_leader(desk, 1);
+        struct lease_item item = item_of(1, LEASE_ADMITTED, 0, received);
+        item.enforced = confirmed;
+        report_one(desk, item);
+        run_leader(desk, 50);
+        expect_eq(desk->receipts[RECEIPT_ENFORCED], 1);
+
+        lease_leader_free(desk->leader);
+        if (uses_snapshot) {
+            struct lapse_error error;
+            struct buf bytes = fixture_snapshot(desk->store, 1000);
+            store_free(desk->store);
+            desk->store = fixture_restore(buf_slice(&bytes), 1000, NULL, &error);
+            buf_free(&bytes);
+        }
+        desk->leader = lease_leader_new(desk->store, 0, &leader_io, desk);
+        lease_leader_set_members(desk->leader, ids, ARRAY_LEN(ids), 0);
+        lease_leader_begin(desk->leader, TERM + 1, desk->now_us);
+        for (uint32_t i = 0; i < 100; i++)
+            run_leader(desk, 100);
+        expect_eq(store_points(desk->store), 0);
+        expect_eq(desk->confirmed_at_end, confirmed);
+        desk_free(desk);
+    }
 }
 
 Test(lease_races, progress_is_not_reported_before_all_points_were_scanned)
