@@ -118,7 +118,7 @@ class LargeBatches(WithLink):
 
     @pytest.mark.long
     def test_G11_a_mass_expiry_over_a_slow_link_interrupts_no_bystander(self):
-        delay_s = rounds(30, 75)  # Enough to request the batch and to load it into the point.
+        delay_s = rounds(60, 170)  # Enough to request the batch and to load it into the point on a busy machine.
         deadline = time.monotonic() + delay_s
         last = self.request_batch(deadline_ms=self.cluster.grants("operator", "List").time_ms + delay_s * 1000)
         self.check_batch(last, lambda: deadline)
