@@ -95,8 +95,9 @@ class Soak(unittest.TestCase):
     def work(self, agent, calls, until):
         counts = collections.Counter()
         for tool, arguments, expected in itertools.takewhile(lambda _: time.monotonic() < until, calls):
+            began = time.monotonic()
             result = agent.call(tool, **arguments)
-            self.assertFalse(result.get("isError"), f"{tool}: {result}")
+            self.assertFalse(result.get("isError"), f"{tool} failed after {time.monotonic() - began:.1f} s: {result}")
             self.assertIn(expected, text_of(result))
             counts[tool] += 1
         return counts
