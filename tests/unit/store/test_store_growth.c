@@ -470,6 +470,7 @@ static void query_points(struct run *run, uint64_t barrier_id)
     struct point point;
     struct barrier barrier;
     QUERY(store_point_get(store, instance, &point));
+    QUERY(store_point_confirmed(store, instance));
     QUERY(store_point_is_locked(store, S("proxy")));
     QUERY(store_point_at(store, 0, &point));
     QUERY(store_points(store));
