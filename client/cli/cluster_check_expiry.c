@@ -63,8 +63,8 @@ static void check_offline_certificates(struct cluster_check *check)
         report_unlisted(check, &error);
         return;
     }
-    for (const struct lapse_role_binding *binding = roles.bindings; binding < roles.bindings + roles.n_bindings;
-         binding++) {
+    for (size_t i = 0; i < roles.n_bindings; i++) {
+        const struct lapse_role_binding *binding = &roles.bindings[i];
         cluster_check_set_target(check, "certificate", "%s", binding->member);
         if (binding->certificate_expires_ms != 0)
             report_certificate(check, "the offline certificate", binding->certificate_expires_ms, RENEW);

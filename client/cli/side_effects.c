@@ -59,7 +59,8 @@ static lapse_result await_evaluation(struct cli *cli, struct lapse_hold_list *ho
 static int report_holds(const struct lapse_hold_list *holds)
 {
     int code = CLI_OK;
-    for (const struct lapse_hold *hold = holds->holds; hold < holds->holds + holds->n_holds; hold++) {
+    for (size_t i = 0; i < holds->n_holds; i++) {
+        const struct lapse_hold *hold = &holds->holds[i];
         if (hold->kind != LAPSE_HOLD_MOVERS)
             continue;
         fputs("lapse: the change is committed, but grants that depended on it may still be active, because a mass "
