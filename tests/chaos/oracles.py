@@ -140,7 +140,8 @@ class Oracles:
                 summaries[int(event["barrier"]["id"])] = event.get("exposures", [])
         for command in commands:
             matches = summaries.get(command.barrier, [])
-            is_check_only = any(access.point.kind == "check-only" for access in command.unenforced)
+            # A check-only point counts every grant of the last hour, even one that was revoked while it was starting.
+            is_check_only = any(access.point.kind == "check-only" for access in command.accesses)
             if not matches and not (is_check_only and command.result == "NOT ENDED"):
                 self.report(
                     PRECISION, f"{command} is {command.result}, but no exposure matched barrier {command.barrier}"

@@ -214,7 +214,7 @@ class InTheHistory(Planted):
         events = self.export_outcome(command)
         run.oracles.check_precision([command], events)
         self.assertEqual(run.oracles.violations, [])
-        run.oracles.check_precision([dataclasses.replace(command, unenforced=[elsewhere])], events)
+        run.oracles.check_precision([dataclasses.replace(command, accesses=[elsewhere])], events)
         self.assert_reported(oracles.PRECISION, "EXPOSURE_CHECK_ONLY")
 
     def test_an_attestation_for_a_container_that_has_a_successor_is_reported(self):
