@@ -278,7 +278,14 @@ static void query_cluster(struct mcp_authz *authz)
         authz->grant.id[0] = '\0';
     if (known->querying != NULL && known->querying != authz) {
         authz->state = AUTHZ_QUEUED;
-        TAILQ_INSERT_TAIL(&known->queue, authz, entry);
+        /* Renewals precede all other queries, because a late extension would stop a running call. */
+        struct mcp_authz *next = authz->purpose == AUTHZ_FOR_RENEWAL ? TAILQ_FIRST(&known->queue) : NULL;
+        while (next != NULL && next->purpose == AUTHZ_FOR_RENEWAL)
+            next = TAILQ_NEXT(next, entry);
+        if (next != NULL)
+            TAILQ_INSERT_BEFORE(next, authz, entry);
+        else
+            TAILQ_INSERT_TAIL(&known->queue, authz, entry);
         return;
     }
     known->querying = authz;

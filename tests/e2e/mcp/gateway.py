@@ -28,9 +28,10 @@ INITIALIZE = {
 
 class Gateway:
     """A gateway for the server `name`. `to` is a URL, or a command as a list. `more` has additional lines for the
-    configuration file. The cluster needs LONG_LEASES, unless `lease_ms` is short."""
+    configuration file. The cluster needs LONG_LEASES, unless `lease_ms` is short. With a `link`, the gateway reaches
+    the cluster only through that relay."""
 
-    def __init__(self, cluster, name, to, tls=False, more="", lease_ms=60000):
+    def __init__(self, cluster, name, to, tls=False, more="", lease_ms=60000, link=None):
         self.cluster, self.name = cluster, name
         self.port, self.metrics_port = free_ports(2)
         self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.port}/mcp"
@@ -39,8 +40,11 @@ class Gateway:
             cluster.pki.issue(f"mcp-{name}", "workload/proxy1", ["127.0.0.1"])
         certificate, key, ca = cluster.pki.files(f"mcp-{name}" if tls else "proxy1")
         url, self.command = (f"url = {to}\n", []) if isinstance(to, str) else ("", ["--", *to])
+        endpoints = ",".join(node.endpoint for node in cluster.nodes)
+        if link:
+            endpoints = f"{link.endpoint}\ndiscover-endpoints = no"
         self.file.write_text(
-            f"[cluster]\nendpoints = {','.join(node.endpoint for node in cluster.nodes)}\n"
+            f"[cluster]\nendpoints = {endpoints}\n"
             f"certificate = {certificate}\nkey = {key}\n"
             f"ca-file = {ca}\n[point]\nid = mcp-{name}\nlease-ms = {lease_ms}\n[metrics]\n"
             f"listen = 127.0.0.1:{self.metrics_port}\n"

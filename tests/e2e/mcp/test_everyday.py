@@ -18,6 +18,7 @@ import pytest
 from tests.e2e.mcp.gateway import INITIALIZE, Gateway, Raw
 from tests.e2e.mcp.peers import HERE, is_alive, text_of
 from tests.support.harness import DOMAIN, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, messages
+from tests.support.subscriber import Link
 
 AGENTS = f"spiffe://{DOMAIN}/agent/*"
 # Each test has its own gateway, whose name is one of these.
@@ -103,13 +104,13 @@ def state_of(grant):
 
 
 class Everyday(unittest.TestCase):
-    def start(self, name, more="", tls=False):
+    def start(self, name, more="", **options):
         """Starts a gateway. Any user can run its server and write to the server's directory."""
         self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(dir="/tmp")))
         self.directory.chmod(0o777)
         script = shutil.copy(HERE / "plain_server.py", self.directory)
         os.chmod(script, 0o644)
-        return self.enterContext(Gateway(cluster, name, [sys.executable, script, self.directory], tls=tls, more=more))
+        return self.enterContext(Gateway(cluster, name, [sys.executable, script, self.directory], more=more, **options))
 
     def recorded(self, name):
         return (self.directory / name).read_text().splitlines() if (self.directory / name).exists() else []
@@ -145,6 +146,22 @@ class Everyday(unittest.TestCase):
         cluster.lapse("operator", "revoke", revoked.grants("wait")[-1].id, "--reason", "enough")
         self.assertIn("REVOKED", text_of(Raw.finish(calls[1]).result))
         self.assertEqual({state_of(grant) for grant in revoked.grants("wait")}, {"EXPIRED", "REVOKED"})
+
+    def test_an_extension_does_not_wait_for_the_access_requests_of_later_calls(self):
+        link = self.enterContext(contextlib.closing(Link(cluster.nodes[0])))
+        more = "[access]\nduration-ms = 12000\n[tool read_all]\nresource-suffix = ${paths[]:path}\n"
+        agent = Agent(self.start("renew", more, link=link))
+        session = agent.session()
+        running = self.begin_waiting(session, agent.user)
+        # Each of these calls needs several round trips, so together they take longer than the first grant lasts.
+        later = [begin(session, "read_all", paths=[f"/work/{i}"]) for i in range(80)]
+        eventually("the first grant has expired", lambda: state_of(agent.grants("wait")[0]) == "EXPIRED", pause_s=0.3)
+        self.assertLess(len(agent.grants("read_all/*")), len(later), "no access request was left waiting")
+
+        (self.directory / f"{agent.user}.done").touch()
+        self.assertEqual(text_of(Raw.finish(running).result), '"done"')
+        for connection in later:
+            connection.close()
 
     def test_numbers_are_forwarded_unchanged_in_both_directions(self):
         session = Agent(self.start("numbers")).session()
