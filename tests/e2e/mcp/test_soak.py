@@ -31,12 +31,14 @@ PATHS = (
 
 def file_calls(directory):
     """Yields (tool, arguments, expected text). The pauses between calls vary, so that calls start at all times of a
-    grant."""
+    grant. The paths repeat, because the gateway restarts a server that has used more than LIMIT_MCP_RETAINED grants."""
     first, second = str(directory / "first"), str(directory / "second")
     for i in itertools.count():
+        destination = f"{second}{i % 10}"
+        pathlib.Path(destination).unlink(missing_ok=True)
         yield "write_file", {"path": first, "content": f"round {i}"}, "Successfully wrote"
-        yield "move_file", {"source": first, "destination": f"{second}{i}"}, "Successfully moved"
-        yield "read_multiple_files", {"paths": [f"{second}{i}", f"{second}0"]}, f"round {i}"
+        yield "move_file", {"source": first, "destination": destination}, "Successfully moved"
+        yield "read_multiple_files", {"paths": [destination, f"{second}0"]}, f"round {i}"
         time.sleep(i % 5 / 7)
 
 
