@@ -278,7 +278,7 @@ static void query_cluster(struct mcp_authz *authz)
         authz->grant.id[0] = '\0';
     if (known->querying != NULL && known->querying != authz) {
         authz->state = AUTHZ_QUEUED;
-        /* Renewals precede all other queries, because a late extension would stop a running call. */
+        /* Renewals precede all other queries, because a late extension stops a call or its server. */
         struct mcp_authz *next = authz->purpose == AUTHZ_FOR_RENEWAL ? TAILQ_FIRST(&known->queue) : NULL;
         while (next != NULL && next->purpose == AUTHZ_FOR_RENEWAL)
             next = TAILQ_NEXT(next, entry);
@@ -481,6 +481,12 @@ static void after_query(struct mcp_authz *authz)
     if (authz->awaits_expiry) {
         retry_later(authz);
         return;
+    }
+    if (authz->purpose == AUTHZ_FOR_RENEWAL && authz->response.verdict == NULL) {
+        /* Later calls use the extension. Under the old grant, each of them would be retained and renewed separately. */
+        struct mcp_known_grant *old = mcp_agent_grant(known, &authz->target);
+        if (old != NULL)
+            *old = authz->grant;
     }
     if (authz->response.verdict != NULL || authz->purpose != AUTHZ_FOR_CALL) {
         respond(authz);

@@ -152,7 +152,8 @@ class Soak(unittest.TestCase):
                 workers.append((self.connect(agents, gateway, version), calls(directory)))
             started, until = self.started.read_text(), time.monotonic() + SECONDS
             counts = sum(pool.map(lambda worker: self.work(*worker, until), workers), collections.Counter())
-            self.assertEqual(self.started.read_text(), started, "a server was restarted")
+            stops = [line for gateway in gateways for line in gateway.log().splitlines() if "stopping" in line]
+            self.assertEqual(self.started.read_text(), started, f"a server was restarted: {stops}")
         for gateway in gateways:
             self.assertNotIn("cannot extend", gateway.log())
         eventually("all servers have exited", lambda: not any(map(is_alive, started.split())), pause_s=0.5)
