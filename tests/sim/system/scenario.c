@@ -1,6 +1,7 @@
 #include "tests/sim/system/scenario.h"
 
 #include "client/lib/guard/guard_internal.h"
+#include "node/limits.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/commands.h"
@@ -131,7 +132,8 @@ static void check_recovery(struct lapse_client *operator)
     wait_until(are_active_grants_permitted, 0, "all enforcement points permit all active grants");
     (void)commands_review_failures(operator);
     accesses_release_all();
-    exposures_check_cleared(operator, RECOVERY_US);
+    /* The maximum duration of a lost instance's work may start only when the leader deregisters it as absent. */
+    exposures_check_cleared(operator, LIMIT_POINT_ABSENT_MS * MILLISECOND + RECOVERY_US);
     if (!commands_review_failures(operator))
         oracle_report(EXPOSURES_CLEAR, "a command is still unsuccessful, although no exposure is open");
     struct lapse_client *requester = cluster_connect(BYSTANDER, NULL);
