@@ -279,13 +279,17 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *
     const struct recorded_event *committed = &history.events[event->revision];
     if (history.is_frozen)
         return;
+    /* An event can still be in transit when a restore replaces its revision in the history. */
+    const bool is_replaced = epoch == subscriber.epoch && epoch != history.epoch;
+    if (is_replaced)
+        sim_trace("receives revision %" PRIu64 " of the earlier epoch, of type %d", event->revision, (int)event->type);
     if (event->revision != subscriber.revision + 1)
         oracle_report(GAPLESS_WATCH, "the subscriber received revision %" PRIu64 " after %" PRIu64, event->revision,
                       subscriber.revision);
-    else if ((int)event->type != (int)committed->type || event->time_ms != committed->time_ms ||
-             (committed->grant != NULL &&
-              (event->grant == NULL || strcmp(event->grant->id, committed->grant->id_text) != 0 ||
-               (int)event->grant->state != (int)committed->state)))
+    else if (!is_replaced && ((int)event->type != (int)committed->type || event->time_ms != committed->time_ms ||
+                              (committed->grant != NULL &&
+                               (event->grant == NULL || strcmp(event->grant->id, committed->grant->id_text) != 0 ||
+                                (int)event->grant->state != (int)committed->state))))
         oracle_report(GAPLESS_WATCH, "the subscriber's event %" PRIu64 " is not the committed one", event->revision);
     subscriber.revision = event->revision;
 }
