@@ -131,7 +131,7 @@ static bool decide_lease_expired(struct lease_leader *leader, struct lease_point
 static void evaluate_point(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
     int64_t due_us = INT64_MAX;
-    if (lease_table_point(leader, &point->instance, now_us) == NULL) {
+    if (!lease_table_refresh(leader, point, now_us)) {
         lease_table_remove(leader, point);
         return;
     }

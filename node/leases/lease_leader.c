@@ -264,7 +264,7 @@ static void decide_admission(struct lease_leader *leader, const struct admission
     if (point == NULL || point->request[i] == 0 || slot->id == 0)
         return;
     /* The point may have been fenced or deregistered since the request. */
-    if (lease_table_point(leader, &request->instance, now_us) == NULL) {
+    if (!lease_table_refresh(leader, point, now_us)) {
         lease_slot_add_end(slot, &request->instance, LEASE_END_UNKNOWN);
     } else if (point->fenced || point->decided == POINT_END_FENCED) {
         lease_slot_add_end(slot, &request->instance, LEASE_END_FENCED);

@@ -245,11 +245,11 @@ void lease_slot_add_end(struct lease_slot *slot, const struct random_id *instanc
 void lease_table_retire(struct lease_leader *leader, uint32_t slot);
 /* Returns the instance if it is in the table, and NULL otherwise. */
 struct lease_point *lease_table_get(const struct lease_leader *leader, const struct random_id *instance);
-/* Returns a registered instance, and adds it to the table if necessary. Returns NULL if it is not in the store. */
-struct lease_point *lease_table_point(struct lease_leader *leader, const struct random_id *instance, int64_t now_us);
-/* Like lease_table_point, but skips the store if the point is in the table. The returned point may therefore just have
- * been deregistered or fenced. */
+/* Returns the instance from the table, or loads it from the store. Returns NULL if it is in neither. A point from the
+ * table may just have been deregistered or fenced. */
 struct lease_point *lease_table_find(struct lease_leader *leader, const struct random_id *instance, int64_t now_us);
+/* Updates a point of the table from the store. Returns false if the point is no longer registered. */
+bool lease_table_refresh(struct lease_leader *leader, struct lease_point *point, int64_t now_us);
 void lease_table_remove(struct lease_leader *leader, struct lease_point *point);
 /* Loads the store's changes into the table, including at most `max` new points. */
 void lease_table_sync(struct lease_leader *leader, uint32_t max, int64_t now_us);

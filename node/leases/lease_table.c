@@ -171,10 +171,10 @@ static struct lease_point *point_new(struct lease_leader *leader, const struct p
     return point;
 }
 
-/* Creates or updates the table's copy of a point in the store. */
-static struct lease_point *copy_from_store(struct lease_leader *leader, const struct point *from, int64_t now_us)
+/* Updates the table's copy of a point in the store, or creates the copy if `point` is NULL. */
+static struct lease_point *copy_from_store(struct lease_leader *leader, struct lease_point *point,
+                                           const struct point *from, int64_t now_us)
 {
-    struct lease_point *point = lease_table_get(leader, &from->instance);
     if (point == NULL)
         point = point_new(leader, from, now_us);
     point->synchronizing = from->synchronizing;
@@ -185,18 +185,22 @@ static struct lease_point *copy_from_store(struct lease_leader *leader, const st
     return point;
 }
 
-struct lease_point *lease_table_point(struct lease_leader *leader, const struct random_id *instance, int64_t now_us)
+bool lease_table_refresh(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
     struct point registered;
-    if (!store_point_get(leader->store, *instance, &registered))
-        return NULL;
-    return copy_from_store(leader, &registered, now_us);
+    if (!store_point_get(leader->store, point->instance, &registered))
+        return false;
+    (void)copy_from_store(leader, point, &registered, now_us);
+    return true;
 }
 
 struct lease_point *lease_table_find(struct lease_leader *leader, const struct random_id *instance, int64_t now_us)
 {
     struct lease_point *point = lease_table_get(leader, instance);
-    return point != NULL ? point : lease_table_point(leader, instance, now_us);
+    struct point registered;
+    if (point == NULL && store_point_get(leader->store, *instance, &registered))
+        point = copy_from_store(leader, NULL, &registered, now_us);
+    return point;
 }
 
 void lease_table_sync(struct lease_leader *leader, uint32_t max, int64_t now_us)
@@ -207,7 +211,10 @@ void lease_table_sync(struct lease_leader *leader, uint32_t max, int64_t now_us)
     struct random_id instance;
     for (; store_point_change(store, leader->synced_change, &instance); leader->synced_change++) {
         struct lease_point *point = lease_table_get(leader, &instance);
-        if (lease_table_point(leader, &instance, now_us) == NULL && point != NULL)
+        struct point registered;
+        if (store_point_get(store, instance, &registered))
+            (void)copy_from_store(leader, point, &registered, now_us);
+        else if (point != NULL)
             lease_table_remove(leader, point);
     }
     /* If the store's journal of changed points has dropped entries that were not read yet, any point may have been
@@ -219,7 +226,7 @@ void lease_table_sync(struct lease_leader *leader, uint32_t max, int64_t now_us)
         if (max == 0)
             return;
         leader->synced_point = point.revision;
-        (void)copy_from_store(leader, &point, now_us);
+        (void)copy_from_store(leader, lease_table_get(leader, &point.instance), &point, now_us);
     }
     leader->synced_revision = store_revision(store);
 }
