@@ -281,8 +281,6 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *
         return;
     /* An event can still be in transit when a restore replaces its revision in the history. */
     const bool is_replaced = epoch == subscriber.epoch && epoch != history.epoch;
-    if (is_replaced)
-        sim_trace("receives revision %" PRIu64 " of the earlier epoch, of type %d", event->revision, (int)event->type);
     if (event->revision != subscriber.revision + 1)
         oracle_report(GAPLESS_WATCH, "the subscriber received revision %" PRIu64 " after %" PRIu64, event->revision,
                       subscriber.revision);

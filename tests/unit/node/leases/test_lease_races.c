@@ -15,7 +15,7 @@
 #define LIFE 9u
 #define TERM 4u
 
-struct desk {
+struct harness {
     struct store *store;
     struct lease_leader *leader;
     int64_t now_us;
@@ -32,40 +32,40 @@ struct desk {
 
 static void on_send(void *arg, uint64_t to, struct slice bytes)
 {
-    struct desk *desk = arg;
+    struct harness *harness = arg;
     struct lease_frame frame;
     struct lease_admission admission;
     struct lease_waiting waiting;
     expect(to == NODE && lease_frame_decode(bytes, &frame));
     if (frame.kind == LEASE_PROGRESS) {
-        desk->progress++;
-        desk->first_level = lease_waiting_next(&frame.progress.waiting, &waiting) ? waiting.level : 0;
+        harness->progress++;
+        harness->first_level = lease_waiting_next(&frame.progress.waiting, &waiting) ? waiting.level : 0;
         return;
     }
-    desk->answers++;
-    desk->session = frame.response.session;
-    desk->leased = frame.response.lease;
+    harness->answers++;
+    harness->session = frame.response.session;
+    harness->leased = frame.response.lease;
     while (lease_admission_next(&frame.response.admissions, &admission))
-        desk->admitted = admission.request;
+        harness->admitted = admission.request;
 }
 
 static void on_propose(void *arg, const struct command *command)
 {
-    struct desk *desk = arg;
+    struct harness *harness = arg;
     struct slice list = command->record_receipts.receipts;
     struct receipt receipt;
     while (command->type == COMMAND_RECORD_RECEIPTS && receipts_next(&list, &receipt))
-        desk->receipts[receipt.level]++;
+        harness->receipts[receipt.level]++;
     if (command->type == COMMAND_DEREGISTER_POINT) {
-        desk->receipts[RECEIPT_LEASE_EXPIRED] += command->deregister_point.cause == POINT_END_LEASE_EXPIRED;
-        desk->confirmed_at_end = command->deregister_point.confirmed_revision;
+        harness->receipts[RECEIPT_LEASE_EXPIRED] += command->deregister_point.cause == POINT_END_LEASE_EXPIRED;
+        harness->confirmed_at_end = command->deregister_point.confirmed_revision;
     }
-    fixture_apply(desk->store, *command, T0);
+    fixture_apply(harness->store, *command, T0);
 }
 
 static int64_t evidence_us(void *arg)
 {
-    return ((struct desk *)arg)->now_us;
+    return ((struct harness *)arg)->now_us;
 }
 
 static int64_t time_ms(void *arg)
@@ -76,22 +76,22 @@ static int64_t time_ms(void *arg)
 
 static const struct lease_leader_io leader_io = {on_send, on_propose, evidence_us, time_ms};
 
-static void run_leader(struct desk *desk, int64_t ms)
+static void run_leader(struct harness *harness, int64_t ms)
 {
-    desk->now_us += ms * MS;
-    lease_leader_applied(desk->leader, true, desk->now_us);
-    lease_leader_flush(desk->leader, desk->now_us);
+    harness->now_us += ms * MS;
+    lease_leader_applied(harness->leader, true, harness->now_us);
+    lease_leader_flush(harness->leader, harness->now_us);
 }
 
 /* Delivers one report with these items, without running the leader's loop. */
-static void deliver_report(struct desk *desk, const struct lease_item *items, uint32_t n, uint64_t follow)
+static void deliver_report(struct harness *harness, const struct lease_item *items, uint32_t n, uint64_t follow)
 {
     struct lease_frame head = {.kind = LEASE_REPORT,
-                               .report = {.sent_us = (uint64_t)desk->now_us,
+                               .report = {.sent_us = (uint64_t)harness->now_us,
                                           .age_us = 60000 * MS,
-                                          .applied = store_revision(desk->store),
-                                          .session = desk->session,
-                                          .sequence = desk->session > 0 ? ++desk->sequence : 0}};
+                                          .applied = store_revision(harness->store),
+                                          .session = harness->session,
+                                          .sequence = harness->session > 0 ? ++harness->sequence : 0}};
     struct buf out;
     buf_init(&out, LEASE_FRAME_MAX);
     lease_frame_begin(&out, &head);
@@ -99,15 +99,15 @@ static void deliver_report(struct desk *desk, const struct lease_item *items, ui
         lease_frame_put_item(&out, &items[i]);
     if (follow > 0)
         lease_frame_put_follow(&out, follow);
-    if (desk->session > 0 && desk->sequence == 1)
+    if (harness->session > 0 && harness->sequence == 1)
         lease_frame_put_complete(&out);
-    lease_leader_receive(desk->leader, NODE, LIFE, TERM, buf_slice(&out), desk->now_us);
+    lease_leader_receive(harness->leader, NODE, LIFE, TERM, buf_slice(&out), harness->now_us);
     buf_free(&out);
 }
 
-static void deliver_ping(struct desk *desk)
+static void deliver_ping(struct harness *harness)
 {
-    deliver_report(desk, NULL, 0, 0);
+    deliver_report(harness, NULL, 0, 0);
 }
 
 static struct lease_item item_of(uint64_t point, enum lease_state state, uint64_t request, uint64_t received)
@@ -119,212 +119,212 @@ static struct lease_item item_of(uint64_t point, enum lease_state state, uint64_
                                .enforced = received};
 }
 
-static void report_one(struct desk *desk, struct lease_item item)
+static void report_one(struct harness *harness, struct lease_item item)
 {
-    deliver_report(desk, &item, 1, 0);
+    deliver_report(harness, &item, 1, 0);
 }
 
 /* Returns a long-established leader, and a node that has received its first session ID from that leader. */
-static struct desk *desk_new(uint32_t points)
+static struct harness *harness_new(uint32_t points)
 {
     static const uint64_t ids[] = {NODE};
-    struct desk *desk = mem_calloc(1, sizeof *desk);
+    struct harness *harness = mem_calloc(1, sizeof *harness);
     char id[16];
-    desk->now_us = 100000 * MS;
-    desk->store = fixture_store(NULL);
+    harness->now_us = 100000 * MS;
+    harness->store = fixture_store(NULL);
     for (uint32_t i = 1; i <= points; i++) {
         (void)snprintf(id, sizeof id, "p%u", i);
-        fixture_must(desk->store, fixture_register(id, i, "db/*"), T0);
+        fixture_must(harness->store, fixture_register(id, i, "db/*"), T0);
     }
-    desk->leader = lease_leader_new(desk->store, 0, &leader_io, desk);
-    lease_leader_set_members(desk->leader, ids, ARRAY_LEN(ids), 0);
-    lease_leader_begin(desk->leader, TERM, desk->now_us);
-    run_leader(desk, 10000);
-    deliver_ping(desk);
-    run_leader(desk, 1);
-    expect(desk->session == 1 && !desk->leased, "a node gets a session first");
-    return desk;
+    harness->leader = lease_leader_new(harness->store, 0, &leader_io, harness);
+    lease_leader_set_members(harness->leader, ids, ARRAY_LEN(ids), 0);
+    lease_leader_begin(harness->leader, TERM, harness->now_us);
+    run_leader(harness, 10000);
+    deliver_ping(harness);
+    run_leader(harness, 1);
+    expect(harness->session == 1 && !harness->leased, "a node gets a session first");
+    return harness;
 }
 
-static void desk_free(struct desk *desk)
+static void harness_free(struct harness *harness)
 {
-    lease_leader_free(desk->leader);
-    store_free(desk->store);
-    free(desk);
+    lease_leader_free(harness->leader);
+    store_free(harness->store);
+    free(harness);
 }
 
-static uint64_t revoke_grant(struct desk *desk, uint64_t number)
+static uint64_t revoke_grant(struct harness *harness, uint64_t number)
 {
     struct barrier barrier;
-    fixture_must(desk->store, fixture_request(number), T0);
-    fixture_must(desk->store, fixture_about(COMMAND_APPROVE, number, "user:app1"), T0);
-    fixture_must(desk->store, fixture_about(COMMAND_REVOKE, number, "user:ops"), T0);
-    expect(store_barrier_of(desk->store, fixture_id(number), &barrier));
+    fixture_must(harness->store, fixture_request(number), T0);
+    fixture_must(harness->store, fixture_about(COMMAND_APPROVE, number, "user:app1"), T0);
+    fixture_must(harness->store, fixture_about(COMMAND_REVOKE, number, "user:ops"), T0);
+    expect(store_barrier_of(harness->store, fixture_id(number), &barrier));
     return barrier.id;
 }
 
 Test(lease_races, an_admission_request_retried_while_being_granted_revokes_nothing)
 {
-    struct desk *desk = desk_new(1);
-    report_one(desk, item_of(1, LEASE_REQUESTED, 5, 0));
-    run_leader(desk, 1);
-    expect_eq(desk->admitted, 5);
+    struct harness *harness = harness_new(1);
+    report_one(harness, item_of(1, LEASE_REQUESTED, 5, 0));
+    run_leader(harness, 1);
+    expect_eq(harness->admitted, 5);
     /* The point sent the first acknowledgement before the node learned that the leader had admitted its stream, and the
      * second one afterwards. */
-    report_one(desk, item_of(1, LEASE_REQUESTED, 5, 1));
-    report_one(desk, item_of(1, LEASE_ADMITTED, 0, 2));
-    run_leader(desk, 1);
-    (void)revoke_grant(desk, 1);
+    report_one(harness, item_of(1, LEASE_REQUESTED, 5, 1));
+    report_one(harness, item_of(1, LEASE_ADMITTED, 0, 2));
+    run_leader(harness, 1);
+    (void)revoke_grant(harness, 1);
     for (uint32_t i = 0; i < 50; i++) {
-        deliver_ping(desk);
-        run_leader(desk, 100);
+        deliver_ping(harness);
+        run_leader(harness, 100);
     }
-    expect(desk->leased, "the node may now renew the point's lease");
-    expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], 0);
+    expect(harness->leased, "the node may now renew the point's lease");
+    expect_eq(harness->receipts[RECEIPT_LEASE_EXPIRED], 0);
     for (uint32_t i = 0; i < 34; i++)
-        run_leader(desk, 100);
-    expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], 0);
+        run_leader(harness, 100);
+    expect_eq(harness->receipts[RECEIPT_LEASE_EXPIRED], 0);
     for (uint32_t i = 0; i < 4; i++)
-        run_leader(desk, 100);
-    expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], 1);
-    desk_free(desk);
+        run_leader(harness, 100);
+    expect_eq(harness->receipts[RECEIPT_LEASE_EXPIRED], 1);
+    harness_free(harness);
 }
 
 /* A node that never marks its report as complete gets no response. If the leader queued each retried request, that node
  * could fill the leader's memory. */
 Test(lease_races, a_retried_admission_request_waits_once)
 {
-    struct desk *desk = desk_new(2);
+    struct harness *harness = harness_new(2);
     for (uint64_t request = 5; request < 100; request++) {
-        report_one(desk, item_of(1, LEASE_REQUESTED, request, 0));
-        report_one(desk, item_of(2, LEASE_REQUESTED, 7, 0));
+        report_one(harness, item_of(1, LEASE_REQUESTED, request, 0));
+        report_one(harness, item_of(2, LEASE_REQUESTED, 7, 0));
     }
-    expect_eq(desk->leader->n_requests, 2);
-    run_leader(desk, 1);
-    expect_eq(desk->leader->n_requests, 0);
-    report_one(desk, item_of(1, LEASE_REQUESTED, 100, 0));
-    run_leader(desk, 1);
-    expect_eq(desk->admitted, 100);
-    desk_free(desk);
+    expect_eq(harness->leader->n_requests, 2);
+    run_leader(harness, 1);
+    expect_eq(harness->leader->n_requests, 0);
+    report_one(harness, item_of(1, LEASE_REQUESTED, 100, 0));
+    run_leader(harness, 1);
+    expect_eq(harness->admitted, 100);
+    harness_free(harness);
 }
 
 Test(lease_races, the_end_of_an_instance_carries_the_revision_that_it_has_confirmed)
 {
-    struct desk *desk = desk_new(1);
-    report_one(desk, item_of(1, LEASE_REQUESTED, 5, 0));
-    run_leader(desk, 1);
-    uint64_t first = revoke_grant(desk, 1), second = revoke_grant(desk, 2);
-    run_leader(desk, 1);
+    struct harness *harness = harness_new(1);
+    report_one(harness, item_of(1, LEASE_REQUESTED, 5, 0));
+    run_leader(harness, 1);
+    uint64_t first = revoke_grant(harness, 1), second = revoke_grant(harness, 2);
+    run_leader(harness, 1);
     struct lease_item item = item_of(1, LEASE_ADMITTED, 0, second);
     item.enforced = first;
     item.is_leaving = item.not_ended = true;
-    report_one(desk, item);
-    run_leader(desk, 50);
-    expect_eq(store_points(desk->store), 0);
-    expect_eq(desk->confirmed_at_end, first);
-    desk_free(desk);
+    report_one(harness, item);
+    run_leader(harness, 50);
+    expect_eq(store_points(harness->store), 0);
+    expect_eq(harness->confirmed_at_end, first);
+    harness_free(harness);
 }
 
 Test(lease_races, a_new_leader_takes_the_confirmed_revision_of_an_absent_instance_from_its_receipts)
 {
     static const uint64_t ids[] = {NODE};
     for (int uses_snapshot = 0; uses_snapshot < 2; uses_snapshot++) {
-        struct desk *desk = desk_new(1);
-        report_one(desk, item_of(1, LEASE_REQUESTED, 5, 0));
-        run_leader(desk, 1);
-        const uint64_t confirmed = revoke_grant(desk, 1), received = revoke_grant(desk, 2);
-        run_leader(desk, 1);
+        struct harness *harness = harness_new(1);
+        report_one(harness, item_of(1, LEASE_REQUESTED, 5, 0));
+        run_leader(harness, 1);
+        const uint64_t confirmed = revoke_grant(harness, 1), received = revoke_grant(harness, 2);
+        run_leader(harness, 1);
         struct lease_item item = item_of(1, LEASE_ADMITTED, 0, received);
         item.enforced = confirmed;
-        report_one(desk, item);
-        run_leader(desk, 50);
-        expect_eq(desk->receipts[RECEIPT_ENFORCED], 1);
+        report_one(harness, item);
+        run_leader(harness, 50);
+        expect_eq(harness->receipts[RECEIPT_ENFORCED], 1);
 
-        lease_leader_free(desk->leader);
+        lease_leader_free(harness->leader);
         if (uses_snapshot) {
             struct lapse_error error;
-            struct buf bytes = fixture_snapshot(desk->store, 1000);
-            store_free(desk->store);
-            desk->store = fixture_restore(buf_slice(&bytes), 1000, NULL, &error);
+            struct buf bytes = fixture_snapshot(harness->store, 1000);
+            store_free(harness->store);
+            harness->store = fixture_restore(buf_slice(&bytes), 1000, NULL, &error);
             buf_free(&bytes);
         }
-        desk->leader = lease_leader_new(desk->store, 0, &leader_io, desk);
-        lease_leader_set_members(desk->leader, ids, ARRAY_LEN(ids), 0);
-        lease_leader_begin(desk->leader, TERM + 1, desk->now_us);
+        harness->leader = lease_leader_new(harness->store, 0, &leader_io, harness);
+        lease_leader_set_members(harness->leader, ids, ARRAY_LEN(ids), 0);
+        lease_leader_begin(harness->leader, TERM + 1, harness->now_us);
         for (uint32_t i = 0; i < 100; i++)
-            run_leader(desk, 100);
-        expect_eq(store_points(desk->store), 0);
-        expect_eq(desk->confirmed_at_end, confirmed);
-        desk_free(desk);
+            run_leader(harness, 100);
+        expect_eq(store_points(harness->store), 0);
+        expect_eq(harness->confirmed_at_end, confirmed);
+        harness_free(harness);
     }
 }
 
 Test(lease_races, progress_is_not_reported_before_all_points_were_scanned)
 {
     enum { POINTS = 40 };
-    struct desk *desk = desk_new(POINTS);
+    struct harness *harness = harness_new(POINTS);
     struct lease_item items[POINTS];
     for (uint32_t i = 0; i < POINTS; i++)
         items[i] = item_of(i + 1, LEASE_REQUESTED, i + 1, 1);
-    deliver_report(desk, items, POINTS, 0);
-    run_leader(desk, 1);
-    uint64_t first = revoke_grant(desk, 1);
-    run_leader(desk, 30);
+    deliver_report(harness, items, POINTS, 0);
+    run_leader(harness, 1);
+    uint64_t first = revoke_grant(harness, 1);
+    run_leader(harness, 30);
     /* The first point terminates its sessions slowly, so the leader checks it again. The other points have confirmed,
      * and the leader no longer waits for them. */
     for (uint32_t i = 0; i < POINTS; i++)
         items[i] = item_of(i + 1, LEASE_ADMITTED, 0, first);
     items[0].enforced = first - 1;
-    deliver_report(desk, items, POINTS, 0);
-    run_leader(desk, 30);
-    uint64_t second = revoke_grant(desk, 2);
+    deliver_report(harness, items, POINTS, 0);
+    run_leader(harness, 30);
+    uint64_t second = revoke_grant(harness, 2);
     items[0].received = second;
-    deliver_report(desk, items, 1, second);
-    run_leader(desk, 1);
-    expect_eq(desk->progress, 0, "it is not known yet that others have not received");
+    deliver_report(harness, items, 1, second);
+    run_leader(harness, 1);
+    expect_eq(harness->progress, 0, "it is not known yet that others have not received");
     for (uint32_t i = 0; i < 10; i++)
-        run_leader(desk, 30);
-    expect_geq(desk->progress, 1);
-    expect_eq(desk->first_level, LEASE_WAITING);
-    desk_free(desk);
+        run_leader(harness, 30);
+    expect_geq(harness->progress, 1);
+    expect_eq(harness->first_level, LEASE_WAITING);
+    harness_free(harness);
 }
 
 Test(lease_races, a_received_barrier_is_not_forgotten_when_a_newer_one_completes)
 {
-    struct desk *desk = desk_new(1);
-    report_one(desk, item_of(1, LEASE_REQUESTED, 5, 0));
-    run_leader(desk, 1);
-    uint64_t first = revoke_grant(desk, 1), second = revoke_grant(desk, 2);
+    struct harness *harness = harness_new(1);
+    report_one(harness, item_of(1, LEASE_REQUESTED, 5, 0));
+    run_leader(harness, 1);
+    uint64_t first = revoke_grant(harness, 1), second = revoke_grant(harness, 2);
     for (uint32_t i = 0; i < 10; i++)
-        run_leader(desk, 30);
+        run_leader(harness, 30);
     struct lease_item item = item_of(1, LEASE_SUSPENDED, 0, first);
     item.enforced = first - 1;
-    report_one(desk, item);
+    report_one(harness, item);
     /* Another leader's receipt entered the log first. */
-    fixture_must(desk->store, fixture_receipt(second, 1, RECEIPT_ENFORCED, T0), T0);
+    fixture_must(harness->store, fixture_receipt(second, 1, RECEIPT_ENFORCED, T0), T0);
     for (uint32_t i = 0; i < 40; i++)
-        run_leader(desk, 100);
+        run_leader(harness, 100);
     struct barrier barrier;
-    expect(store_barrier_get(desk->store, first, &barrier));
+    expect(store_barrier_get(harness->store, first, &barrier));
     expect(barrier.done && barrier.failed == 1);
-    desk_free(desk);
+    harness_free(harness);
 }
 
 Test(lease_races, a_receipt_is_proposed_once_while_another_point_is_waited_for)
 {
-    struct desk *desk = desk_new(2);
+    struct harness *harness = harness_new(2);
     const struct lease_item requests[] = {item_of(1, LEASE_REQUESTED, 5, 0), item_of(2, LEASE_REQUESTED, 6, 0)};
-    deliver_report(desk, requests, 2, 0);
-    run_leader(desk, 1);
-    uint64_t barrier = revoke_grant(desk, 1);
-    run_leader(desk, 1);
-    report_one(desk, item_of(1, LEASE_ADMITTED, 0, barrier));
+    deliver_report(harness, requests, 2, 0);
+    run_leader(harness, 1);
+    uint64_t barrier = revoke_grant(harness, 1);
+    run_leader(harness, 1);
+    report_one(harness, item_of(1, LEASE_ADMITTED, 0, barrier));
     /* The leader waits for the other point. Nothing else happens, so the store's revision does not change. */
     for (uint32_t i = 0; i < 30; i++)
-        run_leader(desk, 100);
-    expect_eq(desk->receipts[RECEIPT_ENFORCED], 1);
-    expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], 0);
-    desk_free(desk);
+        run_leader(harness, 100);
+    expect_eq(harness->receipts[RECEIPT_ENFORCED], 1);
+    expect_eq(harness->receipts[RECEIPT_LEASE_EXPIRED], 0);
+    harness_free(harness);
 }
 
 /* Each deregistration of a point makes the store scan the open barriers. Many deregistrations in one log entry would
@@ -332,20 +332,20 @@ Test(lease_races, a_receipt_is_proposed_once_while_another_point_is_waited_for)
 Test(lease_races, many_expired_points_with_many_barriers_are_ended_in_small_batches)
 {
     enum { POINTS = 40, BARRIERS = 4000 };
-    struct desk *desk = desk_new(POINTS);
+    struct harness *harness = harness_new(POINTS);
     uint32_t most = 0;
     for (uint64_t i = 1; i <= BARRIERS; i++)
-        revoke_grant(desk, i);
-    for (uint32_t i = 0; i < 2000 && desk->receipts[RECEIPT_LEASE_EXPIRED] < POINTS; i++) {
-        uint32_t before = desk->receipts[RECEIPT_LEASE_EXPIRED];
-        run_leader(desk, 5);
-        deliver_ping(desk);
-        uint32_t ended = desk->receipts[RECEIPT_LEASE_EXPIRED] - before;
+        revoke_grant(harness, i);
+    for (uint32_t i = 0; i < 2000 && harness->receipts[RECEIPT_LEASE_EXPIRED] < POINTS; i++) {
+        uint32_t before = harness->receipts[RECEIPT_LEASE_EXPIRED];
+        run_leader(harness, 5);
+        deliver_ping(harness);
+        uint32_t ended = harness->receipts[RECEIPT_LEASE_EXPIRED] - before;
         most = ended > most ? ended : most;
     }
-    expect_eq(desk->receipts[RECEIPT_LEASE_EXPIRED], POINTS);
+    expect_eq(harness->receipts[RECEIPT_LEASE_EXPIRED], POINTS);
     expect(most >= 1 && most <= 100000 / BARRIERS, "%u in one turn", most);
-    desk_free(desk);
+    harness_free(harness);
 }
 
 /* --- A leader that is not ready --- */
