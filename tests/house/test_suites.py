@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import tempfile
 import unittest
+from unittest import mock
 
 from tests.support.harness import ROOT
 
@@ -18,6 +19,7 @@ SCRIPTS = {
     "passes": "true",
     "records": 'build=$1; shift; echo "${build##*/} $*" >>"$build/../recorded"',
     "fails": "exit 5",
+    "rejects-systemd": "! printenv NOTIFY_SOCKET",
     "skips": "echo 'skipped: frobnicator is missing'; exit 77",
     "skips-a-case": "echo 'SKIPPED [1] test_a.py:3: frobnicator is missing'",
 }
@@ -106,6 +108,11 @@ class ScriptSuites(Project):
             "2 passed, 1 failed, 0 skipped",
             "FAILED: c: fails exited with 5\n  rerun: .*scripts/test --suite c",
         )
+
+    def test_a_suite_does_not_inherit_the_notification_socket_of_systemd(self):
+        self.declare("a default '' A rejects-systemd")
+        with mock.patch.dict(os.environ, NOTIFY_SOCKET="/run/host/notify"):
+            self.expect("scripts/test", 0, "1 passed, 0 failed, 0 skipped")
 
     def test_a_skip_is_named_and_fails_only_in_ci_and_with_all(self):
         for script in "skips", "skips-a-case":
