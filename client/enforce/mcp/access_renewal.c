@@ -64,10 +64,11 @@ static void check_deadline(struct mcp_authz *authz, int64_t now_ms)
 {
     const int64_t left_ms = time_left_ms(authz->session),
                   margin_ms = min_i64(LIMIT_MCP_RENEWAL_MS, authz->duration_ms / 2);
+    const bool is_token_grant = authz->agent.has_token && authz->token_session == NULL;
     if (left_ms > margin_ms) {
         /* Recheck regularly, because the estimate of cluster time can change. */
         authz->renew_at_ms = now_ms + min_i64(left_ms - margin_ms, margin_ms / 2);
-    } else if (left_ms == 0 || time_left_ms(authz->token_session) <= left_ms) {
+    } else if (left_ms == 0 || is_token_grant || time_left_ms(authz->token_session) <= left_ms) {
         authz->renew_at_ms = INT64_MAX; /* The call has lost access, or will lose access when its token expires. */
     } else {
         authz->renewal = mcp_authz_new(authz->access, AUTHZ_FOR_RENEWAL, &authz->agent, authz);

@@ -147,6 +147,18 @@ class Everyday(unittest.TestCase):
         self.assertIn("REVOKED", text_of(Raw.finish(calls[1]).result))
         self.assertEqual({state_of(grant) for grant in revoked.grants("wait")}, {"EXPIRED", "REVOKED"})
 
+    def test_the_grant_of_the_token_is_not_extended(self):
+        gateway = self.start("renew", "[access]\nduration-ms = 12000\n")
+        agent = Agent(gateway)
+        with contextlib.closing(self.begin_waiting(agent.session(), "cancelled")):
+            (grant,) = agent.grants("wait")
+        token = cluster.lapse(agent.user, "token", grant.id).stdout.strip()
+        gateway.catch_up(grant.id, agent.user)
+        running = self.begin_waiting(Raw(gateway, token).initialize(), agent.user)
+
+        self.assertIn("EXPIRED", text_of(Raw.finish(running).result))
+        self.assertEqual([each.id for each in agent.grants("wait")], [grant.id])
+
     def test_an_extension_does_not_wait_for_the_access_requests_of_later_calls(self):
         link = self.enterContext(contextlib.closing(Link(cluster.nodes[0])))
         more = "[access]\nduration-ms = 12000\n[tool read_all]\nresource-suffix = ${paths[]:path}\n"
