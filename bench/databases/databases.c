@@ -13,7 +13,7 @@
 #define GRACE_MS 5000
 #define CONFIG_MAX 8192
 
-static void name_process(const struct databases *databases, struct process *process, const char *name)
+static void name_process(const struct bench_databases *databases, struct process *process, const char *name)
 {
     snprintf(process->name, sizeof process->name, "%s", name);
     snprintf(process->log, sizeof process->log, "%.200s/%s.log", databases->dir, name);
@@ -24,7 +24,7 @@ static void name_process(const struct databases *databases, struct process *proc
 /* Starts PgBouncer. With `server_lifetime = 0`, each session gets a new backend, as it does with a direct connection
  * and through the proxy. This keeps the comparison fair: a new backend has a page fault for each part of the shared
  * buffers that it first reads, and a reused backend does not. */
-static lapse_result bouncer_start(struct databases *databases, struct lapse_error *error)
+static lapse_result bouncer_start(struct bench_databases *databases, struct lapse_error *error)
 {
     char program[PROCESS_PATH_SIZE];
     struct buf text;
@@ -48,7 +48,7 @@ static lapse_result bouncer_start(struct databases *databases, struct lapse_erro
 
 /* ---- lapse proxy */
 
-static void write_database(const struct databases *databases, const char *name, struct buf *out)
+static void write_database(const struct bench_databases *databases, const char *name, struct buf *out)
 {
     char resource[CLUSTER_TEXT_SIZE];
     cluster_item_resource(0, resource);
@@ -58,7 +58,7 @@ static void write_database(const struct databases *databases, const char *name, 
                                  name, resource, databases->dir, databases->ports[DATABASE_DIRECT], CLUSTER_ACTION)));
 }
 
-static lapse_result proxy_start(struct databases *databases, struct lapse_error *error)
+static lapse_result proxy_start(struct bench_databases *databases, struct lapse_error *error)
 {
     char program[PROCESS_PATH_SIZE], config[PROCESS_PATH_SIZE + 32];
     struct cluster_user as;
@@ -87,7 +87,7 @@ static lapse_result proxy_start(struct databases *databases, struct lapse_error 
 
 /* --- Starting and stopping all processes -------------------------------------------------------------------------- */
 
-static lapse_result certificates_copy(const struct databases *databases, struct lapse_error *error)
+static lapse_result certificates_copy(const struct bench_databases *databases, struct lapse_error *error)
 {
     struct cluster_user node;
     cluster_user(databases->system, "node1", 0, &node);
@@ -97,7 +97,7 @@ static lapse_result certificates_copy(const struct databases *databases, struct 
     return lapse_is_ok(result) ? postgres_copy(databases, node.ca_file, "ca.pem", error) : result;
 }
 
-lapse_result databases_start(struct databases *databases, struct lapse_error *error)
+lapse_result databases_start(struct bench_databases *databases, struct lapse_error *error)
 {
     lapse_result result = directory_make(databases->dir, error);
     name_process(databases, &databases->server, "postgres");
@@ -114,7 +114,7 @@ lapse_result databases_start(struct databases *databases, struct lapse_error *er
     return lapse_is_ok(result) ? proxy_start(databases, error) : result;
 }
 
-void databases_stop(struct databases *databases)
+void databases_stop(struct bench_databases *databases)
 {
     process_end(&databases->proxy, GRACE_MS);
     process_end(&databases->bouncer, GRACE_MS);
@@ -122,7 +122,7 @@ void databases_stop(struct databases *databases)
     directory_remove(databases->dir);
 }
 
-lapse_result databases_check(struct databases *databases, struct lapse_error *error)
+lapse_result databases_check(struct bench_databases *databases, struct lapse_error *error)
 {
     lapse_result result = process_check(&databases->server, error);
     if (lapse_is_ok(result))
@@ -130,7 +130,8 @@ lapse_result databases_check(struct databases *databases, struct lapse_error *er
     return lapse_is_ok(result) ? process_check(&databases->proxy, error) : result;
 }
 
-void databases_conninfo(const struct databases *databases, enum database_way way, char out[DATABASES_CONNINFO_SIZE])
+void databases_conninfo(const struct bench_databases *databases, enum database_way way,
+                        char out[DATABASES_CONNINFO_SIZE])
 {
     static const char *const names[] = {"postgres", "bench", "bench", "logged"};
     struct cluster_user person;

@@ -20,7 +20,7 @@
 
 enum database_way { DATABASE_DIRECT, DATABASE_PGBOUNCER, DATABASE_PROXY, DATABASE_LOGGED, DATABASE_WAYS };
 
-struct databases {
+struct bench_databases {
     const struct system *system;
     /* The caller sets these members and `system`. `scale` is pgbench's scale factor, in units of 100,000 rows. */
     uint32_t connections_max, scale;
@@ -30,12 +30,13 @@ struct databases {
 };
 
 /* Starts all processes. A NOT_FOUND error names the package to install. Call databases_stop() even after a failure. */
-lapse_result databases_start(struct databases *databases, struct lapse_error *error) LAPSE_MUST_USE;
-void databases_stop(struct databases *databases);
+lapse_result databases_start(struct bench_databases *databases, struct lapse_error *error) LAPSE_MUST_USE;
+void databases_stop(struct bench_databases *databases);
 /* Returns UNAVAILABLE if a process has exited. */
-lapse_result databases_check(struct databases *databases, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result databases_check(struct bench_databases *databases, struct lapse_error *error) LAPSE_MUST_USE;
 /* Writes a client's libpq connection string. */
-void databases_conninfo(const struct databases *databases, enum database_way way, char out[DATABASES_CONNINFO_SIZE]);
+void databases_conninfo(const struct bench_databases *databases, enum database_way way,
+                        char out[DATABASES_CONNINFO_SIZE]);
 
 /* A load of pgbench's select-only transactions. Each client has its own connection. */
 struct pgbench_load {
@@ -49,7 +50,8 @@ struct pgbench_outcome {
 };
 /* Runs pgbench. Returns DEADLINE_EXCEEDED if no transaction completed within the duration, which includes the
  * logins. */
-lapse_result pgbench_run(const struct databases *databases, enum database_way way, const struct pgbench_load *load,
-                         struct pgbench_outcome *outcome, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result pgbench_run(const struct bench_databases *databases, enum database_way way,
+                         const struct pgbench_load *load, struct pgbench_outcome *outcome,
+                         struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

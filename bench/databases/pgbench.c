@@ -22,14 +22,14 @@ static double find_number(const char *path, const char *words)
     return number;
 }
 
-static uint64_t cpu_between(const struct databases *databases, enum database_way way)
+static uint64_t cpu_between(const struct bench_databases *databases, enum database_way way)
 {
     const struct process *const between[] = {NULL, &databases->bouncer, &databases->proxy, &databases->proxy};
     return between[way] == NULL ? 0 : process_cpu_us(between[way]);
 }
 
-lapse_result pgbench_run(const struct databases *databases, enum database_way way, const struct pgbench_load *load,
-                         struct pgbench_outcome *outcome, struct lapse_error *error)
+lapse_result pgbench_run(const struct bench_databases *databases, enum database_way way,
+                         const struct pgbench_load *load, struct pgbench_outcome *outcome, struct lapse_error *error)
 {
     char program[PROCESS_PATH_SIZE], conninfo[DATABASES_CONNINFO_SIZE], clients[16], seconds[16];
     struct process pgbench = {.name = "pgbench"};

@@ -32,7 +32,7 @@ struct unprivileged {
     gid_t group;
 };
 
-static struct unprivileged find_server_user(const struct databases *databases)
+static struct unprivileged find_server_user(const struct bench_databases *databases)
 {
     const struct passwd *nobody = geteuid() == 0 ? getpwnam("nobody") : NULL;
     return nobody == NULL ? (struct unprivileged){.dir = databases->dir}
@@ -55,14 +55,14 @@ static void drop_privileges(void *arg)
     prctl(PR_SET_PDEATHSIG, SIGKILL); /* Set the parent-death signal again, because changing the user clears it. */
 }
 
-lapse_result postgres_run_as(const struct databases *databases, struct process *process, char *const *args,
+lapse_result postgres_run_as(const struct bench_databases *databases, struct process *process, char *const *args,
                              struct lapse_error *error)
 {
     struct unprivileged as = find_server_user(databases);
     return process_start(process, args, drop_privileges, &as, error);
 }
 
-lapse_result postgres_copy(const struct databases *databases, const char *from, const char *name,
+lapse_result postgres_copy(const struct bench_databases *databases, const char *from, const char *name,
                            struct lapse_error *error)
 {
     char path[PROCESS_PATH_SIZE + 32], bytes[PEM_MAX];
@@ -81,7 +81,7 @@ lapse_result postgres_copy(const struct databases *databases, const char *from, 
 /* --- Files -------------------------------------------------------------------------------------------------------- */
 
 /* Finds the newest PostgreSQL programs. Debian keeps each version in its own directory. */
-static bool programs_find(struct databases *databases)
+static bool programs_find(struct bench_databases *databases)
 {
     glob_t found;
     bool here = glob("/usr/lib/postgresql/*/bin/initdb", 0, NULL, &found) == 0;
@@ -94,7 +94,7 @@ static bool programs_find(struct databases *databases)
     return here;
 }
 
-static lapse_result create_data_directory(struct databases *databases, struct lapse_error *error)
+static lapse_result create_data_directory(struct bench_databases *databases, struct lapse_error *error)
 {
     char program[PROCESS_PATH_SIZE];
     struct unprivileged as = find_server_user(databases);
@@ -113,7 +113,7 @@ static lapse_result create_data_directory(struct databases *databases, struct la
     return lapse_is_ok(result) ? process_wait(&databases->server, error) : result;
 }
 
-static lapse_result config_write(const struct databases *databases, struct lapse_error *error)
+static lapse_result config_write(const struct bench_databases *databases, struct lapse_error *error)
 {
     const char *hba = "local all all trust\nhostssl all all 127.0.0.1/32 trust clientcert=verify-ca\n";
     struct buf text;
@@ -134,13 +134,13 @@ static lapse_result config_write(const struct databases *databases, struct lapse
 
 /* --- Tables ------------------------------------------------------------------------------------------------------- */
 
-static void format_superuser_conninfo(const struct databases *databases, char out[DATABASES_CONNINFO_SIZE])
+static void format_superuser_conninfo(const struct bench_databases *databases, char out[DATABASES_CONNINFO_SIZE])
 {
     snprintf(out, DATABASES_CONNINFO_SIZE, "host=%s port=%u user=postgres dbname=postgres", databases->dir,
              databases->ports[DATABASE_DIRECT]);
 }
 
-static lapse_result wait_for_server(struct databases *databases, struct lapse_error *error)
+static lapse_result wait_for_server(struct bench_databases *databases, struct lapse_error *error)
 {
     char conninfo[DATABASES_CONNINFO_SIZE];
     lapse_result result = lapse_ok();
@@ -154,7 +154,7 @@ static lapse_result wait_for_server(struct databases *databases, struct lapse_er
     return result;
 }
 
-static lapse_result create_roles(const struct databases *databases, struct lapse_error *error)
+static lapse_result create_roles(const struct bench_databases *databases, struct lapse_error *error)
 {
     static const char sql[] =
         "CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;"
@@ -171,7 +171,7 @@ static lapse_result create_roles(const struct databases *databases, struct lapse
     return result;
 }
 
-static lapse_result create_rows(const struct databases *databases, struct lapse_error *error)
+static lapse_result create_rows(const struct bench_databases *databases, struct lapse_error *error)
 {
     char program[PROCESS_PATH_SIZE], conninfo[DATABASES_CONNINFO_SIZE], scale[16];
     struct process pgbench = {.name = "pgbench"};
@@ -183,7 +183,7 @@ static lapse_result create_rows(const struct databases *databases, struct lapse_
     return process_run(&pgbench, args, error);
 }
 
-static lapse_result server_start(struct databases *databases, struct lapse_error *error)
+static lapse_result server_start(struct bench_databases *databases, struct lapse_error *error)
 {
     char program[PROCESS_PATH_SIZE];
     char *const args[] = {program, (char *)"-D", (char *)"data", NULL};
@@ -198,7 +198,7 @@ static lapse_result server_start(struct databases *databases, struct lapse_error
     return lapse_is_ok(result) ? wait_for_server(databases, error) : result;
 }
 
-lapse_result postgres_start(struct databases *databases, struct lapse_error *error)
+lapse_result postgres_start(struct bench_databases *databases, struct lapse_error *error)
 {
     lapse_result result = server_start(databases, error);
     if (lapse_is_ok(result))

@@ -6,12 +6,12 @@
 #include "bench/databases/databases.h"
 
 /* Copies a file, such as a key, into the directory, and makes it readable for the server's user. */
-lapse_result postgres_copy(const struct databases *databases, const char *from, const char *name,
+lapse_result postgres_copy(const struct bench_databases *databases, const char *from, const char *name,
                            struct lapse_error *error) LAPSE_MUST_USE;
 /* Starts a process as the server's user. */
-lapse_result postgres_run_as(const struct databases *databases, struct process *process, char *const *args,
+lapse_result postgres_run_as(const struct bench_databases *databases, struct process *process, char *const *args,
                              struct lapse_error *error) LAPSE_MUST_USE;
 /* Starts the server, and returns when it responds and has pgbench's tables. */
-lapse_result postgres_start(struct databases *databases, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result postgres_start(struct bench_databases *databases, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

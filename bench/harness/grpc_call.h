@@ -27,11 +27,11 @@ enum h2_type {
 };
 enum h2_flag { H2_ACK = 1, H2_END_STREAM = 1, H2_END_HEADERS = 4, H2_PADDED = 8, H2_PRIORITY = 0x20 };
 
-struct grpc_call {
+struct bench_grpc_call {
     UT_hash_handle hh;
-    STAILQ_ENTRY(grpc_call) entry; /* Entry in the waiting, failed or spare list. */
-    uint32_t id;                   /* The HTTP/2 stream ID; 0 until the call is sent. */
-    bool open;                     /* The client's side of the stream stays open. */
+    STAILQ_ENTRY(bench_grpc_call) entry; /* Entry in the waiting, failed or spare list. */
+    uint32_t id;                         /* The HTTP/2 stream ID; 0 until the call is sent. */
+    bool open;                           /* The client's side of the stream stays open. */
     const char *path;
     grpc_response_callback answer; /* The response callback of a unary call; NULL for a stream. */
     struct grpc_stream_handler handler;
@@ -69,14 +69,14 @@ struct grpc_link {
     int64_t window; /* The server's remaining flow-control window. */
     uint64_t received;
 
-    struct grpc_call *sent; /* Hash table by stream ID. */
-    STAILQ_HEAD(grpc_call_list, grpc_call) waiting, failed, spare;
+    struct bench_grpc_call *sent; /* Hash table by stream ID. */
+    STAILQ_HEAD(grpc_call_list, bench_grpc_call) waiting, failed, spare;
 };
 
 /* grpc_link.c */
-struct grpc_call *grpc_call_find(struct grpc_link *link, uint32_t id);
+struct bench_grpc_call *grpc_call_find(struct grpc_link *link, uint32_t id);
 /* Reports the call's completion and removes the call. */
-void grpc_call_end(struct grpc_link *link, struct grpc_call *call, const struct lapse_error *why);
+void grpc_call_end(struct grpc_link *link, struct bench_grpc_call *call, const struct lapse_error *why);
 /* Sends queued calls, within the server's limits. */
 void grpc_calls_resume(struct grpc_link *link);
 
@@ -84,7 +84,7 @@ void grpc_calls_resume(struct grpc_link *link);
 void grpc_frames_begin(struct grpc_link *link);
 void grpc_frames_end(struct grpc_link *link);
 void grpc_frames_take(struct grpc_link *link, struct slice bytes);
-void grpc_frames_request(struct grpc_link *link, const struct grpc_call *call, struct slice message);
+void grpc_frames_request(struct grpc_link *link, const struct bench_grpc_call *call, struct slice message);
 void grpc_frames_reset(struct grpc_link *link, uint32_t id);
 
 #endif

@@ -98,7 +98,7 @@ static nghttp2_nv build_header(const char *name, const char *value)
     return (nghttp2_nv){(uint8_t *)(uintptr_t)name, (uint8_t *)(uintptr_t)value, strlen(name), strlen(value), 0};
 }
 
-static size_t request_block(struct grpc_link *link, const struct grpc_call *call, uint8_t block[BLOCK_MAX])
+static size_t request_block(struct grpc_link *link, const struct bench_grpc_call *call, uint8_t block[BLOCK_MAX])
 {
     char timeout[GRPC_TIMEOUT_TEXT_SIZE];
     nghttp2_nv fields[] = {build_header(":method", "POST"),
@@ -118,7 +118,7 @@ static size_t request_block(struct grpc_link *link, const struct grpc_call *call
     return (size_t)len;
 }
 
-void grpc_frames_request(struct grpc_link *link, const struct grpc_call *call, struct slice message)
+void grpc_frames_request(struct grpc_link *link, const struct bench_grpc_call *call, struct slice message)
 {
     uint8_t head[H2_HEAD + BLOCK_MAX + H2_HEAD + GRPC_PREFIX];
     size_t block = request_block(link, call, head + H2_HEAD);
@@ -139,7 +139,7 @@ void grpc_frames_request(struct grpc_link *link, const struct grpc_call *call, s
 
 /* Delivers complete messages, and returns the number of bytes consumed. The call or the link may end during a
  * callback. */
-static size_t deliver_messages(struct grpc_link *link, struct grpc_call *call, struct slice bytes)
+static size_t deliver_messages(struct grpc_link *link, struct bench_grpc_call *call, struct slice bytes)
 {
     size_t used = 0;
     for (;;) {
@@ -156,7 +156,7 @@ static size_t deliver_messages(struct grpc_link *link, struct grpc_call *call, s
     }
 }
 
-static void handle_stream_data(struct grpc_link *link, struct grpc_call *call, struct slice bytes)
+static void handle_stream_data(struct grpc_link *link, struct bench_grpc_call *call, struct slice bytes)
 {
     size_t used = 0;
     if (call->message.len == 0) { /* The common case is a frame of complete messages. */
@@ -180,7 +180,7 @@ static void refill_window(struct grpc_link *link, uint64_t *received, uint32_t i
     *received = 0;
 }
 
-static void handle_data(struct grpc_link *link, struct grpc_call *call, size_t frame_len, struct slice bytes)
+static void handle_data(struct grpc_link *link, struct bench_grpc_call *call, size_t frame_len, struct slice bytes)
 {
     link->received += frame_len;
     refill_window(link, &link->received, 0);
@@ -202,7 +202,7 @@ static void handle_data(struct grpc_link *link, struct grpc_call *call, size_t f
 
 /* --- headers ------------------------------------------------------------------------------------------------------ */
 
-static void handle_field(struct grpc_link *link, struct grpc_call *call, const nghttp2_nv *nv)
+static void handle_field(struct grpc_link *link, struct bench_grpc_call *call, const nghttp2_nv *nv)
 {
     struct slice name = slice_of(nv->name, nv->namelen), value = slice_of(nv->value, nv->valuelen);
     char text[200], code[8], waited[24];
@@ -223,7 +223,7 @@ static void handle_field(struct grpc_link *link, struct grpc_call *call, const n
 
 /* Decodes a header block, and returns false if it is malformed. `call` is NULL for a completed call, but the HPACK
  * table must still be updated. */
-static bool inflate_headers(struct grpc_link *link, struct grpc_call *call, struct slice block)
+static bool inflate_headers(struct grpc_link *link, struct bench_grpc_call *call, struct slice block)
 {
     int flags = 0;
     if (link->inflater == NULL)
@@ -240,7 +240,7 @@ static bool inflate_headers(struct grpc_link *link, struct grpc_call *call, stru
     return nghttp2_hd_inflate_end_headers(link->inflater) == 0;
 }
 
-static void end_call(struct grpc_link *link, struct grpc_call *call)
+static void end_call(struct grpc_link *link, struct bench_grpc_call *call)
 {
     struct lapse_error status = call->status;
     if (!call->has_status)
@@ -252,7 +252,7 @@ static void end_call(struct grpc_link *link, struct grpc_call *call)
 
 static void handle_headers(struct grpc_link *link, uint32_t id, uint8_t flags, struct slice block)
 {
-    struct grpc_call *call = grpc_call_find(link, id);
+    struct bench_grpc_call *call = grpc_call_find(link, id);
     if (!inflate_headers(link, call, block))
         grpc_link_drop(link, "the server sent invalid HTTP/2 headers");
     else if (call != NULL && (flags & H2_END_STREAM) != 0)
@@ -297,7 +297,7 @@ static void handle_settings(struct grpc_link *link, uint8_t flags, struct slice 
 
 static void handle_reset(struct grpc_link *link, uint32_t id, struct slice payload)
 {
-    struct grpc_call *call = grpc_call_find(link, id);
+    struct bench_grpc_call *call = grpc_call_find(link, id);
     struct lapse_error why;
     if (call == NULL || payload.len != 4)
         return;
@@ -328,7 +328,7 @@ static void handle_call_frame(struct grpc_link *link, uint8_t type, uint8_t flag
     if (type != H2_CONTINUATION && !strip_padding(type, flags, &payload)) {
         grpc_link_drop(link, "the server sent invalid HTTP/2 padding");
     } else if (type == H2_DATA) {
-        struct grpc_call *call = grpc_call_find(link, id);
+        struct bench_grpc_call *call = grpc_call_find(link, id);
         handle_data(link, call, frame_len, payload);
         if (call != NULL && (flags & H2_END_STREAM) != 0)
             end_call(link, call);

@@ -14,16 +14,16 @@ static void dial_target(struct grpc_link *link);
 
 /* --- calls -------------------------------------------------------------------------------------------------------- */
 
-struct grpc_call *grpc_call_find(struct grpc_link *link, uint32_t id)
+struct bench_grpc_call *grpc_call_find(struct grpc_link *link, uint32_t id)
 {
-    struct grpc_call *call;
+    struct bench_grpc_call *call;
     HASH_FIND(hh, link->sent, &id, sizeof id, call);
     return call;
 }
 
-static struct grpc_call *call_new(struct grpc_link *link)
+static struct bench_grpc_call *call_new(struct grpc_link *link)
 {
-    struct grpc_call *call = STAILQ_FIRST(&link->spare);
+    struct bench_grpc_call *call = STAILQ_FIRST(&link->spare);
     if (call == NULL) {
         call = mem_calloc(1, sizeof *call);
         buf_init(&call->message, GRPC_MESSAGE_MAX);
@@ -32,11 +32,11 @@ static struct grpc_call *call_new(struct grpc_link *link)
     STAILQ_REMOVE_HEAD(&link->spare, entry);
     struct buf kept = call->message;
     buf_clear(&kept);
-    *call = (struct grpc_call){.message = kept};
+    *call = (struct bench_grpc_call){.message = kept};
     return call;
 }
 
-static void report_completion(struct grpc_link *link, struct grpc_call *call, const struct lapse_error *why)
+static void report_completion(struct grpc_link *link, struct bench_grpc_call *call, const struct lapse_error *why)
 {
     if (call->answer == NULL)
         call->handler.on_end(call->arg, why);
@@ -52,7 +52,7 @@ static void report_completion(struct grpc_link *link, struct grpc_call *call, co
 /* Reports the failure of the calls in `list`. Calls that the callbacks add to the list remain in it. */
 static void fail_calls(struct grpc_link *link, struct grpc_call_list *list, const struct lapse_error *why)
 {
-    struct grpc_call *call = STAILQ_FIRST(list), *next;
+    struct bench_grpc_call *call = STAILQ_FIRST(list), *next;
     STAILQ_INIT(list);
     for (; call != NULL; call = next) {
         next = STAILQ_NEXT(call, entry);
@@ -60,7 +60,7 @@ static void fail_calls(struct grpc_link *link, struct grpc_call_list *list, cons
     }
 }
 
-void grpc_call_end(struct grpc_link *link, struct grpc_call *call, const struct lapse_error *why)
+void grpc_call_end(struct grpc_link *link, struct bench_grpc_call *call, const struct lapse_error *why)
 {
     HASH_DEL(link->sent, call);
     report_completion(link, call, why);
@@ -72,7 +72,7 @@ static bool may_send(const struct grpc_link *link, size_t bytes)
            link->window >= (int64_t)(bytes + GRPC_PREFIX);
 }
 
-static void send_call(struct grpc_link *link, struct grpc_call *call, struct slice message)
+static void send_call(struct grpc_link *link, struct bench_grpc_call *call, struct slice message)
 {
     call->id = link->next_id;
     link->next_id += 2;
@@ -83,7 +83,7 @@ static void send_call(struct grpc_link *link, struct grpc_call *call, struct sli
 
 void grpc_calls_resume(struct grpc_link *link)
 {
-    struct grpc_call *call;
+    struct bench_grpc_call *call;
     while ((call = STAILQ_FIRST(&link->waiting)) != NULL && may_send(link, call->message.len)) {
         STAILQ_REMOVE_HEAD(&link->waiting, entry);
         struct buf request = call->message;
@@ -106,7 +106,7 @@ static void on_tick(uv_timer_t *timer)
     struct grpc_link *link = timer->data;
     int64_t now = bench_now_ns();
     bool more = !STAILQ_EMPTY(&link->waiting);
-    struct grpc_call *call, *next;
+    struct bench_grpc_call *call, *next;
     HASH_ITER (hh, link->sent, call, next) {
         more |= call->deadline_ns != INT64_MAX;
         if (call->deadline_ns > now)
@@ -118,7 +118,7 @@ static void on_tick(uv_timer_t *timer)
         CHECK(uv_timer_stop(timer) == 0);
 }
 
-static void start_call(struct grpc_link *link, struct grpc_call *call, const char *path, struct slice message,
+static void start_call(struct grpc_link *link, struct bench_grpc_call *call, const char *path, struct slice message,
                        uint32_t timeout_ms)
 {
     CHECK(message.len <= GRPC_REQUEST_MAX);
@@ -143,7 +143,7 @@ static void start_call(struct grpc_link *link, struct grpc_call *call, const cha
 void grpc_link_call(struct grpc_link *link, const char *path, struct slice message, uint32_t timeout_ms,
                     grpc_response_callback answer, void *arg)
 {
-    struct grpc_call *call = call_new(link);
+    struct bench_grpc_call *call = call_new(link);
     call->answer = answer;
     call->arg = arg;
     start_call(link, call, path, message, timeout_ms);
@@ -152,7 +152,7 @@ void grpc_link_call(struct grpc_link *link, const char *path, struct slice messa
 void grpc_link_stream(struct grpc_link *link, const char *path, struct slice message, bool open,
                       const struct grpc_stream_handler *handler, void *arg)
 {
-    struct grpc_call *call = call_new(link);
+    struct bench_grpc_call *call = call_new(link);
     call->handler = *handler;
     call->arg = arg;
     call->open = open;
@@ -166,7 +166,7 @@ static void on_handle_closed(uv_handle_t *handle)
     struct grpc_link *link = handle->data;
     if (--link->handles > 0)
         return;
-    for (struct grpc_call *call; (call = STAILQ_FIRST(&link->spare)) != NULL; free(call)) {
+    for (struct bench_grpc_call *call; (call = STAILQ_FIRST(&link->spare)) != NULL; free(call)) {
         STAILQ_REMOVE_HEAD(&link->spare, entry);
         buf_free(&call->message);
     }

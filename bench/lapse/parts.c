@@ -102,7 +102,7 @@ static void add_difference(struct reading *sum, const struct reading *before, co
             sum->buckets[i][k] += after->buckets[i][k] - before->buckets[i][k];
 }
 
-static void add_node(struct parts *parts, uint32_t node, struct reading *sum, struct report *report)
+static void add_node(struct parts *parts, uint32_t node, struct reading *sum, struct bench_report *report)
 {
     static const struct reading none;
     const struct reading *before = &parts->nodes[node - 1];
@@ -121,7 +121,7 @@ static void add_node(struct parts *parts, uint32_t node, struct reading *sum, st
     }
 }
 
-void parts_end(struct parts *parts, struct report *report)
+void parts_end(struct parts *parts, struct bench_report *report)
 {
     struct reading sum = {0}, here = {0};
     if (parts == NULL)

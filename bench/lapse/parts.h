@@ -14,6 +14,6 @@ struct parts;
 /* Takes the initial readings. Returns NULL for systems other than Lapse. */
 struct parts *parts_begin(struct system *system);
 /* Adds the counts since parts_begin to the report, and frees `parts`. Accepts NULL. */
-void parts_end(struct parts *parts, struct report *report);
+void parts_end(struct parts *parts, struct bench_report *report);
 
 #endif

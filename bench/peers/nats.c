@@ -257,7 +257,7 @@ static void item_end(struct system_writer *writer, uint32_t item, system_done do
                 system_is_quiet(writer->system, item));
 }
 
-static void subscribe_link(struct peer_link *link)
+static void subscribe_link(struct bench_peer_link *link)
 {
     nats_watch(link, 0);
 }

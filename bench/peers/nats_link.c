@@ -19,13 +19,13 @@ enum { SUBSCRIPTION_ANSWERS = 1, SUBSCRIPTION_CHANGES = 2 };
 /* --- writing ------------------------------------------------------------------------------------------------------ */
 
 /* Writes "_INBOX.lapse-bench-PID-LINK". Responses to this link arrive below that subject, by request number. */
-static void inbox_name(const struct peer_link *link, char out[INBOX_SIZE])
+static void inbox_name(const struct bench_peer_link *link, char out[INBOX_SIZE])
 {
     snprintf(out, INBOX_SIZE, "_INBOX.lapse-bench-%d-%llu", (int)getpid(), (unsigned long long)link->id);
 }
 
-static void write_text(struct peer_link *link, const char *format, ...) LAPSE_PRINTF(2, 3);
-static void write_text(struct peer_link *link, const char *format, ...)
+static void write_text(struct bench_peer_link *link, const char *format, ...) LAPSE_PRINTF(2, 3);
+static void write_text(struct bench_peer_link *link, const char *format, ...)
 {
     char text[1024];
     va_list values;
@@ -39,7 +39,7 @@ static void write_text(struct peer_link *link, const char *format, ...)
         peer_link_write(link, slice_of(text, (size_t)n));
 }
 
-static void send_greeting(struct peer_link *link)
+static void send_greeting(struct bench_peer_link *link)
 {
     char inbox[INBOX_SIZE];
     inbox_name(link, inbox);
@@ -57,7 +57,7 @@ static const char *quiet_prefix(bool quiet)
     return quiet ? "quiet." : "";
 }
 
-void nats_put(struct peer_link *link, uint32_t number, uint32_t item, bool quiet)
+void nats_put(struct bench_peer_link *link, uint32_t number, uint32_t item, bool quiet)
 {
     char inbox[INBOX_SIZE], value[PEER_VALUE_LEN + 1];
     inbox_name(link, inbox);
@@ -66,7 +66,7 @@ void nats_put(struct peer_link *link, uint32_t number, uint32_t item, bool quiet
                PEER_VALUE_LEN, value);
 }
 
-void nats_delete(struct peer_link *link, uint32_t number, uint32_t item, bool quiet)
+void nats_delete(struct bench_peer_link *link, uint32_t number, uint32_t item, bool quiet)
 {
     char inbox[INBOX_SIZE];
     inbox_name(link, inbox);
@@ -75,7 +75,7 @@ void nats_delete(struct peer_link *link, uint32_t number, uint32_t item, bool qu
 }
 
 /* Sends the same request as a client library's ordered consumer. */
-void nats_watch(struct peer_link *link, uint32_t number)
+void nats_watch(struct bench_peer_link *link, uint32_t number)
 {
     char inbox[INBOX_SIZE], config[640], policy[64] = "\"new\"";
     inbox_name(link, inbox);
@@ -144,7 +144,7 @@ static bool last_number(struct slice subject, uint32_t *number)
     return ok;
 }
 
-static void handle_response(struct peer_link *link, const struct message *message)
+static void handle_response(struct bench_peer_link *link, const struct message *message)
 {
     struct lapse_error error;
     uint32_t number;
@@ -163,7 +163,7 @@ static void handle_response(struct peer_link *link, const struct message *messag
 }
 
 /* Stores the sequence number from a reply subject: $JS.ACK.STREAM.CONSUMER.DELIVERIES.SEQUENCE.MORE */
-static void store_position(struct peer_link *link, struct slice reply)
+static void store_position(struct bench_peer_link *link, struct slice reply)
 {
     enum { SEQUENCE_TOKEN = 5 };
     uint64_t sequence;
@@ -176,7 +176,7 @@ static void store_position(struct peer_link *link, struct slice reply)
     }
 }
 
-static void on_change(struct peer_link *link, const struct message *message)
+static void on_change(struct bench_peer_link *link, const struct message *message)
 {
     uint32_t item;
     if (slice_starts_with(message->subject, slice_str(SUBJECT_PREFIX))) {
@@ -189,8 +189,8 @@ static void on_change(struct peer_link *link, const struct message *message)
     }
 }
 
-static size_t handle_message(struct peer_link *link, struct slice bytes, struct slice words[WORDS_MAX], uint32_t n,
-                             size_t at)
+static size_t handle_message(struct bench_peer_link *link, struct slice bytes, struct slice words[WORDS_MAX],
+                             uint32_t n, size_t at)
 {
     struct message message = {0};
     bool has_header = words[0].data[0] == 'H';
@@ -216,7 +216,7 @@ static size_t handle_message(struct peer_link *link, struct slice bytes, struct 
     return at + len + 2;
 }
 
-static void handle_line(struct peer_link *link, struct slice line)
+static void handle_line(struct bench_peer_link *link, struct slice line)
 {
     if (slice_starts_with(line, slice_str("PING")))
         write_text(link, "PONG\r\n");
@@ -227,7 +227,7 @@ static void handle_line(struct peer_link *link, struct slice line)
     /* INFO and +OK need no action. */
 }
 
-static size_t consume_input(struct peer_link *link, struct slice bytes)
+static size_t consume_input(struct bench_peer_link *link, struct slice bytes)
 {
     struct slice words[WORDS_MAX];
     const uint8_t *end = memmem(bytes.data, bytes.len, "\r\n", 2);

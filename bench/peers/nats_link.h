@@ -17,10 +17,10 @@ extern const struct peer_link_protocol nats_protocol;
 
 /* These functions send a request, whose `number` is passed to on_answer. No watcher receives the key of a `quiet`
  * item. */
-void nats_put(struct peer_link *link, uint32_t number, uint32_t item, bool quiet);
-void nats_delete(struct peer_link *link, uint32_t number, uint32_t item, bool quiet);
+void nats_put(struct bench_peer_link *link, uint32_t number, uint32_t item, bool quiet);
+void nats_delete(struct bench_peer_link *link, uint32_t number, uint32_t item, bool quiet);
 /* Starts a watch, which resumes after the link's position. After its response, on_gone is called for each deleted
  * item. */
-void nats_watch(struct peer_link *link, uint32_t number);
+void nats_watch(struct bench_peer_link *link, uint32_t number);
 
 #endif

@@ -10,23 +10,23 @@
 #define SEND_MAX (64u << 20)
 #define MESSAGE_MAX (4u << 20)
 
-void peer_link_renew(struct peer_link *link)
+void peer_link_renew(struct bench_peer_link *link)
 {
     static _Atomic uint64_t ids;
     CHECK(link->state == LINK_CLOSED);
     link->id = atomic_fetch_add(&ids, 1);
 }
 
-void peer_link_init(struct peer_link *link, uv_loop_t *loop, const char *address,
+void peer_link_init(struct bench_peer_link *link, uv_loop_t *loop, const char *address,
                     const struct peer_link_protocol *protocol, const struct peer_link_user *user)
 {
-    *link = (struct peer_link){.protocol = protocol, .user = user, .loop = loop, .address = address};
+    *link = (struct bench_peer_link){.protocol = protocol, .user = user, .loop = loop, .address = address};
     peer_link_renew(link);
     buf_init(&link->rest, MESSAGE_MAX);
     buf_init(&link->waiting, SEND_MAX);
 }
 
-void peer_link_free(struct peer_link *link)
+void peer_link_free(struct bench_peer_link *link)
 {
     CHECK(link->state == LINK_CLOSED);
     buf_free(&link->rest);
@@ -37,7 +37,7 @@ void peer_link_free(struct peer_link *link)
 
 static void on_open(struct stream *stream, const struct stream_peer *peer)
 {
-    struct peer_link *link = stream->owner;
+    struct bench_peer_link *link = stream->owner;
     (void)peer;
     link->state = LINK_GREETING;
     link->protocol->greet(link);
@@ -45,14 +45,14 @@ static void on_open(struct stream *stream, const struct stream_peer *peer)
 
 static void on_data(struct stream *stream, struct slice bytes)
 {
-    struct peer_link *link = stream->owner;
+    struct bench_peer_link *link = stream->owner;
     link->received_ns = bench_now_ns();
     peer_link_feed(link, bytes);
 }
 
 static void on_close(struct stream *stream, const struct lapse_error *why)
 {
-    struct peer_link *link = stream->owner;
+    struct bench_peer_link *link = stream->owner;
     struct lapse_error error = *why;
     if (error.code == LAPSE_OK)
         (void)lapse_fail(&error, LAPSE_UNAVAILABLE, "the connection was closed");
@@ -67,7 +67,7 @@ static const struct stream_handler handler = {.on_open = on_open, .on_data = on_
 
 /* --- opening and closing ------------------------------------------------------------------------------------------ */
 
-void peer_link_open(struct peer_link *link)
+void peer_link_open(struct bench_peer_link *link)
 {
     const struct tcp_options options = {.send_max = SEND_MAX};
     struct lapse_error error;
@@ -80,7 +80,7 @@ void peer_link_open(struct peer_link *link)
     CHECK(lapse_is_ok(result));
 }
 
-static void close_link(struct peer_link *link, const struct lapse_error *why)
+static void close_link(struct bench_peer_link *link, const struct lapse_error *why)
 {
     if (link->state == LINK_CLOSED || link->ending)
         return;
@@ -89,14 +89,14 @@ static void close_link(struct peer_link *link, const struct lapse_error *why)
         stream_close(link->stream, why);
 }
 
-void peer_link_close(struct peer_link *link)
+void peer_link_close(struct bench_peer_link *link)
 {
     /* Close with an error, so that the stream does not wait for a possibly frozen peer to read the queued data. */
     const struct lapse_error why = {LAPSE_CANCELLED, "the benchmark closed the connection"};
     close_link(link, &why);
 }
 
-void peer_link_break(struct peer_link *link, enum lapse_code code, const char *format, ...)
+void peer_link_break(struct bench_peer_link *link, enum lapse_code code, const char *format, ...)
 {
     struct lapse_error why = {.code = code};
     va_list values;
@@ -108,7 +108,7 @@ void peer_link_break(struct peer_link *link, enum lapse_code code, const char *f
 
 /* --- writing ------------------------------------------------------------------------------------------------------ */
 
-void peer_link_write_now(struct peer_link *link, struct slice bytes)
+void peer_link_write_now(struct bench_peer_link *link, struct slice bytes)
 {
     if (link->stream == NULL || link->ending)
         return;
@@ -116,7 +116,7 @@ void peer_link_write_now(struct peer_link *link, struct slice bytes)
         peer_link_break(link, LAPSE_UNAVAILABLE, "cannot send more data to %s", link->address);
 }
 
-void peer_link_write(struct peer_link *link, struct slice bytes)
+void peer_link_write(struct bench_peer_link *link, struct slice bytes)
 {
     if (link->state == LINK_READY)
         peer_link_write_now(link, bytes);
@@ -124,7 +124,7 @@ void peer_link_write(struct peer_link *link, struct slice bytes)
         peer_link_break(link, LAPSE_RESOURCE_EXHAUSTED, "the send buffer for %s is full", link->address);
 }
 
-void peer_link_ready(struct peer_link *link)
+void peer_link_ready(struct bench_peer_link *link)
 {
     CHECK(link->state == LINK_GREETING);
     link->state = LINK_READY;
@@ -137,7 +137,7 @@ void peer_link_ready(struct peer_link *link)
 /* --- reading ------------------------------------------------------------------------------------------------------ */
 
 /* Consumes complete messages, and returns their total length. */
-static size_t consume_messages(struct peer_link *link, struct slice bytes)
+static size_t consume_messages(struct bench_peer_link *link, struct slice bytes)
 {
     size_t used = 0;
     while (used < bytes.len && !link->ending) {
@@ -150,7 +150,7 @@ static size_t consume_messages(struct peer_link *link, struct slice bytes)
     return used;
 }
 
-void peer_link_feed(struct peer_link *link, struct slice bytes)
+void peer_link_feed(struct bench_peer_link *link, struct slice bytes)
 {
     size_t used;
     if (link->rest.len == 0) {

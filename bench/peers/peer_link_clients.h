@@ -9,7 +9,7 @@
 /* --- writers ------------------------------------------------------------------------------------------------------ */
 
 struct peer_link_writer {
-    struct peer_link link;
+    struct bench_peer_link link;
     struct peer_pending pending;
     struct bench_loop *loop;
     struct bench_gate *gate;
@@ -33,7 +33,7 @@ struct peer_link_watchers_options {
     const struct peer_link_protocol *protocol;
     int64_t silence_timeout_ns; /* A watcher resumes at the next node if it receives no data for this time. */
     /* Sends the subscription once the link is ready. The next on_answer, with any number, confirms it. */
-    void (*subscribe)(struct peer_link *link);
+    void (*subscribe)(struct bench_peer_link *link);
 };
 
 /* These implement watchers_open and watchers_close of struct system_kind. `options` must outlive the watchers. */

@@ -18,7 +18,7 @@
 #define RESUME_TIMEOUT_NS 1000000000
 
 struct peer_link_watcher {
-    struct peer_link link;
+    struct bench_peer_link link;
     struct system_watcher *all;
     void *arg;
     uint32_t node;
@@ -39,7 +39,7 @@ struct system_watcher {
     struct peer_link_watcher list[];
 };
 
-static struct peer_link_watcher *of_link(struct peer_link *link)
+static struct peer_link_watcher *of_link(struct bench_peer_link *link)
 {
     return CONTAINER_OF(link, struct peer_link_watcher, link);
 }
@@ -50,14 +50,14 @@ static void start_next(struct system_watcher *all)
         peer_link_open(&all->list[all->started++].link);
 }
 
-static void on_ready(struct peer_link *link)
+static void on_ready(struct bench_peer_link *link)
 {
     struct peer_link_watcher *watcher = of_link(link);
     watcher->subscribe_sent_ns = bench_now_ns();
     watcher->all->options->subscribe(link);
 }
 
-static void on_answer(struct peer_link *link, uint32_t number, const struct lapse_error *error)
+static void on_answer(struct bench_peer_link *link, uint32_t number, const struct lapse_error *error)
 {
     struct peer_link_watcher *watcher = of_link(link);
     struct system_watcher *all = watcher->all;
@@ -76,7 +76,7 @@ static void on_answer(struct peer_link *link, uint32_t number, const struct laps
     start_next(all);
 }
 
-static void on_gone(struct peer_link *link, uint32_t item)
+static void on_gone(struct bench_peer_link *link, uint32_t item)
 {
     struct peer_link_watcher *watcher = of_link(link);
     watcher->all->gone(watcher->arg, item);
@@ -95,7 +95,7 @@ static void on_retry(uv_timer_t *timer)
         }
 }
 
-static void on_closed(struct peer_link *link, const struct lapse_error *why)
+static void on_closed(struct bench_peer_link *link, const struct lapse_error *why)
 {
     struct peer_link_watcher *watcher = of_link(link);
     struct system_watcher *all = watcher->all;

@@ -3,7 +3,7 @@
 
 #define TIMEOUT_MS 60000u
 
-static struct peer_link_writer *of_link(struct peer_link *link)
+static struct peer_link_writer *of_link(struct bench_peer_link *link)
 {
     return CONTAINER_OF(link, struct peer_link_writer, link);
 }
@@ -18,22 +18,22 @@ static void finish_open(struct peer_link_writer *writer, const struct lapse_erro
     bench_gate_step(writer->gate);
 }
 
-static void on_ready(struct peer_link *link)
+static void on_ready(struct bench_peer_link *link)
 {
     finish_open(of_link(link), NULL);
 }
 
-static void on_answer(struct peer_link *link, uint32_t number, const struct lapse_error *error)
+static void on_answer(struct bench_peer_link *link, uint32_t number, const struct lapse_error *error)
 {
     peer_pending_finish(&of_link(link)->pending, number, error);
 }
 
-static void on_gone(struct peer_link *link, uint32_t item)
+static void on_gone(struct bench_peer_link *link, uint32_t item)
 {
     (void)link, (void)item; /* A writer has no watch. */
 }
 
-static void on_closed(struct peer_link *link, const struct lapse_error *why)
+static void on_closed(struct bench_peer_link *link, const struct lapse_error *why)
 {
     struct peer_link_writer *writer = of_link(link);
     struct lapse_error error = *why;

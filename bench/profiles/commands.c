@@ -259,7 +259,7 @@ static lapse_result check_writable(const char *path, struct lapse_error *error)
 static void begin_result(struct run *run)
 {
     const struct bench *bench = run->bench;
-    struct report *report = report_new("report", NULL);
+    struct bench_report *report = report_new("report", NULL);
     run->machine = report->machine;
     run->rows = json_array();
     run->result =

@@ -347,7 +347,7 @@ static void add_incidents(const struct row *row, int64_t usual_ns, json_t *rows)
 
 static void add_parts(struct parts *parts, json_t *json)
 {
-    struct report *report = report_new("parts", NULL);
+    struct bench_report *report = report_new("parts", NULL);
     parts_end(parts, report);
     json_object_set_new(json, "parts", report_parts_json(report));
     report_free(report);

@@ -11,7 +11,7 @@
 #define NAME_SIZE 160
 
 /* Writes SCENARIO-SYSTEM-NAME, using only characters that every file system accepts. */
-static void plot_name(const struct report *report, const char *name, char out[NAME_SIZE])
+static void plot_name(const struct bench_report *report, const char *name, char out[NAME_SIZE])
 {
     snprintf(out, NAME_SIZE, "%s-%s-%s", report->scenario, report->system == NULL ? "machine" : report->system, name);
     for (char *at = out; *at != '\0'; at++)
@@ -28,7 +28,7 @@ static void print_quoted(FILE *out, const char *text)
     fputc('"', out);
 }
 
-static void print_head(const struct report *report, const char *directory, const char *name, const char *what,
+static void print_head(const struct bench_report *report, const char *directory, const char *name, const char *what,
                        FILE *out)
 {
     char file[NAME_SIZE], title[300];
@@ -44,7 +44,7 @@ static void print_head(const struct report *report, const char *directory, const
     fputs("\nset grid\nset key off\n", out);
 }
 
-static void print_cdf(struct report *report, struct report_set *set, const char *directory, FILE *out)
+static void print_cdf(struct bench_report *report, struct report_set *set, const char *directory, FILE *out)
 {
     char name[NAME_SIZE];
     snprintf(name, sizeof name, "%s-cdf", set->name);
@@ -57,7 +57,7 @@ static void print_cdf(struct report *report, struct report_set *set, const char 
     fputs("e\n", out);
 }
 
-static void print_series(const struct report *report, const struct report_series *series, const char *directory,
+static void print_series(const struct bench_report *report, const struct report_series *series, const char *directory,
                          FILE *out)
 {
     print_head(report, directory, series->name, "latency over time", out);
@@ -75,7 +75,7 @@ static void print_series(const struct report *report, const struct report_series
     fputs("e\n", out);
 }
 
-lapse_result report_write_plots(struct report *report, const char *directory, struct lapse_error *error)
+lapse_result report_write_plots(struct bench_report *report, const char *directory, struct lapse_error *error)
 {
     char gnuplot[PROCESS_PATH_SIZE];
     if (!process_find("gnuplot", gnuplot))

@@ -68,9 +68,9 @@ double report_ms(int64_t ns)
 
 /* --- the report --------------------------------------------------------------------------------------------------- */
 
-struct report *report_new(const char *scenario, const struct system *system)
+struct bench_report *report_new(const char *scenario, const struct system *system)
 {
-    struct report *report = mem_calloc(1, sizeof *report);
+    struct bench_report *report = mem_calloc(1, sizeof *report);
     report->scenario = mem_strdup(scenario);
     if (system != NULL) {
         report->system = mem_strdup(system->kind->name);
@@ -97,7 +97,7 @@ static void free_series(struct report_series *series)
     free(series->name);
 }
 
-static void free_contents(struct report *report)
+static void free_contents(struct bench_report *report)
 {
     for (size_t i = 0; i < report->n_settings; i++) {
         free(report->settings[i].name);
@@ -124,7 +124,7 @@ static void free_contents(struct report *report)
         free(report->notes[i]);
 }
 
-void report_free(struct report *report)
+void report_free(struct bench_report *report)
 {
     if (report == NULL)
         return;
@@ -147,7 +147,7 @@ void report_free(struct report *report)
 /* Grows an array of `n` elements by one, and yields the new element. These arrays are short. */
 #define GROW(array, n) ((array) = mem_realloc((array), ((n) + 1) * sizeof *(array)), &(array)[(n)++])
 
-static struct report_setting_entry *find_or_add_setting(struct report *report, const char *name)
+static struct report_setting_entry *find_or_add_setting(struct bench_report *report, const char *name)
 {
     for (size_t i = 0; i < report->n_settings; i++)
         if (strcmp(report->settings[i].name, name) == 0)
@@ -157,19 +157,19 @@ static struct report_setting_entry *find_or_add_setting(struct report *report, c
     return entry;
 }
 
-void report_setting(struct report *report, const char *name, int64_t value)
+void report_setting(struct bench_report *report, const char *name, int64_t value)
 {
     find_or_add_setting(report, name)->number = value;
 }
 
-void report_setting_text(struct report *report, const char *name, const char *value)
+void report_setting_text(struct bench_report *report, const char *name, const char *value)
 {
     struct report_setting_entry *entry = find_or_add_setting(report, name);
     free(entry->text);
     entry->text = mem_strdup(value);
 }
 
-struct samples *report_samples(struct report *report, const char *name, const char *what)
+struct samples *report_samples(struct bench_report *report, const char *name, const char *what)
 {
     for (size_t i = 0; i < report->n_sets; i++)
         if (strcmp(report->sets[i]->name, name) == 0)
@@ -181,7 +181,7 @@ struct samples *report_samples(struct report *report, const char *name, const ch
     return &set->samples;
 }
 
-void report_value(struct report *report, const char *name, const char *what, const char *unit, double value)
+void report_value(struct bench_report *report, const char *name, const char *what, const char *unit, double value)
 {
     for (size_t i = 0; i < report->n_figures; i++)
         if (strcmp(report->figures[i].name, name) == 0) {
@@ -206,7 +206,8 @@ static double bucket_percentile_ms(const uint64_t buckets[REPORT_BUCKETS], uint6
     return (low + (high - low) * (rank - before) / (double)buckets[i]) / 1e3;
 }
 
-void report_part(struct report *report, const char *name, const char *what, const uint64_t buckets[REPORT_BUCKETS])
+void report_part(struct bench_report *report, const char *name, const char *what,
+                 const uint64_t buckets[REPORT_BUCKETS])
 {
     uint64_t n = 0;
     for (size_t i = 0; i < REPORT_BUCKETS; i++)
@@ -217,7 +218,7 @@ void report_part(struct report *report, const char *name, const char *what, cons
                                        bucket_percentile_ms(buckets, n, 99)};
 }
 
-static struct report_series *series_of(struct report *report, const char *name)
+static struct report_series *series_of(struct bench_report *report, const char *name)
 {
     for (size_t i = 0; i < report->n_series; i++)
         if (strcmp(report->series[i].name, name) == 0)
@@ -227,7 +228,7 @@ static struct report_series *series_of(struct report *report, const char *name)
     return series;
 }
 
-void report_point(struct report *report, const char *name, int64_t at_ns, int64_t latency_ns)
+void report_point(struct bench_report *report, const char *name, int64_t at_ns, int64_t latency_ns)
 {
     struct report_series *series = series_of(report, name);
     if (series->n == series->capacity) {
@@ -239,13 +240,13 @@ void report_point(struct report *report, const char *name, int64_t at_ns, int64_
     series->latency_ns[series->n++] = latency_ns;
 }
 
-void report_moment(struct report *report, const char *name, int64_t at_ns, const char *what)
+void report_moment(struct bench_report *report, const char *name, int64_t at_ns, const char *what)
 {
     struct report_series *series = series_of(report, name);
     *GROW(series->moments, series->n_moments) = (struct report_moment_entry){at_ns, mem_strdup(what)};
 }
 
-void report_note(struct report *report, const char *format, ...)
+void report_note(struct bench_report *report, const char *format, ...)
 {
     char text[512];
     va_list args;
@@ -255,7 +256,7 @@ void report_note(struct report *report, const char *format, ...)
     *GROW(report->notes, report->n_notes) = mem_strdup(text);
 }
 
-void report_partial(struct report *report, const char *why)
+void report_partial(struct bench_report *report, const char *why)
 {
     free(report->partial);
     report->partial = mem_strdup(why);

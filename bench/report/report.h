@@ -14,7 +14,7 @@
 #include "base/histogram.h"
 #include "base/result.h"
 
-struct report;
+struct bench_report;
 struct system;
 
 struct samples {
@@ -29,36 +29,38 @@ int64_t samples_percentile(struct samples *samples, double percent);
 
 /* Creates a report, and records the version, tuning, flags, machine (cores, CPU, kernel, memory, file system) and time.
  * `system` is NULL for a report about the machine only. */
-struct report *report_new(const char *scenario, const struct system *system);
-void report_free(struct report *report);
+struct bench_report *report_new(const char *scenario, const struct system *system);
+void report_free(struct bench_report *report);
 
-void report_setting(struct report *report, const char *name, int64_t value);
-void report_setting_text(struct report *report, const char *name, const char *value);
+void report_setting(struct bench_report *report, const char *name, int64_t value);
+void report_setting_text(struct bench_report *report, const char *name, const char *value);
 /* Returns the report's set of samples with this name, and creates it if necessary. Samples are shown in ms. `what` is a
  * description, such as "event at the last subscriber". Only one thread at a time may use the set. */
-struct samples *report_samples(struct report *report, const char *name, const char *what);
+struct samples *report_samples(struct bench_report *report, const char *name, const char *what);
 /* Sets a single figure, for example report_value(r, "acknowledged_per_s", "acknowledged writes", "1/s", 21000). */
-void report_value(struct report *report, const char *name, const char *what, const char *unit, double value);
+void report_value(struct bench_report *report, const char *name, const char *what, const char *unit, double value);
 /* report_part adds a component of the latency for which only a histogram is available, with the buckets of
  * base/histogram.h. Its percentiles are therefore estimates. An empty histogram is ignored. */
 #define REPORT_BUCKETS (HISTOGRAM_BOUNDS + 1)
-void report_part(struct report *report, const char *name, const char *what, const uint64_t buckets[REPORT_BUCKETS]);
+void report_part(struct bench_report *report, const char *name, const char *what,
+                 const uint64_t buckets[REPORT_BUCKETS]);
 /* Adds a point to a time series, for plots. `at_ns` is relative to the series' reference event, and is negative before
  * it. */
-void report_point(struct report *report, const char *series, int64_t at_ns, int64_t latency_ns);
+void report_point(struct bench_report *report, const char *series, int64_t at_ns, int64_t latency_ns);
 /* Marks an event in a series, such as "first deadline". */
-void report_moment(struct report *report, const char *series, int64_t at_ns, const char *what);
+void report_moment(struct bench_report *report, const char *series, int64_t at_ns, const char *what);
 /* Adds a note for the reader, such as "3 watchers were disconnected". */
-void report_note(struct report *report, const char *format, ...) LAPSE_PRINTF(2, 3);
+void report_note(struct bench_report *report, const char *format, ...) LAPSE_PRINTF(2, 3);
 /* Marks the run as incomplete, with the reason. */
-void report_partial(struct report *report, const char *why);
+void report_partial(struct bench_report *report, const char *why);
 
-void report_print(struct report *report, FILE *out);
+void report_print(struct bench_report *report, FILE *out);
 /* Writes the report as JSON to `path` ("-": standard output). Returns UNAVAILABLE with the path and the cause. */
-lapse_result report_write_json(struct report *report, const char *path, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result report_write_json(struct bench_report *report, const char *path, struct lapse_error *error) LAPSE_MUST_USE;
 /* Plots the latency over time of each series, and the distribution (CDF) of each set of samples. The files are named
  * SCENARIO-SYSTEM-NAME.svg, and `directory` is created if it is missing. Returns NOT_FOUND, without writing anything,
  * if gnuplot is not installed. */
-lapse_result report_write_plots(struct report *report, const char *directory, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result report_write_plots(struct bench_report *report, const char *directory,
+                                struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -48,7 +48,7 @@ struct report_machine {
     char processor[128], kernel[128], file_system[64];
 };
 
-struct report {
+struct bench_report {
     char *scenario;
     char *system, *version, *tuning, *flags; /* NULL in a report about the machine only. */
     uint32_t nodes;
@@ -67,7 +67,7 @@ struct report {
 
 void report_machine_read(struct report_machine *machine);
 json_t *report_machine_json(const struct report_machine *machine);
-json_t *report_parts_json(const struct report *report);
+json_t *report_parts_json(const struct bench_report *report);
 /* Writes `json` to `path` ("-": standard output) and releases it. */
 lapse_result report_dump_json(json_t *json, const char *path, struct lapse_error *error) LAPSE_MUST_USE;
 double report_ms(int64_t ns);

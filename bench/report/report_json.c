@@ -10,7 +10,7 @@ static json_t *text_or_null(const char *text)
     return text == NULL ? json_null() : json_string(text);
 }
 
-static json_t *system_json(const struct report *report)
+static json_t *system_json(const struct bench_report *report)
 {
     if (report->system == NULL)
         return json_null();
@@ -25,7 +25,7 @@ json_t *report_machine_json(const struct report_machine *machine)
                      machine->file_system);
 }
 
-static json_t *settings_json(const struct report *report)
+static json_t *settings_json(const struct bench_report *report)
 {
     json_t *json = json_object();
     for (size_t i = 0; i < report->n_settings; i++) {
@@ -77,7 +77,7 @@ static json_t *series_json(const struct report_series *series)
     return json_pack("{s:s,s:o,s:o}", "unit", "ms", "points", points, "moments", moments);
 }
 
-json_t *report_parts_json(const struct report *report)
+json_t *report_parts_json(const struct bench_report *report)
 {
     json_t *parts = json_object();
     for (size_t i = 0; i < report->n_parts; i++) {
@@ -89,7 +89,7 @@ json_t *report_parts_json(const struct report *report)
     return parts;
 }
 
-static json_t *report_json(struct report *report)
+static json_t *report_json(struct bench_report *report)
 {
     json_t *sets = json_object(), *figures = json_object(), *series = json_object(), *notes = json_array();
     for (size_t i = 0; i < report->n_sets; i++)
@@ -111,7 +111,7 @@ static json_t *report_json(struct report *report)
                      figures, "parts", report_parts_json(report), "series", series, "notes", notes);
 }
 
-lapse_result report_write_json(struct report *report, const char *path, struct lapse_error *error)
+lapse_result report_write_json(struct bench_report *report, const char *path, struct lapse_error *error)
 {
     return report_dump_json(report_json(report), path, error);
 }

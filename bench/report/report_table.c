@@ -5,7 +5,7 @@
 
 #define WIDTH "60"
 
-static void print_title(const struct report *report, FILE *out)
+static void print_title(const struct bench_report *report, FILE *out)
 {
     fprintf(out, "%s: ", report->scenario);
     if (report->system == NULL)
@@ -23,7 +23,7 @@ static void print_title(const struct report *report, FILE *out)
     fputc('\n', out);
 }
 
-static void print_sets(struct report *report, FILE *out)
+static void print_sets(struct bench_report *report, FILE *out)
 {
     if (report->n_sets > 0)
         fprintf(out, "  %-" WIDTH "s %8s %10s %10s %10s %10s\n", "ms", "n", "p50", "p90", "p99", "max");
@@ -35,7 +35,7 @@ static void print_sets(struct report *report, FILE *out)
     }
 }
 
-static void print_parts(const struct report *report, FILE *out)
+static void print_parts(const struct bench_report *report, FILE *out)
 {
     if (report->n_parts > 0)
         fputs("  Time breakdown. The parts overlap, so do not add them: consensus includes network and disk.\n", out);
@@ -45,7 +45,7 @@ static void print_parts(const struct report *report, FILE *out)
     }
 }
 
-void report_print(struct report *report, FILE *out)
+void report_print(struct bench_report *report, FILE *out)
 {
     print_title(report, out);
     print_sets(report, out);

@@ -219,7 +219,7 @@ static lapse_result measure_load(struct web *web, int port, const char *request,
                                  struct lapse_error *error)
 {
     const struct bench_settings *settings = &web->bench->settings;
-    struct report *report = web->bench->report;
+    struct bench_report *report = web->bench->report;
     struct http_load load = {web->ports[port], request, settings->connections, settings->seconds * 1000};
     struct http_outcome outcome;
     char figure[64], text[96];

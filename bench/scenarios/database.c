@@ -31,7 +31,7 @@ static const char *const way_labels[DATABASE_WAYS] = {"no proxy", "PgBouncer", "
 
 struct overhead_run {
     struct bench *bench;
-    struct databases databases;
+    struct bench_databases databases;
     struct samples rates[ARRAY_LEN(loads)][DATABASE_WAYS], ratios[ARRAY_LEN(loads)][DATABASE_WAYS],
         us[ARRAY_LEN(loads)][DATABASE_WAYS];
 };
@@ -82,7 +82,7 @@ static double compute_median(struct samples *samples)
 static void report_way(struct overhead_run *overhead_run, size_t load, enum database_way way)
 {
     char name[64], what[96];
-    struct report *report = overhead_run->bench->report;
+    struct bench_report *report = overhead_run->bench->report;
     const char *protocol = loads[load].protocol;
     uint32_t clients = loads[load].clients;
     snprintf(name, sizeof name, "%s_%u_%s_per_s", protocol, clients, way_names[way]);
@@ -137,9 +137,9 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
 static lapse_result prepare_databases(struct overhead_run *overhead_run, struct lapse_error *error)
 {
     struct bench *bench = overhead_run->bench;
-    overhead_run->databases = (struct databases){.system = bench->system,
-                                                 .connections_max = bench->settings.connections + 64,
-                                                 .scale = bench->settings.brief ? 1 : SCALE};
+    overhead_run->databases = (struct bench_databases){.system = bench->system,
+                                                       .connections_max = bench->settings.connections + 64,
+                                                       .scale = bench->settings.brief ? 1 : SCALE};
     lapse_result result =
         system_reserve(bench->system, DATABASES_ITEM(DATABASE_END_STEPS * bench->settings.rounds) + 1, error);
     progress("starting databases", 0, 0);

@@ -42,7 +42,7 @@ static void send_revoke(void *arg)
 static void record_times(const struct revocation_run *revocation_run, uint32_t n, int64_t last_ns)
 {
     char name[32], what[64];
-    struct report *report = revocation_run->bench->report;
+    struct bench_report *report = revocation_run->bench->report;
     snprintf(name, sizeof name, "closed_%u", n);
     snprintf(what, sizeof what, "Revoke until the last connection of %u is closed", n);
     samples_add(report_samples(report, name, what), last_ns - revocation_run->sent_ns);
@@ -91,7 +91,7 @@ static lapse_result measure_revocation(struct revocation_run *revocation_run, ui
     return result;
 }
 
-lapse_result database_end_run(struct bench *bench, const struct databases *databases, struct lapse_error *error)
+lapse_result database_end_run(struct bench *bench, const struct bench_databases *databases, struct lapse_error *error)
 {
     const uint32_t most = bench->settings.connections, steps[DATABASE_END_STEPS] = {1, 100, most};
     struct revocation_run revocation_run = {.bench = bench};

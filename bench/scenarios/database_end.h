@@ -8,7 +8,7 @@
 /* The steps use 1, 100 and settings.connections connections, settings.rounds times each. Each round needs its own
  * item. */
 #define DATABASE_END_STEPS 3u
-lapse_result database_end_run(struct bench *bench, const struct databases *databases,
+lapse_result database_end_run(struct bench *bench, const struct bench_databases *databases,
                               struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -71,7 +71,7 @@ static int64_t ttl_allowed(const struct system_kind *kind, int64_t ms)
 
 static void note_lateness(struct expiry *x, const char *prefix, const struct writer_pool_write *make)
 {
-    struct report *report = x->bench->report;
+    struct bench_report *report = x->bench->report;
     char name[64], what[80];
     int64_t last_ns = watcher_times_last_ns(x->times, make->item), ttl_ns = make->ttl_ms * 1000000;
     if (last_ns == 0 || make->acked_ns == 0)
@@ -195,7 +195,7 @@ static void others_start(struct expiry *x)
 
 static void note_other(struct expiry *x, const struct writer_pool_write *write, int64_t end_ns)
 {
-    struct report *report = x->bench->report;
+    struct bench_report *report = x->bench->report;
     int64_t latency_ns = write->acked_ns - write->due_ns;
     if (write->acked_ns == 0)
         return;
@@ -209,7 +209,7 @@ static void note_other(struct expiry *x, const struct writer_pool_write *write, 
 
 static void note_burst(struct expiry *x, uint32_t n_others)
 {
-    struct report *report = x->bench->report;
+    struct bench_report *report = x->bench->report;
     int64_t end_ns = x->window_ns + WINDOW_NS;
     for (uint32_t i = 0; i < x->n; i++) {
         int64_t last_ns = watcher_times_last_ns(x->times, x->makes[i].item);

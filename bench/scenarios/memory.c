@@ -44,7 +44,7 @@ static lapse_result run_memory(struct bench *bench, struct lapse_error *error)
     if (!lapse_is_ok(result))
         return result;
     struct sums after = read_memory(system);
-    struct report *report = bench->report;
+    struct bench_report *report = bench->report;
     report_value(report, "resident_empty", "resident memory of the largest member, without items", "MB",
                  before.most / 1e6);
     report_value(report, "resident", "... with all items", "MB", after.most / 1e6);

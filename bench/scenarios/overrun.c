@@ -111,7 +111,7 @@ static lapse_result create_items(struct overrun *o, struct lapse_error *error)
 
 static void note_item(struct overrun *o, uint32_t i)
 {
-    struct report *report = o->bench->report;
+    struct bench_report *report = o->bench->report;
     const struct writer_pool_write *write = &o->makes[i];
     int64_t event_ns = watcher_times_last_ns(o->times, write->item), ttl_ns = o->ttl_ms * 1000000;
     if (event_ns != 0)
@@ -193,7 +193,7 @@ static lapse_result prepare_overrun(struct overrun *o, struct lapse_error *error
 
 static void note_permits(struct overrun *o)
 {
-    struct report *report = o->bench->report;
+    struct bench_report *report = o->bench->report;
     struct samples *last = report_samples(report, "last_permit", "last permit at any point, after the latest deadline");
     uint64_t late = 0;
     for (size_t i = 0; i < last->n; i++)

@@ -293,7 +293,7 @@ static void add_latency(struct samples *samples, int64_t at_ns, int64_t start_ns
 
 static void collect_samples(struct propagation *propagation)
 {
-    struct report *report = propagation->bench->report;
+    struct bench_report *report = propagation->bench->report;
     struct samples *ack = report_samples(report, "ack", "acknowledged to the caller"), *first, *median, *last;
     /* Run an empty call on each loop, which makes that loop's memory writes visible to this thread. */
     bench_loop_call(propagation->bench->writers, do_nothing, NULL);

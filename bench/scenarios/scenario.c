@@ -35,7 +35,7 @@ static bool has_died(struct bench *bench, struct lapse_error *death)
 }
 
 /* Adds a note if the cluster's limits affected the run, so that the figures are not mistaken for its capacity. */
-static void note_limits(struct report *report, const struct system *system)
+static void note_limits(struct bench_report *report, const struct system *system)
 {
     const struct system_limited *limited = system == NULL ? &(struct system_limited){0} : &system->limited;
     if (limited->waited > 0)

@@ -39,7 +39,7 @@ struct bench {
     const char *command;   /* The command line, for reports. */
     int exit_code;         /* The exit code after a run without an error. */
     struct bench_loop *writers, *watchers;
-    struct report *report; /* Keeps the results so far if a scenario fails. */
+    struct bench_report *report; /* Keeps the results so far if a scenario fails. */
 };
 
 enum scenario_needs {

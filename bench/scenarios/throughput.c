@@ -109,7 +109,7 @@ static void start_workers(void *arg)
 
 static void record_results(struct load *load)
 {
-    struct report *report = load->bench->report;
+    struct bench_report *report = load->bench->report;
     double seconds = load->bench->settings.seconds;
     size_t n = load->make.n + load->end.n;
     report_value(report, "acknowledged_per_s", "acknowledged writes", "1/s", (double)n / seconds);

@@ -57,7 +57,7 @@ Test(bench, one_sample_is_every_percentile_and_none_is_0)
 
 static const struct system_kind a_kind = {.name = "storage"};
 
-static json_t *write_report(struct report *report)
+static json_t *write_report(struct bench_report *report)
 {
     char path[] = "/tmp/test-bench-XXXXXX";
     struct lapse_error error;
@@ -76,10 +76,10 @@ static const char *text_at(json_t *json, const char *name)
     return json_string_value(json_object_get(json, name));
 }
 
-static struct report *a_report(void)
+static struct bench_report *a_report(void)
 {
     struct system system = {.kind = &a_kind, .n_nodes = 3, .version = "1.2", .flags = "--sync", .tuning = "tuned"};
-    struct report *report = report_new("revocation", &system);
+    struct bench_report *report = report_new("revocation", &system);
     report_setting(report, "writes", 4);
     report_setting_text(report, "wait", "enforced");
     for (int64_t ms = 4; ms >= 1; ms--)
@@ -93,7 +93,7 @@ static struct report *a_report(void)
 
 Test(bench, a_report_identifies_the_measurement_system_and_host)
 {
-    struct report *report = a_report();
+    struct bench_report *report = a_report();
     json_t *json = write_report(report), *system = json_object_get(json, "system");
     json_t *ack = json_object_get(json_object_get(json, "samples"), "ack");
     expect_str_eq(text_at(json, "schema"), "lapse-bench/1");
@@ -117,7 +117,7 @@ Test(bench, a_report_identifies_the_measurement_system_and_host)
 
 Test(bench, a_report_holds_distributions_series_and_notes)
 {
-    struct report *report = a_report();
+    struct bench_report *report = a_report();
     json_t *json = write_report(report);
     json_t *distribution = json_object_get(json_object_get(json_object_get(json, "samples"), "ack"), "distribution");
     json_t *series = json_object_get(json_object_get(json, "series"), "latency");
@@ -134,7 +134,7 @@ Test(bench, a_report_holds_distributions_series_and_notes)
 
 Test(bench, a_part_that_nodes_counted_in_buckets_has_estimates_between_their_bounds)
 {
-    struct report *report = a_report();
+    struct bench_report *report = a_report();
     /* 80 samples of 100 to 200 us, 19 of 1 to 2 ms, and one above the highest bound. */
     const uint64_t buckets[REPORT_BUCKETS] = {[7] = 80, [10] = 19, [REPORT_BUCKETS - 1] = 1},
                    none[REPORT_BUCKETS] = {0};
@@ -152,7 +152,7 @@ Test(bench, a_part_that_nodes_counted_in_buckets_has_estimates_between_their_bou
 
 Test(bench, a_run_that_ended_early_is_marked_with_the_reason)
 {
-    struct report *report = a_report();
+    struct bench_report *report = a_report();
     report_partial(report, "lapsed 2 exited with signal 9");
     json_t *json = write_report(report);
     expect_str_eq(text_at(json, "partial"), "lapsed 2 exited with signal 9");
@@ -163,7 +163,7 @@ Test(bench, a_run_that_ended_early_is_marked_with_the_reason)
 
 Test(bench, a_failed_report_write_returns_the_path_and_the_cause)
 {
-    struct report *report = report_new("floor", NULL);
+    struct bench_report *report = report_new("floor", NULL);
     struct lapse_error error;
     expect_eq(report_write_json(report, "/nowhere/report.json", &error).code, LAPSE_UNAVAILABLE);
     expect_not_null(strstr(error.message, "/nowhere/report.json"));

@@ -12,26 +12,26 @@ static struct {
     uint32_t numbers[8], items[8];
 } seen;
 
-static void on_ready(struct peer_link *link)
+static void on_ready(struct bench_peer_link *link)
 {
     (void)link;
     seen.ready++;
 }
 
-static void on_answer(struct peer_link *link, uint32_t number, const struct lapse_error *error)
+static void on_answer(struct bench_peer_link *link, uint32_t number, const struct lapse_error *error)
 {
     (void)link;
     seen.failures += error != NULL;
     seen.numbers[seen.answers++ % 8] = number;
 }
 
-static void on_gone(struct peer_link *link, uint32_t item)
+static void on_gone(struct bench_peer_link *link, uint32_t item)
 {
     (void)link;
     seen.items[seen.gone++ % 8] = item;
 }
 
-static void on_closed(struct peer_link *link, const struct lapse_error *why)
+static void on_closed(struct bench_peer_link *link, const struct lapse_error *why)
 {
     (void)link, (void)why;
 }
@@ -39,23 +39,23 @@ static void on_closed(struct peer_link *link, const struct lapse_error *why)
 static const struct peer_link_user user = {on_ready, on_answer, on_gone, on_closed};
 
 /* Returns a link in its initial state. It has no stream, so its output is discarded. */
-static struct peer_link new_link(const struct peer_link_protocol *protocol)
+static struct bench_peer_link new_link(const struct peer_link_protocol *protocol)
 {
-    struct peer_link link;
+    struct bench_peer_link link;
     peer_link_init(&link, NULL, "127.0.0.1:1", protocol, &user);
     link.state = LINK_GREETING;
     memset(&seen, 0, sizeof seen);
     return link;
 }
 
-static void free_link(struct peer_link *link)
+static void free_link(struct bench_peer_link *link)
 {
     link->state = LINK_CLOSED;
     peer_link_free(link);
 }
 
 /* Feeds the bytes in two parts, split at `cut`. */
-static void feed_cut(struct peer_link *link, struct slice bytes, size_t cut)
+static void feed_cut(struct bench_peer_link *link, struct slice bytes, size_t cut)
 {
     peer_link_feed(link, slice_of(bytes.data, cut));
     peer_link_feed(link, slice_of(bytes.data + cut, bytes.len - cut));
@@ -78,7 +78,7 @@ Test(nats_link, parses_messages_split_at_any_offset)
 {
     struct slice talk = slice_str(nats_talk);
     for (size_t cut = 0; cut <= talk.len; cut++) {
-        struct peer_link link = new_link(&nats_protocol);
+        struct bench_peer_link link = new_link(&nats_protocol);
         feed_cut(&link, talk, cut);
         expect(!link.ending && link.rest.len == 0, "cut at %zu", cut);
         expect(seen.ready == 1 && seen.gone == 1 && seen.items[0] == 42, "cut at %zu", cut);
@@ -90,7 +90,7 @@ Test(nats_link, parses_messages_split_at_any_offset)
 
 Test(nats_link, stores_the_stream_sequence_from_which_a_watch_resumes)
 {
-    struct peer_link link = new_link(&nats_protocol);
+    struct bench_peer_link link = new_link(&nats_protocol);
     peer_link_feed(&link, slice_str("PONG\r\nMSG $KV.items.00000043 2 $JS.ACK.KV_items.c.1.977.3.16.0 1\r\na\r\n"));
     expect_eq(link.position, 977);
     free_link(&link);
@@ -101,7 +101,7 @@ Test(nats_link, rejects_malformed_messages)
     static const char *const bad[] = {"MSG a 1\r\n", "MSG a b 4\r\nabcd\r\n", "HMSG a 1 9 4\r\nabcd\r\n",
                                       "MSG a 1 99999999999\r\n", "-ERR 'Authorization Violation'\r\n"};
     for (size_t i = 0; i < 5; i++) {
-        struct peer_link link = new_link(&nats_protocol);
+        struct bench_peer_link link = new_link(&nats_protocol);
         peer_link_feed(&link, slice_str("PONG\r\n"));
         peer_link_feed(&link, slice_str(bad[i]));
         expect(link.ending, "%s", bad[i]);
