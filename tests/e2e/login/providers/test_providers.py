@@ -11,7 +11,7 @@ import unittest
 
 import pytest
 
-from tests.e2e.login.providers.desk import Desk
+from tests.e2e.login.providers.workstation import Workstation
 from tests.e2e.login.providers.glewlwyd import Glewlwyd
 from tests.e2e.login.providers.oidc_provider import OidcProvider
 from tests.support.harness import LAPSE, eventually, free_ports
@@ -47,8 +47,8 @@ role.read = orders_read
 class Connected(Session):
     """Runs `lapse connect` with a persistent psql session."""
 
-    def __init__(self, desk):
-        self.open(LAPSE, "connect", RESOURCE, "--action", "read", "--", "-XAtq", env=desk.environment())
+    def __init__(self, workstation):
+        self.open(LAPSE, "connect", RESOURCE, "--action", "read", "--", "-XAtq", env=workstation.environment())
 
 
 class Scenario(unittest.TestCase):
@@ -87,8 +87,8 @@ class Scenario(unittest.TestCase):
         certificate, key, _ = self.cluster.pki.files(name)
         return "--with-certificate", "--cert", certificate, "--key", key
 
-    def request(self, desk):
-        return desk.lapse(
+    def request(self, workstation):
+        return workstation.lapse(
             "request",
             "--resource",
             RESOURCE,
@@ -102,10 +102,10 @@ class Scenario(unittest.TestCase):
             "id",
         ).strip()
 
-    def groups(self, desk):
+    def groups(self, workstation):
         """Returns the user's groups as the cluster records them. Any command renews a certificate that has passed half
         of its lifetime."""
-        return json.loads(desk.lapse("logins", "--output", "json").splitlines()[-1]).get("groups", [])
+        return json.loads(workstation.lapse("logins", "--output", "json").splitlines()[-1]).get("groups", [])
 
     def ended(self, session):
         eventually("the backend process has exited", lambda: session.pid not in self.server.backends("orders_read"))
@@ -115,7 +115,7 @@ class Scenario(unittest.TestCase):
         self.cluster.apply_issuer(provider, certificate="10s", **more)
         for name, groups in {"dev1": [], "dba1": ["dba"]}.items():
             provider.put_person(name, groups)
-        dev, dba = (self.enterContext(Desk(self.cluster, name)) for name in ("dev1", "dba1"))
+        dev, dba = (self.enterContext(Workstation(self.cluster, name)) for name in ("dev1", "dba1"))
         self.assertIn("You are user:dev1", dev.log_in_at(provider, *self.certificate_options("dev1")))
         self.assertIn("Groups: group:dba", dba.log_in_at(provider))
         grant = self.request(dev)
@@ -135,11 +135,11 @@ class Scenario(unittest.TestCase):
         eventually("the provider's refusal ends the login", lambda: "log in again" in dev.lapse("whoami", code=None))
         self.ended(session)
 
-    def stays_open_over_three_renewals(self, desk, session):
-        file, seen = next(desk.home.glob("lapse/login-*/certificate.pem")), set()
+    def stays_open_over_three_renewals(self, workstation, session):
+        file, seen = next(workstation.home.glob("lapse/login-*/certificate.pem")), set()
 
         def renewed():
-            desk.lapse("whoami")
+            workstation.lapse("whoami")
             seen.add(file.read_text())
             return len(seen) == 4
 
@@ -163,7 +163,7 @@ class Scenario(unittest.TestCase):
         provider = self.enterContext(OidcProvider(self.dir))
         provider.put_person("dev1", ["dba"])
         self.cluster.apply_issuer(provider, certificate="4s", consent=True, device=True)
-        dev = self.enterContext(Desk(self.cluster, "dev1"))
+        dev = self.enterContext(Workstation(self.cluster, "dev1"))
         self.assertIn("You are user:dev1", dev.log_in_by_code(provider, *self.certificate_options("dev1")))
         provider.change_groups("dev1", [])
         eventually("the login is renewed", lambda: self.groups(dev) == [])

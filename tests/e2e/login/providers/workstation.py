@@ -16,7 +16,7 @@ printf %s "$1" >"$HOME/address.new" && mv "$HOME/address.new" "$HOME/address"
 """
 
 
-class Desk(Person):
+class Workstation(Person):
     """A user with a separate browser, which keeps its cookies."""
 
     def __init__(self, cluster, name):

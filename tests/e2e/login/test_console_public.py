@@ -19,7 +19,7 @@ REQUEST = {
 }
 
 
-class Company(SharedConsole):
+class PublicConsole(SharedConsole):
     lifetimes = {"certificate": "10s"}  # The certificate is renewed after five seconds.
     # Use the default of the systemd unit, so that the console must accept that value.
     console_flags = (
