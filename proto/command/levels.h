@@ -17,6 +17,8 @@
 #define LEVEL_FIRST 1u
 /* The level of release 0.6.0. */
 #define LEVEL_SECOND 2u
+/* The level of release 0.7.0. */
+#define LEVEL_THIRD 3u
 
 /* The error message of a node that is too old. The arguments are the cluster's level and the node's highest level. */
 #define LEVEL_TOO_OLD                                                                                                  \

@@ -10,7 +10,7 @@ case ${1:-} in
 --help | -h) usage; exit 0 ;;
 esac
 
-commit=2dc236e000a9cc1730584a7cd089386191fb0e86 # Release 0.5.0.
+commit=534515aa0f1d07cc749b32610b3e93a923912081 # Release 0.6.0.
 sources=$root/build-previous/$commit
 if [ ! -d "$sources" ]; then
   if ! git -C "$root" cat-file -e "$commit" 2>/dev/null; then
