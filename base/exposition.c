@@ -48,6 +48,15 @@ void exposition_number(struct exposition *page, const char *name, const char *ty
     exposition_sample(page, name, "", value);
 }
 
+void exposition_label(char *label, const char *name, const char *value)
+{
+    char *end = stpcpy(stpcpy(label, name), "=\"");
+    for (; *value != '\0'; *end++ = *value++)
+        if (*value == '"' || *value == '\\')
+            *end++ = '\\';
+    (void)stpcpy(end, "\"");
+}
+
 void exposition_histogram(struct exposition *page, const char *name, const char *labels,
                           const struct histogram *histogram, uint32_t from_us)
 {

@@ -24,6 +24,9 @@ lapse_result exposition_end(struct exposition *page) LAPSE_MUST_USE;
 void exposition_metric(struct exposition *page, const char *name, const char *type, const char *help);
 /* Writes one sample. `labels` is a list such as "reason=\"BUSY\"", or "" for no labels. */
 void exposition_sample(struct exposition *page, const char *name, const char *labels, double value);
+/* Formats name="value" for a list of labels. `label` needs EXPOSITION_LABEL_SIZE bytes for the two lengths. */
+#define EXPOSITION_LABEL_SIZE(name_len, value_len) ((name_len) + 2 * (value_len) + sizeof "=\"\"")
+void exposition_label(char *label, const char *name, const char *value);
 /* Writes one histogram of the current metric. Buckets whose bound is below `from_us` are omitted. */
 void exposition_histogram(struct exposition *page, const char *name, const char *labels,
                           const struct histogram *histogram, uint32_t from_us);

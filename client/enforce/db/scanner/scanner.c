@@ -24,7 +24,7 @@ struct copy {
 
 struct scanner {
     const struct standing_program *program;
-    char label[2 * LIMIT_POINT_ID + sizeof "database=\"\""];
+    char label[EXPOSITION_LABEL_SIZE(sizeof "database", LIMIT_POINT_ID)];
     pthread_t thread;
     pthread_mutex_t lock; /* Protects the members below. Never held while waiting for a server. */
     pthread_cond_t wake;
@@ -134,11 +134,7 @@ struct scanner *scanner_start(struct standing_target target)
     struct scanner *scanner = mem_alloc(sizeof *scanner);
     *scanner = (struct scanner){
         .program = target.program, .lock = PTHREAD_MUTEX_INITIALIZER, .wake = PTHREAD_COND_INITIALIZER};
-    char *end = stpcpy(scanner->label, "database=\"");
-    for (const char *name = target.database; *name != '\0'; *end++ = *name++)
-        if (*name == '"' || *name == '\\')
-            *end++ = '\\';
-    *end = '"';
+    exposition_label(scanner->label, "database", target.database);
     scanner_update(scanner, target);
     CHECK(thread_start(&scanner->thread, run_scanner, scanner) == 0);
     return scanner;
