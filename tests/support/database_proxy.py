@@ -1,6 +1,9 @@
 """Runs `lapse proxy` in front of a real PostgreSQL server."""
 
 import signal
+import socket
+import ssl
+import struct
 import subprocess
 import unittest
 
@@ -81,6 +84,54 @@ listen = 127.0.0.1:{self.port}
             capture_output=True,
             text=True,
         )
+
+
+class Raw:
+    """A client that sends arbitrary protocol messages."""
+
+    def __init__(self, proxy, user="read", person="dev1", options=""):
+        certificate, key, ca_file = proxy.cluster.pki.files(person)
+        context = ssl.create_default_context(cafile=ca_file)
+        context.check_hostname = False
+        context.load_cert_chain(certificate, key)
+        plain = socket.create_connection(("127.0.0.1", proxy.port))
+        plain.sendall(struct.pack("!II", 8, 80877103))
+        assert plain.recv(1) == b"S"
+        self.socket = context.wrap_socket(plain)
+        parameters = f"user\0{user}\0database\0orders\0options\0{options}\0\0".encode()
+        self.socket.sendall(struct.pack("!II", 8 + len(parameters), 3 << 16) + parameters)
+        self.file = self.socket.makefile("rb")
+        for kind, body in iter(self.read, None):
+            if kind == b"K":
+                self.key = body
+            assert kind != b"E", body
+            if kind == b"Z":
+                break
+
+    def read(self):
+        """Returns the next message, or None when the connection is closed."""
+        try:
+            head = self.file.read(5)
+            return (head[:1], self.file.read(struct.unpack("!I", head[1:])[0] - 4)) if len(head) == 5 else None
+        except (ConnectionError, ssl.SSLError):
+            return None
+
+    def send(self, *messages):
+        self.socket.sendall(b"".join(kind + struct.pack("!I", len(body) + 4) + body for kind, body in messages))
+
+    def ask(self, *messages):
+        """Sends the messages and reads until the server is ready for the next query. No error may occur."""
+        self.send(*messages)
+        while (response := self.read())[0] != b"Z":
+            assert response[0] != b"E", response
+
+    def cancel(self, port):
+        with socket.create_connection(("127.0.0.1", port)) as plain:
+            plain.sendall(struct.pack("!II", 16, 80877102) + self.key)
+
+    def close(self):
+        self.file.close()
+        self.socket.close()
 
 
 @unittest.skipUnless(postgres_programs(), "PostgreSQL is not installed: install postgresql")
