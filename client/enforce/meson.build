@@ -59,7 +59,8 @@ provisioner_dep = declare_dependency(link_with: provisioner_lib, dependencies: p
 proxy_deps = [seccomp_dep, enforce_common_dep, client_dep, jansson_dep, postgres_dep, pq_dep, standing_dep]
 proxy_lib = static_library('lapse-proxy', files('db/proxy/backend_file.c', 'db/proxy/check.c', 'db/proxy/claims.c', 'db/proxy/config.c', 'db/proxy/prepared_transactions.c', 'db/proxy/location.c',
     'db/proxy/scan.c', 'db/proxy/open_roles.c', 'db/proxy/pg_servers.c', 'db/proxy/proxy.c', 'db/proxy/server.c',
-    'db/proxy/session.c', 'db/proxy/session_login.c', 'db/proxy/session_end.c', 'db/proxy/session_relay.c', 'db/proxy/session_startup.c', 'db/proxy/shared_role.c', 'db/proxy/standing.c', 'db/proxy/statement_log.c', 'db/proxy/watchdog.c', 'db/proxy/watchdog_process.c'),
+    'db/proxy/session.c', 'db/proxy/session_admit.c', 'db/proxy/session_login.c', 'db/proxy/session_end.c', 'db/proxy/session_relay.c', 'db/proxy/session_startup.c', 'db/proxy/shared_role.c', 'db/proxy/standing.c',
+    'db/proxy/statement_file.c', 'db/proxy/statement_log.c', 'db/proxy/statement_space.c', 'db/proxy/watchdog.c', 'db/proxy/watchdog_process.c'),
   implicit_include_directories: false, dependencies: proxy_deps)
 proxy_dep = declare_dependency(link_with: proxy_lib, dependencies: proxy_deps)
 

@@ -248,6 +248,29 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'lapse_statement_log_free_bytes{instance="db1",database="orders"}', values: 2000x9 1999x60}
+      - {series: 'lapse_statement_log_min_free_bytes{instance="db1",database="orders"}', values: 1000x70}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseStatementLogLowSpace",alertstate="firing"})'
+        eval_time: 9m
+        exp_samples: []
+      - expr: 'count(ALERTS{alertname="LapseStatementLogLowSpace",alertstate="firing"})'
+        eval_time: 10m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_statement_log_available{instance="db1",database="orders"}', values: 1x9 0x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseStatementLogUnavailable",alertstate="firing"})'
+        eval_time: 9m
+        exp_samples: []
+      - expr: 'count(ALERTS{alertname="LapseStatementLogUnavailable",alertstate="firing"})'
+        eval_time: 10m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - {series: 'lapse_probe_bypasses_total{instance="probe1",target="orders"}', values: 0x9 1x60}
     promql_expr_test:
       - expr: 'count(ALERTS{alertname="LapseAccessWithoutGrant",alertstate="firing"})'

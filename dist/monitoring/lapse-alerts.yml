@@ -242,6 +242,20 @@ groups:
   # Disk, memory and clocks
   - name: lapse-machines
     rules:
+      - alert: LapseStatementLogLowSpace
+        expr: lapse_statement_log_free_bytes / lapse_statement_log_min_free_bytes < 2
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of this proxy's statement log is low on space, so the users who write most are refused.
+          runbook: docs/operations/alerts.md#lapsestatementloglowspace
+
+      - alert: LapseStatementLogUnavailable
+        expr: lapse_statement_log_available < 1
+        labels: {severity: critical}
+        annotations:
+          summary: This proxy refuses all statements, because its statement log has no space or cannot be written.
+          runbook: docs/operations/alerts.md#lapsestatementlogunavailable
+
       - alert: LapseDiskStalled
         expr: lapse_disk_stalled >= 1
         labels: {severity: warning}

@@ -4,11 +4,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include <openssl/evp.h>
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/rotated_file.h"
 #include "client/audit/auditor/audit_event.h"
 
 #define SESSION_HEX 16
@@ -22,6 +24,7 @@ struct statement_session {
 
 struct audit_statements {
     json_t *index; /* Maps a session's ID to its index in `sessions`. */
+    json_t *files; /* The keys identify the files that have been read. */
     struct statement_session *sessions;
     uint32_t n, capacity;
     struct audit_statements_verdict verdict;
@@ -33,6 +36,7 @@ struct audit_statements *audit_statements_new(void)
 {
     struct audit_statements *statements = mem_calloc(1, sizeof *statements);
     statements->index = json_object();
+    statements->files = json_object();
     return statements;
 }
 
@@ -44,6 +48,7 @@ void audit_statements_free(struct audit_statements *statements)
         EVP_MD_CTX_free(statements->sessions[i].digest);
     free(statements->sessions);
     json_decref(statements->index);
+    json_decref(statements->files);
     free(statements);
 }
 
@@ -81,19 +86,56 @@ static void add_line(struct audit_statements *statements, const char *line, size
     json_decref(object);
 }
 
-lapse_result audit_statements_read(struct audit_statements *statements, const char *file, struct lapse_error *error)
+struct reading {
+    struct audit_statements *statements;
+    lapse_result result;
+    struct lapse_error *error;
+};
+
+static void fail_reading(struct reading *reading, const char *what, const char *path)
 {
-    char *line = NULL;
+    if (lapse_is_ok(reading->result))
+        reading->result =
+            lapse_fail(reading->error, LAPSE_NOT_FOUND, "cannot read %s%s: %s", what, path, strerror(errno));
+}
+
+/* Reads the lines of a file, unless the file has been read under any name. Closes `input`, which may be NULL. */
+static void read_lines(struct reading *reading, FILE *input, const char *path)
+{
+    char identity[48], *line = NULL;
     size_t size = 0;
-    ssize_t len;
-    FILE *input = fopen(file, "re");
-    if (input == NULL)
-        return lapse_fail(error, LAPSE_NOT_FOUND, "cannot read %s: %s", file, strerror(errno));
-    while ((len = getline(&line, &size, input)) > 0)
-        add_line(statements, line, (size_t)len);
+    struct stat status;
+    if (input == NULL) {
+        fail_reading(reading, "", path);
+        return;
+    }
+    CHECK(fstat(fileno(input), &status) == 0);
+    (void)snprintf(identity, sizeof identity, "%jx:%jx", (uintmax_t)status.st_dev, (uintmax_t)status.st_ino);
+    if (json_object_get(reading->statements->files, identity) == NULL) {
+        CHECK(json_object_set_new(reading->statements->files, identity, json_true()) == 0);
+        for (ssize_t len; (len = getline(&line, &size, input)) > 0;)
+            add_line(reading->statements, line, (size_t)len);
+        if (ferror(input))
+            fail_reading(reading, "", path);
+    }
     free(line);
     (void)fclose(input);
-    return lapse_ok();
+}
+
+static void read_rotated(void *reading, const char *path)
+{
+    read_lines(reading, fopen(path, "re"), path);
+}
+
+lapse_result audit_statements_read(struct audit_statements *statements, const char *file, struct lapse_error *error)
+{
+    struct reading reading = {.statements = statements, .result = lapse_ok(), .error = error};
+    /* The current file is opened first, so that a rotation during the reading cannot hide it. */
+    FILE *current = fopen(file, "re");
+    if (current != NULL && !rotated_file_each(file, read_rotated, &reading))
+        fail_reading(&reading, "the directory of ", file);
+    read_lines(&reading, current, file);
+    return reading.result;
 }
 
 /* --- The audit log ------------------------------------------------------------------------------------------------ */

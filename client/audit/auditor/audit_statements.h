@@ -24,7 +24,8 @@ struct audit_statements_verdict {
 
 struct audit_statements *audit_statements_new(void);
 void audit_statements_free(struct audit_statements *statements); /* Accepts NULL. */
-/* Reads a statement file. Returns NOT_FOUND if it cannot be opened. */
+/* Reads the rotated files of a statement log (base/rotated_file.h), and then `file` itself. Skips files that it has
+ * already read. Returns NOT_FOUND if a file or the directory cannot be read. */
 lapse_result audit_statements_read(struct audit_statements *statements, const char *file,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 /* Compares one audit record with the statements. It is an audit_record_cb. */

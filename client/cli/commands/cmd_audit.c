@@ -707,8 +707,8 @@ static const struct cli_flag audit_verify_flags[] = {
         .name = "statements",
         .value = "FILE",
         .kind = CLI_LIST,
-        .help = "a database proxy's statement log; each session's lines must match the hash in its end record; repeat "
-                "for rotated files, oldest first",
+        .help = "a database proxy's statement log, which is read after its rotated files FILE.YYYYMMDDhhmmss; each "
+                "session's lines must match the hash in its end record; repeat for other files, oldest first",
     },
     END,
 };

@@ -212,6 +212,19 @@ lapse_result pg_write_error_report(struct buf *out, const struct pg_error_report
     return result;
 }
 
+struct slice pg_error_field(struct slice report, uint8_t field)
+{
+    while (report.len > 1 && report.data[0] != '\0') {
+        const uint8_t *text = report.data + 1, *end = memchr(text, '\0', report.len - 1);
+        if (end == NULL)
+            break;
+        if (report.data[0] == field)
+            return slice_of(text, (size_t)(end - text));
+        report = slice_of(end + 1, report.len - (size_t)(end + 1 - report.data));
+    }
+    return slice_of(NULL, 0);
+}
+
 void pg_one_line(const char *message, char *out, size_t size)
 {
     size_t len = 0;

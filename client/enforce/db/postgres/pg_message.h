@@ -53,13 +53,16 @@ lapse_result pg_write(struct buf *out, char type, struct slice body) LAPSE_MUST_
 lapse_result pg_write_number(struct buf *out, char type, uint32_t number) LAPSE_MUST_USE;
 
 struct pg_error_report {
-    const char *severity; /* "FATAL" (the connection is closed), "WARNING" or "NOTICE". */
+    const char *severity; /* "FATAL" (the connection is closed), "ERROR", "WARNING" or "NOTICE". */
     const char *sqlstate; /* five characters: "28000" */
     const char *message;
     const char *hint; /* NULL: none */
 };
 /* Appends an ErrorResponse, or a NoticeResponse for "WARNING" and "NOTICE". */
 lapse_result pg_write_error_report(struct buf *out, const struct pg_error_report *report) LAPSE_MUST_USE;
+/* Returns a field of an ErrorResponse's body, such as 'C' for the SQLSTATE. The result is empty if the field is
+ * missing. */
+struct slice pg_error_field(struct slice report, uint8_t field);
 
 /* Converts libpq's multi-line, newline-terminated error message to one line, truncated to `size`. */
 void pg_one_line(const char *message, char *out, size_t size);

@@ -58,6 +58,7 @@ struct step {
     char *of;             /* BIND: the statement's name */
     struct values values; /* BIND, and QUERY for a function call */
     int64_t sent_us;
+    bool is_substitute; /* See pg_trace_substitute. */
 };
 
 struct pg_trace {
@@ -75,6 +76,7 @@ struct pg_trace {
     uint64_t copied; /* Bytes of COPY data for the current statement. */
     struct buf copy; /* The first bytes of the COPY data. */
     bool keeps_values;
+    char idle_status; /* See pg_trace_idle_status. */
     uint64_t unseen;
     struct {
         char text[64];
@@ -239,6 +241,7 @@ static struct step *add_step(struct pg_trace *trace, enum step_kind kind)
     ARRAY_GROW(trace->steps, end, trace->capacity);
     trace->steps[end] = (struct step){.kind = kind, .sent_us = trace->now_us};
     trace->n++;
+    trace->idle_status = '\0';
     return &trace->steps[end];
 }
 
@@ -307,11 +310,17 @@ static void on_function_call(struct pg_trace *trace, struct slice front, uint32_
             read_values(trace, slice_of(front.data + 4, front.len - 4), len - 4);
 }
 
+/* Returns true for a well-formed Close, which cannot fail. */
+static bool is_valid_close(const char *name, uint32_t len)
+{
+    return (*name == 'S' || *name == 'P') && strlen(name) + 1 == len;
+}
+
 static void on_named(struct pg_trace *trace, enum step_kind kind, struct slice front, uint32_t len)
 {
     struct slice rest = front;
     char *name = read_name(&rest), *of = name == NULL || kind != STEP_BIND ? NULL : read_name(&rest);
-    if (name == NULL || (kind == STEP_BIND && of == NULL)) {
+    if (name == NULL || (kind == STEP_BIND && of == NULL) || (kind == STEP_CLOSE && !is_valid_close(name, len))) {
         trace->broken = true;
         free(name);
         return;
@@ -379,20 +388,18 @@ void pg_trace_client(struct pg_trace *trace, char type, struct slice front, uint
     }
 }
 
-/* --- The server's messages ---------------------------------------------------------------------------------------- */
-
-static struct slice field_of(struct slice report, uint8_t field)
+void pg_trace_substitute(struct pg_trace *trace, char type, int64_t now_us)
 {
-    while (report.len > 1 && report.data[0] != '\0') {
-        const uint8_t *text = report.data + 1, *end = memchr(text, '\0', report.len - 1);
-        if (end == NULL)
-            break;
-        if (report.data[0] == field)
-            return slice_of(text, (size_t)(end - text));
-        report = slice_of(end + 1, report.len - (size_t)(end + 1 - report.data));
-    }
-    return slice_of(NULL, 0);
+    trace->now_us = now_us;
+    if (trace->broken || trace->skips)
+        return;
+    if (!fits_copy(trace, type))
+        trace->broken = true;
+    else /* Like a Describe, a Parse that fails defines no name. */
+        add_step(trace, type == 'Q' ? STEP_QUERY : STEP_DESCRIBE)->is_substitute = true;
 }
+
+/* --- The server's messages ---------------------------------------------------------------------------------------- */
 
 static void keep_result(struct pg_trace *trace, struct slice result, bool failed)
 {
@@ -436,6 +443,8 @@ static void on_result(struct pg_trace *trace, struct slice result)
 /* Reports a step that has failed or whose completion was not observed. */
 static void report_step(struct pg_trace *trace, const struct step *step, struct slice result)
 {
+    if (step->is_substitute)
+        return;
     const struct named *portal = step->kind == STEP_EXECUTE ? find_named(&trace->portals, step->name) : NULL;
     struct text *text = step->kind == STEP_BIND ? text_of(&trace->statements, step->of)
                         : portal != NULL        ? portal->text
@@ -514,7 +523,7 @@ static void on_described(struct pg_trace *trace)
         drop_oldest(trace);
 }
 
-static void on_ready(struct pg_trace *trace)
+static void on_ready(struct pg_trace *trace, struct slice status)
 {
     trace->skips = trace->data = false;
     /* The server has skipped these steps without a response, so it is now unknown which statements their names refer
@@ -527,13 +536,15 @@ static void on_ready(struct pg_trace *trace)
             remove_named(trace, &trace->portals, find_named(&trace->portals, step->name));
     }
     const struct step *step = oldest_step(trace);
-    if (step != NULL && step->kind == STEP_QUERY)
+    if (step != NULL && step->kind == STEP_QUERY && !step->is_substitute)
         report_statement(trace, step->text, &step->values, step->sent_us,
                          slice_of(trace->result.text, trace->result.len), trace->result.failed);
     if (step != NULL && (step->kind == STEP_QUERY || step->kind == STEP_SYNC))
         drop_oldest(trace);
     trace->result.len = 0;
     trace->result.failed = false;
+    if (oldest_step(trace) == NULL && status.len > 0)
+        trace->idle_status = (char)status.data[0];
 }
 
 void pg_trace_server(struct pg_trace *trace, char type, struct slice front, int64_t now_us)
@@ -552,7 +563,7 @@ void pg_trace_server(struct pg_trace *trace, char type, struct slice front, int6
         on_result(trace, slice_str("(more rows)"));
         break;
     case 'E':
-        on_error(trace, field_of(front, 'C'));
+        on_error(trace, pg_error_field(front, 'C'));
         break;
     case '1':
         on_parsed(trace);
@@ -571,7 +582,7 @@ void pg_trace_server(struct pg_trace *trace, char type, struct slice front, int6
         on_copy_in(trace);
         break;
     case 'Z':
-        on_ready(trace);
+        on_ready(trace, front);
         break;
     default:
         break;
@@ -584,6 +595,7 @@ struct pg_trace *pg_trace_new(pg_statement_cb each, void *arg)
 {
     struct pg_trace *trace = mem_calloc(1, sizeof *trace);
     buf_init(&trace->copy, PG_TRACE_TEXT_MAX);
+    trace->idle_status = 'I';
     trace->each = each;
     trace->arg = arg;
     return trace;
@@ -633,4 +645,28 @@ bool pg_trace_is_full(const struct pg_trace *trace)
 uint64_t pg_trace_unseen(const struct pg_trace *trace)
 {
     return trace->unseen;
+}
+
+bool pg_trace_can_report(char type)
+{
+    return type != '\0' && strchr("QFPBDE", type) != NULL;
+}
+
+uint32_t pg_trace_pending(const struct pg_trace *trace)
+{
+    uint32_t n = trace->n;
+    for (uint32_t i = 0; i < trace->statements.n; i++)
+        n += !trace->statements.items[i].text->is_reported;
+    return n;
+}
+
+char pg_trace_idle_status(const struct pg_trace *trace)
+{
+    return trace->idle_status;
+}
+
+bool pg_trace_is_at_substitute(struct pg_trace *trace)
+{
+    const struct step *step = oldest_step(trace);
+    return step != NULL && step->is_substitute;
 }

@@ -65,5 +65,18 @@ void pg_trace_server(struct pg_trace *trace, char type, struct slice front, int6
 bool pg_trace_is_full(const struct pg_trace *trace);
 /* Returns the number of statements that were executed under a name whose SQL was not stored. */
 uint64_t pg_trace_unseen(const struct pg_trace *trace);
+/* Returns true if a client message of this type can cause a report of its own, by running or by failing. */
+bool pg_trace_can_report(char type);
+/* Returns the highest number of reports that the messages so far can still cause. */
+uint32_t pg_trace_pending(const struct pg_trace *trace);
+/* Returns the status of the server's last ReadyForQuery: 'I' without a transaction, 'T' in a transaction, and 'E' in a
+ * failed transaction. Returns NUL if the client has sent a request that this ReadyForQuery does not cover. */
+char pg_trace_idle_status(const struct pg_trace *trace);
+
+/* Call it instead of pg_trace_client for a Query ('Q') or Parse ('P') that the caller sends in place of a client's
+ * message. The substitute must fail on the server, and is not reported. */
+void pg_trace_substitute(struct pg_trace *trace, char type, int64_t now_us);
+/* Returns true if the server's next response belongs to a substitute. */
+bool pg_trace_is_at_substitute(struct pg_trace *trace);
 
 #endif

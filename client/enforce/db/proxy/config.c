@@ -40,6 +40,9 @@ static const struct setting of_proxy[] = {
 
 /* ---- [database NAME] */
 
+#define SIZE_SETTING_MIN (UINT64_C(1) << 20)
+#define SIZE_SETTING_MAX (UINT64_C(1) << 44)
+
 bool proxy_setting_is_name(const char *name)
 {
     static const char accepted[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.";
@@ -79,6 +82,10 @@ static const struct setting of_database[] = {
     {NULL, "ca-file", setting_text, MEMBER(ca_file), .live = true},
     {NULL, "password-file", setting_text, MEMBER(passwords), .live = true},
     {NULL, "statements", setting_text, MEMBER(statements)},
+    {NULL, "statements-min-free-bytes", setting_bytes, MEMBER(statements_floor_bytes), .min = SIZE_SETTING_MIN,
+     .max = SIZE_SETTING_MAX, .live = true},
+    {NULL, "statements-rotate-bytes", setting_bytes, MEMBER(statements_file_bytes), .min = SIZE_SETTING_MIN,
+     .max = SIZE_SETTING_MAX, .live = true},
     {NULL, "statement-values", setting_switch, MEMBER(keeps_values), .live = true},
     {NULL, "role.", NULL, SETTING_MEMBERS(struct proxy_database, n_roles, roles), .add = add_role, .live = true},
     {NULL, "set.", NULL, SETTING_MEMBERS(struct proxy_database, n_settings, settings), .add = add_setting,

@@ -27,6 +27,9 @@ struct proxy_database {
     char certificate[AGENT_PATH_SIZE], key[AGENT_PATH_SIZE], ca_file[AGENT_PATH_SIZE], passwords[AGENT_PATH_SIZE];
     char statements[AGENT_PATH_SIZE]; /* Path of the statement log, or "" for none. */
     bool keeps_values;                /* Also log the values bound to statements. */
+    /* The free space below which statements are refused, and the size at which the log is rotated. 0 selects the
+     * default for the file system. */
+    uint64_t statements_floor_bytes, statements_file_bytes;
     uint32_t n_roles;
     struct database_role roles[LIMIT_DATABASE_ROLES];
     uint32_t n_settings;

@@ -14,10 +14,19 @@
 #define LIMIT_PROXY_PERSON_CONNECTIONS_DEFAULT 20u
 /* Maximum number of concurrent logins of the proxy at one server. */
 #define LIMIT_PROXY_LOGINS 8u
-/* Maximum number of bytes that one person's statements may add to a database's statement log in a burst: about 100,000
- * short statements. */
-#define LIMIT_STATEMENTS_BYTES (32 * 1024 * 1024)
-/* Sustained rate at which one person may write to a database's statement log: 22 GB a day. */
-#define LIMIT_STATEMENTS_BYTES_PER_SECOND (256 * 1000)
+/* Highest default for the free space below which the proxy refuses statements. It leaves PostgreSQL four times its
+ * default `max_wal_size`. The default is a tenth of a smaller file system. */
+#define LIMIT_STATEMENTS_FLOOR_BYTES (4ull * 1024 * 1024 * 1024)
+/* Highest default for the size at which a statement log is rotated. The default is a fiftieth of a smaller file
+ * system. */
+#define LIMIT_STATEMENTS_FILE_BYTES (1024u * 1024 * 1024)
+/* Disk space that a statement log keeps allocated for running statements: about 700 short lines. */
+#define LIMIT_STATEMENTS_ALLOCATED_BYTES (256 * 1024)
+/* Maximum size of the lines that wait in memory while a statement log cannot be written. Further lines are counted as
+ * lost. */
+#define LIMIT_STATEMENTS_BACKLOG_BYTES (64u * 1024 * 1024)
+/* Time after which the bytes that a user has added to the statement logs count half, when the proxy chooses the users
+ * to refuse first. */
+#define LIMIT_STATEMENTS_DECAY_MS (3600 * 1000)
 
 #endif

@@ -34,6 +34,7 @@ struct proxy {
     const char *file;
     const struct proxy_config *registered; /* The configuration at startup. */
     struct session_host host;
+    struct statement_logs *statement_logs;
     struct tls_identity *identity;
     struct tls_listener *listener; /* NULL after the proxy has stopped listening. */
     struct proxy_protocol proxy_protocol;
@@ -235,10 +236,6 @@ static lapse_result reload_config(struct enforcement_point *point, struct buf *c
     struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
     struct proxy_settings *old = proxy->host.settings, *fresh;
     struct proxy_config *loaded = mem_calloc(1, sizeof *loaded);
-    for (uint32_t i = 0; i < proxy->n_watchdogs; i++)
-        if (proxy->host.upstreams[i].log != NULL &&
-            !lapse_is_ok(statement_log_reopen(proxy->host.upstreams[i].log, error)))
-            log_error("cannot reopen the statement log; the old file remains in use", LOG_STR("error", error->message));
     lapse_result result = proxy_config_load(proxy->file, loaded, error);
     if (lapse_is_ok(result))
         result = point_config_check(&loaded->point, error);
@@ -252,6 +249,7 @@ static lapse_result reload_config(struct enforcement_point *point, struct buf *c
         for (uint32_t i = 0; i < fresh->config.n_databases; i++)
             scanner_update(proxy->scanners[i], proxy_standing_target(&fresh->config, i));
     }
+    statement_logs_reload(proxy->statement_logs, config_of(proxy));
     free(loaded);
     return result;
 }
@@ -276,6 +274,7 @@ static void on_tick(struct enforcement_point *point)
         session_host_confirm(&proxy->host, &proxy->host.upstreams[i]);
     }
     session_host_tick(&proxy->host);
+    statement_logs_tick(proxy->statement_logs);
     if (status.state == LAPSE_GUARD_DECIDING && !proxy->host.draining)
         step_scans(proxy);
     if (point->is_fenced)
@@ -297,7 +296,9 @@ static void add_catalog(struct enforcement_point *point, struct point_catalog *s
 
 static void write_metrics(void *point, struct exposition *page)
 {
-    scanners_write_metrics(CONTAINER_OF(point, struct proxy, point)->scanners, LIMIT_PROXY_DATABASES, page);
+    const struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
+    scanners_write_metrics(proxy->scanners, LIMIT_PROXY_DATABASES, page);
+    statement_logs_write_metrics(proxy->statement_logs, page);
 }
 
 /* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
@@ -404,11 +405,12 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++)
         result = watchdog_start(&config->databases[i], application, &upstreams[i].watchdog, error);
     log_queue_start();
+    if (lapse_is_ok(result))
+        result = statement_logs_open(config, &proxy->statement_logs, error);
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++) {
         upstreams[i].logins = worker_pool_new(LIMIT_PROXY_LOGINS, LIMIT_AGENT_WAITING);
         upstreams[i].open_roles = open_roles_new();
-        if (config->databases[i].statements[0] != '\0')
-            result = statement_log_open(config->databases[i].statements, &upstreams[i].log, error);
+        upstreams[i].log = statement_logs_get(proxy->statement_logs, i);
     }
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++)
         proxy->scanners[i] = scanner_start(proxy_standing_target(config, i));
@@ -418,12 +420,12 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
         result = serve_clients(proxy, error);
     for (uint32_t i = 0; i < config->n_databases; i++) {
         watchdog_stop(upstreams[i].watchdog);
-        statement_log_close(upstreams[i].log);
         worker_pool_end(upstreams[i].logins);
         worker_pool_free(upstreams[i].logins);
         scan_free(upstreams[i].scan);
         open_roles_free(upstreams[i].open_roles);
     }
+    statement_logs_close(proxy->statement_logs);
     backend_file_close(proxy->host.backend_file);
     scanners_stop(proxy->scanners, config->n_databases);
     tls_identity_unref(proxy->identity);

@@ -72,7 +72,7 @@ void session_end_access(struct proxy_session *session, const char *failure)
         uint64_t unseen = pg_trace_unseen(session->trace);
         const size_t len = strlen(record);
         pg_trace_free(session->trace, clock_boot_us());
-        statement_lines_end(session->lines, session->grant, unseen, record + len, sizeof record - len);
+        statement_lines_end(session->lines, unseen, record + len, sizeof record - len);
     }
     session->trace = NULL;
     session->lines = NULL;

@@ -4,6 +4,7 @@
  *   session_startup.c   the client's messages before admission
  *   session_login.c     the access check and the login on the server
  *   session_relay.c     relaying in both directions
+ *   session_admit.c     refusing statements that the statement log cannot store
  *   session_end.c       termination, and verification that nothing remains on the server
  */
 #ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_SESSION_INTERNAL_H
@@ -102,7 +103,12 @@ struct proxy_session {
     struct pg_trace *trace;
     int64_t received_us; /* Arrival time of the data being traced. */
     struct statement_lines *lines;
-    int64_t end_at_ms; /* ENDING: when the next WATCHDOG_TERMINATE is sent. */
+    struct statement_refusal refusal; /* The reason for the last refusal. */
+    bool is_dropping;                 /* The client's current message is not forwarded. */
+    bool skips_to_sync;               /* A message of the extended protocol was refused, and no Sync has followed. */
+    bool has_substitutes;             /* The server may not have responded to all substitutes for refused messages. */
+    bool replaces_error;              /* The server's last message is the error of a substitute. */
+    int64_t end_at_ms;                /* ENDING: when the next WATCHDOG_TERMINATE is sent. */
 
     struct session_notifications notifications;
     bool noted; /* The session is in session_host's list of sessions with notifications. */
@@ -135,11 +141,22 @@ void session_on_logged_in(struct proxy_session *session);
 /* Starts relaying, after the watchdog has found the session on the server. */
 void session_serve(struct proxy_session *session);
 void session_receive(struct proxy_session *session, struct slice bytes);
+/* Sends `bytes` to `to`, and stops relaying if that fails. Reading from `from` pauses until `to` has accepted the data.
+ * Both streams may be NULL. */
+void session_forward(struct proxy_session *session, struct stream *from, struct stream *to, struct slice bytes);
 void session_on_client_drained(struct stream *client);
 /* Cancels the statement that an OPEN session is running. The client's input is not read until the watchdog's report
  * calls session_on_cancelled, because the signal would otherwise cancel a statement that the client sends later. */
 void session_cancel_statement(struct proxy_session *session);
 void session_on_cancelled(struct proxy_session *session);
+
+/* session_admit.c: only for a session with a statement log. */
+/* Traces and forwards the client's admitted messages, and refuses the others. */
+void session_admit(struct proxy_session *session, struct slice bytes);
+/* Returns true if the server's message must be replaced with session_send_refusal. Call it before the message is
+ * traced. */
+bool session_is_substitute_error(struct proxy_session *session, char type, struct slice front);
+void session_send_refusal(struct proxy_session *session);
 
 /* session_end.c */
 /* Terminates the session for the reason `reason`. It may be called in any state. */

@@ -223,6 +223,18 @@ static bool has_capacity(struct proxy_session *session)
     return false;
 }
 
+/* A session adds a line with its startup settings, so it is admitted like a statement. */
+static bool can_log_statements(struct proxy_session *session)
+{
+    char message[STATEMENT_REFUSAL_SIZE + 50];
+    const char *user = *session->requester == '\0' ? session->subject : session->requester;
+    if (session->upstream->log == NULL || statement_log_admit(session->upstream->log, user, &session->refusal))
+        return true;
+    (void)snprintf(message, sizeof message, "the proxy rejects new sessions, because %s", session->refusal.reason);
+    session_refuse(session, session->refusal.sqlstate, message, STATEMENT_REFUSAL_HINT);
+    return false;
+}
+
 static void start_login(struct proxy_session *session)
 {
     uint8_t id[8];
@@ -230,7 +242,7 @@ static void start_login(struct proxy_session *session)
     (void)snprintf(session->subject, sizeof session->subject, "%s", session->decision.subject);
     write_query(session, session->role->action, &query);
     lapse_guard_requester(session->host->point->guard, &query, session->requester);
-    if (!has_capacity(session))
+    if (!has_capacity(session) || !can_log_statements(session))
         return;
     random_bytes(id, sizeof id);
     slice_to_hex(slice_of(id, sizeof id), session->id);
@@ -250,15 +262,11 @@ static bool can_start_session(struct proxy_session *session)
 {
     const char *problem = "";
     char message[LAPSE_ERROR_MESSAGE_SIZE + 100];
-    if (!watchdog_is_ready(session->upstream->watchdog, &problem))
-        (void)snprintf(message, sizeof message,
-                       "the proxy rejects new sessions while it cannot terminate sessions on the database server: %s",
-                       problem);
-    else if (session->upstream->log != NULL && !statement_log_works(session->upstream->log, &problem))
-        (void)snprintf(message, sizeof message,
-                       "the proxy rejects new sessions while it cannot write the statement log: %s", problem);
-    else
+    if (watchdog_is_ready(session->upstream->watchdog, &problem))
         return true;
+    (void)snprintf(message, sizeof message,
+                   "the proxy rejects new sessions while it cannot terminate sessions on the database server: %s",
+                   problem);
     session_refuse(session, "57P03", message, "The proxy's operator can diagnose this with: lapse proxy --check");
     return false;
 }

@@ -35,8 +35,7 @@ static void resume_client(const struct proxy_session *session)
         stream_pause_reading(session->client, false);
 }
 
-/* Forwards data with backpressure. Reading pauses until the other side has accepted it. */
-static void forward_bytes(struct proxy_session *session, struct stream *from, struct stream *to, struct slice bytes)
+void session_forward(struct proxy_session *session, struct stream *from, struct stream *to, struct slice bytes)
 {
     if (bytes.len == 0 || to == NULL)
         return;
@@ -74,25 +73,18 @@ void session_on_cancelled(struct proxy_session *session)
     resume_client(session);
 }
 
-static void on_client_message(void *arg, char type, struct slice front, uint32_t len)
-{
-    struct proxy_session *session = arg;
-    if (session->trace != NULL)
-        pg_trace_client(session->trace, type, front, len, session->received_us);
-}
-
 void session_receive(struct proxy_session *session, struct slice bytes)
 {
     if (!lapse_guard_session_is_valid(session->access))
         return; /* on_terminate_session will deliver the reason. */
     session->received_us = clock_boot_us();
-    (void)pg_frames_feed(&session->from_client, bytes, on_client_message, session);
-    if (session->trace != NULL && (session->from_client.broken || !pg_trace_can_follow(session->trace)))
-        session_end_for(session, "the client sent a message that cannot be recorded in the statement log");
-    if (session->state != SESSION_OPEN)
-        return; /* The session may have been terminated, for example because the statement could not be logged. */
-    forward_bytes(session, NULL, session->server, bytes);
-    if (is_ahead(session))
+    if (session->trace != NULL) {
+        session_admit(session, bytes);
+    } else {
+        (void)pg_frames_feed(&session->from_client, bytes, NULL, NULL);
+        session_forward(session, NULL, session->server, bytes);
+    }
+    if (session->state == SESSION_OPEN && is_ahead(session))
         stream_pause_reading(session->client, true);
 }
 
@@ -103,6 +95,7 @@ static void on_server_message(void *arg, char type, struct slice front, uint32_t
     if (type == 'C' && slice_starts_with(front, slice_str("PREPARE TRANSACTION")))
         watchdog_send(session->upstream->watchdog,
                       &(struct watchdog_command){.kind = WATCHDOG_MARK_PREPARED, .session = session});
+    session->replaces_error = session->has_substitutes && session_is_substitute_error(session, type, front);
     if (session->trace != NULL)
         pg_trace_server(session->trace, type, front, session->received_us);
 }
@@ -115,9 +108,27 @@ static void hold_partial(struct proxy_session *session, struct slice rest)
         return;
     }
     session->halfway = true;
-    forward_bytes(session, session->server, session->client, buf_slice(&session->held));
+    session_forward(session, session->server, session->client, buf_slice(&session->held));
     buf_clear(&session->held);
-    forward_bytes(session, session->server, session->client, rest);
+    session_forward(session, session->server, session->client, rest);
+}
+
+static void relay_response(struct proxy_session *session, struct slice bytes)
+{
+    size_t complete = pg_frames_feed(&session->from_server, bytes, on_server_message, session);
+    if (session->state != SESSION_OPEN || !lapse_guard_session_is_valid(session->access))
+        return;
+    if (complete > 0 && session->replaces_error && !session->halfway) {
+        buf_clear(&session->held);
+        session_send_refusal(session);
+    } else if (complete > 0) {
+        session_forward(session, session->server, session->client, buf_slice(&session->held));
+        buf_clear(&session->held);
+        session_forward(session, session->server, session->client, slice_of(bytes.data, complete));
+        session->halfway = false;
+    }
+    if (complete < bytes.len && session->state == SESSION_OPEN)
+        hold_partial(session, slice_of(bytes.data + complete, bytes.len - complete));
 }
 
 static void on_server_data(struct stream *server, struct slice bytes)
@@ -125,17 +136,15 @@ static void on_server_data(struct stream *server, struct slice bytes)
     struct proxy_session *session = server->owner;
     bool was_full = session->trace != NULL && pg_trace_is_full(session->trace);
     session->received_us = clock_boot_us();
-    size_t complete = pg_frames_feed(&session->from_server, bytes, on_server_message, session);
-    if (session->state != SESSION_OPEN || !lapse_guard_session_is_valid(session->access))
-        return;
-    if (complete > 0) {
-        forward_bytes(session, session->server, session->client, buf_slice(&session->held));
-        buf_clear(&session->held);
-        forward_bytes(session, session->server, session->client, slice_of(bytes.data, complete));
-        session->halfway = false;
+    /* The error of a substitute can be replaced only if it is relayed separately. */
+    while (session->has_substitutes && bytes.len > 0)
+        relay_response(session, pg_frames_take_part(&session->from_server, &bytes));
+    if (bytes.len > 0)
+        relay_response(session, bytes);
+    if (session->trace != NULL) {
+        session->has_substitutes &= pg_trace_idle_status(session->trace) == '\0';
+        statement_lines_limit_reserved(session->lines, pg_trace_pending(session->trace));
     }
-    if (complete < bytes.len && session->state == SESSION_OPEN)
-        hold_partial(session, slice_of(bytes.data + complete, bytes.len - complete));
     if (session->held.len == 0)
         buf_free(&session->held); /* an idle session holds no buffer */
     if (was_full)

@@ -1,159 +1,270 @@
 #include "client/enforce/db/proxy/statement_log.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <jansson.h>
 #include <openssl/evp.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/queue.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "client/enforce/db/postgres/pg_passwords.h"
-#include "client/enforce/db/proxy/limits.h"
+#include "client/enforce/db/proxy/statement_file.h"
 
-/* Maximum size of a statement with all its stored data. */
-#define KEY_MAX (3 * PG_TRACE_TEXT_MAX + 256)
+/* Upper bound for the members of a line other than its head, statement, values and data. */
+#define LINE_OVERHEAD_BYTES 256
+/* Minimum interval between two warnings about the refusals of one log. */
+#define WARNING_INTERVAL_MS 60000
+#define MIB (1024.0 * 1024)
 
-/* One person's remaining quota in bytes. It refills over time, up to LIMIT_STATEMENTS_BYTES. */
-struct share {
-    char subject[LIMIT_PRINCIPAL + 1];
-    int64_t left, since_ms;
-    uint32_t refs; /* Number of sessions that use this quota. */
-    LIST_ENTRY(share) entry;
-};
+enum metric { METRIC_AVAILABLE, METRIC_FREE, METRIC_FLOOR, METRIC_WRITTEN, METRIC_REFUSALS, METRICS };
 
 struct statement_log {
-    char path[AGENT_PATH_SIZE];
-    int fd;
-    int failed; /* errno of the last write, or 0 if it succeeded. */
-    LIST_HEAD(, share) shares;
+    struct statement_file file;
+    struct statement_space *space; /* Shared by the logs of one file system. NULL if the database has no log. */
+    bool owns_space;
+    int64_t warn_after_ms;
+    char label[EXPOSITION_LABEL_SIZE(sizeof "database", LIMIT_DATABASE_NAME)];
+    _Atomic(int64_t) metrics[METRICS];
+};
+
+struct statement_logs {
+    struct statement_log items[LIMIT_PROXY_DATABASES];
 };
 
 /* Counts of what the statement log has omitted for one session. */
 struct gaps {
     /* Numbers of statements that were logged without their values, without their COPY data, or truncated. */
     uint64_t values, data, truncated;
-    uint64_t statements, lines;
+    uint64_t lines;
 };
 
 struct statement_lines {
     struct statement_log *log;
-    struct share *share;
+    struct statement_user *user;
+    char user_name[LIMIT_PRINCIPAL + 1];
     char session[17];
     char *head;
     EVP_MD_CTX *digest;
     uint64_t n;
     struct gaps gaps;
-    struct buf last; /* The last statement written, while less than half of the quota remains. */
-    /* Numbers of statements since the last written line that repeated `last`, and that were skipped because the quota
-     * was used up. */
-    uint64_t again, skipped;
+    int64_t reserved;
+    /* The largest sizes in JSON of the session's Query, Parse and Bind messages so far. */
+    int64_t query_max, parse_max, bind_max;
 };
 
-/* ---- The file */
+/* --- Admission ---------------------------------------------------------------------------------------------------- */
 
-static int open_file(const char *path)
+static int error_of(const struct statement_log *log)
 {
-    return open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0640);
+    return log->file.write_error != 0 ? log->file.write_error : log->file.measure_error;
 }
 
-static lapse_result fail_with_errno(const char *path, struct lapse_error *error)
+bool statement_log_is_writable(struct statement_log *log)
 {
-    return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write the statement log %s: %s", path, strerror(errno));
+    statement_file_refresh(&log->file);
+    return error_of(log) == 0;
 }
 
-lapse_result statement_log_open(const char *path, struct statement_log **out, struct lapse_error *error)
+static void describe_refusal(const struct statement_log *log, enum space_verdict verdict,
+                             struct statement_refusal *refusal)
 {
-    int fd = open_file(path);
-    if (fd < 0)
-        return fail_with_errno(path, error);
-    struct statement_log *log = mem_calloc(1, sizeof *log);
-    CHECK(slice_to_cstr(slice_str(path), log->path, sizeof log->path));
-    log->fd = fd;
-    *out = log;
-    return lapse_ok();
+    const double free_mib = (double)log->file.level.free_bytes / MIB,
+                 floor_mib = (double)log->file.level.floor_bytes / MIB;
+    *refusal = (struct statement_refusal){.sqlstate = verdict == SPACE_ADMITTED ? "58030" : "53100"};
+    if (verdict == SPACE_ADMITTED)
+        cstr_append(refusal->reason, sizeof refusal->reason, "it cannot write the statement log: %s",
+                    strerror(error_of(log)));
+    else
+        cstr_append(refusal->reason, sizeof refusal->reason,
+                    "the disk of the statement log is low on space (%.1f MiB free, minimum %.1f MiB)%s", free_mib,
+                    floor_mib,
+                    verdict == SPACE_LOW_FOR_USER ? " and your recent statements have used more than your share" : "");
 }
 
-void statement_log_close(struct statement_log *log)
+static bool admit_user(struct statement_log *log, const struct statement_user *user, const char *name,
+                       struct statement_refusal *refusal)
 {
-    if (log == NULL)
+    const bool is_writable = statement_log_is_writable(log);
+    const enum space_verdict verdict = statement_space_decide(log->space, user, log->file.level);
+    if (is_writable && verdict == SPACE_ADMITTED)
+        return true;
+    describe_refusal(log, verdict, refusal);
+    log->metrics[METRIC_REFUSALS]++;
+    if (clock_boot_ms() >= log->warn_after_ms) {
+        log->warn_after_ms = clock_boot_ms() + WARNING_INTERVAL_MS;
+        log_warn("refusing statements that the statement log cannot store", LOG_STR("file", log->file.path),
+                 LOG_STR("user", name), LOG_STR("reason", refusal->reason));
+    }
+    return false;
+}
+
+bool statement_log_admit(struct statement_log *log, const char *name, struct statement_refusal *refusal)
+{
+    struct statement_user *user = statement_user_acquire(log->space, name);
+    const bool is_admitted = admit_user(log, user, name, refusal);
+    statement_user_release(user);
+    return is_admitted;
+}
+
+bool statement_lines_admit(struct statement_lines *lines, struct statement_refusal *refusal)
+{
+    return admit_user(lines->log, lines->user, lines->user_name, refusal);
+}
+
+/* --- Reservations ------------------------------------------------------------------------------------------------- */
+
+/* Returns an upper bound for the size of `bytes` in a JSON string, if a printable byte takes `printable_size`. */
+static int64_t estimate_size(struct slice bytes, int64_t printable_size)
+{
+    int64_t size = 0;
+    for (const uint8_t *at = bytes.data; at < ARRAY_END(bytes.data, bytes.len); at++)
+        size += *at < 0x20 || *at >= 0x7f || *at == '"' || *at == '\\' ? 6 : printable_size;
+    return size;
+}
+
+static void set_reserved(struct statement_lines *lines, int64_t bytes)
+{
+    statement_user_add_reserved(lines->user, bytes - lines->reserved);
+    lines->reserved = bytes;
+}
+
+static int64_t overhead_of(const struct statement_lines *lines)
+{
+    return (int64_t)strlen(lines->head) + LINE_OVERHEAD_BYTES;
+}
+
+void statement_lines_reserve(struct statement_lines *lines, char type, struct slice front)
+{
+    int64_t size = 0;
+    if (!pg_trace_can_report(type))
         return;
-    (void)close(log->fd);
-    for (struct share *share; (share = LIST_FIRST(&log->shares)) != NULL; free(share))
-        LIST_REMOVE(share, entry);
-    free(log);
+    if (type == 'Q' || type == 'F') {
+        size = estimate_size(front, type == 'Q' ? 1 : 2); /* Binary values are written in hexadecimal. */
+        lines->query_max = max_i64(lines->query_max, size);
+    } else if (type == 'P') {
+        size = estimate_size(front, 1);
+        lines->parse_max = max_i64(lines->parse_max, size);
+    } else if (type == 'B' || type == 'E') {
+        /* These short messages repeat a statement, and only the server's response determines which. */
+        if (type == 'B')
+            lines->bind_max = max_i64(lines->bind_max, estimate_size(front, 2));
+        size = lines->parse_max + lines->bind_max;
+    }
+    set_reserved(lines, lines->reserved + overhead_of(lines) + size);
 }
 
-lapse_result statement_log_reopen(struct statement_log *log, struct lapse_error *error)
+void statement_lines_limit_reserved(struct statement_lines *lines, uint32_t n_pending)
 {
-    int fd = open_file(log->path);
-    if (fd < 0)
-        return fail_with_errno(log->path, error);
-    (void)close(log->fd);
-    log->fd = fd;
+    const int64_t line_max = overhead_of(lines) + max_i64(lines->query_max, lines->parse_max + lines->bind_max);
+    set_reserved(lines, min_i64(lines->reserved, n_pending * line_max));
+}
+
+/* --- The logs of a proxy ------------------------------------------------------------------------------------------ */
+
+struct statement_log *statement_logs_get(struct statement_logs *logs, uint32_t i)
+{
+    return logs->items[i].space == NULL ? NULL : &logs->items[i];
+}
+
+/* Gives `log` the accounting of an earlier log on the same file system, or a new one. */
+static void assign_space(struct statement_logs *logs, struct statement_log *log)
+{
+    for (const struct statement_log *other = logs->items; other < log; other++)
+        if (other->space != NULL && other->file.status.st_dev == log->file.status.st_dev)
+            log->space = other->space;
+    log->owns_space = log->space == NULL;
+    if (log->owns_space)
+        log->space = statement_space_new(clock_boot_ms());
+}
+
+lapse_result statement_logs_open(const struct proxy_config *config, struct statement_logs **out,
+                                 struct lapse_error *error)
+{
+    struct statement_logs *logs = mem_calloc(1, sizeof *logs);
+    for (uint32_t i = 0; i < config->n_databases; i++) {
+        struct statement_log *log = &logs->items[i];
+        if (config->databases[i].statements[0] == '\0')
+            continue;
+        const lapse_result result = statement_file_open(&log->file, &config->databases[i], error);
+        if (!lapse_is_ok(result)) {
+            statement_logs_close(logs);
+            return result;
+        }
+        assign_space(logs, log);
+        exposition_label(log->label, "database", config->databases[i].name);
+    }
+    statement_logs_tick(logs);
+    *out = logs;
     return lapse_ok();
 }
 
-/* Terminates a partly written line, so that the next line can be parsed. */
-static bool write_line(struct statement_log *log, const char *line, size_t len)
+void statement_logs_close(struct statement_logs *logs)
 {
-    ssize_t n = write(log->fd, line, len);
-    if (n > 0 && n < (ssize_t)len && write(log->fd, "\n", 1) == 1 && n == (ssize_t)len - 1)
-        n++;
-    bool ok = n == (ssize_t)len;
-    int failed = ok ? 0 : n < 0 ? errno : ENOSPC;
-    if (failed != 0 && log->failed == 0)
-        log_error("cannot write the statement log; rejecting new connections", LOG_STR("file", log->path),
-                  LOG_STR("error", strerror(failed)));
-    log->failed = failed;
-    return ok;
-}
-
-bool statement_log_works(struct statement_log *log, const char **problem)
-{
-    if (log->failed != 0)
-        (void)write_line(log, "{}\n", 3);
-    *problem = log->failed == 0 ? "" : strerror(log->failed);
-    return log->failed == 0;
-}
-
-/* --- Quotas ------------------------------------------------------------------------------------------------------- */
-
-static bool refill_quota(struct share *share)
-{
-    int64_t now_ms = clock_boot_ms(), grown = (now_ms - share->since_ms) * (LIMIT_STATEMENTS_BYTES_PER_SECOND / 1000);
-    share->left = share->left + grown < LIMIT_STATEMENTS_BYTES ? share->left + grown : LIMIT_STATEMENTS_BYTES;
-    share->since_ms = now_ms;
-    return share->left > 0;
-}
-
-/* Finds or creates a subject's quota. Also frees quotas that are unused and full. */
-static struct share *acquire_quota(struct statement_log *log, const char *subject)
-{
-    struct share *share = LIST_FIRST(&log->shares), *next, *found = NULL;
-    for (; share != NULL; share = next) {
-        next = LIST_NEXT(share, entry);
-        if (strcmp(share->subject, subject) == 0) {
-            found = share;
-        } else if (share->refs == 0 && refill_quota(share) && share->left == LIMIT_STATEMENTS_BYTES) {
-            LIST_REMOVE(share, entry);
-            free(share);
-        }
+    for (uint32_t i = 0; logs != NULL && i < LIMIT_PROXY_DATABASES; i++) {
+        if (logs->items[i].space != NULL)
+            statement_file_close(&logs->items[i].file);
+        if (logs->items[i].owns_space)
+            statement_space_free(logs->items[i].space);
     }
-    if (found == NULL) {
-        found = mem_calloc(1, sizeof *found);
-        (void)snprintf(found->subject, sizeof found->subject, "%s", subject);
-        found->left = LIMIT_STATEMENTS_BYTES;
-        LIST_INSERT_HEAD(&log->shares, found, entry);
-    }
-    found->refs++;
-    return found;
+    free(logs);
 }
+
+void statement_logs_reload(struct statement_logs *logs, const struct proxy_config *config)
+{
+    struct lapse_error error;
+    for (uint32_t i = 0; i < config->n_databases; i++) {
+        struct statement_log *log = statement_logs_get(logs, i);
+        if (log == NULL)
+            continue;
+        statement_file_configure(&log->file, &config->databases[i]);
+        if (!lapse_is_ok(statement_file_reopen(&log->file, &error)))
+            log_error("cannot reopen the statement log; the old file remains in use", LOG_STR("error", error.message));
+    }
+}
+
+void statement_logs_tick(struct statement_logs *logs)
+{
+    for (uint32_t i = 0; i < LIMIT_PROXY_DATABASES; i++) {
+        struct statement_log *log = statement_logs_get(logs, i);
+        if (log == NULL)
+            continue;
+        const bool is_writable = statement_log_is_writable(log);
+        const struct space_level level = log->file.level;
+        statement_space_age(log->space, level, clock_boot_ms());
+        log->metrics[METRIC_AVAILABLE] =
+            is_writable && statement_space_decide(log->space, NULL, level) == SPACE_ADMITTED;
+        log->metrics[METRIC_FREE] = level.free_bytes;
+        log->metrics[METRIC_FLOOR] = level.floor_bytes;
+    }
+}
+
+void statement_logs_write_metrics(const struct statement_logs *logs, struct exposition *page)
+{
+    static const struct {
+        const char *name, *type, *help;
+    } rows[METRICS] = {
+        [METRIC_AVAILABLE] = {"lapse_statement_log_available", "gauge",
+                              "1 if the statement log accepts statements; 0 if the proxy refuses those of all users"},
+        [METRIC_FREE] = {"lapse_statement_log_free_bytes", "gauge", "Free space on the disk of the statement log"},
+        [METRIC_FLOOR] = {"lapse_statement_log_min_free_bytes", "gauge",
+                          "Free space below which the proxy refuses all statements"},
+        [METRIC_WRITTEN] = {"lapse_statement_log_written_bytes_total", "counter", "Bytes added to the statement log"},
+        [METRIC_REFUSALS] = {"lapse_statement_log_refusals_total", "counter",
+                             "Statements and sessions that were refused because of the statement log"},
+    };
+    for (int row = 0; row < METRICS; row++) {
+        exposition_metric(page, rows[row].name, rows[row].type, rows[row].help);
+        for (const struct statement_log *log = logs->items; log < ARRAY_END(logs->items, LIMIT_PROXY_DATABASES); log++)
+            if (log->space != NULL)
+                exposition_sample(page, rows[row].name, log->label, (double)log->metrics[row]);
+    }
+}
+
+/* --- Formatting --------------------------------------------------------------------------------------------------- */
 
 /* Converts arbitrary input to a JSON string. If it is not UTF-8, unprintable bytes are written as \xNN. */
 static json_t *text_of(struct slice text)
@@ -242,14 +353,14 @@ static char *write_head(const struct statement_author *author)
 struct statement_lines *statement_lines_new(struct statement_log *log, const struct statement_author *author)
 {
     struct statement_lines *lines = mem_calloc(1, sizeof *lines);
-    *lines = (struct statement_lines){
-        .log = log,
-        .share = acquire_quota(log, author->requester == NULL ? author->subject : author->requester),
-        .head = write_head(author),
-        .digest = EVP_MD_CTX_new()};
+    const char *user = author->requester == NULL ? author->subject : author->requester;
+    *lines = (struct statement_lines){.log = log,
+                                      .user = statement_user_acquire(log->space, user),
+                                      .head = write_head(author),
+                                      .digest = EVP_MD_CTX_new()};
+    (void)snprintf(lines->user_name, sizeof lines->user_name, "%s", user);
     (void)snprintf(lines->session, sizeof lines->session, "%s", author->session);
     CHECK(lines->digest != NULL && EVP_DigestInit_ex(lines->digest, EVP_sha256(), NULL) == 1);
-    buf_init(&lines->last, KEY_MAX);
     return lines;
 }
 
@@ -286,101 +397,33 @@ static json_t *pack_statement(struct statement_lines *lines, const char *grant, 
     return line;
 }
 
-/* Writes a line, and takes ownership of `object`, which has the line's own members. The statement started `took_us`
- * ago. */
-static bool write_object(struct statement_lines *lines, int64_t took_us, json_t *object)
+bool statement_lines_write(struct statement_lines *lines, const char *grant, const struct pg_statement *statement)
 {
+    json_t *object = pack_statement(lines, grant, statement);
     char time[40], *text = json_dumps(object, JSON_COMPACT);
     struct buf line;
     CHECK(text != NULL);
     struct tm utc;
-    int64_t started_ms = clock_wall_ms() - took_us / 1000;
+    int64_t started_ms = clock_wall_ms() - statement->took_us / 1000;
     time_t seconds = (time_t)(started_ms / 1000);
     CHECK(gmtime_r(&seconds, &utc) != NULL);
     (void)strftime(time, sizeof time, "%Y-%m-%dT%H:%M:%S", &utc);
     cstr_append(time, sizeof time, ".%03dZ", (int)(started_ms % 1000));
     buf_init(&line, strlen(text) + strlen(lines->head) + 64);
     CHECK(lapse_is_ok(buf_printf(&line, "{\"time\":\"%s\",%s,%s\n", time, lines->head, text + 1)));
-    bool written = write_line(lines->log, (const char *)line.data, line.len);
-    if (written)
+    if (statement_file_append(&lines->log->file, buf_slice(&line))) {
         CHECK(EVP_DigestUpdate(lines->digest, line.data, line.len) == 1);
-    lines->n += written;
-    lines->gaps.lines += !written;
-    lines->share->left -= (int64_t)line.len;
+        lines->n++;
+    } else {
+        lines->gaps.lines++;
+    }
+    lines->log->metrics[METRIC_WRITTEN] += (int64_t)line.len;
+    statement_user_add_written(lines->user, (int64_t)line.len);
+    set_reserved(lines, max_i64(0, lines->reserved - (int64_t)line.len));
     buf_free(&line);
     free(text);
     json_decref(object);
-    return written;
-}
-
-/* --- Rate limiting ------------------------------------------------------------------------------------------------ */
-
-/* The key that identifies a statement consists of several pieces, separated by NULs. */
-#define KEY_PIECES 9
-static void key_of(const char *grant, const struct pg_statement *statement, struct slice pieces[KEY_PIECES])
-{
-    const struct slice nul = slice_of("", 1),
-                       all[KEY_PIECES] = {slice_str(grant),  nul, statement->result, nul, statement->text, nul,
-                                          statement->values, nul, statement->data};
-    memcpy(pieces, all, sizeof all);
-}
-
-static bool is_last(const struct statement_lines *lines, const char *grant, const struct pg_statement *statement)
-{
-    struct slice pieces[KEY_PIECES], rest = buf_slice(&lines->last);
-    /* Truncated statements cannot be compared, because they may differ in the part that was cut off. */
-    if (statement->len > statement->text.len || statement->values.len >= PG_TRACE_TEXT_MAX ||
-        (statement->data.len > 0 && statement->copied > statement->data.len))
-        return false;
-    key_of(grant, statement, pieces);
-    for (size_t i = 0; i < KEY_PIECES; i++) {
-        if (!slice_starts_with(rest, pieces[i]))
-            return false;
-        rest = slice_of(rest.data + pieces[i].len, rest.len - pieces[i].len);
-    }
-    return rest.len == 0;
-}
-
-static bool write_counts(struct statement_lines *lines, const char *grant)
-{
-    if (lines->again + lines->skipped == 0)
-        return true;
-    json_t *line = json_pack("{s:s}", "grant", grant);
-    if (lines->again > 0)
-        (void)json_object_set_new(line, "again", json_integer((json_int_t)lines->again));
-    if (lines->skipped > 0)
-        (void)json_object_set_new(line, "skipped", json_integer((json_int_t)lines->skipped));
-    lines->gaps.statements += lines->skipped;
-    lines->again = lines->skipped = 0;
-    return write_object(lines, 0, line);
-}
-
-bool statement_lines_write(struct statement_lines *lines, const char *grant, const struct pg_statement *statement)
-{
-    bool has_quota = refill_quota(lines->share), saves = lines->share->left < LIMIT_STATEMENTS_BYTES / 2;
-    bool again = saves && is_last(lines, grant, statement);
-    if (again) {
-        lines->again++;
-        lines->gaps.values += statement->n_values > 0 && statement->values.len == 0;
-        lines->gaps.data += statement->copied > statement->data.len;
-        return true;
-    }
-    if (!has_quota) {
-        lines->skipped++;
-        return true;
-    }
-    bool written =
-        write_counts(lines, grant) && write_object(lines, statement->took_us, pack_statement(lines, grant, statement));
-    if (saves) {
-        struct slice pieces[KEY_PIECES];
-        key_of(grant, statement, pieces);
-        buf_clear(&lines->last);
-        for (size_t i = 0; i < KEY_PIECES; i++)
-            CHECK(lapse_is_ok(buf_append(&lines->last, pieces[i].data, pieces[i].len)));
-    } else {
-        buf_free(&lines->last);
-    }
-    return written;
+    return lines->log->file.write_error == 0;
 }
 
 /* Appends one item of " incomplete: 200 not written, 3 without values". */
@@ -391,15 +434,13 @@ static void add_gap(struct buf *out, uint64_t n, const char *what)
             buf_printf(out, "%s %llu %s", out->len == 0 ? " incomplete:" : ",", (unsigned long long)n, what)));
 }
 
-void statement_lines_end(struct statement_lines *lines, const char *grant, uint64_t unseen, char *record, size_t size)
+void statement_lines_end(struct statement_lines *lines, uint64_t unseen, char *record, size_t size)
 {
     uint8_t digest[32];
     char hex[2 * sizeof digest + 1];
     struct buf gaps;
     buf_init(&gaps, 256);
-    (void)write_counts(lines, grant);
-    lines->gaps.statements += unseen;
-    add_gap(&gaps, lines->gaps.statements, "not written");
+    add_gap(&gaps, unseen, "not written");
     add_gap(&gaps, lines->gaps.lines, "lost");
     add_gap(&gaps, lines->gaps.truncated, "cut off");
     add_gap(&gaps, lines->gaps.values, "without values");
@@ -410,9 +451,9 @@ void statement_lines_end(struct statement_lines *lines, const char *grant, uint6
     (void)snprintf(record, size, "session=%s statements=%llu sha256=%s%s", lines->session, (unsigned long long)lines->n,
                    hex, (const char *)gaps.data);
     buf_free(&gaps);
-    buf_free(&lines->last);
     EVP_MD_CTX_free(lines->digest);
-    lines->share->refs--;
+    set_reserved(lines, 0);
+    statement_user_release(lines->user);
     free(lines->head);
     free(lines);
 }

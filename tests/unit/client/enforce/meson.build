@@ -11,7 +11,7 @@ unit_programs += {
   'prober': [files('probe/test_config.c', 'probe/test_target.c'), probe_dep],
   'proxy': [files(
     'db/postgres/test_pg_message.c', 'db/postgres/test_pg_trace.c', 'db/proxy/test_config.c',
-    'db/proxy/test_statement_log.c'), [postgres_dep, proxy_dep]],
+    'db/proxy/test_statement_log.c', 'db/proxy/test_statement_space.c'), [postgres_dep, proxy_dep]],
   # The messages that AI agents and MCP servers send to the MCP gateway.
   'mcp-message': [files('mcp/test_mapping.c', 'mcp/test_message.c'), [mcp_dep]],
 }

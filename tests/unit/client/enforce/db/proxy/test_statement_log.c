@@ -1,34 +1,49 @@
+#include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
-#include "base/clock.h"
-#include "client/enforce/db/proxy/limits.h"
+#include "base/rotated_file.h"
 #include "client/enforce/db/proxy/statement_log.h"
 #include "tests/unit/unit.h"
 
+#define MIB (1024 * 1024)
+
 struct fixture {
-    char path[64];
+    char directory[40], path[64];
+    struct statement_logs *logs;
     struct statement_log *log;
-    int64_t opened_ms;
 };
 
 static void open_fixture(struct fixture *fixture)
 {
     struct lapse_error error;
-    (void)snprintf(fixture->path, sizeof fixture->path, "/tmp/lapse-statements-XXXXXX");
-    fixture->opened_ms = clock_boot_ms();
-    int fd = mkstemp(fixture->path);
-    expect_geq(fd, 0);
-    (void)close(fd);
-    expect(lapse_is_ok(statement_log_open(fixture->path, &fixture->log, &error)));
+    struct proxy_config *config = mem_calloc(1, sizeof *config);
+    (void)snprintf(fixture->directory, sizeof fixture->directory, "/tmp/lapse-statements-XXXXXX");
+    expect_not_null(mkdtemp(fixture->directory));
+    (void)snprintf(fixture->path, sizeof fixture->path, "%s/orders.jsonl", fixture->directory);
+    config->n_databases = 1;
+    config->databases[0].statements_floor_bytes = config->databases[0].statements_file_bytes = MIB;
+    memcpy(config->databases[0].statements, fixture->path, sizeof fixture->path);
+    expect(lapse_is_ok(statement_logs_open(config, &fixture->logs, &error)));
+    fixture->log = statement_logs_get(fixture->logs, 0);
+    free(config);
+}
+
+static void remove_file(void *arg, const char *path)
+{
+    (void)arg;
+    expect_eq(unlink(path), 0);
 }
 
 static void close_fixture(struct fixture *fixture)
 {
-    statement_log_close(fixture->log);
-    expect_eq(unlink(fixture->path), 0);
+    statement_logs_close(fixture->logs);
+    expect(rotated_file_each(fixture->path, remove_file, NULL));
+    remove_file(NULL, fixture->path);
+    expect_eq(rmdir(fixture->directory), 0);
 }
 
 static struct statement_lines *lines_of(struct fixture *fixture, const char *subject)
@@ -38,29 +53,47 @@ static struct statement_lines *lines_of(struct fixture *fixture, const char *sub
     return statement_lines_new(fixture->log, &author);
 }
 
-static void log_statement(struct statement_lines *lines, struct slice text)
+/* Logs a statement that consists of `number` and `padding` spaces. */
+static bool log_number(struct statement_lines *lines, int number, int padding)
 {
-    const struct pg_statement statement = {.text = text, .len = (uint32_t)text.len, .result = slice_str("SELECT 1")};
-    expect(statement_lines_write(lines, "01J", &statement));
+    char text[PG_TRACE_TEXT_MAX];
+    const int len = snprintf(text, sizeof text, "%d%*s", number, padding, "");
+    const struct pg_statement statement = {.text = slice_str(text), .len = (uint32_t)len, .result = slice_str("OK")};
+    return statement_lines_write(lines, "01J", &statement);
 }
 
-static off_t size_of(const struct fixture *fixture)
+struct contents {
+    int files, lines;
+};
+
+static void read_numbers(void *arg, const char *path)
 {
-    struct stat there;
-    expect_eq(stat(fixture->path, &there), 0);
-    return there.st_size;
+    struct contents *contents = arg;
+    char line[2 * PG_TRACE_TEXT_MAX];
+    FILE *file = fopen(path, "r");
+    expect_not_null(file);
+    while (fgets(line, sizeof line, file) != NULL) {
+        expect_not_null(strstr(line, "\"result\":\"OK\"}\n"));
+        expect_eq(atoi(strstr(line, "\"statement\":\"") + strlen("\"statement\":\"")), contents->lines);
+        contents->lines++;
+    }
+    (void)fclose(file);
+    contents->files++;
 }
 
-/* Returns the file's size without the bytes by which a quota has refilled while the test was running. */
-static off_t quota_used(const struct fixture *fixture)
+/* Counts the log's files and lines. The lines must be complete, and numbered from 0 in the order of the files. */
+static struct contents read_log(const struct fixture *fixture)
 {
-    return size_of(fixture) - (clock_boot_ms() - fixture->opened_ms) * LIMIT_STATEMENTS_BYTES_PER_SECOND / 1000;
+    struct contents contents = {0};
+    expect(rotated_file_each(fixture->path, read_numbers, &contents));
+    read_numbers(&contents, fixture->path);
+    return contents;
 }
 
 static void end_log(struct statement_lines *lines, const char *more)
 {
     char record[400];
-    statement_lines_end(lines, "01J", 0, record, sizeof record);
+    statement_lines_end(lines, 0, record, sizeof record);
     const char *digest = strstr(record, "sha256=");
     expect_not_null(digest);
     expect_str_eq(digest + strlen("sha256=") + 64, more);
@@ -80,77 +113,58 @@ static const char *last_line(const struct fixture *fixture)
     return newline == NULL ? text : newline + 1;
 }
 
-/* A control character takes six bytes when it is escaped. */
-Test(statement_log, a_flood_of_one_statement_is_counted_and_leaves_capacity_for_others)
+/* The existing file has a name from the future, as after the clock was set back. */
+Test(statement_log, a_flood_is_logged_completely_in_files_that_sort_in_order)
 {
-    static char comment[8000];
+    char future[PATH_MAX];
     struct fixture fixture;
     open_fixture(&fixture);
     struct statement_lines *lines = lines_of(&fixture, "user:dev1");
-    memset(comment, 1, sizeof comment);
-    for (int i = 0; i < 20000; i++)
-        log_statement(lines, slice_of(comment, sizeof comment));
-    expect_lt(quota_used(&fixture), LIMIT_STATEMENTS_BYTES * 3 / 4);
-    log_statement(lines, slice_str("select 'secret'"));
-    expect_not_null(strstr(last_line(&fixture), "select 'secret'"));
+    expect(log_number(lines, 0, 0));
+    (void)snprintf(future, sizeof future, "%s.29990101000000", fixture.path);
+    expect_eq(rename(fixture.path, future), 0);
+    for (int i = 1; i < 6000; i++)
+        expect(log_number(lines, i, 8000));
+    end_log(lines, "");
+    const struct contents contents = read_log(&fixture);
+    expect_eq(contents.lines, 6000);
+    expect_eq(contents.files, 47);
+    close_fixture(&fixture);
+}
+
+Test(statement_log, lines_that_cannot_be_written_are_kept_and_block_further_statements)
+{
+    struct fixture fixture;
+    struct statement_refusal refusal;
+    struct rlimit original;
+    open_fixture(&fixture);
+    struct statement_lines *lines = lines_of(&fixture, "user:dev1");
+    expect(signal(SIGXFSZ, SIG_IGN) != SIG_ERR && getrlimit(RLIMIT_FSIZE, &original) == 0);
+    expect_eq(setrlimit(RLIMIT_FSIZE, &(struct rlimit){1500, original.rlim_max}), 0);
+    const bool is_written[] = {log_number(lines, 0, 1000), log_number(lines, 1, 1000), log_number(lines, 2, 1000)};
+    const bool is_admitted = statement_lines_admit(lines, &refusal);
+    expect_eq(setrlimit(RLIMIT_FSIZE, &original), 0);
+    expect(is_written[0] && !is_written[1] && !is_written[2] && !is_admitted);
+    expect_str_eq(refusal.reason, "it cannot write the statement log: File too large");
+
+    expect_eq(usleep(2000), 0); /* A write is retried once per millisecond. */
+    expect(statement_lines_admit(lines, &refusal));
+    expect_eq(read_log(&fixture).lines, 3);
     end_log(lines, "");
     close_fixture(&fixture);
 }
 
-/* Truncated statements cannot be treated as duplicates, because their omitted parts may differ. */
-Test(statement_log, a_flood_hides_no_statement_that_only_begins_like_the_last)
+Test(statement_log, a_deleted_file_is_replaced)
 {
-    static char text[8000];
     struct fixture fixture;
+    struct statement_refusal refusal;
     open_fixture(&fixture);
     struct statement_lines *lines = lines_of(&fixture, "user:dev1");
-    memset(text, 1, sizeof text);
-    while (quota_used(&fixture) < LIMIT_STATEMENTS_BYTES * 5 / 8) {
-        text[0] = text[0] == 'a' ? 'b' : 'a';
-        log_statement(lines, slice_of(text, sizeof text));
-    }
-    struct pg_statement cut = {.text = slice_of(text, 100), .len = 9000, .result = slice_str("SELECT 1")},
-                        bound = {.text = slice_str("select f($1)"),
-                                 .len = 12,
-                                 .result = slice_str("SELECT 1"),
-                                 .n_values = 1};
-    for (int i = 0; i < 3; i++)
-        expect(statement_lines_write(lines, "01J", &cut));
-    for (int i = 0; i < 3; i++)
-        expect(statement_lines_write(lines, "01J", &bound));
-    end_log(lines, " incomplete: 3 cut off, 3 without values");
-    close_fixture(&fixture);
-}
-
-Test(statement_log, a_flood_of_many_statements_is_truncated_and_marked_incomplete)
-{
-    static char comment[8000];
-    struct fixture fixture;
-    open_fixture(&fixture);
-    struct statement_lines *lines = lines_of(&fixture, "user:dev1"), *other = lines_of(&fixture, "user:dev2");
-    memset(comment, 1, sizeof comment);
-    for (int i = 0; i < 20000; i++) {
-        comment[0] = (char)('a' + i % 2);
-        log_statement(lines, slice_of(comment, sizeof comment));
-    }
-    expect_lt(quota_used(&fixture), LIMIT_STATEMENTS_BYTES * 5 / 4);
-    log_statement(other, slice_str("select 'another person'"));
-    expect_not_null(strstr(last_line(&fixture), "another person"));
-    end_log(other, "");
-    char record[400];
-    statement_lines_end(lines, "01J", 0, record, sizeof record);
-    expect_not_null(strstr(record, " incomplete: "));
-    expect_not_null(strstr(record, " not written"));
-    expect_not_null(strstr(last_line(&fixture), "\"skipped\":"));
-    /* Reconnecting does not reset the user's quota. */
-    lines = lines_of(&fixture, "user:dev1");
-    off_t before = quota_used(&fixture);
-    for (int i = 0; i < 1000; i++) {
-        comment[0] = (char)('a' + i % 2);
-        log_statement(lines, slice_of(comment, sizeof comment));
-    }
-    expect_lt(quota_used(&fixture) - before, LIMIT_STATEMENTS_BYTES / 4);
-    statement_lines_end(lines, "01J", 0, record, sizeof record);
+    expect_eq(unlink(fixture.path), 0);
+    expect_eq(usleep(2000), 0); /* The file is checked once per millisecond. */
+    expect(statement_lines_admit(lines, &refusal) && log_number(lines, 0, 0));
+    expect_eq(read_log(&fixture).lines, 1);
+    end_log(lines, "");
     close_fixture(&fixture);
 }
 
