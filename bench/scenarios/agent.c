@@ -80,7 +80,7 @@ static lapse_result agent_config(const struct web *web, struct lapse_error *erro
     "proxy_pass_request_headers off; proxy_pass_request_body off; proxy_set_header Content-Length \"\";\n"             \
     "proxy_set_header Connection \"\"; proxy_set_header Host localhost; proxy_set_header X-Original-URI "              \
     "$request_uri;\n"                                                                                                  \
-    "proxy_set_header X-Original-Method $request_method; proxy_set_header X-Original-Host $host;\n"                    \
+    "proxy_set_header X-Original-Method $request_method; proxy_set_header X-Original-Host bench;\n"                    \
     "proxy_set_header X-Client-Connection \"$realip_remote_addr $realip_remote_port $server_addr $server_port "        \
     "$server_protocol\";\n"                                                                                            \
     "proxy_set_header X-Real-IP $remote_addr; proxy_connect_timeout 1s; proxy_read_timeout 15s; }\n"

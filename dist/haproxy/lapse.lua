@@ -1,5 +1,6 @@
 -- Checks each request with the Lapse agent on this machine. Requires HAProxy 2.6 or later.
 --
+--   http-request set-header Host ...               the application's name, unless txn.lapse_host selects the backend
 --   http-request set-var(txn.lapse_user) ...       the user that HAProxy authenticated
 --   http-request lua.lapse-check http://127.0.0.1:7480/auth
 --   http-request deny unless { var(txn.lapse) -m str permit }

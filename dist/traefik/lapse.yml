@@ -13,14 +13,17 @@
 
 http:
   routers:
+    # The agent identifies the application by the request's host, so every router must require the application's own
+    # name with Host(). Otherwise, a client could reach this application under the name of another one.
+    #
     # Traefik does not send the Upgrade header to the agent, so every router must prevent tunnels other than WebSockets.
     # Requests inside a tunnel would not be checked. Traefik tries the longer rule first.
     application-websockets:
-      rule: PathPrefix(`/`) && !Method(`CONNECT`) && HeaderRegexp(`Upgrade`, `(?i)^websocket$`)
+      rule: Host(`reports.example.org`) && !Method(`CONNECT`) && HeaderRegexp(`Upgrade`, `(?i)^websocket$`)
       middlewares: [lapse-websocket, lapse-clean, passwords, lapse]
       service: application
     application:
-      rule: PathPrefix(`/`) && !Method(`CONNECT`)
+      rule: Host(`reports.example.org`) && !Method(`CONNECT`)
       middlewares: [lapse-no-upgrade, lapse-clean, passwords, lapse]
       service: application
 

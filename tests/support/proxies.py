@@ -102,7 +102,11 @@ def user(name, password="pw"):
 
 def shipped(file, changes):
     """Returns the content of a shipped file with the replacements in `changes` applied."""
-    text = (harness.ROOT / file).read_text()
+    return replace((harness.ROOT / file).read_text(), changes)
+
+
+def replace(text, changes):
+    """Applies the replacements in `changes`, each of which must match."""
     for there, here in changes.items():
         assert there in text, there
         text = text.replace(there, here)

@@ -1,5 +1,5 @@
-"""Runs each supported reverse proxy and its agent with the configuration in dist/. Only addresses and file names are
-changed."""
+"""Runs each supported reverse proxy and its agent with the configuration in dist/. Only addresses, host names and
+file names are changed, and the application's section is repeated for each further site."""
 
 import base64
 import hashlib
@@ -8,29 +8,41 @@ import shutil
 
 from tests.support import harness
 from tests.support.harness import LAPSE, ROOT, eventually, free_ports
-from tests.support.proxies import Process, fetch, shipped, user, write_nginx
+from tests.support.proxies import Process, fetch, replace, shipped, user, write_nginx
 
 BCRYPT_OF_PW = "$2b$04$FO.ltAQRw5xzFCBCrjrdLuZvi2rJa7eRuDxIqqMnHbsvi7dDWLUcy"
+
+
+def split_at(text, marker):
+    """Returns the part of `text` before `marker`, and the rest."""
+    return text[: text.index(marker)], text[text.index(marker) :]
 
 
 class ReverseProxy:
     """A proxy in front of `application_port`. The user dev1 has the password "pw", and requests map to the resource
     NAME/HOST/PATH. All paths of the host whole.example map to NAME/whole.
 
+    The sites wiki.example and whole.example belong to that application, and payroll.example belongs to the one at
+    `payroll_port`. All three share `port` and `h2_port`. `tls_port` serves only payroll.example.
+
     With `checked=False`, the configuration lacks the access check and no agent runs. Use it as a context manager."""
 
     name = program = minimum_version = file = None
+    shipped_name, shipped_upstream = "reports.example.org", "127.0.0.1:8081"
     closes_streams = True
 
-    def __init__(self, cluster, application_port, checked=True):
+    def __init__(self, cluster, application_port, checked=True, payroll_port=None):
         self.cluster, self.checked = cluster, checked
-        self.port, self.h2_port, self.agent_port = free_ports(3)
+        self.port, self.h2_port, self.tls_port, self.agent_port = free_ports(4)
         self.dir = cluster.dir / f"{self.name}-{self.port}"
         self.dir.mkdir()
-        self.upstreams = {
-            "127.0.0.1:8081": f"127.0.0.1:{application_port}",
-            "127.0.0.1:7480": f"127.0.0.1:{self.agent_port}",
+        self.sites = {
+            "wiki.example": application_port,
+            "whole.example": application_port,
+            "payroll.example": payroll_port or application_port,
         }
+        cluster.pki.issue(self.dir.name, "web/sites", self.sites)
+        self.certificate, self.key, _ = cluster.pki.files(self.dir.name)
         self.agent = Process("agent", self.dir, LAPSE, "agent", "--config", self.write_agent_config())
         self.proxy = Process(
             self.name,
@@ -74,7 +86,7 @@ class ReverseProxy:
         def is_ready():
             for process in (self.proxy, self.agent) if self.checked else (self.proxy,):
                 assert process.process.poll() is None, process.log()[-3000:]
-            status, headers, _ = fetch(self.port, "/ready", user("dev1"))
+            status, headers, _ = fetch(self.port, "/ready", user("dev1") | {"Host": "wiki.example"})
             return headers.get("X-Lapse-Reason") == "NO_GRANT" if self.checked else status == 200
 
         eventually(f"{self.name} is ready", is_ready)
@@ -109,7 +121,35 @@ class ReverseProxy:
         """Returns the settings that the comment at the top of the shipped file prescribes."""
         lines = re.findall(r"^#   (\[\w+\]|[\w-]+ = .*)$", (ROOT / self.file).read_text(), re.MULTILINE)
         text = re.sub(r"listen = .*", f"listen = 127.0.0.1:{self.agent_port}", "\n".join(lines))
-        return text.replace("ports = 8080", f"ports = {self.port}, {self.h2_port}")
+        return re.sub(r"ports = \d+", f"ports = {self.listening_ports()}", text)
+
+    def listening_ports(self):
+        return f"{self.port}, {self.h2_port}, {self.tls_port}"
+
+    def copy_site(self, section, name, changes):
+        """Returns a copy of the shipped application's section for the site `name`."""
+        port = self.sites.get(name, self.sites["payroll.example"])
+        return replace(section, changes | {self.shipped_name: name, self.shipped_upstream: f"127.0.0.1:{port}"})
+
+    def repeat_nginx_server(self, text, listen):
+        """Repeats the server block, whose listen directive is `listen`. The payroll application also gets an alias and
+        a server with a wildcard name."""
+        head, server = split_at(text, "\nserver {")
+        server = re.sub(r" *ssl_certificate.*\n", "", server)
+        shared = {listen: f"listen 127.0.0.1:{self.port}; listen 127.0.0.1:{self.h2_port} http2;"}
+        tls = f"listen 127.0.0.1:{self.tls_port} ssl http2;"
+        tls += f" ssl_certificate {self.certificate}; ssl_certificate_key {self.key};"
+        servers = [self.copy_site(server, name, shared) for name in (*self.sites, "*.apps.example")]
+        servers.append(self.copy_site(server, "payroll.example alias.example", {listen: tls}))
+        return head + "".join(servers)
+
+    def repeat_caddy_site(self, text, first_line):
+        """Repeats the site block, which begins with `first_line`."""
+        head, site = split_at(text, first_line)
+        shared = f"http://{self.shipped_name}:{self.port} {{\n\tbind 127.0.0.1"
+        tls = f"https://{self.shipped_name}:{self.tls_port} {{\n\tbind 127.0.0.1\n\ttls {self.certificate} {self.key}"
+        sites = [self.copy_site(site, name, {first_line: shared}) for name in self.sites]
+        return head + "".join(sites) + self.copy_site(site, "payroll.example", {first_line: tls})
 
     def write_agent_config(self):
         certificate, key, ca = self.cluster.pki.files("proxy1")
@@ -147,12 +187,11 @@ class Nginx(ReverseProxy):
         site = self.edit(
             {
                 "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.agent_port}",
-                "127.0.0.1:8081": self.upstreams["127.0.0.1:8081"],
                 "/etc/nginx/users": str(self.write("users", "dev1:{PLAIN}pw\n")),
-                "listen 127.0.0.1:8080;": f"listen 127.0.0.1:{self.port}; listen 127.0.0.1:{self.h2_port} http2;",
             },
             r"auth_request /.*;",
         )
+        site = self.repeat_nginx_server(site, "listen 127.0.0.1:8080;")
         return "-p", self.dir, "-e", self.dir / "error.log", "-c", write_nginx(self.dir, site)
 
 
@@ -161,14 +200,33 @@ class HAProxy(ReverseProxy):
 
     def configure(self):
         text = self.edit(
-            self.upstreams
-            | {
+            {
+                "127.0.0.1:7480": f"127.0.0.1:{self.agent_port}",
                 "/usr/share/lapse/haproxy/lapse.lua": str(ROOT / "dist/haproxy/lapse.lua"),
                 "change-me": "pw",
-                "bind 127.0.0.1:8080": f"bind 127.0.0.1:{self.port}\n    bind 127.0.0.1:{self.h2_port} proto h2",
             },
             r"http-request (deny|lua).*",
         )
+        pem = self.write("sites.pem", self.certificate.read_text() + self.key.read_text())
+        tls = {"127.0.0.1:8080": f"127.0.0.1:{self.tls_port} ssl crt {pem} alpn h2,http/1.1"}
+        # The shipped frontend serves one application. The shared one follows its comment on several applications.
+        shared = re.search(r"(?s)\nfrontend web\n.*?\n\n", text)[0]
+        rule = re.search(r"# (use_backend .*)", shared)[1]
+        shared = replace(
+            shared,
+            {
+                "frontend web": "frontend shared",
+                "bind 127.0.0.1:8080": f"bind 127.0.0.1:{self.port}\n    bind 127.0.0.1:{self.h2_port} proto h2",
+                f"http-request set-header Host {self.shipped_name}": "",
+                "default_backend application": "\n".join(
+                    replace(rule, {"wiki.example.org": name, " wiki ": f" {name} "}) for name in self.sites
+                )
+                if self.checked
+                else "default_backend wiki.example",
+            },
+        )
+        backends = "".join(f"backend {name}\n    server app 127.0.0.1:{port}\n" for name, port in self.sites.items())
+        text = self.copy_site(text, "payroll.example", tls) + shared + backends
         return "-db", "-f", self.write("haproxy.cfg", text)
 
 
@@ -180,15 +238,15 @@ class Caddy(ReverseProxy):
     def configure(self):
         self.h2_port = self.port
         text = self.edit(
-            self.upstreams
-            | {
-                "http://:8080": f"http://:{self.port}",
+            {
+                "127.0.0.1:7480": f"127.0.0.1:{self.agent_port}",
                 "protocols h1 h2": f"protocols h1 h2 h2c\n{self.server_options}",
-                "admin off": "admin off\n\tgrace_period 1ms",
+                "admin off": "admin off\n\tauto_https off\n\tgrace_period 1ms",
                 "/etc/caddy/users": str(self.write("users", f"dev1 {BCRYPT_OF_PW}\n")),
             },
             r"(?s)\t\tforward_auth .*?\n\t\t}\n",
         )
+        text = self.repeat_caddy_site(text, f"http://{self.shipped_name}:8080 {{\n\tbind 127.0.0.1")
         return "run", "--config", self.write("Caddyfile", text)
 
 
@@ -207,14 +265,23 @@ class Traefik(ReverseProxy):
     def configure(self):
         self.h2_port = self.port
         users = self.write("users", "dev1:{SHA}" + base64.b64encode(hashlib.sha1(b"pw").digest()).decode())
-        routes = self.write(
-            "lapse.yml", self.edit(self.upstreams | {"/etc/traefik/users": str(users)}, r", lapse(?=\])")
+        text = self.edit(
+            {"127.0.0.1:7480": f"127.0.0.1:{self.agent_port}", "/etc/traefik/users": str(users)}, r", lapse(?=\])"
         )
+        # Traefik merges the files of a directory, and accepts a middleware that several of them define identically.
+        routes = self.dir / "routes"
+        routes.mkdir()
+        for n, name in enumerate(self.sites):
+            (routes / f"{n}.yml").write_text(self.copy_site(text, name, {" application": f" site{n}"}))
+        tls = {" application": " secure", "      service:": "      tls: {}\n      service:"}
+        (routes / "tls.yml").write_text(self.copy_site(text, "payroll.example", tls))
+        transport = "transport: {lifeCycle: {graceTimeOut: 1ms}}"
         static = shipped(
             "dist/traefik/traefik.yml",
             {
-                "127.0.0.1:8080": f"127.0.0.1:{self.port}\n    transport: {{lifeCycle: {{graceTimeOut: 1ms}}}}",
-                "/etc/traefik/lapse.yml": str(routes),
+                "127.0.0.1:8080": f"127.0.0.1:{self.port}\n    {transport}\n"
+                f"  secure:\n    address: 127.0.0.1:{self.tls_port}\n    {transport}",
+                "filename: /etc/traefik/lapse.yml": f"directory: {routes}",
             },
         )
         return "--configFile", self.write(

@@ -1,8 +1,8 @@
 """The conformance suite for reverse proxies. Every proxy runs the same cases with its configuration from dist/.
 
 A user with access to one page sends ambiguous and forged requests over HTTP/1.1 and HTTP/2. The application records
-what it receives, and every possible interpretation of those requests must stay within the grant. Other cases revoke the
-grant of an open stream, or stop the agent.
+what it receives, and every possible interpretation of those requests must stay within the grant. A second application
+must receive nothing. Other cases revoke the grant of an open stream, or stop the agent.
 
 test_conformance.py runs Debian's proxies, and test_conformance_current.py runs the current releases of Caddy and
 Traefik. Requires CAP_NET_ADMIN."""
@@ -178,11 +178,14 @@ class Conformance:
     def setUpClass(cls):
         require_proxies(cls.proxy_class)
         cls.cluster, cls.application = cls.enterClassContext(Cluster()), Application()
-        cls.proxy = cls.enterClassContext(cls.proxy_class(cls.cluster, cls.application.port))
+        cls.payroll = Application()
+        cls.proxy = cls.proxy_class(cls.cluster, cls.application.port, payroll_port=cls.payroll.port)
+        cls.enterClassContext(cls.proxy)
         cls.allowed = ALLOWED | {"grant": cls.proxy.grant("/start").id}
 
     def setUp(self):
         self.application.requests.clear()
+        self.payroll.requests.clear()
 
     def connect(self, port):
         return socket.create_connection(("127.0.0.1", port), timeout=harness.WAIT_TIMEOUT_S)
@@ -194,6 +197,7 @@ class Conformance:
             connection.sendall(request)
             read_response(file)
         received, self.application.requests[:] = list(self.application.requests), []
+        self.assertEqual(self.payroll.requests, [], request)
         for lines in received:
             found = interpretations(lines)
             self.assertIn(("user", "dev1"), found, f"{request} arrived as {lines}")
@@ -282,6 +286,59 @@ class Conformance:
         self.send_http1(path="http://wiki.example/start", host="payroll.example")
         self.send_http1(path="http://payroll.example/start")
         self.send_http2(("Host", "wiki.example"), ("Host", "payroll.example"), host=None)
+
+    def send_to_each_port(self, server_name, host, path, *headers, authority=None):
+        """Sends a request to each port, with and without TLS and in each HTTP version. `authority` is the host in an
+        absolute request target or in :authority. Returns what the payroll application has received."""
+        fields = [*([("Host", host)] if host else []), *user("dev1").items(), *headers]
+        target = f"http://{authority}{path}" if authority else path
+        http1 = encode_http1(f"GET {target} HTTP/{'1.1' if host else '1.0'}", fields)
+        if authority or host:
+            fields = [(":authority", authority or host), *(fields if authority else fields[bool(host) :])]
+        http2 = encode_http2("GET", path, fields)
+        for port, protocol, request, read_response in (
+            (self.proxy.port, None, http1, read_http1_response),
+            (self.proxy.h2_port, None, http2, read_http2_response),
+            (self.proxy.tls_port, "http/1.1", http1, read_http1_response),
+            (self.proxy.tls_port, "h2", http2, read_http2_response),
+        ):
+            with contextlib.ExitStack() as stack, contextlib.suppress(ConnectionError, ssl.SSLError):
+                connection = stack.enter_context(self.connect(port))
+                if protocol:
+                    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+                    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+                    context.set_alpn_protocols([protocol])
+                    connection = stack.enter_context(context.wrap_socket(connection, server_hostname=server_name))
+                connection.sendall(request)
+                read_response(stack.enter_context(connection.makefile("rb")))
+        return self.payroll.requests
+
+    def test_no_host_opens_an_application_under_the_grant_for_another_name(self):
+        path, wiki, payroll = "/both", "wiki.example", "payroll.example"
+        others = wiki, "alias.example", "a.apps.example", "127.0.0.1"
+        for name in others:
+            self.proxy.grant(path, site=name)
+        for server_name in payroll, wiki, None:
+            for host in *others, payroll, wiki.upper(), f"{wiki}:{self.proxy.port}", f"{wiki}:{payroll}", None:
+                self.assertEqual(self.send_to_each_port(server_name, host, path), [], (server_name, host))
+            for host, authority in (payroll, wiki), (wiki, payroll), (wiki, wiki), (None, wiki):
+                received = self.send_to_each_port(server_name, host, path, authority=authority)
+                self.assertEqual(received, [], (server_name, host, authority))
+        for header in "Host", "X-Forwarded-Host", "X-Original-Host", "Forwarded":
+            value = f"host={wiki}" if header == "Forwarded" else wiki
+            self.assertEqual(self.send_to_each_port(payroll, payroll, path, (header, value)), [], header)
+
+        self.application.requests.clear()
+        self.send_to_each_port(wiki, wiki, path)
+        self.assertEqual(len(self.application.requests), 2, "the wiki is served on the two shared ports")
+        self.proxy.grant(path, site=payroll)
+        self.assertEqual(len(self.send_to_each_port(payroll, payroll, path)), 4, "payroll is served on all ports")
+        # An application that serves several sites must not receive a host other than the checked one.
+        for host in others:
+            self.send_to_each_port(payroll, host, path)
+            self.send_to_each_port(payroll, payroll, path, authority=host)
+        received = {pair for lines in self.payroll.requests for pair in interpretations(lines) if pair[0] == "host"}
+        self.assertEqual(received, {("host", payroll)})
 
     def test_the_application_receives_the_checked_path(self):
         for path in (

@@ -164,7 +164,7 @@ action.* = write
     def tls_site(cls, site):
         """Returns a copy of the site for clients with certificates."""
         certificate, key, ca = cls.cluster.pki.files("node1")
-        server = site[site.index("server {\n") :]
+        server = site[site.index("server {\n") :].replace("reports.example.org", "localhost")
         server = server.replace(
             f"listen 127.0.0.1:{cls.nginx_port};",
             f"listen 127.0.0.1:{cls.tls_port} ssl;\nssl_certificate {certificate};\n"
@@ -184,6 +184,8 @@ action.* = write
                     "127.0.0.1:8080": f"127.0.0.1:{cls.haproxy_port}",
                     "127.0.0.1:8081": f"127.0.0.1:{cls.application.server_port}",
                     "user dev1 insecure-password change-me": "user dev1 insecure-password pw",
+                    # The script receives the client's host, as in a frontend with several applications.
+                    "http-request set-header Host reports.example.org": "",
                 },
             )
         )

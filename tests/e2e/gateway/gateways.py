@@ -16,11 +16,13 @@ class Gateway(ReverseProxy):
     """With a `site`, the gateway is configured as in the guide. `site` has the attributes `issuer`, `url` (of the
     console) and `gateway_port`.
 
-    Without a site, the gateway suits the conformance suite: it has no TLS, and oauth2-proxy accepts dev1's password."""
+    Without a site, the gateway has the sites of the conformance suite, and oauth2-proxy accepts dev1's password."""
 
-    def __init__(self, cluster, application_port, site=None):
-        self.site, self.application_port, self.login_port = site, application_port, free_ports(1)[0]
-        super().__init__(cluster, application_port)
+    shipped_name, shipped_upstream = "prometheus.example.org", "127.0.0.1:9090"
+
+    def __init__(self, cluster, application_port, site=None, payroll_port=None):
+        self.site, self.login_port = site, free_ports(1)[0]
+        super().__init__(cluster, application_port, payroll_port=payroll_port)
         self.create_cookie_secret()
         self.login = Process("oauth2-proxy", self.dir, "oauth2-proxy", *self.configure_login())
 
@@ -72,42 +74,38 @@ class Gateway(ReverseProxy):
             *("--htpasswd-file", users, "--htpasswd-user-group=true", "--prefer-email-to-user"),
         )
 
+    def listening_ports(self):
+        return self.site.gateway_port if self.site else super().listening_ports()
+
     def agent_settings(self):
         text = super().agent_settings()
         if self.site is None:
-            return text.replace("ports = 443", f"ports = {self.port}, {self.h2_port}")
+            return text
         text = text.replace("https://console.example.org", self.site.url)
-        text = text.replace("ports = 443", f"ports = {self.site.gateway_port}")
         # The first matching map applies, so this one takes precedence over the map of the conformance suite.
         return f"{text}\n[point]\nscope = web/prometheus\n{documents.block(GUIDE, '[map ')}"
 
     def edit_site(self, changes):
-        addresses = {
-            "127.0.0.1:4180": f"127.0.0.1:{self.login_port}",
-            "127.0.0.1:9090": f"127.0.0.1:{self.application_port}",
-        }
-        return shipped(self.file, addresses | changes)
+        if self.site:
+            changes |= {self.shipped_name: HOST, self.shipped_upstream: f"127.0.0.1:{self.sites['wiki.example']}"}
+        return shipped(self.file, {"127.0.0.1:4180": f"127.0.0.1:{self.login_port}"} | changes)
 
 
 class Nginx(Gateway):
     name, program, minimum_version, file = "nginx", "/usr/sbin/nginx", (1, 22), "dist/oauth2-proxy/nginx.conf"
 
     def configure(self):
-        certificate, key, _ = self.cluster.pki.files("gateway" if self.site else "node1")
-        listen = (
-            f"listen {HOST}:{self.site.gateway_port} ssl http2;"
-            if self.site
-            else f"listen 127.0.0.1:{self.port}; listen 127.0.0.1:{self.h2_port} http2;"
-        )
-        site = self.edit_site(
-            {
-                "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.agent_port}",
-                "listen 443 ssl http2;": listen,
+        listen, changes = "listen 443 ssl http2;", {"unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.agent_port}"}
+        if self.site:
+            certificate, key, _ = self.cluster.pki.files("gateway")
+            changes |= {
+                listen: f"listen {HOST}:{self.site.gateway_port} ssl http2;",
                 "/etc/nginx/prometheus.pem": str(certificate),
                 "/etc/nginx/prometheus.key": str(key),
             }
-        )
-        return "-p", self.dir, "-e", "stderr", "-c", write_nginx(self.dir, site)
+        text = self.edit_site(changes)
+        text = text if self.site else self.repeat_nginx_server(text, listen)
+        return "-p", self.dir, "-e", "stderr", "-c", write_nginx(self.dir, text)
 
 
 class Caddy(Gateway):
@@ -115,18 +113,16 @@ class Caddy(Gateway):
 
     def configure(self):
         self.h2_port = self.port
-        certificate, key, _ = self.cluster.pki.files("gateway")
-        address = (
-            f"https://{HOST}:{self.site.gateway_port} {{\n\tbind {HOST}\n\ttls {certificate} {key}"
-            if self.site
-            else f"http://:{self.port} {{\n\tbind 127.0.0.1"
-        )
-        site = self.edit_site(
-            {
-                "127.0.0.1:7480": f"127.0.0.1:{self.agent_port}",
-                "https://prometheus.example.org {": address,
-                "protocols h1 h2": "protocols h1 h2 h2c",
-                "admin off": "admin off\n\tauto_https off\n\tgrace_period 1ms",
-            }
-        )
-        return "run", "--config", self.write("Caddyfile", site)
+        first_line = f"https://{self.shipped_name} {{"
+        changes = {
+            "127.0.0.1:7480": f"127.0.0.1:{self.agent_port}",
+            "protocols h1 h2": "protocols h1 h2 h2c",
+            "admin off": "admin off\n\tauto_https off\n\tgrace_period 1ms",
+        }
+        if self.site:
+            certificate, key, _ = self.cluster.pki.files("gateway")
+            address = f"https://{self.shipped_name}:{self.site.gateway_port}"
+            changes[first_line] = f"{address} {{\n\tbind {HOST}\n\ttls {certificate} {key}"
+        text = self.edit_site(changes)
+        text = text if self.site else self.repeat_caddy_site(text, first_line)
+        return "run", "--config", self.write("Caddyfile", text)
