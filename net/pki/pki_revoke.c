@@ -41,20 +41,65 @@ static bool is_issued_by(const X509_CRL *list, const struct pki_authority *autho
            X509_CRL_verify((X509_CRL *)list, X509_get0_pubkey(authority->certificate)) == 1;
 }
 
-/* Returns a copy of the CA's CRL, or an empty CRL if it has none. */
+/* Returns the CRL number, or 0 if there is none. */
+static long get_number(const X509_CRL *list)
+{
+    ASN1_INTEGER *number = X509_CRL_get_ext_d2i(list, NID_crl_number, NULL, NULL);
+    const long value = ASN1_INTEGER_get(number);
+    ASN1_INTEGER_free(number);
+    return value;
+}
+
+/* Adds the entries of `other` that `list` lacks. */
+static bool add_entries(X509_CRL *list, X509_CRL *other)
+{
+    const STACK_OF(X509_REVOKED) *entries = X509_CRL_get_REVOKED(other);
+    for (int i = 0; i < sk_X509_REVOKED_num(entries); i++) {
+        X509_REVOKED *entry = sk_X509_REVOKED_value(entries, i);
+        if (X509_CRL_get0_by_serial(list, NULL, X509_REVOKED_get0_serialNumber(entry)) != 0)
+            continue;
+        X509_REVOKED *copy = X509_REVOKED_dup(entry);
+        if (copy == NULL || X509_CRL_add0_revoked(list, copy) != 1) {
+            X509_REVOKED_free(copy);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Returns a copy of the CA's latest CRL, or an empty CRL if it has none. */
 static X509_CRL *copy_crl(const struct pki_authority *authority, STACK_OF(X509_INFO) * all)
 {
+    const X509_CRL *latest = NULL;
     for (int i = 0; i < sk_X509_INFO_num(all); i++) {
         const X509_CRL *existing = sk_X509_INFO_value(all, i)->crl;
-        if (existing != NULL && is_issued_by(existing, authority))
-            return X509_CRL_dup(existing);
+        if (existing != NULL && is_issued_by(existing, authority) &&
+            (latest == NULL || get_number(existing) > get_number(latest)))
+            latest = existing;
     }
+    if (latest != NULL)
+        return X509_CRL_dup(latest);
     X509_CRL *list = X509_CRL_new();
     if (list != NULL && X509_CRL_set_version(list, X509_CRL_VERSION_2) == 1 &&
         X509_CRL_set_issuer_name(list, X509_get_subject_name(authority->certificate)) == 1)
         return list;
     X509_CRL_free(list);
     return NULL;
+}
+
+/* Returns one CRL with the entries of all CRLs of the CA, or NULL. The file has several after an operator has combined
+ * the revocations from two copies of it. */
+static X509_CRL *merge_crls(const struct pki_authority *authority, STACK_OF(X509_INFO) * all)
+{
+    X509_CRL *list = copy_crl(authority, all);
+    for (int i = 0; i < sk_X509_INFO_num(all) && list != NULL; i++) {
+        X509_CRL *other = sk_X509_INFO_value(all, i)->crl;
+        if (other != NULL && is_issued_by(other, authority) && !add_entries(list, other)) {
+            X509_CRL_free(list);
+            list = NULL;
+        }
+    }
+    return list;
 }
 
 static bool add_certificate(X509_CRL *list, X509 *certificate, const ASN1_TIME *now)
@@ -70,10 +115,8 @@ static bool add_certificate(X509_CRL *list, X509 *certificate, const ASN1_TIME *
 /* Increments the CRL number, as RFC 5280 requires. */
 static bool set_number(X509_CRL *list)
 {
-    ASN1_INTEGER *number = X509_CRL_get_ext_d2i(list, NID_crl_number, NULL, NULL);
-    if (number == NULL)
-        number = ASN1_INTEGER_new();
-    bool done = number != NULL && ASN1_INTEGER_set(number, ASN1_INTEGER_get(number) + 1) == 1 &&
+    ASN1_INTEGER *number = ASN1_INTEGER_new();
+    bool done = number != NULL && ASN1_INTEGER_set(number, get_number(list) + 1) == 1 &&
                 X509_CRL_add1_ext_i2d(list, NID_crl_number, number, 0, X509V3_ADD_REPLACE) == 1;
     ASN1_INTEGER_free(number);
     return done;
@@ -109,7 +152,7 @@ static lapse_result check_issued(const struct pki_authority *authority, X509_CRL
     return lapse_ok();
 }
 
-/* Writes `list` in place of the CA's previous CRL, then the other CRLs, then the certificates in their original
+/* Writes `list` in place of the CA's previous CRLs, then the other CRLs, then the certificates in their original
  * order. */
 static bool write_ca_file(BIO *bio, const struct pki_authority *authority, X509_CRL *list, STACK_OF(X509_INFO) * all)
 {
@@ -143,7 +186,7 @@ static lapse_result revoke_in(const char *dir, const char *ca, const struct pki_
     if (all == NULL)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "cannot add the CRL to %s: the file is missing or damaged; copy it from a node", ca);
-    X509_CRL *list = copy_crl(authority, all);
+    X509_CRL *list = merge_crls(authority, all);
     lapse_result result = list == NULL ? pki_failed(error, "cannot create a certificate revocation list")
                                        : check_issued(authority, list, certificate, path, error);
     if (lapse_is_ok(result) && !add_and_sign(list, certificate, authority))
