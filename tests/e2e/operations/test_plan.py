@@ -360,6 +360,81 @@ class Machine(unittest.TestCase):
         (self.etc / "lapsed.conf").write_text(f"[node]\ndata-dir = {self.work}/srv\n")
         self.assertIn("srv has data of another node", self.steps("prepare").stderr)
 
+    def prepare_node(self):
+        """Creates a CA and some certificates, and prepares the node to receive the CA file."""
+        self.pki = self.dir / "pki"
+        run(LAPSE, "pki", "init", "--dir", self.pki, "--domain", "example.org")
+        for name in "dev1", "dev2", "dev3", "dev4":
+            run(LAPSE, "pki", "issue", f"user/{name}", "--dir", self.pki)
+        self.assertEqual(self.steps("prepare").returncode, 0)
+        (next(self.etc.glob("plan/*/node1")) / "ca.pem.next").touch()  # As after the step `start`.
+
+    def revoked_in(self, ca_file, *names):
+        """Makes `ca_file` the plan's CA file, revokes these certificates, and returns the new content."""
+        (self.pki / "ca.pem").write_text(ca_file)
+        for name in names:
+            run(LAPSE, "pki", "revoke", self.pki / f"{name}.pem", "--dir", self.pki)
+        return (self.pki / "ca.pem").read_text()
+
+    def assert_installs(self, ca_file, refusal=None):
+        installed = self.etc / "authorities.pem"
+        expected = installed.read_text() if refusal else ca_file
+        (self.pki / "ca.pem").write_text(ca_file)
+        done = self.steps("revoke")
+        self.assertEqual((done.returncode, installed.read_text()), (1 if refusal else 0, expected), done.stderr)
+        self.assertIn(refusal or "", done.stderr)
+
+    def test_an_older_or_diverged_copy_of_the_plan_undoes_no_revocation(self):
+        self.prepare_node()
+        empty = (self.pki / "ca.pem").read_text()
+        first = self.revoked_in(empty, "dev1")
+        second, diverged = self.revoked_in(first, "dev2"), self.revoked_in(first, "dev3", "dev4")
+        self.assert_installs(second)
+        self.assert_installs(empty, "has no CRL")
+        self.assert_installs(first, "has an older CRL")
+        self.assert_installs(diverged, "lacks 1 of the revoked certificates")
+        # No later step may run, because it would install the file on machines that have no CRL yet.
+        self.assertRegex(self.steps("prepare sign").stderr, "(?s)no certificate or setting was installed.*node1: ")
+        self.assertFalse((self.dir / "node1/node.pem").exists())
+        combined = diverged + re.search(r"(?s)-----BEGIN X509 CRL.*END X509 CRL-----\n", second)[0]
+        self.assert_installs(combined)
+        run(LAPSE, "pki", "issue", "user/dev5", "--dir", self.pki)
+        self.assert_installs(self.revoked_in(combined, "dev5"))
+
+    def test_a_crl_is_compared_only_with_those_of_its_own_ca_while_that_ca_is_trusted(self):
+        self.prepare_node()
+        old_ca = (self.pki / "ca.pem").read_text()
+        old = self.revoked_in(old_ca, "dev1", "dev2")
+        self.assert_installs(old)
+        for name in "ca.pem", "ca.key":
+            (self.pki / name).unlink()
+        run(LAPSE, "pki", "init", "--dir", self.pki, "--domain", "example.org")  # This CA has the same name.
+        run(LAPSE, "pki", "issue", "user/dev5", "--dir", self.pki)
+        new = self.revoked_in((self.pki / "ca.pem").read_text(), "dev5")
+        self.assert_installs(new + old_ca, "has no CRL")
+        self.assert_installs(new + old)
+        self.assert_installs(new)
+
+    def test_a_newer_crl_of_an_external_ca_may_omit_certificates(self):
+        self.prepare_node()
+        ca, key, config = self.work / "ca.pem", self.work / "ca.key", self.work / "ca.cnf"
+        run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=Corp", "-keyout", key, "-out", ca)
+        config.write_text(f"[ca]\ndefault_ca=c\n[c]\ndatabase={self.work}/index\ncrlnumber={self.work}/number\n")
+
+        def create_crl(number, *serials):
+            (self.work / "number").write_text(f"{number:04X}\n")
+            rows = [f"R\t400101000000Z\t250101000000Z\t{serial:02X}\tunknown\t/CN={serial}\n" for serial in serials]
+            (self.work / "index").write_text("".join(rows))
+            options = "-config", config, "-cert", ca, "-keyfile", key, "-crldays", 1, "-md", "default"
+            return run("openssl", "ca", "-gencrl", *options).stdout
+
+        # Without its certificate in the file, the CA is like an intermediate CA that only its users send.
+        for number, cas in (255, ca.read_text()), (4095, (self.pki / "ca.pem").read_text()):
+            self.assert_installs(cas + create_crl(number, 1, 2))
+            self.assert_installs(cas + create_crl(number + 1, 2))
+            self.assert_installs(cas + create_crl(number, 1, 2), "has an older CRL")
+            self.assert_installs(cas, "has no CRL")
+
     def test_a_hostile_machine_cannot_control_the_terminal_or_fill_the_disk(self):
         self.stub(
             "ssh",

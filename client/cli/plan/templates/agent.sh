@@ -18,6 +18,7 @@ identity=spiffe://@DOMAIN@/proxy/$part
 step_prepare() {
   is_ours agent.conf
   install_package lapse-agent
+  refuse_older_crls
   request agent $identity
 }
 

@@ -32,6 +32,7 @@ step_prepare() {
   is_ours backup.env
   remove_deleted_copy_program
   install_package lapse-server
+  refuse_older_crls
   request backup $identity
 }
 

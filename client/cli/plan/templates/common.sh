@@ -129,7 +129,79 @@ install_file() {
   put "$@"
 }
 
+# split_pem FILE PREFIX: writes each certificate of a CA file to PREFIX-N.crt, and each CRL to PREFIX-N.crl.
+split_pem() {
+  awk -v prefix="$2" '/^-----BEGIN (CERTIFICATE|X509 CRL)-----/ { out = prefix "-" ++n (/CRL/ ? ".crl" : ".crt") }
+    out { print >out } out && /^-----END / { close(out); out = "" }' "$1"
+}
+
+# find_signer CRL CERTIFICATE...: prints the first of the certificates whose key has signed the CRL, if there is one.
+find_signer() {
+  local ca
+  for ca in "${@:2}"; do
+    [[ $(openssl crl -in "$1" -noout -verify -CAfile "$ca" 2>&1) != *"verify OK"* ]] || { echo "$ca" && return; }
+  done
+}
+
+# summarize_crls SIDE: for each CA that ca.pem trusts, appends the versions of its CRLs in SIDE-*.crl to
+# CA.SIDE-versions, and their serial numbers to CA.SIDE-serials. A CA and its successor can have the same name, so CA is
+# also derived from the key. A CA that is in neither file counts as trusted, because it may be an intermediate CA.
+summarize_crls() {
+  local crl signer issuer ca text number time
+  for crl in "$1"-*.crl; do
+    text=$(openssl crl -in "$crl" -noout -text) || continue # No program can load a damaged CRL.
+    signer=$(find_signer "$crl" plan-*.crt machine-*.crt)
+    issuer=$(openssl crl -in "$crl" -noout -issuer -nameopt RFC2253)
+    [[ $signer != machine-* ]] || openssl verify -partial_chain -no_check_time -CAfile ca.pem "$signer" &>/dev/null || continue
+    ca=$({ echo "$issuer" && { [ -z "$signer" ] || openssl x509 -in "$signer" -noout -pubkey; }; } | sha256sum | cut -c -64)
+    number=$(openssl crl -in "$crl" -noout -crlnumber | sed -E 's/^crlNumber=(0x|<NONE>)?//')
+    time=$(date -d "$(openssl crl -in "$crl" -noout -lastupdate | cut -d = -f 2)" +%s)
+    echo "${issuer#issuer=}" >"$ca.name"
+    printf '%40s %20s\n' "$number" "$time" >>"$ca.$1-versions"
+    sed -n 's/^ *Serial Number: //p' <<<"$text" >>"$ca.$1-serials"
+  done
+}
+
+# explain_older_crl CA: prints why the plan's CRLs must not replace the machine's, or nothing. A newer CRL may omit
+# expired certificates. `lapse pki revoke` omits none, so there an omission means that two copies of the plan have diverged.
+explain_older_crl() {
+  local in_plan installed n_lost
+  [ -e "$1.plan-versions" ] || { echo "has no CRL" && return; }
+  in_plan=$(sort "$1.plan-versions" | tail -n 1) installed=$(sort "$1.machine-versions" | tail -n 1)
+  n_lost=$(comm -13 <(sort -u "$1.plan-serials") <(sort -u "$1.machine-serials") | wc -l)
+  if [[ $in_plan < $installed ]]; then
+    echo "has an older CRL"
+  elif [[ $n_lost -gt 0 && ($in_plan = "$installed" || $(<"$1.name") =~ (^|,)O=Lapse(,|$)) ]]; then
+    echo "lacks $n_lost of the revoked certificates"
+  fi
+}
+
+# refuse_older_crls: exits with code 90 if installing ca.pem would undo a revocation. Removing a CA together with its
+# CRLs undoes none.
+refuse_older_crls() (
+  installed=/etc/lapse/${ca_file:-ca.pem}
+  { [ -e ca.pem ] && is_new ca.pem && grep -qs 'BEGIN X509 CRL' "$installed"; } || exit 0
+  shopt -s nullglob inherit_errexit
+  work=$(mktemp -d)
+  trap 'rm -r "$work"' EXIT
+  cp ca.pem "$work"
+  cd "$work" || exit
+  export LC_ALL=C SSL_CERT_DIR=$work # OpenSSL must not trust the system's CAs.
+  split_pem ca.pem plan
+  split_pem "$installed" machine
+  summarize_crls plan
+  summarize_crls machine
+  for versions in *.machine-versions; do
+    reason=$(explain_older_crl "${versions%.*}")
+    [ -n "$reason" ] || continue
+    echo "$part on $HOSTNAME: ca.pem was not installed, because it could undo a revocation. Compared with $installed," \
+      "it $reason of the CA $(<"${versions%.*}.name"). Use the latest copy of the plan, or append the CRLs in that file to pki/ca.pem" >&2
+    exit 90
+  done
+)
+
 install_ca_file() {
+  refuse_older_crls
   install_file ca.pem "/etc/lapse/${ca_file:-ca.pem}"
   remember ca.pem
 }

@@ -73,6 +73,7 @@ install_files() {
 step_prepare() {
   refuse_foreign_data
   install_package lapse-server
+  refuse_older_crls
   request node $identity
   request login-signer
 }

@@ -63,6 +63,7 @@ step_prepare() {
   done
   is_ours proxy.conf
   install_package lapse-agent
+  refuse_older_crls
   request proxy $identity
 }
 

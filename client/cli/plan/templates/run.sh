@@ -21,7 +21,7 @@
 # The script connects to the machines with your ssh, as root or with sudo. To pass options, set SSH, as in SSH="ssh -a -l admin".
 # It prompts for the passphrase once, or reads it from the file $LAPSE_PASSPHRASE_FILE.
 # If a machine fails, it continues with the others, but restarts and removes no node while another node has failed.
-# It then lists what remains, which the next run completes.
+# It then lists what remains, which the next run completes. It never replaces a machine's CRL with an older one.
 # The exit code is 0 on success, and 3 if you must supply certificates or CRLs. Any other code is a failure.
 # `lapse cluster plan` overwrites this file.
 set -euo pipefail
@@ -86,6 +86,7 @@ die() { echo "run.sh: $*" >&2 && exit 1; }
 
 # The work that this run could not do, by part. A part that is listed here is skipped in later steps.
 declare -A remaining=() is_unreachable=()
+is_plan_outdated= # Set when a machine has refused pki/ca.pem because of its CRLs.
 postpone() { remaining[$1]=${remaining[$1]:-$2}; }
 has_failed() { [ -n "${remaining[$1]:-}" ]; }
 
@@ -136,6 +137,10 @@ on() {
   124 | 255)
     is_unreachable[$1]=yes
     postpone "$1" "${host[$1]} is unreachable, and may lack new certificates, CRLs and settings"
+    ;;
+  90)
+    is_plan_outdated=yes
+    postpone "$1" "${host[$1]} has newer CRLs than pki/ca.pem; see the error above"
     ;;
   *) postpone "$1" "${2%% *} failed on ${host[$1]}; see the error above" ;;
   esac
@@ -196,8 +201,11 @@ step_prepare() {
       mapfile -t files < <(newest 'lapse_*.deb' && newest "${package[$part]}_*.deb")
       [ "${package[$part]}" != lapse-server ] || mapfile -t -O 2 files < <(newest 'libraft[0-9]*.deb')
     fi
+    [ ! -e pki/ca.pem ] || files+=("$PWD/pki/ca.pem")
     on "$part" prepare "${files[@]}" || true
   done
+  # A new machine has no CRL to compare with, and neither has one that missed a revocation.
+  [ -z "$is_plan_outdated" ] || die "no certificate or setting was installed, because this copy of the plan lacks a newer CRL"
   for certificate in "${certificates[@]}"; do
     part=${part_of[$certificate]}
     if [ -s "pki/$certificate.pem" ] || has_failed "$part"; then continue; fi
