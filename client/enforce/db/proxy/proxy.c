@@ -217,6 +217,7 @@ static void on_renewed(struct enforcement_point *point)
         tls_listener_set_identity(proxy->listener, fresh);
     tls_identity_unref(proxy->identity);
     proxy->identity = fresh;
+    proxy->host.identity_number++;
 }
 
 static void stop_listening(struct proxy *proxy)

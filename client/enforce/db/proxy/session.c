@@ -16,6 +16,8 @@
 /* Grace period before a session whose termination is not verified becomes an exposure. The watchdog may have to wait
  * for another session of the same revocation to terminate first. */
 #define LOST_GRACE_MS 600
+/* Maximum number of certificates that are verified again per tick. Each costs two signature checks. */
+#define VERIFIED_PER_TICK 64
 
 /* --- Releasing sessions ------------------------------------------------------------------------------------------- */
 
@@ -138,6 +140,7 @@ bool session_accept(void *arg, struct stream *client, const char *address)
     session->settings = host->settings;
     session->settings->refs++;
     session->client = client;
+    session->identity_number = host->identity_number;
     (void)snprintf(session->peer.address, sizeof session->peer.address, "%s", address);
     buf_init(&session->input, PG_OPENING_MAX);
     buf_init(&session->held, SESSION_HOLD_MAX);
@@ -302,10 +305,32 @@ void session_host_renew_watchdog(const struct session_host *host, struct watchdo
                                                        .until_ms = clock_boot_ms() + status.sessions_valid_for_ms});
 }
 
+/* Verifies the certificates of some sessions that have not been verified since the CA file was reloaded. */
+static void verify_certificates(struct session_host *host)
+{
+    static const char reason[] = "your certificate was revoked, or its CA is no longer trusted";
+    unsigned n_verified = 0;
+    struct proxy_session *session, *next;
+    for (session = TAILQ_FIRST(&host->sessions); session != NULL && n_verified < VERIFIED_PER_TICK; session = next) {
+        next = TAILQ_NEXT(session, entry);
+        if (session->identity_number == host->identity_number || session->client == NULL ||
+            session->peer.principal[0] == '\0' || session->state > SESSION_OPEN)
+            continue;
+        n_verified++;
+        session->identity_number = host->identity_number;
+        if (tls_stream_still_valid(session->client, host->point->identity))
+            continue;
+        session_end_for(session, reason);
+        if (session->state < SESSION_LOGIN)
+            session_refuse(session, "28000", reason, NULL);
+    }
+}
+
 void session_host_tick(struct session_host *host)
 {
     int64_t now_ms = clock_boot_ms();
     struct proxy_session *session;
+    verify_certificates(host);
     TAILQ_FOREACH (session, &host->sessions, entry) {
         if (session->watched)
             session_check_watched(session);

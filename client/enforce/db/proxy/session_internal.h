@@ -55,8 +55,9 @@ struct proxy_session {
     /* The client. */
     struct stream *client; /* NULL after the client has disconnected. */
     struct stream_peer peer;
-    char address[64];                                    /* The client's address, without the port. */
-    struct buf input;                                    /* Data received before OPEN. */
+    uint32_t identity_number; /* The host's identity_number when the certificate was last verified. */
+    char address[64];         /* The client's address, without the port. */
+    struct buf input;         /* Data received before OPEN. */
     char startup_settings[SESSION_STARTUP_SETTINGS_MAX]; /* Requested settings, in the format of struct server_login. */
     size_t n_startup_settings;                           /* Bytes used in `startup_settings`. */
     char application[31];                                /* The client's application_name, or "". */
