@@ -4,7 +4,8 @@ net_lib = static_library('lapse-net',
   files(
   'listen.c', 'peer_network.c', 'peer_user.c', 'proxy_protocol.c', 'resolver.c', 'round_trip.c', 'stream_pair.c', 'tcp_socket.c', 'tcp_stream.c', 'connection_limiter.c'),
   files(
-  'tls/certificate.c', 'tls/login_uri.c', 'tls/pem_file.c', 'tls/spiffe.c', 'tls/tls_adopt.c', 'tls/tls_bio.c', 'tls/tls_connect.c', 'tls/tls_error.c', 'tls/tls_handshakes.c', 'tls/tls_identity.c',
+  'tls/certificate.c', 'tls/login_uri.c', 'tls/pem_file.c', 'tls/revocations.c', 'tls/revocations_log.c', 'tls/spiffe.c',
+  'tls/tls_adopt.c', 'tls/tls_bio.c', 'tls/tls_connect.c', 'tls/tls_error.c', 'tls/tls_handshakes.c', 'tls/tls_identity.c',
   'tls/tls_listen.c', 'tls/tls_loop.c', 'tls/tls_socket.c', 'tls/tls_stream.c',
   'tls/tls_pending.c', 'tls/tls_time.c', 'tls/tls_verify.c', 'tls/tls_watch.c'),
   files(

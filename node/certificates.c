@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/log.h"
+#include "net/tls/revocations.h"
 
 struct tls_files certificates_files(const struct config *config)
 {
@@ -69,6 +70,7 @@ lapse_result certificates_open(struct certificates *certificates, uv_loop_t *loo
 {
     const struct tls_files files = certificates_files(config);
     *certificates = (struct certificates){.config = config, .handler = handler, .arg = arg};
+    revocations_set_observer(revocations_log);
     tls_watch_start(&certificates->watch, loop, &files, on_files_changed, certificates);
     lapse_result result = tls_identity_renew(&files, TLS_USE_SERVER, &certificates->identity, error);
     return lapse_is_ok(result) ? tls_identity_verify(certificates->identity, true, files.certificate, error) : result;

@@ -13,6 +13,7 @@
 #include "client/console/internal.h"
 #include "client/cli/login/browser.h"
 #include "net/listen.h"
+#include "net/tls/revocations.h"
 #include "net/tls/tls_watch.h"
 #include "proto/api/local_http.h"
 
@@ -246,6 +247,7 @@ lapse_result console_run(const struct console_options *options, struct lapse_err
                    : lapse_fail(error, taken.code, "%.200s; use --listen 127.0.0.1:0 to select a free port",
                                 taken.message);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
+    revocations_set_observer(revocations_log);
     log_queue_start();
     feeds_init(&console.feeds);
     start_main_loop(&main_loop, &console);

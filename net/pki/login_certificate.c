@@ -13,6 +13,7 @@
 #include "net/tls/certificate.h"
 #include "net/tls/login_uri.h"
 #include "net/tls/pem_file.h"
+#include "net/tls/revocations.h"
 #include "net/tls/tls.h"
 
 /* Certificates are backdated to tolerate slow clocks. */
@@ -78,17 +79,24 @@ lapse_result login_signer_load(const char *certificate, const char *key, struct 
     return result;
 }
 
-bool login_signer_has_issuer_in(const struct login_signer *signer, const struct buf *ca_file)
+/* Returns the login CA in `ca_file` that issued the signer, or NULL. The caller frees it. */
+static X509 *find_issuer(const struct login_signer *signer, const struct buf *ca_file)
 {
     X509 *ca;
-    bool is_found = false;
     BIO *bio = pem_bio(ca_file);
-    while (!is_found && (ca = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL)) != NULL) {
-        is_found = certificate_is_login_authority(ca) && X509_verify(signer->certificate, X509_get0_pubkey(ca)) == 1;
+    while ((ca = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL)) != NULL &&
+           !(certificate_is_login_authority(ca) && X509_verify(signer->certificate, X509_get0_pubkey(ca)) == 1))
         X509_free(ca);
-    }
     BIO_free(bio);
     ERR_clear_error();
+    return ca;
+}
+
+bool login_signer_has_issuer_in(const struct login_signer *signer, const struct buf *ca_file)
+{
+    X509 *issuer = find_issuer(signer, ca_file);
+    const bool is_found = issuer != NULL;
+    X509_free(issuer);
     return is_found;
 }
 
@@ -96,7 +104,9 @@ bool login_signer_is_revoked_in(const struct login_signer *signer, const struct 
 {
     X509_CRL *list;
     X509_REVOKED *entry;
-    bool is_revoked = false;
+    X509 *issuer = find_issuer(signer, ca_file);
+    bool is_revoked = revocations_contain(signer->certificate, issuer);
+    X509_free(issuer);
     BIO *bio = pem_bio(ca_file);
     while (!is_revoked && (list = PEM_read_bio_X509_CRL(bio, NULL, pem_no_passphrase, NULL)) != NULL) {
         is_revoked = X509_CRL_get0_by_cert(list, &entry, signer->certificate) == 1;

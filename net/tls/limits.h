@@ -18,5 +18,8 @@
 #define LIMIT_TLS_CHAIN_DEPTH 4
 /* Maximum size of a certificate, key, CA or deny list file. */
 #define LIMIT_TLS_FILE (4u * 1024 * 1024)
+/* Maximum number of revoked certificates that a process remembers, at about 130 bytes each. It exceeds the number of
+ * CRL entries that fit into one CA file. */
+#define LIMIT_REVOCATIONS 200000u
 
 #endif

@@ -2,7 +2,8 @@
  *
  * An identity consists of a certificate, its key, the trusted CAs and a trust domain. It is immutable and
  * reference-counted. A reload creates a new identity for new connections (tls_listener_set_identity). The owner of
- * existing connections checks each with tls_stream_still_valid and closes those that fail.
+ * existing connections checks each with tls_stream_still_valid and closes those that fail. Once the process has loaded
+ * a CRL, all of its identities reject the listed certificates until it exits (revocations.h).
  *
  * TLS 1.3 and ALPN are required, unless a listener's options relax that. The following rules are not configurable:
  * - There are no tickets, session cache, early data or renegotiation.

@@ -17,6 +17,7 @@
 #include "net/tls/certificate.h"
 #include "net/tls/login_uri.h"
 #include "net/tls/pem_file.h"
+#include "net/tls/revocations.h"
 
 static lapse_result use_chain(SSL_CTX *context, BIO *bio, const char *path, struct lapse_error *error)
 {
@@ -93,11 +94,10 @@ static void add_trust_anchors(struct tls_identity *identity, const STACK_OF(X509
     }
 }
 
+/* Trusts the certificates in the CA file, and appends them to `certificates`. */
 static lapse_result use_authorities(struct tls_identity *identity, const struct buf *bytes, const char *path,
-                                    struct lapse_error *error)
+                                    STACK_OF(X509) * certificates, struct lapse_error *error)
 {
-    STACK_OF(X509) *certificates = sk_X509_new_null();
-    CHECK(certificates != NULL);
     BIO *bio = pem_bio(bytes);
     X509 *certificate;
     while ((certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL)) != NULL) {
@@ -113,7 +113,6 @@ static lapse_result use_authorities(struct tls_identity *identity, const struct 
     bool usable = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
     int count = sk_X509_num(certificates);
     add_trust_anchors(identity, certificates);
-    sk_X509_pop_free(certificates, X509_free);
     BIO_free(bio);
     ERR_clear_error();
     if (count == 0)
@@ -142,7 +141,7 @@ static lapse_result load_crls(struct tls_identity *identity, const struct buf *b
     return lapse_ok();
 }
 
-bool tls_identity_revokes(const struct tls_identity *identity, X509 *certificate)
+bool tls_identity_revokes(const struct tls_identity *identity, X509 *certificate, const X509 *issuer)
 {
     for (int i = 0; i < sk_X509_CRL_num(identity->revoked); i++) {
         X509_CRL *list = sk_X509_CRL_value(identity->revoked, i);
@@ -152,7 +151,7 @@ bool tls_identity_revokes(const struct tls_identity *identity, X509 *certificate
             X509_CRL_get0_by_cert(list, &entry, certificate) == 1)
             return true;
     }
-    return false;
+    return revocations_contain(certificate, issuer);
 }
 
 static lapse_result load_authorities(struct tls_identity *identity, const char *path, struct lapse_error *error)
@@ -160,9 +159,13 @@ static lapse_result load_authorities(struct tls_identity *identity, const char *
     struct buf bytes;
     lapse_result result = pem_file_read(path, false, &bytes, error);
     if (lapse_is_ok(result)) {
-        /* Load the CRLs even if the certificates are unusable, because update_trust applies them. */
-        const lapse_result certificates = use_authorities(identity, &bytes, path, error);
+        STACK_OF(X509) *cas = sk_X509_new_null();
+        CHECK(cas != NULL);
+        /* Load the CRLs even if the certificates are unusable, because a rejected file can still revoke. */
+        const lapse_result certificates = use_authorities(identity, &bytes, path, cas, error);
         const lapse_result crls = load_crls(identity, &bytes, path, lapse_is_ok(certificates) ? error : NULL);
+        revocations_remember(path, cas, identity->revoked);
+        sk_X509_pop_free(cas, X509_free);
         result = lapse_is_ok(certificates) ? crls : certificates;
     }
     buf_free(&bytes);
@@ -431,7 +434,7 @@ static bool is_premature(const struct tls_identity *current, const struct tls_id
     const int64_t now_s = tls_clock_latest_ms() / 1000;
     return tls_identity_validity(next).from_s > now_s && tls_identity_validity(current).until_s > now_s &&
            !tls_identity_same_certificate(current, next) &&
-           !tls_identity_revokes(next, SSL_CTX_get0_certificate(current->context)) &&
+           !tls_identity_revokes(next, SSL_CTX_get0_certificate(current->context), NULL) &&
            certificate_login_end(SSL_CTX_get0_certificate(next->context)) == 0;
 }
 
@@ -463,16 +466,8 @@ static struct tls_identity *copy_credentials(const struct tls_identity *current)
     return copy;
 }
 
-static void add_crls(struct tls_identity *identity, const STACK_OF(X509_CRL) * lists)
-{
-    for (int i = 0; i < sk_X509_CRL_num(lists); i++) {
-        X509_CRL *list = sk_X509_CRL_value(lists, i);
-        CHECK(X509_CRL_up_ref(list) == 1 && sk_X509_CRL_push(identity->revoked, list) > 0);
-    }
-}
-
-/* Returns a new identity with the credentials, CAs and CRLs of `current`, and also the CRLs in `more`. */
-static struct tls_identity *copy_with_crls(const struct tls_identity *current, const STACK_OF(X509_CRL) * more)
+/* Returns a new identity with the credentials, CAs and CRLs of `current`. */
+static struct tls_identity *copy_with_trust(const struct tls_identity *current)
 {
     struct tls_identity *copy = copy_credentials(current);
     SSL_CTX_set1_cert_store(copy->context, SSL_CTX_get_cert_store(current->context));
@@ -480,8 +475,10 @@ static struct tls_identity *copy_with_crls(const struct tls_identity *current, c
     copy->intermediates = X509_chain_up_ref(current->intermediates);
     copy->revoked = sk_X509_CRL_new_null();
     CHECK(copy->intermediates != NULL && copy->revoked != NULL);
-    add_crls(copy, current->revoked);
-    add_crls(copy, more);
+    for (int i = 0; i < sk_X509_CRL_num(current->revoked); i++) {
+        X509_CRL *list = sk_X509_CRL_value(current->revoked, i);
+        CHECK(X509_CRL_up_ref(list) == 1 && sk_X509_CRL_push(copy->revoked, list) > 0);
+    }
     return copy;
 }
 
@@ -500,9 +497,8 @@ static struct tls_identity *update_trust(const struct tls_identity *current, con
     struct tls_identity *next = copy_credentials(current);
     if (!lapse_is_ok(load_authorities(next, files->ca_file, NULL)) ||
         (tls_identity_trusts_own_issuer(current) && !tls_identity_trusts_own_issuer(next))) {
-        struct tls_identity *rejected = next;
-        next = copy_with_crls(current, rejected->revoked);
-        tls_identity_unref(rejected);
+        tls_identity_unref(next); /* The process remembers the revocations in the rejected file (revocations.h). */
+        next = copy_with_trust(current);
     }
     if (!lapse_is_ok(load_deny_list(next, files->deny_list, NULL)))
         add_denied_of(next, current);

@@ -289,7 +289,9 @@ int tls_verify_certificate(X509_STORE_CTX *store, void *identity);
 lapse_result tls_leaf_principal(X509 *leaf, const X509 *signer, const char *source, char principal[LIMIT_PRINCIPAL + 1],
                                 char domain[LIMIT_PRINCIPAL + 1], struct lapse_error *error) LAPSE_MUST_USE;
 bool tls_identity_denies(const struct tls_identity *identity, const char *word);
-bool tls_identity_revokes(const struct tls_identity *identity, X509 *certificate);
+/* Returns whether a CRL of the identity, or one that the process has loaded at any time, lists the certificate.
+ * `issuer` has signed it, and is NULL if it is unknown. */
+bool tls_identity_revokes(const struct tls_identity *identity, X509 *certificate, const X509 *issuer);
 
 /* tls_error.c: sets stream->why from OpenSSL's error queue, unless a reason is already recorded. */
 void tls_explain(struct tls_stream *stream);

@@ -265,7 +265,7 @@ void certificate_require_node(SSL_CTX *context, const char *domain)
 static bool is_revoked(const struct tls_identity *identity, const STACK_OF(X509) * chain)
 {
     for (int i = 0; i < sk_X509_num(chain); i++)
-        if (tls_identity_revokes(identity, sk_X509_value(chain, i)))
+        if (tls_identity_revokes(identity, sk_X509_value(chain, i), sk_X509_value(chain, i + 1)))
             return true;
     return false;
 }

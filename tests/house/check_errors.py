@@ -34,7 +34,7 @@ def join_literals(literals):
 
 
 def find_log_messages():
-    for path in [*ROOT.glob("base/*.c"), *ROOT.glob("node/**/*.c"), *ROOT.glob("client/**/*.c")]:
+    for path in [path for top in ("base", "net", "node", "client") for path in ROOT.glob(f"{top}/**/*.c")]:
         code = path.read_text(encoding="utf-8")
         yield from (join_literals(found) for pattern in LOGGED for found in pattern.findall(code))
         for first in re.findall(r"\blog_(?:warn|error)\(\s*([^\s\",)]+)", code):

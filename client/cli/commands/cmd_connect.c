@@ -13,6 +13,7 @@
 #include "client/cli/connect/relay.h"
 #include "client/lib/program/supervisor.h"
 #include "client/lib/program/program.h"
+#include "net/tls/revocations.h"
 
 #define SCHEME "postgresql://"
 #define PASSWORD_BYTES 16
@@ -120,6 +121,7 @@ static int run_relay(struct connect *connect, const struct lapse_point_address *
     uint8_t bytes[PASSWORD_BYTES];
     random_bytes(bytes, sizeof bytes);
     slice_to_hex(slice_of(bytes, sizeof bytes), password);
+    revocations_set_observer(revocations_log);
     if (lapse_is_ok(result))
         result = relay_start(&options, &relay, &error);
     if (!lapse_is_ok(result))

@@ -11,6 +11,7 @@
 #include "base/notify.h"
 #include "client/lib/guard/guard_thread.h"
 #include "net/resolver.h"
+#include "net/tls/revocations.h"
 
 /* Buffer limit for the names of all settings and databases. */
 #define NAMES_MAX (16u * 1024)
@@ -232,6 +233,7 @@ lapse_result point_begin(struct enforcement_point *point, const struct point_opt
     CHECK(uv_timer_init(&point->loop, &point->timer) == 0);
     CHECK(uv_timer_start(&point->timer, on_timer, point->callbacks.tick_ms, point->callbacks.tick_ms) == 0);
     point->timer.data = point;
+    revocations_set_observer(revocations_log);
     tls_watch_start(&point->certificate, &point->loop, &files, read_certificate, point);
     load_dns_cache(config->state_directory);
     lapse_result result = notify_check_support(error);

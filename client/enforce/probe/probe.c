@@ -14,6 +14,7 @@
 #include "client/enforce/probe/limits.h"
 #include "client/enforce/probe/tally.h"
 #include "client/lib/client.h"
+#include "net/tls/revocations.h"
 #include "net/tls/tls.h"
 
 #define HOUR_MS (3600ll * 1000)
@@ -333,6 +334,7 @@ lapse_result probe_run(const struct probe_config *config, struct lapse_error *er
 {
     sigset_t signals;
     log_setup(config->cluster.log_level, config->cluster.log_format, STDERR_FILENO);
+    revocations_set_observer(revocations_log);
     log_queue_start();
     CHECK(sigemptyset(&signals) == 0 && sigaddset(&signals, SIGTERM) == 0 && sigaddset(&signals, SIGINT) == 0);
     CHECK(pthread_sigmask(SIG_BLOCK, &signals, NULL) == 0);

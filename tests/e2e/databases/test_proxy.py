@@ -3,18 +3,20 @@
 A user with an active grant works as the role of the grant's action. However access ends, the backend process exits
 before a revocation returns."""
 
+import functools
 import json
 import os
 import pathlib
 import re
 import signal
 import subprocess
+import types
 
 import pytest
 
 from tests.support.database_proxy import Proxy, ProxyCase
-from tests.support.harness import LAPSE, assert_conventional, eventually, principal
-from tests.support.postgres import TRUST
+from tests.support.harness import LAPSE, assert_conventional, eventually, principal, run
+from tests.support.postgres import TRUST, Session
 from tests.support.proxies import fetch
 
 pytestmark = pytest.mark.slow
@@ -73,6 +75,25 @@ class ProxyTest(ProxyCase):
                 self.ended(session)
                 self.assert_told(session, why)
         self.cluster.lapse("operator", "unlock", f"subject:{principal('dev1')}")
+
+    def test_a_revoked_certificate_loses_its_session_and_stays_rejected_with_an_older_ca_file(self):
+        pki = self.cluster.pki
+        ca_file = pki.files("dev1")[2]
+        older = ca_file.read_text()
+        pki.issue("stolen", "user/dev1")
+        self.grant()
+        bystander = self.session()
+        as_thief = types.SimpleNamespace(conninfo=functools.partial(self.proxy.conninfo, person="stolen"))
+        thief = self.enterContext(Session(as_thief, "read", "orders"))
+        self.assertEqual(thief.ask("select 1"), "1")
+        run(LAPSE, "pki", "revoke", "--dir", pki.dir, pki.files("stolen")[0])
+        self.ended(thief)
+        self.assert_told(thief, "your certificate was revoked")
+        ca_file.write_text(older)
+        eventually("the proxy has loaded the older file", lambda: "the CA file lacks revocations" in self.proxy.log())
+        self.assertNotEqual(self.proxy.psql("read", "select 1", person="stolen").returncode, 0)
+        self.assertEqual(self.proxy.psql("read", "select 1").returncode, 0)
+        self.assertEqual(bystander.ask("select 1"), "1")
 
     def test_G5_running_update_is_rolled_back_even_if_the_proxy_is_killed(self):
         for kill in (False, True):

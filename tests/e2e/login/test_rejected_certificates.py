@@ -1,5 +1,5 @@
 """Tests that running programs keep a working certificate when a renewal delivers one that their CA file rejects
-(docs/operations/certificates.md#rejected-certificates)."""
+(docs/operations/certificates.md#rejected-certificates), and that an older CA file undoes no revocation."""
 
 import json
 import shutil
@@ -56,6 +56,25 @@ class Rejected(unittest.TestCase):
         eventually("the node rejects the signer", lambda: "the signer's login CA is not in" in node.log())
         self.assertEqual(node.metric("lapse_certificate_rejected"), 1)
 
+    def test_an_older_ca_file_undoes_no_revocation_until_the_node_restarts(self):
+        cluster, node, ca_file = self.cluster, self.node, self.pki.dir / "ca.pem"
+
+        def is_accepted(name):
+            return cluster.lapse(name, "list", "--timeout", "2s", code=None).returncode == 0
+
+        older = ca_file.read_text()
+        self.revoke("dev2")
+        eventually("the CRL applies", lambda: not is_accepted("dev2"))
+        ca_file.write_text(older)
+        self.revoke("auditor")
+        eventually("the other CRL applies", lambda: not is_accepted("auditor"))
+        self.assertRegex(node.log(), r'the CA file lacks revocations of an earlier CRL.*"certificates":1\b')
+        self.assertEqual((is_accepted("dev1"), is_accepted("dev2")), (True, False))
+        node.kill()
+        node.start()
+        cluster.wait_ready()
+        self.assertEqual((is_accepted("dev2"), is_accepted("auditor")), (True, False))
+
     def test_an_agent_keeps_its_certificate_and_applies_a_new_crl(self):
         (port,) = free_ports(1)
         self.cluster.request_active()
@@ -73,6 +92,9 @@ class Rejected(unittest.TestCase):
         self.cluster.wait_ready()
         self.cluster.request_active(resource="db/prod/later")
         agent.wait_for("ALLOWS", resource="db/prod/later")
+        older = (self.pki.dir / "ca.pem").read_text()
         self.revoke("node1")  # Only the agent receives this CRL, so the node keeps the connection open.
         agent.wait_for("FAILED")
         eventually("the agent logs the reason", lambda: "was revoked by its CA" in agent.log())
+        (self.pki.dir / "ca.pem").write_text(older)
+        eventually("the agent logs the older CA file", lambda: "the CA file lacks revocations" in agent.log())

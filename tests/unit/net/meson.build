@@ -5,7 +5,7 @@ unit_programs += {
     'test_connection_limiter.c', 'test_peer_user.c', 'test_proxy_protocol.c', 'test_tcp_stream.c',
     'tls/test_tls_watch.c') + echo_service, proto_dep],
   'tls': [files(
-    'tls/test_tls.c', 'tls/test_tls_anchors.c', 'tls/test_tls_renew.c', 'tls/test_tls_stream.c', 'tls_harness.c'),
+    'tls/test_revocations.c', 'tls/test_tls.c', 'tls/test_tls_anchors.c', 'tls/test_tls_renew.c', 'tls/test_tls_stream.c', 'tls_harness.c'),
     proto_dep],
   'resolver': [files('test_resolver.c', 'tls_harness.c'), proto_dep],
   'login-certificate': [files('pki/test_login_certificate.c', 'tls_harness.c'), proto_dep],

@@ -1,6 +1,7 @@
 /* Tests login certificates: what signers sign, which connections are accepted, and the limits of a stolen signer. */
 #include "net/pki/login_certificate.h"
 #include "net/tls/login_uri.h"
+#include "net/tls/pem_file.h"
 #include "tests/unit/net/tls_harness.h"
 
 #define SIGNER "login-signer-1"
@@ -450,6 +451,22 @@ Test(login_certificate, a_revoked_signer_invalidates_the_certificates_that_it_ha
     expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "user.pem"), NULL, &error)), "%s", error.message);
     listen_as("node", NULL);
     refuse_client((struct raw){.certificate = "login", .alpn = ALPN}, LAPSE_UNAUTHENTICATED, "was revoked");
+}
+
+Test(login_certificate, a_revoked_signer_is_not_usable_with_an_older_ca_file)
+{
+    struct lapse_error error = {0};
+    struct login_signer *revoked = NULL;
+    struct buf older;
+    expect(lapse_is_ok(pem_file_read(fixture_path(dir, "ca.pem"), false, &older, &error)), "%s", error.message);
+    expect(lapse_is_ok(
+        login_signer_load(fixture_path(dir, SIGNER ".pem"), fixture_path(dir, SIGNER ".key"), &revoked, &error)));
+    expect_not(login_signer_is_revoked_in(revoked, &older));
+    expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, SIGNER ".pem"), NULL, &error)), "%s", error.message);
+    tls_identity_unref(fixture_identity(dir, "node"));
+    expect(login_signer_is_revoked_in(revoked, &older));
+    login_signer_free(revoked);
+    buf_free(&older);
 }
 
 /* ---- Time ---- */

@@ -209,8 +209,8 @@ Test(tls, revoking_a_certificate_closes_its_streams)
     RUN_UNTIL(end.opened && server.opened);
     struct tls_identity *before = fixture_identity(dir, "node");
     expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "user.pem"), NULL, &error)), "%s", error.message);
-    struct tls_identity *after = fixture_identity(dir, "node");
     expect(tls_stream_still_valid(server.stream, before));
+    struct tls_identity *after = fixture_identity(dir, "node");
     expect_not(tls_stream_still_valid(server.stream, after));
     tls_identity_unref(before);
     tls_identity_unref(after);

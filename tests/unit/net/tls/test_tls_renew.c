@@ -4,6 +4,7 @@
 
 static char *dir, *other;
 static struct tls_identity *identity, *first;
+static X509 *issuer;
 static struct lapse_error error;
 
 static void run_shell(const char *command)
@@ -31,6 +32,7 @@ static void set_up(void)
     fixture_issue(dir, "user/dev1", "stolen");
     fixture_issue(dir, "user/dev2", "bystander");
     fixture_issue(other, "workload/own", "own");
+    issuer = fixture_read_certificate(fixture_path(dir, "ca.pem"));
     run_shell("touch deny");
     expect(lapse_is_ok(renew_identity(TLS_USE_SERVER)), "%s", error.message);
     first = tls_identity_ref(identity);
@@ -40,6 +42,7 @@ static void tear_down(void)
 {
     tls_identity_unref(identity);
     tls_identity_unref(first);
+    X509_free(issuer);
     fixture_remove(dir);
     fixture_remove(other);
 }
@@ -51,13 +54,14 @@ static void revoke_file(const char *file)
     expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, file), NULL, &error)), "%s", error.message);
 }
 
+/* Returns whether `identity` rejects DIR/NAME.pem as revoked. */
 static bool is_revoked(const char *name)
 {
-    struct tls_identity *peer = NULL;
-    const struct tls_files files = fixture_files(dir, name);
-    expect(lapse_is_ok(tls_identity_load(&files, &peer, &error)), "%s", error.message);
-    const bool result = tls_identity_revokes(identity, SSL_CTX_get0_certificate(peer->context));
-    tls_identity_unref(peer);
+    char file[64];
+    (void)snprintf(file, sizeof file, "%s.pem", name);
+    X509 *certificate = fixture_read_certificate(fixture_path(dir, file));
+    const bool result = tls_identity_revokes(identity, certificate, issuer);
+    X509_free(certificate);
     return result;
 }
 
