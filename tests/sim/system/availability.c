@@ -6,6 +6,7 @@
 #include "client/lib/guard/guard_internal.h"
 #include "tests/sim/system/catch_up.h"
 #include "tests/sim/system/cluster.h"
+#include "tests/sim/system/envelope.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
@@ -17,22 +18,19 @@
 #define BATCH_SUBJECT SUBJECT_PREFIX "batch"
 #define HOUR_MS 3600000
 
-/* The rest of the operating envelope. */
-#define ROUND_TRIP_US_MAX (200 * MILLISECOND)
-#define REVOCATIONS_PER_SECOND_MAX 1000
-#define INTERRUPTION_US_MAX (1500 * MILLISECOND)
-
 /* A batch has few grants, which have long justifications. Its 10 MB occupy the slowest link for more than a lease. */
 #define BATCH_GRANTS 8000
 #define BATCH_JUSTIFICATION_BYTES 1000
 #define REQUESTERS 8u
 #define CALLS_PER_REQUESTER 100u
 
-/* The time after a fault, or after its own start, by which an enforcement point must hold a lease. */
+/* The time after its start, or after its return into the envelope, by which an enforcement point must hold a lease. */
 #define RECOVERY_US (20 * SECOND)
 
 static struct lapse_client *requesters[REQUESTERS];
 static int64_t batch_deadline_ms;
+/* When each enforcement point was last outside the envelope, or 0 if it has had a full lease since. */
+static int64_t envelope_exceeded_us[POINTS_MAX];
 
 bool availability_has_profile(void)
 {
@@ -158,11 +156,14 @@ void availability_connect_host(const struct host *host)
 {
     if (!feature_is_enabled(WITH_DISTANT_POINTS))
         return;
-    const int64_t delay_us = (sim_chance(30) ? ROUND_TRIP_US_MAX : sim_spread(MILLISECOND, ROUND_TRIP_US_MAX)) / 2;
+    const int64_t trip_us = sim_chance(30) ? POINT_ROUND_TRIP_US_MAX : sim_spread(MILLISECOND, POINT_ROUND_TRIP_US_MAX);
     const int64_t bytes_per_second = BYTES_PER_SECOND_MIN * (sim_chance(60) ? 1 : sim_spread(2, 64));
-    for (uint32_t i = 0; i < cluster.n_nodes; i++)
-        *network_route(host, cluster.nodes[i].host) = *network_route(cluster.nodes[i].host, host) =
+    for (uint32_t i = 0; i < cluster.n_nodes; i++) {
+        const struct host *node = cluster.nodes[i].host;
+        const int64_t delay_us = max_i64(trip_us - network_round_trip_us(host, node), 0) / 2;
+        *network_route(host, node) = *network_route(node, host) =
             (struct route){.delay_us = delay_us, .bytes_per_second = bytes_per_second};
+    }
 }
 
 /* Kills or freezes a node for as long as users are active. The checks after that require all nodes. */
@@ -227,7 +228,7 @@ static void interrupt_network(void *unused)
     const uint32_t n_points = world.n_points;
     for (uint32_t i = 0; i < n_points; i++)
         network_partition_all(world.points[i].host, 1);
-    thread_sleep(feature_is_enabled(WITH_DISTANT_POINTS) ? ROUND_TRIP_US_MAX / 2 : 0);
+    thread_sleep(feature_is_enabled(WITH_DISTANT_POINTS) ? POINT_ROUND_TRIP_US_MAX / 2 : 0);
     sim_trace("interrupts the network");
     network_partition_all(NULL, 1);
     thread_sleep(duration_us);
@@ -266,13 +267,32 @@ void availability_run(void *unused)
 
 /* --- The oracle --- */
 
+/* Returns whether the instance holds a lease that was not shortened, for a ping that it sent after `since_us`. */
+static bool has_full_lease_since(const struct instance *instance, int64_t since_us)
+{
+    const struct guard_state *state = &instance->guard->state;
+    const int64_t age_us = host_clock_us(instance->process->host) - state->last_contact_us;
+    return instance_is_deciding(instance) && age_us * 102 / 100 < sim_now_us() - since_us &&
+           state->valid_until_us - state->last_contact_us >= instance->point->lease_ms * MILLISECOND;
+}
+
+/* After a fault, an instance may also have to wait for the leases of its predecessors (LIMIT_POINT_INSTANCES), or for a
+ * timeout that is proportional to its lease. */
+static int64_t get_recovery_us(const struct instance *instance)
+{
+    return RECOVERY_US + (world.n_faults > 0 ? instance->point->lease_ms * MILLISECOND : 0);
+}
+
 static bool is_excused(const struct instance *instance)
 {
-    /* The round trip between far regions is outside the envelope. */
-    return !instance_has_guard(instance) || instance->is_stopping || feature_is_enabled(WITH_FAR_REGIONS) ||
-           history_is_frozen() ||
-           faults_occurred(ALL_FAULTS | FEATURE_BIT(WITH_RESTORE), instance->point,
-                           sim_now_us() - RECOVERY_US - instance->point->lease_ms * MILLISECOND, sim_now_us());
+    int64_t *exceeded_us = &envelope_exceeded_us[instance->point - world.points];
+    if (envelope_is_exceeded(instance))
+        *exceeded_us = sim_now_us();
+    if (!instance_has_guard(instance) || instance->is_stopping)
+        return true;
+    if (*exceeded_us != 0 && has_full_lease_since(instance, *exceeded_us))
+        *exceeded_us = 0;
+    return *exceeded_us != 0 && sim_now_us() - *exceeded_us < get_recovery_us(instance);
 }
 
 void availability_admit_bystander(struct instance *instance)
@@ -304,8 +324,10 @@ void availability_check(const struct instance *instance)
     const char *id = instance->point->id;
     if (is_excused(instance))
         return;
+    if (faults_occurred(ALL_FAULTS, instance->point, sim_now_us(), FOREVER))
+        oracle_count(COUNT_AVAILABLE_IN_FAULT);
     if (instance->lease_seen_us == 0) {
-        if (sim_now_us() - instance->started_us > RECOVERY_US)
+        if (sim_now_us() - instance->started_us > get_recovery_us(instance) && !instance_is_deciding(instance))
             oracle_report(AVAILABLE, "%s has not become ready", id);
         else if (availability_has_profile() && history_has_lease_expiry(instance->guard->instance))
             oracle_report(AVAILABLE, "%s was deregistered during its first synchronization", id);

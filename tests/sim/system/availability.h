@@ -7,11 +7,7 @@
 
 #include "tests/sim/system/world.h"
 
-/* Limits of the operating envelope. A simulated sync takes up to 1.5 times the mean. */
-#define BYTES_PER_SECOND_MIN 2000000
-#define MEAN_SYNC_US_MAX (200 * MILLISECOND)
-
-/* Returns whether the run has any persistent condition. Enforcement points then have the default lease. */
+/* Returns whether the run has any persistent condition. Enforcement points then have envelope_lease_ms. */
 bool availability_has_profile(void);
 /* Returns whether a grant of this subject belongs to the bystander or to the load. world.grants omits these grants. */
 bool availability_owns_subject(struct slice subject);
@@ -26,8 +22,8 @@ void availability_run(void *unused);
 void availability_admit_bystander(struct instance *instance);
 /* Closes that session. `reason` is the guard's reason for terminating it, or NULL if the instance is stopping. */
 void availability_release_bystander(struct instance *instance, const char *reason);
-/* Unless a recent fault excuses it, an instance must become ready without registering twice, and must then hold a lease
- * and permit the bystander at all times. */
+/* Within the envelope, an instance must become ready without registering twice, and must then hold a lease and permit
+ * the bystander at all times. An instance that was outside the envelope is excused until its next full lease. */
 void availability_check(const struct instance *instance);
 
 #endif

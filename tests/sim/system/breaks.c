@@ -1,5 +1,5 @@
 /* Plants the defects of --break, mostly by wrapping a function of the product. The other defects are in points.c,
- * history.c and cluster.c. The features low-limits, false-hints, lost-hints and slow-activation are implemented here,
+ * history.c, renewals.c and cluster.c. The features low-limits, false-hints, lost-hints and slow-activation are implemented here,
  * too, because they wrap functions. */
 #include "tests/sim/system/breaks.h"
 

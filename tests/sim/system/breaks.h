@@ -14,6 +14,7 @@
     X(BREAK_ADMISSION, "admission", "the leader forgets which enforcement points it has admitted")                     \
     X(BREAK_FAR, "far", "the leader never lengthens the node leases for distant regions")                              \
     X(BREAK_GATE, "gate", "an edge renews a lease from a copy of the gate, which the core never sees")                 \
+    X(BREAK_FIRST_LEASE, "first-lease", "P3: the first lease of a connection counts from the response")                \
     X(BREAK_LAG, "lag", "P5: a node refuses a renewal while any revocation is in flight")                              \
     X(BREAK_FIRST_SYNC, "first-sync", "P10: barriers wait for a point during its first synchronization")               \
     X(BREAK_ACTIVATION, "activation", "P10: a point gets leases although barriers skip it")                            \

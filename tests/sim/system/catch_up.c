@@ -6,13 +6,12 @@
 #include "base/minmax.h"
 #include "node/core/core_internal.h"
 #include "raft/peers/message.h"
-#include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
+#include "tests/sim/system/envelope.h"
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/runtime/network.h"
 #include "tests/sim/system/runtime/wrap.h"
 
-#define NODE_ROUND_TRIP_US_MAX (100 * MILLISECOND)
 /* The missed log alone occupies the link for 5 s. The load and the missed audit records share the link with it. */
 #define CATCH_UP_US_MAX (20 * SECOND)
 /* A tenth of the default lease. */

@@ -13,6 +13,7 @@
 #include "node/lapsed.h"
 #include "node/node.h"
 #include "tests/sim/system/breaks.h"
+#include "tests/sim/system/envelope.h"
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/runtime/platform.h"
@@ -148,6 +149,8 @@ static void draw_config(void)
         config->election_timeout_ms = 1500;
     else if (feature_is_enabled(WITH_REGIONS))
         config->election_timeout_ms = 500;
+    else if (feature_is_enabled(WITH_SLOW_ELECTIONS))
+        config->election_timeout_ms = SLOW_ELECTION_TIMEOUT_MS;
 }
 
 void cluster_create(void)

@@ -45,6 +45,8 @@
     X(WITH_SUSTAINED_LOAD, "sustained-load", 0)                                                                        \
     X(WITH_DISTANT_POINTS, "distant-points", 0)                                                                        \
     X(WITH_DISTANT_NODES, "distant-nodes", 0)                                                                          \
+    X(WITH_NEARBY_REGIONS, "nearby-regions", 0)                                                                        \
+    X(WITH_SLOW_ELECTIONS, "slow-elections", 0)                                                                        \
     X(WITH_LARGE_BATCH, "large-batch", 0)                                                                              \
     X(WITH_SLOW_SYNCS, "slow-syncs", 0)                                                                                \
     X(WITH_INTERRUPTION, "interruption", 0)                                                                            \

@@ -14,6 +14,7 @@
 
 #include "tests/sim/commit.h"
 #include "tests/sim/system/breaks.h"
+#include "tests/sim/system/envelope.h"
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/runtime/platform.h"
 #include "tests/sim/system/runtime/wrap.h"
@@ -32,6 +33,7 @@ static const char *const counter_names[] = {COUNTERS(LIST_NAME)};
 static struct {
     uint64_t first, count;
     feature_set with, without;
+    uint32_t lease_ms;
     enum planted_break planted;
     bool traces, runs_twice, expects_caught;
     const char *program;
@@ -69,6 +71,7 @@ static void print_usage(void)
          "  --twice                  run each seed twice, and require the same bytes on the network\n"
          "  --with FEATURE,...       enable these features in every seed\n"
          "  --without FEATURE,...    disable these features in every seed; \"faults\" stands for all faults\n"
+         "  --lease-ms N             test this lease under persistent conditions, instead of the published lease\n"
          "  --break NAME             plant a defect\n"
          "  --expect-caught          require that a seed shows a violation, and stop there\n\n"
          "Example: lapse-system-sim --seeds 20 --with stuck-sessions,node-partition\n\nFeatures:");
@@ -122,17 +125,13 @@ static enum planted_break parse_break(const char *name)
 
 static void parse_options(int argc, char **argv)
 {
-    static const struct option options[] = {{"seeds", required_argument, NULL, 'n'},
-                                            {"first", required_argument, NULL, 'f'},
-                                            {"seed", required_argument, NULL, 's'},
-                                            {"with", required_argument, NULL, 'w'},
-                                            {"without", required_argument, NULL, 'o'},
-                                            {"break", required_argument, NULL, 'b'},
-                                            {"trace", no_argument, NULL, 't'},
-                                            {"twice", no_argument, NULL, '2'},
-                                            {"expect-caught", no_argument, NULL, 'c'},
-                                            {"help", no_argument, NULL, 'h'},
-                                            {NULL, 0, NULL, 0}};
+    static const struct option options[] = {
+        {"seeds", required_argument, NULL, 'n'},   {"first", required_argument, NULL, 'f'},
+        {"seed", required_argument, NULL, 's'},    {"with", required_argument, NULL, 'w'},
+        {"without", required_argument, NULL, 'o'}, {"lease-ms", required_argument, NULL, 'l'},
+        {"break", required_argument, NULL, 'b'},   {"trace", no_argument, NULL, 't'},
+        {"twice", no_argument, NULL, '2'},         {"expect-caught", no_argument, NULL, 'c'},
+        {"help", no_argument, NULL, 'h'},          {NULL, 0, NULL, 0}};
     settings.program = argv[0];
     for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         switch (option) {
@@ -151,6 +150,11 @@ static void parse_options(int argc, char **argv)
             break;
         case 'o':
             settings.without |= parse_features(optarg);
+            break;
+        case 'l':
+            if (parse_number(optarg) < 1000 || parse_number(optarg) > 60000)
+                reject_argument("expected a lease of 1000 to 60000 ms, but got", optarg);
+            settings.lease_ms = (uint32_t)parse_number(optarg);
             break;
         case 'b':
             settings.planted = parse_break(optarg);
@@ -189,6 +193,7 @@ static _Noreturn void run_child(uint64_t seed, const char *directory, struct res
     sim_init(seed, trace_fd);
     platform_init();
     features_draw(settings.with, settings.without);
+    envelope_override_lease(settings.lease_ms);
     breaks_plant(settings.planted);
     oracle_init(&result->findings);
     scenario_run();
@@ -238,6 +243,8 @@ static void print_replay(const char *heading, uint64_t seed, const char *message
            message, settings.program, seed);
     print_features(" --with ", settings.with);
     print_features(" --without ", settings.without);
+    if (settings.lease_ms != 0)
+        printf(" --lease-ms %u", settings.lease_ms);
     printf("%s%s\n", settings.planted != BREAK_NOTHING ? " --break " : "",
            settings.planted != BREAK_NOTHING ? breaks[settings.planted].name : "");
 }

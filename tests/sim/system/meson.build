@@ -2,7 +2,7 @@
 system_sources = files(
   'runtime/loop.c', 'runtime/network.c', 'runtime/platform.c', 'runtime/scheduler.c', 'runtime/threads.c',
   'availability.c', 'breaks.c', 'catch_up.c', 'cluster.c', 'commands.c', 'exposures.c', 'faults.c', 'features.c', 'history.c', 'main.c', 'oracle.c',
-  'points.c', 'scenario.c', 'workload.c', '../break_leases.c')
+  'points.c', 'scenario.c', 'workload.c', 'envelope.c', 'renewals.c', '../break_leases.c')
 system_wraps = custom_target('system simulation wraps', input: ['runtime/list_wraps.py', system_sources], output: 'wraps.rsp',
   command: [python, '@INPUT0@', '@OUTPUT@', system_sources])
 system_sim = executable('lapse-system-sim', system_sources, files('../events.c', '../virtual_disk.c'), sim_commit,
@@ -45,10 +45,8 @@ system_tests = {
   'sim of G11 with large snapshots under load': ['--seeds', '1', '--with', 'large-batch,sustained-load,distant-points'],
   'sim of G11 with a lost node': ['--seeds', '4', '--with', 'sustained-load,lost-node'],
   'sim of G11 with slow syncs': ['--seeds', '4', '--with', 'sustained-load,slow-syncs,lost-node'],
-  'sim of G11 with slow syncs and distant nodes': ['--seeds', '8', '--with', 'slow-syncs,lost-node,distant-nodes'],
   'sim of G11 with a slow catch-up': ['--first', '2', '--seeds', '3', '--with', 'sustained-load,slow-catch-up'],
   'sim of G11 with an interruption': ['--seeds', '6', '--with', 'interruption'],
-  'sim of G11 with an interruption and distant points': ['--seeds', '6', '--with', 'interruption,distant-points'],
   'sim of G11 with a lost minority': ['--seeds', '6', '--with', 'lost-minority'],
   'sim of G11 with a lost minority and distant points': ['--seeds', '6', '--with', 'lost-minority,distant-points'],
   'sim of G5 under load and faults': ['--seeds', '4', '--with', 'sustained-load,distant-points,node-kill,point-partition,point-pause'],
@@ -57,6 +55,35 @@ system_tests = {
 foreach name, arguments : system_tests
   test(name, system_sim, args: arguments, suite: 'sim', timeout: 0)
 endforeach
+
+# The rows of the table of leases in envelope.c. The second element of a row is its load, which is expensive to simulate.
+lease_rows = [
+  ['lost-minority,distant-nodes,distant-points,slow-elections', 'sustained-load'],
+  ['lost-node,distant-points', 'sustained-load,large-batch'],
+  ['slow-syncs,lost-node,distant-points', 'sustained-load'],
+  ['slow-syncs,lost-node,distant-nodes'],
+  ['interruption,lost-minority', 'sustained-load'],
+  ['interruption,nearby-regions'],
+  ['interruption,distant-points'],
+  ['interruption,distant-nodes'],
+  ['slow-syncs,lost-minority,distant-nodes,distant-points,slow-elections', 'sustained-load'],
+  ['interruption,lost-node,distant-nodes,distant-points,slow-elections'],
+  ['interruption,slow-syncs,distant-points'],
+  ['interruption,slow-syncs,lost-minority,distant-nodes,distant-points,slow-elections', 'sustained-load,large-batch'],
+]
+foreach row : lease_rows
+  name = 'sim of G11 with the lease for ' + row[0]
+  arguments = ['--with', row[0], '--without', 'many-derived-grants,bursts']
+  test(name, system_sim, args: [arguments, '--seeds', '4'], suite: 'sim', timeout: 0)
+  test(name + ', many seeds', system_sim, args: [arguments, '--seeds', '80'], suite: ['sim', 'long'], timeout: 0)
+  if row.length() > 1
+    test(name + ',' + row[1], system_sim, args: [arguments, '--with', row[1], '--seeds', '3'], suite: ['sim', 'long'], timeout: 0)
+  endif
+endforeach
+test('sim oracle catches a lease that is too short', system_sim, suite: 'sim', timeout: 0,
+  args: ['--with', 'interruption,slow-syncs,distant-points', '--lease-ms', '3000', '--seeds', '100', '--expect-caught'])
+test('sim oracle catches a denial while a minority is frozen', system_sim, suite: 'sim', timeout: 0,
+  args: ['--break', 'move', '--with', 'node-pause', '--without', 'false-hints', '--seeds', '1000', '--expect-caught', short_runs])
 
 # Each planted defect, with the features under which the oracle catches it soon.
 small_runs = [short_runs, '--without', 'five-nodes,many-derived-grants,node-kill,node-stop,node-power-loss,node-pause,quorum-loss,slow-disk']
@@ -74,6 +101,7 @@ system_breaks = {
   'admission': short_runs,
   'far': ['--with', 'far-regions', '--without', 'restore,rollback,long-leases'],
   'gate': short_runs,
+  'first-lease': ['--with', 'interruption,distant-points'],
   'lag': ['--with', 'sustained-load,distant-points'],
   'first-sync': ['--with', 'large-batch,distant-points'],
   'activation': short_runs,

@@ -36,6 +36,7 @@
     X(COUNT_SNAPSHOTS, "installed snapshots")                                                                          \
     X(COUNT_RESYNCS, "watch resyncs")                                                                                  \
     X(COUNT_LOAD, "revocations of the load")                                                                           \
+    X(COUNT_AVAILABLE_IN_FAULT, "checks of G11 during a fault")                                                        \
     X(COUNT_BYSTANDERS, "bystander sessions")                                                                          \
     X(COUNT_MOVES, "moves of guards")
 

@@ -15,6 +15,7 @@
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/breaks.h"
 #include "tests/sim/system/cluster.h"
+#include "tests/sim/system/envelope.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
@@ -605,10 +606,10 @@ static void add_point(enum point_kind kind)
     strcpy(point->id, point->name);
     point->host = host_new(point->id, sim_below(3));
     availability_connect_host(point->host);
-    point->lease_ms = (uint32_t)(availability_has_profile()             ? LIMIT_LEASE_MS_DEFAULT
+    point->lease_ms = (uint32_t)(availability_has_profile()             ? envelope_lease_ms()
                                  : feature_is_enabled(WITH_LONG_LEASES) ? sim_between(20000, 40000)
                                  : has_regions                          ? sim_between(3000, 5000)
-                                                                        : sim_between(1000, 3000));
+                                               : min_i64(sim_between(1000, 5000), LIMIT_LEASE_MS_DEFAULT));
     point->terminate_timeout_ms = (uint32_t)sim_between(200, min_i64(point->lease_ms * 2 / 3, 2000));
     if (feature_is_enabled(WITH_MAX_WORK) && (kind == POINT_GATEWAY || kind == POINT_PROXY))
         point->max_work_ms = (uint32_t)sim_between(2000, 15000);

@@ -5,6 +5,7 @@
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/commands.h"
+#include "tests/sim/system/envelope.h"
 #include "tests/sim/system/exposures.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/history.h"
@@ -232,7 +233,9 @@ void scenario_run(void)
     else if (feature_is_enabled(WITH_REGIONS))
         network_set_distance(sim_spread(MILLISECOND, 60 * MILLISECOND));
     else if (feature_is_enabled(WITH_DISTANT_NODES))
-        network_set_distance(50 * MILLISECOND); /* The operating envelope allows a round trip of 100 ms. */
+        network_set_distance(NODE_ROUND_TRIP_US_MAX / 2);
+    else if (feature_is_enabled(WITH_NEARBY_REGIONS))
+        network_set_distance(NEARBY_ROUND_TRIP_US / 2);
     host_set_drift(feature_is_enabled(WITH_CLOCK_DRIFT) ? 9000 : 50); /* Lapse assumes a clock drift of at most 1 %. */
     network_set_segment_size(sim_chance(50) ? 1400 : sim_spread(1400, 65536));
     sim_set_preemption(feature_is_enabled(WITH_PREEMPTION) ? (uint32_t)sim_spread(100, 5000) : 0);

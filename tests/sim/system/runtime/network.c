@@ -102,6 +102,12 @@ void network_partition_all(const struct host *to, int change)
             network.routes[i][k].partitions += i != k && (to == NULL || to->index == k) ? change : 0;
 }
 
+int64_t network_round_trip_us(const struct host *a, const struct host *b)
+{
+    return (a->region != b->region ? 2 * network.distance_us : 0) + network_route(a, b)->delay_us +
+           network_route(b, a)->delay_us;
+}
+
 void network_set_distance(int64_t distance_us)
 {
     network.distance_us = distance_us;

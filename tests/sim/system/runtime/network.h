@@ -23,6 +23,8 @@ struct route {
 struct route *network_route(const struct host *from, const struct host *to);
 /* Returns whether both hosts are powered on and packets pass from one to the other. */
 bool network_is_open(const struct host *from, const struct host *to);
+/* Returns the round trip that the distance and the routes add between two hosts. */
+int64_t network_round_trip_us(const struct host *a, const struct host *b);
 /* Sets the one-way latency between different regions. */
 void network_set_distance(int64_t distance_us);
 /* Sets the largest number of bytes that arrive together. Must be called before the first connection. */
