@@ -77,7 +77,7 @@ model_lib = static_library('lapse-model', model_codecs, command_codecs, grant_at
   implicit_include_directories: false, override_options: busy_options, dependencies: [base_dep, ssl_dep, utf8proc_dep, xxhash_dep])
 model_dep = declare_dependency(link_with: model_lib, sources: [command_codecs[0], model_codecs[0], grant_attributes], dependencies: [base_dep, ssl_dep, utf8proc_dep, xxhash_dep])
 
-response_protos = model_protos + ['lapse/v1/grants.proto', 'lapse/v1/cluster.proto', 'lapse/v1/enforcement.proto', 'lapse/v1/governance.proto', 'lapse/v1/login.proto']
+response_protos = model_protos + ['lapse/v1/grants.proto', 'lapse/v1/cluster.proto', 'lapse/v1/audit.proto', 'lapse/v1/enforcement.proto', 'lapse/v1/governance.proto', 'lapse/v1/login.proto']
 response_descriptors = custom_target('response descriptors',
   input: files(response_protos), output: 'responses.binpb',
   command: [protoc, '-I', proto_root, '--include_imports', '--descriptor_set_out=@OUTPUT@', response_protos])

@@ -1,6 +1,6 @@
 /* `lapse cluster check`: tests a cluster from this machine, and prints a remedy for each problem.
  *
- *   cluster_check_nodes.c   each endpoint: reachability, quorum reads, peer links, latency; clocks, versions
+ *   cluster_check_nodes.c   each endpoint: reachability, quorum reads, peers, latency, audit log; clocks, versions
  *   cluster_check_expiry.c  the expiry of certificates and administrative roles
  *   cluster_check_ports.c   login ports and issuers, a backup, scrape targets
  *   cluster_check.c         prints findings as a table or as JSON

@@ -206,6 +206,52 @@ static void check_latency(struct cluster_check *check, uint64_t id)
         cluster_check_report(check, CLUSTER_CHECK_WARNING, remedy, "%s (%s)", member->problem, figures);
 }
 
+/* A node signs a head only after it has written every record that was committed before the call. */
+static bool serves_audit_head(const struct cluster_check *check, const struct cluster_check_node *node)
+{
+    struct lapse_audit_head newest;
+    if (!lapse_is_ok(lapse_audit_head(node->client, NULL, check->cli->timeout_ms, &newest, NULL)))
+        return false;
+    lapse_audit_head_free(&newest);
+    return true;
+}
+
+/* Reports whether a node has all audit records, according to its own status. */
+static void check_audit(struct cluster_check *check, const struct cluster_check_node *node)
+{
+    const struct lapse_node_status *own = find_member(node, node->status.node_id);
+    cluster_check_set_target(check, "audit", "node %" PRIu64, node->status.node_id);
+    if (own == NULL || own->audit_revision == 0)
+        cluster_check_report(check, CLUSTER_CHECK_WARNING,
+                             "Upgrade the node if it runs 0.6.0. Otherwise check its log: journalctl -u lapsed",
+                             "does not report which audit records it has");
+    else if (own->audit_missing_records > 0)
+        cluster_check_report(check, CLUSTER_CHECK_FAILED,
+                             "Stop or remove no node until it has them: "
+                             "docs/operations/audit-storage.md#recover-missing-or-damaged-records",
+                             "still has to fetch %" PRIu64 " audit records", own->audit_missing_records);
+    else if (own->audit_revision < node->status.revision && node->serves && !serves_audit_head(check, node))
+        cluster_check_report(check, CLUSTER_CHECK_FAILED,
+                             "Check that node's disk: docs/operations/alerts.md#lapseauditlagging",
+                             "has written its audit records only up to revision %" PRIu64, own->audit_revision);
+    else
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "has no records to fetch, up to revision %" PRIu64,
+                             own->audit_revision);
+}
+
+/* A loss is a warning, because it is permanent and does not affect the cluster's operation. */
+static void check_lost_records(struct cluster_check *check)
+{
+    const struct lapse_cluster_status *status = &check->best->status;
+    cluster_check_set_target(check, "audit", "%s", "");
+    for (size_t i = 0; i < status->n_lost_audit_records; i++)
+        cluster_check_report(check, CLUSTER_CHECK_WARNING,
+                             "Keep your audit backups, and notify the auditors: "
+                             "docs/operations/audit-storage.md#lost-records",
+                             "audit records %" PRIu64 " to %" PRIu64 " are lost: no member has them",
+                             status->lost_audit_records[i].first, status->lost_audit_records[i].last);
+}
+
 static void check_clock(struct cluster_check *check, const struct cluster_check_node *node)
 {
     char by[VALUE_TIME_SIZE];
@@ -311,11 +357,12 @@ void cluster_check_nodes(struct cluster_check *check)
     if (check->best == NULL)
         return;
     check_voters(check);
-    static void (*const of_each[])(struct cluster_check *,
-                                   const struct cluster_check_node *) = {check_peers, check_clock, check_health};
+    static void (*const of_each[])(struct cluster_check *, const struct cluster_check_node *) = {
+        check_peers, check_clock, check_health, check_audit};
     for (size_t step = 0; step < ARRAY_LEN(of_each); step++)
         for (size_t i = 0; i < check->n_nodes; i++)
             of_each[step](check, &check->nodes[i]);
+    check_lost_records(check);
     for (size_t i = 0; i < check->best->status.n_nodes; i++)
         check_latency(check, check->best->status.nodes[i].id);
     cluster_check_expiries(check);

@@ -77,16 +77,19 @@ static void add_record(void *search, const struct lapse_audit_record *record)
 
 static const enum lapse_event_type requested = LAPSE_EVENT_REQUESTED;
 
+/* Searches from the newest record back to the oldest one, or to lost records. */
 static lapse_result search_audit_log(struct cli *cli, struct id_search *search, struct lapse_error *error)
 {
-    const struct lapse_audit_query_args args = {
-        .filter = {.types = &requested, .n_types = 1}, .page_size = LIMIT_PAGE, .page_token = cli->page_token};
+    const struct lapse_audit_query_args args = {.filter = {.types = &requested, .n_types = 1},
+                                                .page_size = LIMIT_PAGE,
+                                                .page_token = cli->page_token,
+                                                .descending = true};
     cli->page_token[0] = '\0';
     do {
         struct lapse_audit_page page;
         lapse_result result = lapse_audit_query(cli->client, &args, cli->timeout_ms, &page, error);
         if (!lapse_is_ok(result))
-            return result;
+            return result.code == LAPSE_DATA_LOSS ? lapse_ok() : result;
         for (size_t i = 0; i < page.n_records; i++)
             add_record(search, &page.records[i]);
         (void)snprintf(cli->page_token, sizeof cli->page_token, "%s", page.next_page_token);

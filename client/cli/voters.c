@@ -16,14 +16,14 @@
 /* The responding node needs up to this time to report a voter that had just frozen as unresponsive. */
 #define DETECTION_MS 1500
 #define NODE_TIMEOUT_MS 2000u
-/* Nodes that support this feature level report their health to each other. */
-#define HEALTH_LEVEL 2u
+/* Nodes that support this feature level report their log index and their audit records to each other. */
+#define AUDIT_LEVEL 3u
 
 /* The voters that the responding node is connected to, including itself. */
 struct voters {
     struct voter {
-        uint64_t id, log_index;
-        bool needs_query; /* Only the node itself can report its index reliably. */
+        uint64_t id, log_index, audit_revision, audit_missing_records;
+        bool needs_query; /* Only the node itself can report these figures reliably. */
     } list[LIMIT_PEERS];
     uint32_t n;
 };
@@ -38,8 +38,34 @@ static bool serves_quorum_read(struct lapse_client *client)
     return true;
 }
 
-static void query_log_index(const struct cli *cli, const char *endpoint, const struct lapse_cluster_status *cluster,
-                            struct voters *voters)
+/* Returns the responding node's own entry, or NULL if it is not a member yet. */
+static const struct lapse_node_status *find_responder(const struct lapse_cluster_status *status)
+{
+    for (size_t i = 0; i < status->n_nodes; i++)
+        if (status->nodes[i].id == status->node_id)
+            return &status->nodes[i];
+    return NULL;
+}
+
+static void read_own_figures(struct lapse_client *client, const struct lapse_cluster_status *status,
+                             struct voter *voter)
+{
+    const struct lapse_node_status *own = find_responder(status);
+    struct lapse_audit_head newest;
+    voter->log_index = status->applied_index;
+    if (own == NULL)
+        return;
+    voter->audit_revision = own->audit_revision;
+    voter->audit_missing_records = own->audit_missing_records;
+    /* A node of 0.6.0 signs only the part of its audit log that precedes all gaps. */
+    if (own->level < AUDIT_LEVEL && lapse_is_ok(lapse_audit_head(client, NULL, NODE_TIMEOUT_MS, &newest, NULL))) {
+        voter->audit_revision = newest.head.revision;
+        lapse_audit_head_free(&newest);
+    }
+}
+
+static void query_node(const struct cli *cli, const char *endpoint, const struct lapse_cluster_status *cluster,
+                       struct voters *voters)
 {
     const struct lapse_client_options options = cli_node_options(cli, endpoint);
     struct lapse_client *client = NULL;
@@ -49,31 +75,32 @@ static void query_log_index(const struct cli *cli, const char *endpoint, const s
         const bool is_same_cluster = strcmp(status.cluster, cluster->cluster) == 0 && status.epoch == cluster->epoch;
         for (struct voter *voter = voters->list; voter < voters->list + voters->n; voter++)
             if (is_same_cluster && voter->needs_query && voter->id == status.node_id)
-                voter->log_index = status.applied_index;
+                read_own_figures(client, &status, voter);
         lapse_cluster_status_free(&status);
     }
     lapse_client_free(client);
 }
 
-/* Queries each node for its own index. A node of 0.5.0 reports no indexes of other nodes, and the index that it reports
- * to them omits an installed snapshot until the next write. */
+/* Queries each node for its own figures. A node of 0.6.0 neither reports its audit records to other nodes nor reads
+ * their reports. A node of 0.5.0 does not report its log index reliably either. */
 static void query_each_node(struct cli *cli, const struct lapse_cluster_status *cluster, struct voters *voters)
 {
     struct membership membership;
     char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
     for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL; one = strtok_r(NULL, ", ", &rest))
-        query_log_index(cli, one, cluster, voters);
+        query_node(cli, one, cluster, voters);
     free(endpoints);
     cli_load_membership(cli, &membership);
     for (const struct membership_node *node = membership.nodes; node < membership.nodes + membership.n_nodes; node++)
         if (node->endpoint[0] != '\0' && node->seed[0] == '\0' && !cli_is_seed(cli, node->endpoint))
-            query_log_index(cli, node->endpoint, cluster, voters);
+            query_node(cli, node->endpoint, cluster, voters);
 }
 
 /* Lists the connected voters. Returns an error unless they are as many as wanted, and all of them can replicate. */
 static lapse_result list_voters(struct cli *cli, const struct lapse_cluster_status *status, int64_t wanted,
                                 struct voters *voters, struct lapse_error *error)
 {
+    const struct lapse_node_status *responder = find_responder(status);
     bool needs_queries = false;
     voters->n = 0;
     for (const struct lapse_node_status *node = status->nodes; node < status->nodes + status->n_nodes; node++) {
@@ -81,8 +108,9 @@ static lapse_result list_voters(struct cli *cli, const struct lapse_cluster_stat
             continue;
         if (strcmp(node->condition, "unresponsive") == 0 || strcmp(node->condition, "disk_stalled") == 0)
             return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", node->problem);
-        const bool needs_query = status->verdict[0] == '\0' || node->level < HEALTH_LEVEL;
-        voters->list[voters->n++] = (struct voter){node->id, node->log_index, needs_query};
+        const bool needs_query = responder == NULL || responder->level < AUDIT_LEVEL || node->level < AUDIT_LEVEL;
+        voters->list[voters->n++] =
+            (struct voter){node->id, node->log_index, node->audit_revision, node->audit_missing_records, needs_query};
         needs_queries |= needs_query;
     }
     if (voters->n != wanted)
@@ -125,11 +153,37 @@ static lapse_result check_round(struct round *round, uint64_t commit_index, cons
                       last->id, last->log_index, round->index);
 }
 
+/* Checks that every voter has the audit records up to `*revision`, which the first call sets to `current`. */
+static lapse_result check_audit(uint64_t *revision, uint64_t current, const struct voters *voters,
+                                struct lapse_error *error)
+{
+    *revision = *revision == 0 ? current : *revision;
+    for (const struct voter *voter = voters->list; voter < voters->list + voters->n; voter++) {
+        if (voter->audit_missing_records > 0)
+            return lapse_fail(error, LAPSE_UNAVAILABLE,
+                              "node %" PRIu64 " has not caught up: it still has to fetch %" PRIu64
+                              " audit records. Do not stop or remove another node yet",
+                              voter->id, voter->audit_missing_records);
+        if (voter->audit_revision == 0)
+            return lapse_fail(error, LAPSE_UNAVAILABLE,
+                              "node %" PRIu64 " has not reported its audit records. Check its log. While a node runs "
+                              "0.6.0, your endpoints must also include every node",
+                              voter->id);
+        if (voter->audit_revision < *revision)
+            return lapse_fail(error, LAPSE_UNAVAILABLE,
+                              "node %" PRIu64 " has not caught up: it reports audit records up to revision %" PRIu64
+                              " of %" PRIu64 ". Do not stop or remove another node yet",
+                              voter->id, voter->audit_revision, *revision);
+    }
+    return lapse_ok();
+}
+
 lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *last_failure, struct lapse_error *error)
 {
     const int64_t until_ms = clock_boot_ms() + cli->timeout_ms;
     const int64_t earliest_ms = clock_boot_ms() + (wanted > 1 ? DETECTION_MS : 0);
     struct round round = {0};
+    uint64_t audit_revision = 0;
     CHECK(wanted != 0);
     for (;;) {
         struct lapse_cluster_status status;
@@ -140,7 +194,8 @@ lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *la
             return result;
         *last_failure = (struct lapse_error){0};
         const bool is_met = lapse_is_ok(list_voters(cli, &status, wanted, &voters, last_failure)) &&
-                            lapse_is_ok(check_round(&round, status.commit_index, &voters, last_failure));
+                            lapse_is_ok(check_round(&round, status.commit_index, &voters, last_failure)) &&
+                            lapse_is_ok(check_audit(&audit_revision, status.revision, &voters, last_failure));
         lapse_cluster_status_free(&status);
         if (is_met ? is_conclusive : clock_boot_ms() >= until_ms)
             return result;

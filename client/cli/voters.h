@@ -3,7 +3,10 @@
  * Under sustained writes, no follower ever has the leader's latest entry, so the wait proceeds in rounds. A round
  * records the highest index that is known to be committed, and succeeds when every voter has synced and applied it. A
  * round that takes several seconds is restarted, because a voter may be far behind again by then. An idle cluster
- * has nothing to catch up on, so the wait also lasts until a frozen voter would have been detected. */
+ * has nothing to catch up on, so the wait also lasts until a frozen voter would have been detected.
+ *
+ * Raft does not replicate the audit records, so every voter must also have filled its gaps, and have written the
+ * records up to the revision at which a round first succeeded. */
 #ifndef LAPSE_CLIENT_CLI_VOTERS_H
 #define LAPSE_CLIENT_CLI_VOTERS_H
 

@@ -519,6 +519,16 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'lapse_audit_lost_records{instance="node1"}', values: 0x9 1x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseAuditLost",alertstate="firing"})'
+        eval_time: 10m
+      - expr: 'count(ALERTS{alertname="LapseAuditLost",alertstate="firing"})'
+        eval_time: 11m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - {series: 'lapse_audit_lag_revisions{instance="node1"}', values: 5000x9 5001x60}
     promql_expr_test:
       - expr: 'count(ALERTS{alertname="LapseAuditLagging",alertstate="firing"})'

@@ -451,6 +451,14 @@ groups:
           summary: This node's audit database was modified or damaged.
           runbook: docs/operations/alerts.md#lapseauditcorrupt
 
+      - alert: LapseAuditLost
+        expr: max by (cluster) (lapse_audit_lost_records) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No node has some of the audit records, although they were not deleted on purpose.
+          runbook: docs/operations/alerts.md#lapseauditlost
+
       - alert: LapseAuditDisputed
         expr: lapse_audit_disputes_total > 0
         labels: {severity: critical}

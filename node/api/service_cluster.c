@@ -209,7 +209,7 @@ static lapse_result prepare_remove_node(const struct unary_request *request, str
     lapse_v1_RemoveNodeRequest message;
     lapse_result result = proto_decode(lapse_v1_RemoveNodeRequest_fields, request->bytes, &message, error);
     if (lapse_is_ok(result))
-        call->node.id = message.node_id;
+        call->node = (struct core_node){.id = message.node_id, .discard_audit_records = message.discard_audit_records};
     return result;
 }
 

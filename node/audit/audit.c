@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 
 /* --- Lists -------------------------------------------------------------------------------------------------------- */
 
@@ -158,6 +159,29 @@ void audit_set_peers(struct audit *audit, const uint64_t *ids, uint32_t n)
     memcpy(audit->peers, ids, n * sizeof *ids);
     audit->n_peers = n;
     CHECK(pthread_cond_signal(&audit->work) == 0);
+    CHECK(pthread_mutex_unlock(&audit->lock) == 0);
+}
+
+void audit_set_loss(struct audit *audit, const struct audit_loss *loss)
+{
+    CHECK(pthread_mutex_lock(&audit->lock) == 0);
+    audit->loss = *loss;
+    CHECK(pthread_mutex_unlock(&audit->lock) == 0);
+}
+
+void audit_poll_inventory(struct audit *audit, struct audit_inventory *inventory)
+{
+    _Static_assert(AUDIT_INVENTORY_GAPS == LIMIT_AUDIT_GAPS, "an inventory lists every gap");
+    if (pthread_mutex_trylock(&audit->lock) != 0)
+        return;
+    const struct audit_gaps *tracker = &audit->published;
+    *inventory = (struct audit_inventory){0};
+    if (audit->is_verified)
+        *inventory =
+            (struct audit_inventory){.oldest = tracker->oldest, .newest = tracker->newest, .n_gaps = tracker->n_gaps};
+    for (uint32_t i = 0; i < inventory->n_gaps; i++)
+        inventory->gaps[i] =
+            (struct revision_range){tracker->gaps[i].first, min_u64(tracker->gaps[i].last, tracker->newest)};
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
 }
 

@@ -25,6 +25,7 @@
 #include "node/shared/mailbox.h"
 #include "proto/command/event_types.h"
 #include "proto/grant/chain.h"
+#include "raft/peers/audit_inventory.h"
 
 #define AUDIT_SIGNATURE_BYTES 64
 
@@ -35,6 +36,15 @@ struct audit_position {
     uint64_t epoch, revision;
     struct chain_head head;
 };
+
+/* The records that no member of the cluster stores. */
+struct audit_loss {
+    uint64_t deleted_before; /* The earlier records were deleted on purpose, and are not in `ranges`. 0 if unknown. */
+    uint32_t n_ranges;
+    struct revision_range ranges[LIMIT_AUDIT_GAPS]; /* The lost records, in ascending order. */
+};
+/* Returns the last lost range that overlaps the revisions from `first` to `last`, or NULL. */
+const struct revision_range *audit_loss_find(const struct audit_loss *loss, uint64_t first, uint64_t last);
 
 struct audit_options {
     const char *dir;
@@ -89,6 +99,12 @@ bool audit_is_durable(struct audit *audit, uint64_t revision);
 void audit_set_time(struct audit *audit, int64_t time_ms);
 /* Sets the other nodes, from which records may be fetched. */
 void audit_set_peers(struct audit *audit, const uint64_t *ids, uint32_t n);
+/* Sets the records that no member stores. Jobs that need lost records then fail with DATA_LOSS instead of UNAVAILABLE.
+ * A later call can withdraw a loss. */
+void audit_set_loss(struct audit *audit, const struct audit_loss *loss);
+/* Copies the inventory of the committed records. Never blocks: it leaves `inventory` unchanged if the writer is busy
+ * with it. */
+void audit_poll_inventory(struct audit *audit, struct audit_inventory *inventory);
 /* Handles a frame from node `from`. The sender is authenticated, but the frame's format is not trusted. */
 void audit_receive(struct audit *audit, uint64_t from, struct slice frame);
 
@@ -185,11 +201,12 @@ struct audit_job {
     struct lapse_error error;
     struct buf response;
     enum audit_head_verdict verdict;
-    /* TAIL: everything up to this revision was sent or, with OUT_OF_RANGE, is no longer retained. HEAD, EVIDENCE: the
-     * revision of the signed head in the response. */
+    /* TAIL: everything up to this revision was sent or, with OUT_OF_RANGE or DATA_LOSS, no longer exists. HEAD,
+     * EVIDENCE: the revision of the signed head in the response. */
     uint64_t revision;
     bool more; /* QUERY, EVIDENCE: more records follow. For QUERY, they start at `cursor`. */
     /* Private. */
+    bool needs_lost_records;         /* The job's DATA_LOSS does not indicate a damaged file. */
     struct audit_evidence *evidence; /* EVIDENCE: the progress of the job; NULL before its first response. */
     _Atomic(bool) abandoned;
     TAILQ_ENTRY(audit_job) entry;

@@ -34,6 +34,7 @@ struct audit_evidence {
     struct revisions related; /* The records that are not found by the ID of one of `grants`. */
     struct revisions segment; /* All records to send from the current segment, in order. */
     uint32_t n_sent;          /* Number of items of `segment` that were sent. */
+    uint64_t requested;       /* The revision of the grant's request, or 0 if it is missing. */
     uint64_t next, last;      /* The revisions that remain to be searched. */
     uint64_t newest;          /* The newest revision when `related` was collected. Later records are not sent. */
     uint64_t signed_revision; /* The revision of the last signed head that was sent. */
@@ -326,19 +327,39 @@ static lapse_result no_record(struct audit_job *job)
                       job->viewer.len > 0 ? ", or you do not have permission to read it" : "");
 }
 
-/* Fails if the grant's first record (its request) is no longer retained. The complete evidence then exists only in an
- * archive. */
-static lapse_result check_begins(struct finding *finding)
+static lapse_result take_revision(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
 {
-    bool begins = false;
-    const struct search search = {.sql = "SELECT 1 FROM %s WHERE grant_id = ?1 AND type = 1",
+    (void)finding;
+    *(uint64_t *)arg = sqlite_column_number(row, 0);
+    *enough = true;
+    return lapse_ok();
+}
+
+/* Finds the grant's first record, which is its request. Sets `*revision` to 0 if the database lacks it. */
+static lapse_result find_request(struct finding *finding, uint64_t *revision)
+{
+    const struct search search = {.sql = "SELECT revision FROM %s WHERE grant_id = ?1 AND type = 1",
                                   .grant = finding->job->filter.grant,
-                                  .each = take_row,
-                                  .arg = &begins};
-    if (finding->tracker->oldest == 1)
-        return lapse_ok();
-    lapse_result result = search_all(finding, finding->first, &search);
-    return !lapse_is_ok(result) || begins ? result : audit_fail_not_retained(finding->tracker, &finding->job->error);
+                                  .each = take_revision,
+                                  .arg = revision};
+    *revision = 0;
+    return search_all(finding, finding->first, &search);
+}
+
+/* Fails if records of the grant may be missing. That is the case if its request is no longer retained, or if a gap may
+ * contain the request or follows it. */
+static lapse_result require_timeline(struct finding *finding, bool owns)
+{
+    const struct audit_gaps *tracker = finding->tracker;
+    struct audit_job *job = finding->job;
+    const uint64_t requested = job->evidence->requested;
+    if (requested != 0 && owns)
+        return audit_require_records(tracker, requested, finding->last, job);
+    /* The error must not reveal whether the grant of another user exists. */
+    lapse_result result = audit_require_records(tracker, tracker->oldest, tracker->newest, job);
+    if (lapse_is_ok(result) && requested == 0 && tracker->oldest > 1)
+        result = audit_fail_not_retained(tracker, &job->error);
+    return result;
 }
 
 /* Adds the ends of the grant and its ancestors, as long as each was caused by the end of its parent. */
@@ -394,14 +415,14 @@ static lapse_result find_all(struct finding *finding)
     evidence->next = finding->first > finding->tracker->oldest ? finding->first : finding->tracker->oldest;
     evidence->last = finding->last;
     evidence->newest = finding->tracker->newest;
-    lapse_result result = check_begins(finding);
-    if (lapse_is_ok(result))
-        result = find_any_record(finding, &exists);
-    if (lapse_is_ok(result) && !exists)
-        return no_record(finding->job);
+    lapse_result result = find_request(finding, &evidence->requested);
     if (lapse_is_ok(result))
         result = audit_owns_grant(finding->db, finding->tracker, finding->job, &owns);
-    if (lapse_is_ok(result) && !owns)
+    if (lapse_is_ok(result))
+        result = require_timeline(finding, owns);
+    if (lapse_is_ok(result))
+        result = find_any_record(finding, &exists);
+    if (lapse_is_ok(result) && (!exists || !owns))
         return no_record(finding->job);
     if (lapse_is_ok(result))
         result = add_grant(finding->job, finding->job->filter.grant);
@@ -481,13 +502,13 @@ static lapse_result put_proven(struct audit *audit, struct audit_db *db, const s
     size_t before = job->response.len;
     lapse_result result = lapse_ok();
     if (revision > tracker->oldest && revision - 1 != job->evidence->signed_revision)
-        result = audit_put_head_of(audit, db, revision - 1, job);
+        result = audit_put_head_of(audit, db, tracker, revision - 1, job);
     size_t at = job->response.len;
     if (lapse_is_ok(result))
         result = put_one(db, job, revision);
     if (lapse_is_ok(result) && job->response.len > at) {
         job->evidence->signed_revision = revision;
-        return audit_put_head_of(audit, db, revision, job);
+        return audit_put_head_of(audit, db, tracker, revision, job);
     }
     job->response.len = before; /* The viewer may not see the record. */
     return result;
@@ -570,25 +591,32 @@ lapse_result audit_owns_grant(struct audit_db *db, const struct audit_gaps *trac
     return lapse_is_ok(result) ? search_all(&finding, finding.first, &search) : result;
 }
 
+lapse_result audit_find_request(struct audit_db *db, const struct audit_gaps *tracker, struct audit_job *job,
+                                uint64_t *revision)
+{
+    struct finding finding = {.db = db, .job = job, .tracker = tracker};
+    lapse_result result = find_span(&finding);
+    return lapse_is_ok(result) ? find_request(&finding, revision) : result;
+}
+
 lapse_result audit_evidence_run(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                                 struct audit_job *job)
 {
     struct finding finding = {.db = db, .job = job, .tracker = tracker};
     lapse_result result = lapse_ok();
-    if (tracker->n_gaps > 0)
-        return lapse_fail(&job->error, LAPSE_UNAVAILABLE,
-                          "this node is fetching missing audit records from other nodes: use another node");
     if (job->evidence == NULL) {
         job->evidence = mem_calloc(1, sizeof *job->evidence);
         result = find_span(&finding);
         if (lapse_is_ok(result))
             result = find_all(&finding);
+    } else { /* A damaged segment may have become a gap since the last response. */
+        result = audit_require_records(tracker, job->evidence->requested, job->evidence->last, job);
     }
     if (lapse_is_ok(result))
         result = put_records(audit, &finding);
     job->more = lapse_is_ok(result) && has_more(job->evidence);
     if (!lapse_is_ok(result) || job->more)
         return result;
-    job->revision = audit_gaps_complete_revision(tracker);
-    return audit_put_head_of(audit, db, job->revision, job);
+    job->revision = tracker->newest;
+    return audit_put_head_of(audit, db, tracker, job->revision, job);
 }

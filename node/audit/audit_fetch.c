@@ -8,7 +8,9 @@
  * Each response is thus verified at once, against a hash that derives from the Raft log, so records cannot be forged. A
  * response that fails verification is discarded, the peer is logged, and the next peer is tried. When a gap is closed,
  * the record before it must have the hash that the last response started with. Otherwise the earlier records are
- * damaged. */
+ * damaged.
+ *
+ * The newest gap is filled first. If no peer has its last record, the older gaps are tried before it is tried again. */
 #include "node/audit/audit_internal.h"
 #include "node/audit/limits.h"
 
@@ -24,17 +26,19 @@
 /* Pause after all peers were tried without success. */
 #define PAUSE_US (500ll * 1000)
 
-static uint32_t newest_gap(const struct audit_gaps *tracker)
+/* Returns the index of the gap that is being filled. */
+static uint32_t select_gap(const struct audit_writer *writer)
 {
-    CHECK(tracker->n_gaps > 0);
-    return tracker->n_gaps - 1;
+    const uint32_t n = writer->tracker.n_gaps;
+    CHECK(n > 0);
+    return n - 1 - writer->fetch.n_skipped % n;
 }
 
 static void request_range(struct audit *audit, int64_t now_us)
 {
     struct audit_writer *writer = &audit->writer;
     struct audit_fetch *fetch = &writer->fetch;
-    const struct audit_gap *gap = &writer->tracker.gaps[newest_gap(&writer->tracker)];
+    const struct audit_gap *gap = &writer->tracker.gaps[select_gap(writer)];
     struct buf frame;
     uint64_t earliest = audit_db_first(writer->db, gap->last); /* A transaction covers only one segment. */
     fetch->peer = writer->peers[fetch->next_peer % writer->n_peers];
@@ -52,15 +56,19 @@ static void request_range(struct audit *audit, int64_t now_us)
     buf_free(&frame);
 }
 
-/* Moves on to the next peer, and pauses after each full round. */
+/* Moves on to the next peer, and after each full round pauses and moves on to the next gap. */
 static void skip_peer(struct audit *audit, int64_t now_us)
 {
     struct audit_fetch *fetch = &audit->writer.fetch;
     fetch->sequence = 0;
     fetch->next_peer++;
     fetch->failures++;
-    fetch->until_us =
-        audit->writer.n_peers > 0 && fetch->failures % audit->writer.n_peers == 0 ? now_us + PAUSE_US : now_us;
+    fetch->until_us = now_us;
+    if (audit->writer.n_peers == 0 || fetch->failures % audit->writer.n_peers != 0)
+        return;
+    fetch->until_us += PAUSE_US;
+    fetch->n_skipped++;
+    fetch->n_forgotten = 0;
 }
 
 void audit_fetch_step(struct audit *audit, int64_t now_us)
@@ -157,7 +165,7 @@ static void take_piece(struct audit *audit, const struct audit_frame_records *fr
     struct audit_writer *writer = &audit->writer;
     struct audit_gaps tracker = writer->tracker;
     struct lapse_error error;
-    uint32_t gap = newest_gap(&tracker);
+    uint32_t gap = select_gap(writer);
     writer->fetch.sequence = 0;
     writer->fetch.until_us = now_us;
     writer->fetch.failures = 0;
@@ -215,10 +223,13 @@ void audit_fetch_handle_response(struct audit *audit, uint64_t from, const struc
         return;
     fetch->timeout_us = 2 * (now_us - fetch->requested_us);
     /* Since the request was sent, a replay of the Raft log may have filled the gap, or a newer gap may have opened. */
-    const struct audit_gap *gap = &writer->tracker.gaps[newest_gap(&writer->tracker)];
+    const struct audit_gap *gap = &writer->tracker.gaps[select_gap(writer)];
     bool is_forgotten = frame->first == 0 && frame->oldest > gap->last;
     fetch->n_forgotten = is_forgotten ? fetch->n_forgotten + 1 : 0;
-    if (is_forgotten && fetch->n_forgotten >= writer->n_peers && audit_stop_reader(audit)) {
+    /* Nodes that join together have the same gap, so none of them responds that it has deleted the records. */
+    const bool is_deleted = fetch->n_forgotten >= writer->n_peers ||
+                            (gap->last < writer->loss.deleted_before && gap->first == writer->tracker.oldest);
+    if (is_forgotten && is_deleted && audit_stop_reader(audit)) {
         lapse_result result = forget_gap(audit, gap, &error);
         audit_resume_reader(audit);
         if (lapse_is_ok(result))

@@ -16,6 +16,22 @@ bool audit_gaps_overlap(const struct audit_gaps *tracker, uint64_t first, uint64
     return false;
 }
 
+const struct audit_gap *audit_gaps_find_end(const struct audit_gaps *tracker, uint64_t revision)
+{
+    for (uint32_t i = 0; i < tracker->n_gaps; i++)
+        if (tracker->gaps[i].last == revision)
+            return &tracker->gaps[i];
+    return NULL;
+}
+
+const struct revision_range *audit_loss_find(const struct audit_loss *loss, uint64_t first, uint64_t last)
+{
+    for (uint32_t i = loss->n_ranges; i > 0; i--)
+        if (loss->ranges[i - 1].first <= last && loss->ranges[i - 1].last >= first)
+            return &loss->ranges[i - 1];
+    return NULL;
+}
+
 lapse_result audit_gaps_load(struct audit_db *db, struct audit_gaps *tracker, struct lapse_error *error)
 {
     struct audit_gaps read = {.oldest = db->catalog.oldest};

@@ -1,5 +1,5 @@
-/* Signed heads. Every 5 s, if there are new records, the head of the database's gap-free part is signed, published for
- * enforcement points, and sent to the other nodes.
+/* Signed heads. Every 5 s, if there are new records, the newest one is signed, published for enforcement points, and
+ * sent to the other nodes. Its hash comes from the Raft log, so earlier gaps do not affect it.
  *
  * The heads of other nodes are compared with this node's, which reveals two nodes with different records at one
  * revision. A node's public key is kept even after the node has left the cluster, to verify its signed heads when they
@@ -27,31 +27,16 @@ static void publish_head(struct audit *audit, uint64_t revision, struct slice by
     atomic_store_explicit(&audit->head_revision, revision, memory_order_release);
 }
 
-/* Finds the revision to sign: the last one before any gap. Records that an earlier process wrote are not signed until
- * the replay of the Raft log has confirmed them. */
-static lapse_result find_signing_position(struct audit_writer *writer, struct chain_statement *statement,
-                                          struct lapse_error *error)
-{
-    const struct audit_gaps *tracker = &writer->tracker;
-    statement->revision = audit_gaps_complete_revision(tracker);
-    if (statement->revision == tracker->newest) {
-        statement->head = tracker->head;
-        return lapse_ok();
-    }
-    return audit_db_hash(writer->db, statement->revision, &statement->head, error);
-}
-
 static void sign_head(struct audit *audit)
 {
     struct audit_writer *writer = &audit->writer;
-    struct lapse_error error;
     struct buf head;
     struct chain_statement statement = {.cluster = slice_str(audit->cluster),
                                         .epoch = writer->core_position.epoch,
+                                        .revision = writer->tracker.newest,
+                                        .head = writer->tracker.head,
                                         .time_ms = atomic_load_explicit(&audit->time_ms, memory_order_relaxed),
                                         .node_id = audit->node_id};
-    if (!lapse_is_ok(find_signing_position(writer, &statement, &error)))
-        return; /* The next batch gets the same error and logs it. */
     buf_init(&head, AUDIT_HEAD_BYTES_MAX);
     CHECK(lapse_is_ok(audit_head_sign(audit->key, &statement, &head)));
     writer->heads.signed_until = statement.revision;
@@ -78,13 +63,14 @@ static void send_newest(struct audit *audit)
 void audit_heads_step(struct audit *audit, int64_t now_us)
 {
     struct audit_writer *writer = &audit->writer;
-    uint64_t whole = audit_gaps_complete_revision(&writer->tracker);
+    const uint64_t newest = writer->tracker.newest;
     bool first = audit_head_revision(audit) == 0;
-    if (writer->db == NULL || whole == 0 || whole > writer->core_position.revision || now_us < writer->retry_us ||
+    /* Records that an earlier process wrote are not signed until the replay of the Raft log has confirmed them. */
+    if (writer->db == NULL || newest == 0 || newest > writer->core_position.revision || now_us < writer->retry_us ||
         (now_us < writer->heads.next_us && !first && !audit_segments_want_head(writer)))
         return;
     writer->heads.next_us = now_us + SIGN_INTERVAL_US;
-    if (whole > writer->heads.signed_until)
+    if (newest > writer->heads.signed_until)
         sign_head(audit);
     send_newest(audit);
 }
@@ -96,7 +82,7 @@ static void compare_head(struct audit *audit, const struct audit_claim *claim)
     struct audit_writer *writer = &audit->writer;
     struct chain_head ours;
     if (claim->epoch != writer->core_position.epoch ||
-        claim->revision > audit_gaps_complete_revision(&writer->tracker) ||
+        audit_gaps_overlap(&writer->tracker, claim->revision, claim->revision) ||
         claim->revision > writer->core_position.revision ||
         !lapse_is_ok(audit_db_hash(writer->db, claim->revision, &ours, NULL)) ||
         memcmp(ours.hash, claim->hash, sizeof ours.hash) == 0)

@@ -53,6 +53,9 @@ struct audit_gaps {
     struct chain_head head; /* Hash of `newest`. */
     struct audit_gap gaps[LIMIT_AUDIT_GAPS];
     uint32_t n_gaps;
+    /* Set only in the reader's copy. */
+    uint64_t epoch;
+    const struct audit_loss *loss;
 };
 /* Returns the revision up to which no record is missing. */
 static inline uint64_t audit_gaps_complete_revision(const struct audit_gaps *tracker)
@@ -61,6 +64,8 @@ static inline uint64_t audit_gaps_complete_revision(const struct audit_gaps *tra
 }
 /* Returns whether any record from `first` to `last` is in a gap. Records that are not written yet do not count. */
 bool audit_gaps_overlap(const struct audit_gaps *tracker, uint64_t first, uint64_t last);
+/* Returns the gap whose last revision is `revision`, or NULL. */
+const struct audit_gap *audit_gaps_find_end(const struct audit_gaps *tracker, uint64_t revision);
 
 /* audit_gaps.c. These functions run on the writer thread and, except for audit_gaps_load, inside a transaction. They
  * return the database's errors, and DATA_LOSS if the stored records contradict the core's events. */
@@ -89,6 +94,7 @@ struct audit_fetch {
     int64_t until_us;     /* Timeout of the pending request, or end of the pause before the next one. */
     uint32_t next_peer;   /* Selects the next peer, round-robin. */
     uint32_t failures;    /* Consecutive failures. */
+    uint32_t n_skipped;   /* Number of gaps, from the newest, that no peer could fill in this pass. */
     int64_t requested_us; /* Time at which the pending request was sent. */
     int64_t timeout_us;   /* Timeout of the next request, if that exceeds the minimum. */
     /* Number of consecutive peers that have responded that they no longer retain the requested records. */
@@ -133,6 +139,7 @@ struct audit_writer {
     bool is_failure_logged; /* The current disk failure has been logged. */
     uint64_t peers[LIMIT_PEERS];
     uint32_t n_peers;
+    struct audit_loss loss;
 };
 
 /* The condition for which a sleeping writer waits. */
@@ -183,6 +190,8 @@ struct audit {
     /* The reader's copy of the gap tracker. It covers only committed records that the core has reported since this
      * process started. Its `head` need not be the hash of its `newest`. */
     struct audit_gaps published;
+    bool is_verified; /* The database is open, and no verification is pending. */
+    struct audit_loss loss;
     struct blob *head;
     uint64_t peers[LIMIT_PEERS];
     uint32_t n_peers;
@@ -266,6 +275,13 @@ lapse_result audit_query_run(struct audit_db *db, const struct audit_gaps *track
  * viewer. */
 lapse_result audit_owns_grant(struct audit_db *db, const struct audit_gaps *tracker, struct audit_job *job,
                               bool *owns) LAPSE_MUST_USE;
+/* Finds the revision at which the grant in the job's filter was requested, or 0 if the database lacks that record. */
+lapse_result audit_find_request(struct audit_db *db, const struct audit_gaps *tracker, struct audit_job *job,
+                                uint64_t *revision) LAPSE_MUST_USE;
+/* Fails the job if this node lacks a record from `first` to `last`: with DATA_LOSS if all members lack it, and
+ * otherwise with UNAVAILABLE. */
+lapse_result audit_require_records(const struct audit_gaps *tracker, uint64_t first, uint64_t last,
+                                   struct audit_job *job) LAPSE_MUST_USE;
 /* Fails with OUT_OF_RANGE, because the requested records precede the oldest one retained. */
 lapse_result audit_fail_not_retained(const struct audit_gaps *tracker, struct lapse_error *error) LAPSE_MUST_USE;
 /* Finds the first record at or after `time_ms`. If there is none, `*revision` is the newest plus one. */
@@ -281,14 +297,14 @@ lapse_result audit_head_run(struct audit *audit, struct audit_db *db, const stru
                             struct audit_job *job) LAPSE_MUST_USE;
 lapse_result audit_check_run(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                              struct audit_job *job) LAPSE_MUST_USE;
-/* Appends a newly signed head of `revision`. Returns UNAVAILABLE if there is no such record. */
-lapse_result audit_sign_at(struct audit *audit, struct audit_db *db, uint64_t revision, struct buf *out,
-                           struct lapse_error *error) LAPSE_MUST_USE;
+/* Appends a newly signed head of `revision`. Returns UNAVAILABLE if its hash is not known. */
+lapse_result audit_sign_at(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
+                           uint64_t revision, struct buf *out, struct lapse_error *error) LAPSE_MUST_USE;
 /* Appends a record to a list of lapse.v1.TailResponse. */
 lapse_result audit_put_record(const struct audit_record *record, struct buf *out) LAPSE_MUST_USE;
 /* Appends a newly signed head of `revision` to the job's response. */
-lapse_result audit_put_head_of(struct audit *audit, struct audit_db *db, uint64_t revision,
-                               struct audit_job *job) LAPSE_MUST_USE;
+lapse_result audit_put_head_of(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
+                               uint64_t revision, struct audit_job *job) LAPSE_MUST_USE;
 lapse_result audit_put_head(struct slice signed_head, struct buf *out) LAPSE_MUST_USE;
 
 #endif

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "base/wire.h"
 #include "node/audit/audit_in_force.h"
 #include "node/audit/audit_internal.h"
@@ -316,11 +317,20 @@ static lapse_result fill_page(struct audit_db *db, struct page *page, struct ran
     return result;
 }
 
-static lapse_result refuse_gap(const struct audit_gaps *tracker, const struct range *range, struct lapse_error *error)
+lapse_result audit_require_records(const struct audit_gaps *tracker, uint64_t first, uint64_t last,
+                                   struct audit_job *job)
 {
-    if (range->last < range->first || !audit_gaps_overlap(tracker, range->first, range->last))
+    if (last < first || !audit_gaps_overlap(tracker, first, last))
         return lapse_ok();
-    return lapse_fail(error, LAPSE_UNAVAILABLE,
+    const struct revision_range *lost = audit_loss_find(tracker->loss, first, last);
+    job->needs_lost_records = lost != NULL;
+    if (lost != NULL)
+        return lapse_fail(&job->error, LAPSE_DATA_LOSS,
+                          "the request may need audit records %" PRIu64 " to %" PRIu64
+                          ", which are lost because no node has them: select a later period, or read them from an "
+                          "audit backup with --archive DIR",
+                          lost->first, lost->last);
+    return lapse_fail(&job->error, LAPSE_UNAVAILABLE,
                       "this node's audit database is missing records up to revision %" PRIu64
                       " and is fetching them from other nodes: use another node",
                       tracker->gaps[tracker->n_gaps - 1].last);
@@ -420,13 +430,20 @@ static lapse_result find_query_range(struct audit_db *db, const struct audit_gap
     if (lapse_is_ok(result) && has_grant(&job->filter))
         result = audit_owns_grant(db, tracker, job, &owns);
     if (lapse_is_ok(result) && !owns) { /* The record that shows the owner may be in a gap. */
-        result = refuse_gap(tracker, &(struct range){tracker->oldest, tracker->newest}, &job->error);
+        result = audit_require_records(tracker, tracker->oldest, tracker->newest, job);
         *range = (struct range){1, 0};
     }
-    if (!lapse_is_ok(result) || !owns || !job->in_force || job->filter.from_ms == 0)
+    if (!lapse_is_ok(result) || !owns)
         return result;
-    page->begin = range->first;
-    return audit_find_time(db, job->filter.from_ms - LIMIT_DURATION_MS_MAX, tracker, &range->first, &job->error);
+    if (job->in_force && job->filter.from_ms != 0) {
+        page->begin = range->first;
+        result = audit_find_time(db, job->filter.from_ms - LIMIT_DURATION_MS_MAX, tracker, &range->first, &job->error);
+    }
+    uint64_t requested = 0;
+    if (lapse_is_ok(result) && has_grant(&job->filter) && tracker->n_gaps > 0)
+        result = audit_find_request(db, tracker, job, &requested);
+    range->first = max_u64(range->first, requested); /* A gap before the request has no record of the grant. */
+    return result;
 }
 
 lapse_result audit_query_run(struct audit_db *db, const struct audit_gaps *tracker, struct audit_job *job)
@@ -442,26 +459,32 @@ lapse_result audit_query_run(struct audit_db *db, const struct audit_gaps *track
         rest.last = job->cursor;
     else if (job->cursor != 0 && !job->descending && job->cursor > rest.first)
         rest.first = job->cursor;
+    /* In descending order, the records after a loss are returned. Only the page that reaches the loss fails. */
+    const uint64_t first = rest.first;
+    const struct revision_range *lost = audit_loss_find(tracker->loss, rest.first, rest.last);
+    if (job->descending && lost != NULL && lost->last < rest.last)
+        rest.first = lost->last + 1;
     /* To find the grants that were active when the time range started, all records up to that start are needed. */
     const struct range needed = {rest.first, rest.last < page.begin ? page.begin - 1 : rest.last};
     if (rest.first <= rest.last)
-        result = refuse_gap(tracker, &needed, &job->error);
+        result = audit_require_records(tracker, needed.first, needed.last, job);
     bool is_next_gone = job->cursor != 0 && !job->descending && job->cursor < tracker->oldest;
     if (lapse_is_ok(result) && (is_next_gone || is_forgotten(tracker, &job->filter, begin)))
         result = audit_fail_not_retained(tracker, &job->error);
     if (lapse_is_ok(result))
         result = fill_both(db, &page, &rest);
     audit_in_force_free(&in_force);
-    job->more = rest.first <= rest.last;
+    job->more = (job->descending ? first : rest.first) <= rest.last;
     job->cursor = job->descending ? rest.last : rest.first;
     return result;
 }
 
-lapse_result audit_put_head_of(struct audit *audit, struct audit_db *db, uint64_t revision, struct audit_job *job)
+lapse_result audit_put_head_of(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
+                               uint64_t revision, struct audit_job *job)
 {
     struct buf head;
     buf_init(&head, AUDIT_HEAD_BYTES_MAX);
-    lapse_result result = audit_sign_at(audit, db, revision, &head, &job->error);
+    lapse_result result = audit_sign_at(audit, db, tracker, revision, &head, &job->error);
     if (lapse_is_ok(result))
         result = audit_put_head(buf_slice(&head), &job->response);
     buf_free(&head);
@@ -490,11 +513,13 @@ lapse_result audit_tail_run(struct audit *audit, struct audit_db *db, const stru
     lapse_result result = find_range(db, &job->filter, tracker, &rest, &job->error);
     if (!lapse_is_ok(result))
         return result;
-    if (tracker->oldest > 1 && job->last + 1 == tracker->oldest && job->cursor == job->last) {
-        /* The record at the cursor was removed and only its hash is retained. An export starts with a signed head of
-         * that revision. */
+    const struct revision_range *lost = audit_loss_find(tracker->loss, job->cursor, job->cursor);
+    const bool has_only_hash = (tracker->oldest > 1 && job->cursor + 1 == tracker->oldest) ||
+                               (lost != NULL && audit_gaps_find_end(tracker, job->cursor) != NULL);
+    if (has_only_hash && job->cursor == job->last) {
+        /* The record at the cursor was removed or lost. An export starts with a signed head of that revision. */
         job->revision = job->cursor++;
-        return audit_put_head_of(audit, db, job->revision, job);
+        return audit_put_head_of(audit, db, tracker, job->revision, job);
     }
     if (tracker->oldest > 1 && (job->cursor < tracker->oldest || is_forgotten(tracker, &job->filter, rest.first))) {
         job->revision = tracker->oldest - 1;
@@ -504,10 +529,19 @@ lapse_result audit_tail_run(struct audit *audit, struct audit_db *db, const stru
         rest.first = job->cursor;
     if (job->last != 0 && rest.last > job->last)
         rest.last = job->last;
-    result = refuse_gap(tracker, &rest, &job->error);
+    /* The records before a loss are returned first. Only the job that reaches the loss fails. */
+    const uint64_t last = rest.last;
+    for (lost = tracker->loss->ranges; lost < tracker->loss->ranges + tracker->loss->n_ranges; lost++)
+        if (lost->first > rest.first)
+            rest.last = min_u64(rest.last, lost->first - 1);
+    result = audit_require_records(tracker, rest.first, rest.last, job);
+    if (job->needs_lost_records) {
+        job->revision = audit_loss_find(tracker->loss, rest.first, rest.last)->last;
+        return result;
+    }
     if (lapse_is_ok(result) && rest.first <= rest.last)
         result = fill_page(db, &page, &rest);
-    bool is_through = rest.first > rest.last;
+    bool is_through = rest.first > last;
     uint64_t end = job->last != 0 && job->last < tracker->newest ? job->last : tracker->newest;
     job->cursor = is_through && end >= job->cursor ? end + 1 : rest.first;
     job->revision = job->cursor - 1;
@@ -515,8 +549,6 @@ lapse_result audit_tail_run(struct audit *audit, struct audit_db *db, const stru
         return result;
     if (job->last == 0 || job->cursor <= job->last)
         return put_new_head(audit, job);
-    /* End with a head of the last revision, so that the output verifies by itself. If an earlier record is missing,
-     * sign the gap-free part. */
-    uint64_t whole = audit_gaps_complete_revision(tracker);
-    return audit_put_head_of(audit, db, job->last < whole ? job->last : whole, job);
+    /* End with a head of the last revision, so that the output verifies by itself. */
+    return audit_put_head_of(audit, db, tracker, job->last, job);
 }

@@ -35,7 +35,7 @@ static bool is_runnable(const struct audit *audit, const struct audit_job *job, 
     if (should_abort(audit, job, now_us))
         return true;
     if (job->op == AUDIT_HEAD)
-        return audit_gaps_complete_revision(tracker) > 0 && tracker->newest >= job->up_to && audit->head != NULL;
+        return tracker->newest > 0 && tracker->newest >= job->up_to && audit->head != NULL;
     if (job->op == AUDIT_TAIL) {
         bool is_idle = job->idle_us != 0 && now_us > job->idle_us;
         return (tracker->newest >= job->cursor || is_new_head(audit, job) || is_idle) && tracker->newest >= job->up_to;
@@ -60,6 +60,7 @@ struct reader_work {
     struct audit_inbox_frame *frame;
     struct audit_job *job;
     struct audit_gaps tracker;
+    struct audit_loss loss;
 };
 
 /* Waits for a frame or a runnable job. Returns false at shutdown. */
@@ -77,6 +78,8 @@ static bool wait_for_work(struct audit *audit, struct reader_work *work)
         CHECK(status == 0 || status == ETIMEDOUT);
     }
     work->tracker = audit->published;
+    work->loss = audit->loss;
+    work->tracker.loss = &work->loss;
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
     return work->frame != NULL || work->job != NULL;
 }
@@ -125,7 +128,8 @@ static lapse_result with_database(struct audit *audit, const struct reader_work 
             (struct sqlite_limit){clock_boot_us() + LIMIT_AUDIT_STATEMENT_MS * 1000, &audit->reader_stops};
         if (work->job != NULL) {
             result = run_job(audit, audit->reading, &work->tracker, work->job);
-            if (result.code == LAPSE_DATA_LOSS) /* The writer verifies the segment and fetches it again. */
+            /* The writer verifies a damaged segment and fetches it again. */
+            if (result.code == LAPSE_DATA_LOSS && !work->job->needs_lost_records)
                 atomic_store(&audit->suspect, audit_db_suspect(audit->reading));
         } else {
             struct audit_frame frame;
@@ -157,6 +161,7 @@ static void complete_job(struct audit *audit, const struct reader_work *work)
     struct audit_job *job = work->job;
     lapse_result result;
     job->error = (struct lapse_error){.code = LAPSE_OK};
+    job->needs_lost_records = false;
     if (job->op == AUDIT_CHECK && !audit->closing && !atomic_load(&job->abandoned))
         /* A check of a signed head gets a verdict even if the database lags. */
         result = with_database(audit, work, &job->error);
@@ -164,7 +169,7 @@ static void complete_job(struct audit *audit, const struct reader_work *work)
         result = fail_aborted_job(audit, job);
     else
         result = with_database(audit, work, &job->error);
-    result = lapse_is_ok(result) ? result : translate_error(result, &job->error);
+    result = lapse_is_ok(result) || job->needs_lost_records ? result : translate_error(result, &job->error);
     job->error.code = result.code;
     mailbox_post_response(job->reply_to, &job->mail);
 }

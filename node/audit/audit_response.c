@@ -22,7 +22,7 @@ struct piece {
     struct {
         uint64_t epoch;
         struct blob *event;
-    } *records;
+    } * records;
     uint32_t n, capacity;
     size_t bytes;
     uint64_t first;         /* Revision of the last element of `records`. */
@@ -34,12 +34,11 @@ struct piece {
 static lapse_result find_hash(struct audit_db *db, const struct audit_gaps *tracker, uint64_t revision,
                               struct chain_head *head, struct lapse_error *error)
 {
-    for (uint32_t i = 0; i < tracker->n_gaps; i++)
-        if (tracker->gaps[i].last == revision) {
-            *head = tracker->gaps[i].head;
-            return lapse_ok();
-        }
-    return audit_db_hash(db, revision, head, error);
+    const struct audit_gap *gap = audit_gaps_find_end(tracker, revision);
+    if (gap == NULL)
+        return audit_db_hash(db, revision, head, error);
+    *head = gap->head;
+    return lapse_ok();
 }
 
 /* Reads the requested records that are in the same segment as the last record of the range. Returns false if none is
@@ -137,18 +136,22 @@ static lapse_result read_epoch(struct audit_db *db, uint64_t revision, struct ch
     return lapse_is_ok(done) ? result : done;
 }
 
-lapse_result audit_sign_at(struct audit *audit, struct audit_db *db, uint64_t revision, struct buf *out,
-                           struct lapse_error *error)
+lapse_result audit_sign_at(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
+                           uint64_t revision, struct buf *out, struct lapse_error *error)
 {
     struct chain_statement statement = {.cluster = slice_str(audit->cluster),
+                                        .epoch = tracker->epoch,
                                         .revision = revision,
                                         .time_ms = atomic_load_explicit(&audit->time_ms, memory_order_relaxed),
                                         .node_id = audit->node_id};
-    /* The hash of the last removed record is retained, for exports that start after it. */
-    bool is_gone = revision > 0 && revision + 1 == db->catalog.oldest;
-    lapse_result result = read_epoch(db, is_gone ? revision + 1 : revision, &statement, error);
-    if (is_gone)
-        statement.head = db->catalog.before;
+    /* The hash of the last removed or missing record is retained, for exports that start after it. */
+    const bool is_gone =
+        (revision > 0 && revision + 1 == db->catalog.oldest) || audit_gaps_find_end(tracker, revision) != NULL;
+    lapse_result result = lapse_ok();
+    if (!is_gone || revision != tracker->newest)
+        result = read_epoch(db, is_gone ? revision + 1 : revision, &statement, error);
+    if (lapse_is_ok(result) && is_gone)
+        result = find_hash(db, tracker, revision, &statement.head, error);
     return lapse_is_ok(result) ? audit_head_sign(audit->key, &statement, out) : result;
 }
 
@@ -160,6 +163,19 @@ static void put_key(struct wire_writer *writer, uint64_t node_id, const uint8_t 
     wire_end(writer, mark);
 }
 
+static void put_lost_ranges(struct wire_writer *writer, const struct audit_gaps *tracker)
+{
+    const struct audit_loss *loss = tracker->loss;
+    for (const struct revision_range *range = loss->ranges; range < loss->ranges + loss->n_ranges; range++) {
+        if (range->last < tracker->oldest)
+            continue;
+        const size_t mark = wire_begin(writer, lapse_v1_HeadResponse_lost_tag);
+        wire_put_uint(writer, lapse_v1_RevisionRange_first_tag, range->first);
+        wire_put_uint(writer, lapse_v1_RevisionRange_last_tag, range->last);
+        wire_end(writer, mark);
+    }
+}
+
 lapse_result audit_head_run(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                             struct audit_job *job)
 {
@@ -169,8 +185,8 @@ lapse_result audit_head_run(struct audit *audit, struct audit_db *db, const stru
     struct buf head;
     struct wire_writer writer = wire_writer(&job->response);
     buf_init(&head, AUDIT_HEAD_BYTES_MAX);
-    job->revision = audit_gaps_complete_revision(tracker);
-    lapse_result result = audit_sign_at(audit, db, job->revision, &head, &job->error);
+    job->revision = tracker->newest;
+    lapse_result result = audit_sign_at(audit, db, tracker, job->revision, &head, &job->error);
     if (lapse_is_ok(result))
         result = audit_catalog_keys(&db->catalog, keys, &n, &job->error);
     if (lapse_is_ok(result)) {
@@ -180,6 +196,8 @@ lapse_result audit_head_run(struct audit *audit, struct audit_db *db, const stru
         for (uint32_t i = 0; i < n; i++)
             if (keys[i].node_id != audit->node_id)
                 put_key(&writer, keys[i].node_id, keys[i].key);
+        put_lost_ranges(&writer, tracker);
+        wire_put_uint(&writer, lapse_v1_HeadResponse_oldest_revision_tag, tracker->oldest);
     }
     buf_free(&head);
     return result;

@@ -20,14 +20,23 @@
 
 /* --- Closing ------------------------------------------------------------------------------------------------------ */
 
-/* Finds the oldest open segment, or the next segment if all are closed. */
+static bool has_gap(const struct audit_writer *writer, uint64_t first)
+{
+    return audit_gaps_overlap(&writer->tracker, first, audit_db_last(writer->db, first));
+}
+
+/* Finds the oldest open segment without a gap, or the next segment if there is none. */
 static lapse_result find_first_open(struct audit_writer *writer, struct lapse_error *error)
 {
-    struct audit_catalog_segment segment = {.first = audit_db_first(writer->db, writer->tracker.newest + 1)};
-    lapse_result result = audit_catalog_first_open(&writer->db->catalog, &segment, error);
+    struct audit_catalog_segment segment = {.first = 0};
+    lapse_result result;
+    do
+        result = audit_catalog_next_open(&writer->db->catalog, segment.first + 1, &segment, error);
+    while (lapse_is_ok(result) && has_gap(writer, segment.first));
     if (!lapse_is_ok(result) && result.code != LAPSE_NOT_FOUND)
         return result;
-    writer->segments.first = segment.first;
+    writer->segments.first =
+        lapse_is_ok(result) ? segment.first : audit_db_first(writer->db, writer->tracker.newest + 1);
     return lapse_ok();
 }
 
@@ -35,7 +44,7 @@ static bool is_full(const struct audit_writer *writer)
 {
     uint64_t first = writer->segments.first;
     uint64_t last = first == 0 ? UINT64_MAX : audit_db_last(writer->db, first);
-    return last <= audit_gaps_complete_revision(&writer->tracker);
+    return last <= writer->tracker.newest && !has_gap(writer, first);
 }
 
 bool audit_segments_want_head(const struct audit_writer *writer)
@@ -85,6 +94,10 @@ static lapse_result close_full(struct audit *audit, int64_t now_us, struct lapse
     struct audit_writer *writer = &audit->writer;
     uint32_t left = 0;
     writer->segments.has_more_work = false;
+    /* A gap may never be filled, so it must not keep the later segments open. */
+    if (writer->segments.first != 0 && has_gap(writer, writer->segments.first) &&
+        audit_db_last(writer->db, writer->segments.first) <= writer->tracker.newest)
+        writer->segments.first = 0;
     lapse_result result = writer->segments.first != 0 ? lapse_ok() : find_first_open(writer, error);
     if (!lapse_is_ok(result) || !is_full(writer) || audit_segments_want_head(writer) ||
         now_us < writer->segments.close_us || can_wait(writer, now_us))
@@ -131,9 +144,25 @@ static lapse_result remove_segment(struct audit *audit, const struct audit_catal
     if (!lapse_is_ok(result))
         return result;
     log_info("deleted audit records that exceeded the retention limit", LOG_U64("before", oldest));
-    writer->tracker.oldest = oldest;
+    struct audit_gaps *tracker = &writer->tracker;
+    tracker->oldest = oldest;
+    while (tracker->n_gaps > 0 && tracker->gaps[0].last < oldest)
+        audit_gaps_shrink(tracker, 0, 0, &segment->head);
+    writer->segments.first = 0;
     audit_publish(audit);
     return lapse_ok();
+}
+
+/* Returns whether retention has reached the oldest closed segment, which starts at `first`. Earlier segments that can
+ * never be closed because of lost records are removed together with it. */
+static bool is_next_to_expire(const struct audit_writer *writer, uint64_t first)
+{
+    const struct audit_gaps *tracker = &writer->tracker;
+    uint32_t n = 0;
+    for (; n < tracker->n_gaps && tracker->gaps[n].first < first; n++)
+        if (audit_loss_find(&writer->loss, tracker->gaps[n].last, tracker->gaps[n].last) == NULL)
+            return false;
+    return n > 0 || first == audit_db_first(writer->db, tracker->oldest);
 }
 
 static lapse_result forget_oldest(struct audit *audit, int64_t now_us, struct lapse_error *error)
@@ -146,9 +175,8 @@ static lapse_result forget_oldest(struct audit *audit, int64_t now_us, struct la
         !audit_verify_is_over(&writer->verify))
         return lapse_ok();
     writer->segments.keep_us = now_us + KEEP_US;
-    uint64_t first = audit_db_first(writer->db, writer->tracker.oldest);
-    lapse_result result = audit_catalog_next(&writer->db->catalog, first, &segment, error);
-    if (!lapse_is_ok(result) || !segment.is_closed || segment.first != first)
+    lapse_result result = audit_catalog_first_closed(&writer->db->catalog, &segment, error);
+    if (!lapse_is_ok(result) || !is_next_to_expire(writer, segment.first))
         return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
     const uint64_t keep_from = audit->keep_from;
     if (keep_from != 0 && audit_db_last(writer->db, segment.first) >= keep_from)

@@ -122,8 +122,10 @@ void audit_publish(struct audit *audit)
         visible.newest = audit->writer.core_position.revision;
     while (visible.n_gaps > 0 && visible.gaps[visible.n_gaps - 1].first > visible.newest)
         visible.n_gaps--;
+    visible.epoch = audit->writer.core_position.epoch;
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     audit->published = visible;
+    audit->is_verified = audit->writer.db != NULL && audit_verify_is_over(&audit->writer.verify);
     if (!TAILQ_EMPTY(&audit->jobs))
         CHECK(pthread_cond_broadcast(&audit->reader_work) == 0);
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
@@ -388,6 +390,7 @@ static bool wait_for_work(struct audit *audit, struct audit_inbox_frame **frame)
     *frame = audit_inbox_take(&audit->for_writer);
     memcpy(writer->peers, audit->peers, sizeof writer->peers);
     writer->n_peers = audit->n_peers;
+    writer->loss = audit->loss;
     bool over = audit->closing && ((STAILQ_EMPTY(&writer->batch) && STAILQ_EMPTY(&audit->queue)) ||
                                    writer->db == NULL || writer->retry_us > clock_boot_us());
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
@@ -403,10 +406,14 @@ static void verify_next_slice(struct audit *audit)
     uint64_t suspect = atomic_exchange(&audit->suspect, 0);
     if (suspect != 0)
         result = audit_verify_again(audit, suspect, &error);
-    if (lapse_is_ok(result) && !audit_verify_is_over(&audit->writer.verify))
+    if (lapse_is_ok(result) && audit_verify_is_over(&audit->writer.verify))
+        return;
+    if (lapse_is_ok(result))
         result = audit_verify_step(audit, &error);
     if (!lapse_is_ok(result))
         audit_write_failed(audit, &error);
+    else if (audit_verify_is_over(&audit->writer.verify))
+        audit_publish(audit);
 }
 
 void *audit_write_main(void *arg)

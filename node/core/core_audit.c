@@ -2,12 +2,15 @@
  * core loop may call the replica. */
 #include "node/core/core_audit.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/clock.h"
 #include "node/audit/audit.h"
+#include "node/core/audit_coverage.h"
 #include "node/shared/metrics.h"
+#include "proto/command/levels.h"
 
 struct core_audit {
     /* The latest confirmed audit backup has the records up to `backed_up`. It counts until `backup_expiry_us`. */
@@ -16,6 +19,10 @@ struct core_audit {
     struct audit *audit; /* NULL once closed. */
     struct audit_status seen;
     uint32_t stalled_checks; /* Consecutive checks at which the writer had made no progress. */
+    /* The results of the last comparison of the members. */
+    struct audit_coverage coverage;
+    struct audit_loss loss;
+    uint64_t revisions[HEALTH_BEHIND_ROUNDS + 1]; /* Element i is the store's revision i comparisons ago. */
 };
 
 struct outgoing {
@@ -59,6 +66,8 @@ static struct audit_position position_of(const struct store *store)
 /* Time for which the confirmation of an audit backup permits deletion. It is short, so that deletion stops when the
  * backup is damaged or can no longer be copied. */
 #define BACKUP_VALID_US (INT64_C(3600) * 1000 * 1000)
+/* Members report once a second, so an older inventory belongs to a member that is frozen or cut off. */
+#define INVENTORY_VALID_MS 3000u
 #define DAY_MS (INT64_C(24) * 3600 * 1000)
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
@@ -168,6 +177,103 @@ void core_audit_flush(struct core *core)
     (void)audit_flush(core->audit->audit);
 }
 
+/* --- The members' records ----------------------------------------------------------------------------------------- */
+
+static const struct audit_member *find_member(const struct audit_coverage *coverage, uint64_t id)
+{
+    for (uint32_t i = 0; i < coverage->n_members; i++)
+        if (coverage->members[i].id == id)
+            return &coverage->members[i];
+    return NULL;
+}
+
+/* Updates the coverage to the current members and their latest reports. */
+static void collect_inventories(struct core *core, const struct audit_inventory *own)
+{
+    const struct replica_member *members = NULL;
+    struct audit_coverage next = {.n_members = replica_members(core->replica, &members)};
+    for (uint32_t i = 0; i < next.n_members; i++) {
+        const struct audit_member *previous = find_member(&core->audit->coverage, members[i].id);
+        struct audit_member *member = &next.members[i];
+        struct peer_last_hello hello;
+        if (members[i].id == core->config.node_id)
+            member->inventory = *own;
+        else if (peers_last_hello(core->peers, members[i].id, &hello) &&
+                 uv_now(core->loop) - hello.received_ms < INVENTORY_VALID_MS)
+            member->inventory = hello.health.audit;
+        member->id = members[i].id;
+        member->is_current = member->inventory.oldest != 0;
+        if (!member->is_current && previous != NULL)
+            member->inventory = previous->inventory;
+    }
+    core->audit->coverage = next;
+}
+
+static void update_loss(struct core *core)
+{
+    struct core_audit *audit = core->audit;
+    struct audit_loss loss = {0};
+    uint64_t n_records = 0;
+    /* A new node that is not in its own configuration yet may not have learned all members. */
+    if (find_member(&audit->coverage, core->config.node_id) != NULL)
+        audit_coverage_find_loss(&audit->coverage, &loss);
+    for (const struct revision_range *range = loss.ranges; range < loss.ranges + loss.n_ranges; range++) {
+        n_records += range->last - range->first + 1;
+        if (audit_loss_find(&audit->loss, range->first, range->last) == NULL)
+            log_error("audit records are lost: no member of the cluster has them", LOG_U64("first", range->first),
+                      LOG_U64("last", range->last));
+    }
+    metric_set(METRIC_AUDIT_LOST, (int64_t)n_records);
+    if (loss.deleted_before != audit->loss.deleted_before ||
+        memcmp(loss.ranges, audit->loss.ranges, sizeof loss.ranges) != 0)
+        audit_set_loss(audit->audit, &loss);
+    audit->loss = loss;
+}
+
+void core_audit_compare_members(struct core *core, struct audit_inventory *own)
+{
+    struct core_audit *audit = core->audit;
+    memmove(audit->revisions + 1, audit->revisions, HEALTH_BEHIND_ROUNDS * sizeof *audit->revisions);
+    audit->revisions[0] = store_revision(replica_store(core->replica));
+    audit_poll_inventory(audit->audit, own);
+    collect_inventories(core, own);
+    update_loss(core);
+}
+
+void core_audit_diagnose(const struct core *core, struct diagnosis *diagnosis)
+{
+    const struct core_audit *audit = core->audit;
+    const bool has_just_started = audit->revisions[HEALTH_BEHIND_ROUNDS] == 0; /* Verification takes a moment. */
+    diagnosis->lost_audit_ranges = audit->loss.ranges;
+    diagnosis->n_lost_audit_ranges = audit->loss.n_ranges;
+    for (uint32_t i = 0; i < diagnosis->n_members; i++) {
+        struct diagnosis_member *member = &diagnosis->members[i];
+        member->audit_missing_records = audit_coverage_count_missing(&member->health.audit, &audit->loss);
+        member->is_audit_unknown = member->health.audit.oldest == 0 && !member->is_new && !has_just_started &&
+                                   core_program_of(core, member->id).level >= LEVEL_THIRD;
+    }
+}
+
+lapse_result core_audit_check_removal(struct core *core, uint64_t id, struct lapse_error *error)
+{
+    struct core_audit *audit = core->audit;
+    struct revision_range range;
+    audit_poll_inventory(audit->audit, &core->health.own.audit);
+    collect_inventories(core, &core->health.own.audit);
+    const struct audit_member *member = find_member(&audit->coverage, id);
+    /* The replica rejects the removal of an unknown node, and of the only member. */
+    if (member == NULL || audit->coverage.n_members == 1 ||
+        !audit_coverage_find_last_copy(&audit->coverage, (uint32_t)(member - audit->coverage.members),
+                                       audit->revisions[HEALTH_BEHIND_ROUNDS],
+                                       store_revision(replica_store(core->replica)), &range))
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                      "cannot remove node %" PRIu64 ": no other member reports audit records %" PRIu64 " to %" PRIu64
+                      ". %s until the others have fetched them (`lapse cluster status`), or accept their loss with "
+                      "--discard-audit-records",
+                      id, range.first, range.last, member->is_current ? "Wait" : "Keep the node running");
+}
+
 /* --- Metrics ------------------------------------------------------------------------------------------------------ */
 
 bool core_audit_is_full(const struct core *core)
@@ -199,7 +305,11 @@ void core_audit_set_gauges(struct core *core)
     uint64_t revision = store_revision(replica_store(core->replica));
     audit_get_status(core->audit->audit, &status);
     metric_set(METRIC_AUDIT_REVISION, (int64_t)status.revision);
-    metric_set(METRIC_AUDIT_LAG, revision > status.revision ? (int64_t)(revision - status.revision) : 0);
+    /* A gap that can never be filled is no lag. */
+    const bool has_only_lost_gaps = core->audit->loss.n_ranges > 0 &&
+                                    audit_coverage_count_missing(&core->health.own.audit, &core->audit->loss) == 0;
+    const uint64_t reached = has_only_lost_gaps ? status.newest : status.revision;
+    metric_set(METRIC_AUDIT_LAG, revision > reached ? (int64_t)(revision - reached) : 0);
     metric_add(METRIC_AUDIT_GAPS, (int64_t)(status.gaps_total - seen->gaps_total));
     metric_add(METRIC_AUDIT_CORRUPT, (int64_t)(status.corrupt - seen->corrupt));
     metric_set(METRIC_AUDIT_FULL, status.full);

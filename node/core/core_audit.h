@@ -12,6 +12,13 @@ void core_audit_reload(struct core *core);
 void core_audit_set_backed_up(struct core *core, uint64_t revision);
 /* Passes the latest confirmation, or its expiry, to the audit. */
 void core_audit_housekeep(struct core *core);
+/* Updates `own` to this node's inventory, collects the other members' inventories, and determines which records are
+ * lost. Call it every HEALTH_ROUND_MS. */
+void core_audit_compare_members(struct core *core, struct audit_inventory *own);
+/* Fills the audit's inputs of a diagnosis whose members are listed. */
+void core_audit_diagnose(const struct core *core, struct diagnosis *diagnosis);
+/* Returns FAILED_PRECONDITION if member `id` may store the last copy of an audit record. */
+lapse_result core_audit_check_removal(struct core *core, uint64_t id, struct lapse_error *error) LAPSE_MUST_USE;
 /* Stops the audit's threads. No entry may be applied afterwards. */
 void core_audit_close(struct core *core);
 void core_audit_free(struct core *core);

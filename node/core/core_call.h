@@ -100,6 +100,7 @@ struct core_node {
     uint64_t id;
     struct slice address;
     bool update_address;
+    bool discard_audit_records;
 };
 
 struct core_upgrade {

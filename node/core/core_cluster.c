@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "node/config/host_port.h"
+#include "node/core/core_audit.h"
 #include "node/core/core_internal.h"
 #include "node/core/core_lease.h"
 #include "node/shared/metrics.h"
@@ -51,10 +52,16 @@ static void fill_health(const struct core *core, lapse_v1_StatusResponse *messag
         node->round_trip_us = (uint64_t)member->round_trip_us;
         node->log_index = member->health.log_index;
         node->lag_entries = member->lag_entries;
+        node->audit_revision = member->health.audit.newest;
+        node->audit_missing_records = member->audit_missing_records;
         CHECK(slice_to_cstr(slice_str(diagnosis_condition_name(member->condition)), node->condition,
                             sizeof node->condition));
         CHECK(slice_to_cstr(slice_str(member->problem), node->problem, sizeof node->problem));
     }
+    _Static_assert(ARRAY_LEN(message->lost_audit_records) == AUDIT_INVENTORY_GAPS, "all lost ranges fit");
+    for (uint32_t i = 0; i < diagnosis.n_lost_audit_ranges; i++)
+        message->lost_audit_records[message->lost_audit_records_count++] =
+            (lapse_v1_RevisionRange){diagnosis.lost_audit_ranges[i].first, diagnosis.lost_audit_ranges[i].last};
     CHECK(slice_to_cstr(slice_str(diagnosis.verdict), message->verdict, sizeof message->verdict));
 }
 
@@ -377,9 +384,16 @@ static bool leaves_majority(struct core_call *call, uint64_t id)
 void core_cluster_remove_node(struct core_call *call)
 {
     const lapse_v1_RemoveNodeResponse message = {.started = true};
-    if (!may_change_members(call))
+    if (!may_change_members(call)) {
         core_call_respond(call);
-    else if (leaves_majority(call, call->node.id))
-        respond_to_change(call, replica_remove(call->core->replica, call->node.id, &call->error),
-                          lapse_v1_RemoveNodeResponse_fields, &message);
+        return;
+    }
+    if (!leaves_majority(call, call->node.id))
+        return;
+    lapse_result result = lapse_ok();
+    if (!call->node.discard_audit_records)
+        result = core_audit_check_removal(call->core, call->node.id, &call->error);
+    if (lapse_is_ok(result))
+        result = replica_remove(call->core->replica, call->node.id, &call->error);
+    respond_to_change(call, result, lapse_v1_RemoveNodeResponse_fields, &message);
 }

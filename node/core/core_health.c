@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/histogram.h"
 #include "base/minmax.h"
+#include "node/core/core_audit.h"
 #include "node/core/core_internal.h"
 #include "node/shared/member_metrics.h"
 
@@ -184,6 +185,7 @@ void core_health_diagnose(const struct core *core, struct diagnosis *diagnosis)
         member->health.log_index = get_own_log_index(&status);
         fill_lag(&core->health, 0, member);
     }
+    core_audit_diagnose(core, diagnosis);
     diagnosis_evaluate(diagnosis);
 }
 
@@ -205,12 +207,19 @@ static void publish_metrics(const struct core *core)
     member_metrics_set(members, diagnosis.n_members);
 }
 
+/* Returns true if the other members should receive the report before it is due. */
+static bool has_urgent_change(const struct peer_health *previous, const struct peer_health *current)
+{
+    return current->slow_members != previous->slow_members || current->audit.oldest != previous->audit.oldest ||
+           current->audit.n_gaps != previous->audit.n_gaps;
+}
+
 void core_health_housekeep(struct core *core)
 {
     struct core_health *health = &core->health;
     struct replica_status status;
     const int64_t now_ms = clock_boot_ms();
-    const uint32_t slow_members = health->own.slow_members;
+    const struct peer_health previous = health->own;
     replica_get_status(core->replica, &status);
     measure_pauses(health, now_ms);
     measure_syncs(health, now_ms);
@@ -218,8 +227,9 @@ void core_health_housekeep(struct core *core)
     health->own.is_known = true;
     health->own.log_index = get_own_log_index(&status);
     health->own.disk_stalled_ms = clamp_u32(status.disk_stalled_ms);
+    core_audit_compare_members(core, &health->own.audit);
     peers_set_health(core->peers, &health->own);
-    if (now_ms - health->sent_ms >= REPORT_INTERVAL_MS || health->own.slow_members != slow_members) {
+    if (now_ms - health->sent_ms >= REPORT_INTERVAL_MS || has_urgent_change(&previous, &health->own)) {
         health->sent_ms = now_ms;
         peers_send_position(core->peers);
     }

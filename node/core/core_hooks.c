@@ -341,7 +341,7 @@ static void on_core_response(struct mail *mail)
         CHECK(lapse_is_ok(buf_append(&hook->batch, hook->job.response.data, hook->job.response.len)));
         hook->batch_revision = hook->job.revision;
         hook->stalls = 0;
-    } else if (hook->job.error.code == LAPSE_OUT_OF_RANGE) {
+    } else if (hook->job.error.code == LAPSE_OUT_OF_RANGE || hook->job.error.code == LAPSE_DATA_LOSS) {
         log_error("webhook: skipping undelivered events that the audit database no longer retains",
                   LOG_STR("webhook", hook->options->name), LOG_U64("first", hook->job.cursor),
                   LOG_U64("last", hook->job.revision));

@@ -26,6 +26,7 @@ const char *diagnosis_condition_name(enum member_condition condition)
         [MEMBER_PAUSED] = "paused",
         [MEMBER_BEHIND] = "behind",
         [MEMBER_NETWORK] = "network",
+        [MEMBER_AUDIT_INCOMPLETE] = "audit_incomplete",
     };
     return names[condition];
 }
@@ -100,6 +101,17 @@ static bool attribute_bad_links(struct diagnosis *diagnosis)
     return most > 0;
 }
 
+static void evaluate_audit(struct diagnosis_member *member)
+{
+    if (member->condition != MEMBER_HEALTHY)
+        return;
+    if (member->is_audit_unknown)
+        set_condition(member, MEMBER_AUDIT_INCOMPLETE, "has not opened and verified its audit database");
+    else if (member->audit_missing_records > 0)
+        set_condition(member, MEMBER_AUDIT_INCOMPLETE, "still has to fetch %" PRIu64 " audit record%s",
+                      member->audit_missing_records, member->audit_missing_records == 1 ? "" : "s");
+}
+
 struct voter_counts {
     uint32_t all, responding, healthy;
 };
@@ -130,7 +142,7 @@ static void write_verdict(struct diagnosis *diagnosis)
     const bool has_majority = diagnosis_reaches_majority(diagnosis);
     const bool is_available = has_majority && diagnosis->has_quorum && diagnosis->leader != 0;
     const int tolerated = (int)voters.healthy - (int)(voters.all / 2 + 1);
-    bool is_degraded = diagnosis->are_disks_full;
+    bool is_degraded = diagnosis->are_disks_full || diagnosis->n_lost_audit_ranges > 0;
     for (uint32_t i = 0; i < diagnosis->n_members; i++)
         is_degraded |= diagnosis->members[i].condition != MEMBER_HEALTHY;
     char *verdict = diagnosis->verdict;
@@ -141,6 +153,10 @@ static void write_verdict(struct diagnosis *diagnosis)
             cstr_append(verdict, size, "%s; ", diagnosis->members[i].problem);
     if (diagnosis->are_disks_full)
         cstr_append(verdict, size, "new access is rejected because of full disks; ");
+    if (diagnosis->n_lost_audit_ranges > 0)
+        cstr_append(verdict, size, "audit records %" PRIu64 " to %" PRIu64 "%s are lost; ",
+                    diagnosis->lost_audit_ranges[0].first, diagnosis->lost_audit_ranges[0].last,
+                    diagnosis->n_lost_audit_ranges > 1 ? " and later ranges" : "");
     if (diagnosis->n_members == 0)
         cstr_append(verdict, size, "node %" PRIu64 " has not been added to the cluster yet", diagnosis->self);
     else if (!has_majority)
@@ -169,5 +185,7 @@ void diagnosis_evaluate(struct diagnosis *diagnosis)
         evaluate_member(&diagnosis->members[i], can_send);
     while (attribute_bad_links(diagnosis))
         continue;
+    for (uint32_t i = 0; i < diagnosis->n_members; i++)
+        evaluate_audit(&diagnosis->members[i]);
     write_verdict(diagnosis);
 }

@@ -25,6 +25,7 @@ enum member_condition {
     MEMBER_PAUSED,
     MEMBER_BEHIND,
     MEMBER_NETWORK,
+    MEMBER_AUDIT_INCOMPLETE,
     MEMBER_CONDITIONS
 };
 
@@ -37,6 +38,8 @@ struct diagnosis_member {
     int64_t overdue_ms; /* Time for which its response to this node has been overdue, or 0. */
     int64_t round_trip_us;
     uint64_t lag_entries;
+    uint64_t audit_missing_records; /* The audit records that the member still has to fetch. */
+    bool is_audit_unknown;          /* The member should have reported its audit inventory, but has not. */
     struct peer_health health;
     /* Outputs. */
     int64_t sync_us; /* health.sync_us, or the duration of a stall. */
@@ -50,6 +53,8 @@ struct diagnosis {
     bool are_disks_full;                          /* The cluster rejects new access for lack of disk space. */
     struct diagnosis_member members[LIMIT_PEERS]; /* In the order of the configuration. */
     uint32_t n_members;
+    const struct revision_range *lost_audit_ranges; /* The audit records that no member has. Borrowed. */
+    uint32_t n_lost_audit_ranges;
     char verdict[DIAGNOSIS_VERDICT_SIZE]; /* Output: StatusResponse.verdict. */
 };
 

@@ -121,6 +121,7 @@
     X(METRIC_AUDIT_REVISION, gauge, "lapse_audit_revision", "Revision up to which the audit database is complete")     \
     X(METRIC_AUDIT_LAG, gauge, "lapse_audit_lag_revisions",                                                            \
       "Number of revisions by which the audit database lags behind the store")                                         \
+    X(METRIC_AUDIT_LOST, gauge, "lapse_audit_lost_records", "Number of audit records that no member has")              \
     X(METRIC_AUDIT_GAPS, counter, "lapse_audit_gaps_total",                                                            \
       "Number of gaps in the audit database that had to be fetched from other nodes")                                  \
     X(METRIC_AUDIT_CORRUPT, counter, "lapse_audit_corrupt_total",                                                      \

@@ -29,8 +29,23 @@ enum {
     HELLO_DISK_STALLED_MS = 20,
     HELLO_PAUSE_MS = 21,
     HELLO_LONG_PAUSES = 22,
-    HELLO_SLOW_MEMBERS = 23
+    HELLO_SLOW_MEMBERS = 23,
+    HELLO_AUDIT = 24 /* Packed: the oldest and the newest revision, and then the first and the last of each gap. */
 };
+
+static void put_audit_inventory(struct wire_writer *writer, const struct audit_inventory *inventory)
+{
+    if (inventory->oldest == 0)
+        return;
+    const size_t mark = wire_begin(writer, HELLO_AUDIT);
+    wire_put_element(writer, inventory->oldest);
+    wire_put_element(writer, inventory->newest);
+    for (uint32_t i = 0; i < inventory->n_gaps; i++) {
+        wire_put_element(writer, inventory->gaps[i].first);
+        wire_put_element(writer, inventory->gaps[i].last);
+    }
+    wire_end(writer, mark);
+}
 
 lapse_result peer_hello_encode(const struct peer_hello *hello, struct buf *out)
 {
@@ -58,6 +73,7 @@ lapse_result peer_hello_encode(const struct peer_hello *hello, struct buf *out)
     wire_put_uint(&writer, HELLO_PAUSE_MS, hello->health.pause_ms);
     wire_put_uint(&writer, HELLO_LONG_PAUSES, hello->health.long_pauses);
     wire_put_uint(&writer, HELLO_SLOW_MEMBERS, hello->health.slow_members);
+    put_audit_inventory(&writer, &hello->health.audit);
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
@@ -70,6 +86,23 @@ static bool decode_uint32(const struct wire_field *field, uint32_t *value)
 {
     *value = (uint32_t)field->value;
     return field->type == WIRE_VARINT && field->value <= UINT32_MAX;
+}
+
+static bool decode_audit_inventory(const struct wire_field *field, struct audit_inventory *inventory)
+{
+    struct wire_reader reader = wire_reader(field->bytes);
+    struct revision_range gap;
+    *inventory = (struct audit_inventory){0};
+    if (!wire_next_element(&reader, &inventory->oldest) || !wire_next_element(&reader, &inventory->newest) ||
+        inventory->oldest == 0 || inventory->oldest > INT64_MAX || inventory->newest > INT64_MAX)
+        return false;
+    for (uint64_t previous = 0; wire_next_element(&reader, &gap.first); previous = gap.last) {
+        if (!wire_next_element(&reader, &gap.last) || gap.first <= previous || gap.last < gap.first ||
+            gap.last > inventory->newest || inventory->n_gaps == AUDIT_INVENTORY_GAPS)
+            return false;
+        inventory->gaps[inventory->n_gaps++] = gap;
+    }
+    return !reader.failed;
 }
 
 static bool decode_field(const struct wire_field *field, struct peer_hello *hello)
@@ -139,6 +172,8 @@ static bool decode_field(const struct wire_field *field, struct peer_hello *hell
         return decode_uint32(field, &hello->health.long_pauses);
     case HELLO_SLOW_MEMBERS:
         return decode_uint32(field, &hello->health.slow_members);
+    case HELLO_AUDIT:
+        return field->type == WIRE_BYTES && decode_audit_inventory(field, &hello->health.audit);
     default:
         return true; /* Skip a field of a newer release. */
     }

@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/auditor/audit_ocsf.h"
 #include "client/limits.h"
@@ -98,21 +99,38 @@ static lapse_result write_header(struct writing *writing, struct lapse_error *er
     return result;
 }
 
-static lapse_result write_all(struct writing *writing, struct lapse_error *error)
+/* Writes the records from `first` to `last`, and fails if the node omits one. */
+static lapse_result write_range(struct writing *writing, uint64_t first, uint64_t last, struct lapse_error *error)
 {
     static const struct lapse_audit_callbacks callbacks = {write_record, write_head};
     const struct audit_export *export = writing->export;
-    const struct lapse_audit_tail_args wanted = {.from_revision = export->from, .to_revision = export->to};
-    lapse_result result = write_header(writing, error);
-    if (lapse_is_ok(result))
-        result = record_source_read(export->client, export->timeout_ms, &wanted, &callbacks, writing, error);
-    if (!lapse_is_ok(result))
-        return result;
-    if (writing->trailer.records != export->to - export->from + 1)
+    const struct lapse_audit_tail_args wanted = {.from_revision = first, .to_revision = last};
+    const uint64_t before = writing->trailer.records;
+    if (first > last)
+        return lapse_ok();
+    lapse_result result = record_source_read(export->client, export->timeout_ms, &wanted, &callbacks, writing, error);
+    if (lapse_is_ok(result) && writing->trailer.records - before != last - first + 1)
         return lapse_fail(error, LAPSE_DATA_LOSS,
                           "the export is incomplete: the node returned only %" PRIu64 " of records %" PRIu64
                           " to %" PRIu64,
-                          writing->trailer.records, export->from, export->to);
+                          writing->trailer.records - before, first, last);
+    return result;
+}
+
+static lapse_result write_all(struct writing *writing, struct lapse_error *error)
+{
+    const struct audit_export *export = writing->export;
+    uint64_t next = export->from;
+    lapse_result result = write_header(writing, error);
+    for (size_t i = 0; export->omits_lost && i < export->newest->n_lost && lapse_is_ok(result); i++) {
+        const struct lapse_revision_range *lost = &export->newest->lost[i];
+        result = write_range(writing, next, min_u64(lost->first - 1, export->to), error);
+        next = max_u64(next, lost->last + 1);
+    }
+    if (lapse_is_ok(result))
+        result = write_range(writing, next, export->to, error);
+    if (!lapse_is_ok(result))
+        return result;
     write_head(writing, &export->newest->head);
     if (!export->ocsf)
         write_line(writing, audit_trailer_line(&writing->trailer));

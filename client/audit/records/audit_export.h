@@ -12,6 +12,7 @@ struct audit_export {
     uint64_t from, to;                     /* The range of revisions, which the cluster must still have. */
     const uint8_t *previous; /* Hash of the record before `from`; if NULL, it is requested from the cluster. */
     bool ocsf;               /* Write OCSF events for a SIEM, which cannot be verified. */
+    bool omits_lost;         /* Omit lost records instead of failing. Verification then reports them as missing. */
     void (*write)(void *arg, struct slice line); /* Receives a line with its newline, and handles its own errors. */
     void *arg;
 };

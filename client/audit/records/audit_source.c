@@ -47,6 +47,12 @@ static lapse_result begin_live(const struct audit_source *source, struct audit_v
     } else {
         if (source->from == 0)
             result = record_source_first(source->client, source->timeout_ms, &retained, error);
+        if (lapse_is_ok(result) && retained.lost.last != 0)
+            return lapse_fail(error, LAPSE_DATA_LOSS,
+                              "audit records %" PRIu64 " to %" PRIu64
+                              " are lost because no node has them: include an audit backup with --archive DIR, or "
+                              "export the later records with --from-revision and pass that file with --export",
+                              retained.lost.first, retained.lost.last);
         *from = retained.first;
         if (lapse_is_ok(result))
             result = record_source_previous(source->client, source->timeout_ms, *from, previous, error);

@@ -27,6 +27,31 @@ lapse_result record_source_check(struct lapse_client *client, uint32_t timeout_m
     return lapse_audit_tail(client, &args, timeout_ms, &callbacks, NULL, error);
 }
 
+static void add_to_range(void *range, const struct lapse_audit_record *record)
+{
+    json_t *event = audit_event_json(slice_of(record->event.data, record->event.len), NULL, NULL);
+    record_range_add(range, record, event);
+    json_decref(event);
+}
+
+static lapse_result read_first_after_loss(struct lapse_client *client, uint32_t timeout_ms, struct record_range *range,
+                                          struct lapse_error *error)
+{
+    static const struct lapse_audit_callbacks callbacks = {add_to_range, NULL};
+    struct lapse_audit_head newest;
+    lapse_result result = lapse_audit_head(client, NULL, timeout_ms, &newest, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (newest.n_lost > 0)
+        range->lost = newest.lost[newest.n_lost - 1];
+    range->first = newest.n_lost > 0 ? range->lost.last + 1 : newest.oldest_revision;
+    const struct lapse_audit_tail_args args = {.from_revision = range->first, .to_revision = range->first};
+    if (range->first <= newest.head.revision)
+        result = lapse_audit_tail(client, &args, timeout_ms, &callbacks, range, error);
+    lapse_audit_head_free(&newest);
+    return result;
+}
+
 /* Reads the first three records, because the records of the initialization and the starter policy have no time. */
 lapse_result record_source_first(struct lapse_client *client, uint32_t timeout_ms, struct record_range *range,
                                  struct lapse_error *error)
@@ -34,14 +59,12 @@ lapse_result record_source_first(struct lapse_client *client, uint32_t timeout_m
     static const struct lapse_audit_query_args args = {.page_size = 3};
     struct lapse_audit_page page;
     lapse_result result = lapse_audit_query(client, &args, timeout_ms, &page, error);
+    if (result.code == LAPSE_DATA_LOSS)
+        return read_first_after_loss(client, timeout_ms, range, error);
     if (!lapse_is_ok(result))
         return result;
-    for (size_t i = 0; i < page.n_records; i++) {
-        const struct lapse_bytes *bytes = &page.records[i].event;
-        json_t *event = audit_event_json(slice_of(bytes->data, bytes->len), NULL, NULL);
-        record_range_add(range, &page.records[i], event);
-        json_decref(event);
-    }
+    for (size_t i = 0; i < page.n_records; i++)
+        add_to_range(range, &page.records[i]);
     if (page.n_records == 0)
         range->first = 1;
     lapse_audit_page_free(&page);

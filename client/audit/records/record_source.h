@@ -26,7 +26,8 @@ lapse_result record_source_read(struct lapse_client *client, uint32_t timeout_ms
                                 const struct lapse_audit_tail_args *wanted,
                                 const struct lapse_audit_callbacks *callbacks, void *arg,
                                 struct lapse_error *error) LAPSE_MUST_USE;
-/* Adds the oldest record that the node keeps to a zeroed range. */
+/* Adds the oldest record that the node keeps to a zeroed range. If records are lost, it adds the first record after the
+ * last loss instead, and sets `range->lost`. */
 lapse_result record_source_first(struct lapse_client *client, uint32_t timeout_ms, struct record_range *range,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 /* Writes the hash of the record before `from`, for an export's header. Returns NOT_FOUND if the node does not have

@@ -7,6 +7,24 @@
 
 static const struct lapse_audit_callbacks callbacks = {unused_add_record, NULL};
 
+/* Reads the range of the node's records. If that range starts at revision 1, its time is not needed, so a node that is
+ * still fetching its oldest records causes no delay. */
+static lapse_result read_range(struct lapse_client *client, uint32_t timeout_ms, struct record_range *range,
+                               struct lapse_error *error)
+{
+    struct lapse_audit_head newest;
+    lapse_result result = lapse_audit_head(client, NULL, timeout_ms, &newest, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (newest.oldest_revision == 1 && newest.n_lost == 0)
+        range->first = 1;
+    else
+        result = record_source_first(client, timeout_ms, range, error);
+    range->last = newest.head.revision;
+    lapse_audit_head_free(&newest);
+    return result;
+}
+
 lapse_result use_source_points(struct lapse_client *client, uint32_t timeout_ms, struct use_gaps *gaps,
                                struct lapse_error *error)
 {
@@ -28,7 +46,7 @@ lapse_result use_source_points(struct lapse_client *client, uint32_t timeout_ms,
         lapse_point_list_free(&page);
     } while (*token != '\0');
     if (lapse_is_ok(result))
-        result = record_source_first(client, timeout_ms, &oldest, error);
+        result = read_range(client, timeout_ms, &oldest, error);
     if (lapse_is_ok(result))
         use_gaps_listed(gaps, oldest.first > 1 ? oldest.first_ms : 0, status.time_ms);
     lapse_cluster_status_free(&status);
@@ -49,13 +67,9 @@ static lapse_result read_gaps(struct lapse_client *client, uint32_t timeout_ms, 
 lapse_result use_source_gaps(struct lapse_client *client, uint32_t timeout_ms, uint64_t from_revision,
                              struct unused *unused, struct lapse_error *error)
 {
-    struct record_source source;
-    lapse_result result = record_source_open(client, timeout_ms, &source, error);
-    if (!lapse_is_ok(result))
-        return result;
-    result = read_gaps(client, timeout_ms, &source.range, from_revision, unused, error);
-    record_source_close(&source);
-    return result;
+    struct record_range range = {0};
+    lapse_result result = read_range(client, timeout_ms, &range, error);
+    return lapse_is_ok(result) ? read_gaps(client, timeout_ms, &range, from_revision, unused, error) : result;
 }
 
 lapse_result use_source_eligibility(struct lapse_client *client, uint32_t timeout_ms, struct unused *unused,

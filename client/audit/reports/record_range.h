@@ -12,6 +12,7 @@ struct record_range {
     int64_t first_ms;            /* Time of the first record that has a timestamp, or 0. */
     /* The time up to which the range is known to be complete: no record follows `last` before this time. */
     int64_t until_ms;
+    struct lapse_revision_range lost; /* The lost records that directly precede `first`; zero if there are none. */
 };
 
 /* Extends the range by the next record. */

@@ -189,6 +189,11 @@ static lapse_result find_begin(const struct archiving *archiving, uint64_t *from
     if (!lapse_is_ok(result))
         return result;
     *from = archiving->verdict.records == 0 ? retained.first : archiving->verdict.last + 1;
+    if (retained.first > *from && retained.lost.last != 0)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "cannot continue %s: audit records %" PRIu64 " to %" PRIu64
+                          " are lost; keep the directory as evidence, and start a new archive in another directory",
+                          archiving->directory, retained.lost.first, retained.lost.last);
     if (retained.first > *from)
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
@@ -392,6 +397,9 @@ static lapse_result confirm_to_node(const struct archiving *archiving, const cha
     lapse_result result = lapse_client_new(&options, &client, error);
     if (lapse_is_ok(result))
         result = record_source_first(client, timeout_ms, &retained, error);
+    /* A new archive starts after the last loss, but the node may have records before that loss. */
+    if (retained.lost.first > archiving->newest.oldest_revision)
+        retained.first = archiving->newest.oldest_revision;
     if (lapse_is_ok(result) && retained.first < archiving->first)
         result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                             "the node's oldest record is %" PRIu64 ", but %s starts with %" PRIu64

@@ -288,8 +288,9 @@ static void write_text(void *out, struct slice line)
 static int parse_range(struct cli *cli, const struct lapse_audit_head *newest, struct audit_export *export)
 {
     struct lapse_error error;
-    struct record_range retained = {0};
-    if (!lapse_is_ok(record_source_first(cli->client, cli->timeout_ms, &retained, &error)))
+    /* Lost records stay in the range, so that the verification of the export reports them. */
+    struct record_range retained = {.first = newest->n_lost > 0 ? newest->oldest_revision : 0};
+    if (newest->n_lost == 0 && !lapse_is_ok(record_source_first(cli->client, cli->timeout_ms, &retained, &error)))
         return cli_fail(&error);
     const uint64_t first = retained.first, last = newest->head.revision;
     export->from = cli_given(cli, "from-revision") ? (uint64_t)cli_number(cli, "from-revision") : first;
@@ -300,6 +301,23 @@ static int parse_range(struct cli *cli, const struct lapse_audit_head *newest, s
                            "the nodes have records %" PRIu64 " to %" PRIu64
                            "; --from-revision and --to-revision must be within that range, in ascending order",
                            first, last);
+}
+
+/* Prints the lost records that the export lacks, and returns true if there are any. */
+static bool report_lost_records(const struct audit_export *export)
+{
+    bool is_incomplete = false;
+    for (size_t i = 0; i < export->newest->n_lost; i++) {
+        const struct lapse_revision_range *lost = &export->newest->lost[i];
+        if (lost->last < export->from || lost->first > export->to)
+            continue;
+        is_incomplete = true;
+        fprintf(stderr,
+                "lapse: the export fails verification, because audit records %" PRIu64 " to %" PRIu64
+                " are lost. To export only the later records, use --from-revision %" PRIu64 "\n",
+                lost->first, lost->last, lost->last + 1);
+    }
+    return is_incomplete;
 }
 
 static int cmd_audit_export(struct cli *cli)
@@ -313,11 +331,14 @@ static int cmd_audit_export(struct cli *cli)
                                   .timeout_ms = cli->timeout_ms,
                                   .newest = &newest,
                                   .ocsf = strcmp(cli_text(cli, "format"), "ocsf") == 0,
+                                  .omits_lost = true,
                                   .write = write_text,
                                   .arg = cli->out};
     int code = parse_range(cli, &newest, &export);
     if (code == CLI_OK && !lapse_is_ok(audit_export_write(&export, &signed_to, &error))) {
         code = cli_fail(&error);
+    } else if (code == CLI_OK && report_lost_records(&export)) {
+        code = CLI_INCOMPLETE;
     } else if (code == CLI_OK && signed_to < export.to && !export.ocsf) {
         fprintf(stderr, "lapse: no signed head covers the records after %" PRIu64 ", so they cannot be verified\n",
                 signed_to);
@@ -622,15 +643,17 @@ const struct cli_command command_audit_head = {
 };
 
 EXAMPLES(audit_keys_examples) = {
-    {.what = "save the keys once, when the cluster is set up", .text = "lapse audit keys >keys.json", .as = OPERATOR},
+    {.what = "save the keys when the cluster is set up", .text = "lapse audit keys >keys.json", .as = OPERATOR},
     NO_EXAMPLES,
 };
 const struct cli_command command_audit_keys = {
     .name = "audit keys",
     .operands = "",
     .summary = "print the nodes' public keys",
-    .details = "Fetch the keys early, while you trust the cluster, and store them safely. All later verification "
-               "depends on them.",
+    .details =
+        "Fetch the keys early, while you trust the cluster, and store them safely. All later verification "
+        "depends on them. Each new node has its own key, so fetch the keys again after you add or replace a node. "
+        "Keep the earlier keys, because a new node does not list the nodes that left before it joined.",
     .examples = audit_keys_examples,
     .run = cmd_audit_keys,
     .remote = true,

@@ -590,7 +590,7 @@ static lapse_result wait_for_removal(struct cli *cli, uint64_t id, int64_t until
 static int cmd_remove_node(struct cli *cli)
 {
     const int64_t until_ms = clock_boot_ms() + cli->timeout_ms;
-    struct lapse_remove_node_args args = {0};
+    struct lapse_remove_node_args args = {.discard_audit_records = cli_given(cli, "discard-audit-records")};
     struct lapse_node_change change;
     struct lapse_error error;
     if (!cli_node_id(cli, 0, &args.node_id))
@@ -650,10 +650,11 @@ const struct cli_command command_cluster_status = {
     .details =
         "For each node, SYNC is the duration of its log syncs, PAUSE the longest pause of its process in the last ten "
         "seconds, RTT its round trip to the responding node, and LAG the number of committed entries that it lacks. "
-        "The last line is a verdict that names the nodes that are unreachable, slow or lagging. The verdict does not "
-        "cover disk space, and does not affect the exit code.\n\n"
+        "The last line is a verdict that names the nodes that are unreachable, slow or lagging, and lost audit "
+        "records. The verdict does not cover disk space, and does not affect the exit code.\n\n"
         "With --voters, the exit code is 4 if, when the timeout expires, another number of voters is connected, a "
-        "voter has not caught up, or there is no leader.",
+        "voter has not caught up with the Raft log or the audit log, or there is no leader. Lost audit records do not "
+        "affect the exit code, because waiting cannot restore them.",
     .flags = status_flags,
     .examples = status_examples,
     .run = cmd_cluster_status,
@@ -1004,6 +1005,14 @@ const struct cli_command command_cluster_set_address = {
     .remote = true,
 };
 
+static const struct cli_flag remove_node_flags[] = {
+    {
+        .name = "discard-audit-records",
+        .kind = CLI_SWITCH,
+        .help = "remove the node even if the cluster thereby loses audit records that no other member has",
+    },
+    END,
+};
 EXAMPLES(remove_node_examples) = {
     {.what = "remove a node whose disk is lost", .text = "lapse cluster remove-node 2", .as = OPERATOR, .exit = -1},
     NO_EXAMPLES,
@@ -1016,7 +1025,10 @@ const struct cli_command command_cluster_remove_node = {
     .summary = "permanently remove a node from the cluster",
     .details = "The command waits until the removal is committed, for at most --timeout. Clients then reject the "
                "node, and certificates from its login signer become invalid. Never add a node with the same ID, "
-               "because that makes the old certificate and signer valid again. Requires the standing operator role.",
+               "because that makes the old certificate and signer valid again. Requires the standing operator role.\n\n"
+               "The cluster rejects the removal, with exit code 5, if the node may have the last copy of an audit "
+               "record. That also applies to a node that is down, but only while the other members lack records.",
+    .flags = remove_node_flags,
     .examples = remove_node_examples,
     .run = cmd_remove_node,
     .remote = true,

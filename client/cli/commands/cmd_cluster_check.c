@@ -177,7 +177,8 @@ const struct cli_command command_cluster_check = {
     .operands_max = 1,
     .summary = "check the nodes, ports, clocks, certificates, logins, backups and monitoring",
     .details = "Checks each of your endpoints and each other member separately: quorum reads, connections to peers, "
-               "sync latency, pauses, round trips, replication lag, the clock, certificate expiry and the version. "
+               "sync latency, pauses, round trips, replication lag, missing audit records, the clock, certificate "
+               "expiry and the version. "
                "Lists the certificates of connected enforcement points, and the administrative roles, that expire "
                "within 30 days. Each node that has a login port contacts each issuer. "
                "The command also writes a backup to an unnamed temporary file in /tmp, and restores it into memory if "

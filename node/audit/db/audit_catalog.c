@@ -131,11 +131,21 @@ lapse_result audit_catalog_last(struct audit_catalog *catalog, struct audit_cata
     return row == NULL ? lapse_failed(error->code) : read_segment(catalog, row, segment, error);
 }
 
-lapse_result audit_catalog_first_open(struct audit_catalog *catalog, struct audit_catalog_segment *segment,
-                                      struct lapse_error *error)
+lapse_result audit_catalog_next_open(struct audit_catalog *catalog, uint64_t min_revision,
+                                     struct audit_catalog_segment *segment, struct lapse_error *error)
 {
     struct sqlite3_stmt *row =
-        sqlite_prepare(&catalog->file, SEGMENT "WHERE NOT is_closed ORDER BY first LIMIT 1", error);
+        sqlite_prepare(&catalog->file, SEGMENT "WHERE first >= ? AND NOT is_closed ORDER BY first LIMIT 1", error);
+    if (row == NULL)
+        return lapse_failed(error->code);
+    sqlite_bind_number(row, 1, min_revision);
+    return read_segment(catalog, row, segment, error);
+}
+
+lapse_result audit_catalog_first_closed(struct audit_catalog *catalog, struct audit_catalog_segment *segment,
+                                        struct lapse_error *error)
+{
+    struct sqlite3_stmt *row = sqlite_prepare(&catalog->file, SEGMENT "WHERE is_closed ORDER BY first LIMIT 1", error);
     return row == NULL ? lapse_failed(error->code) : read_segment(catalog, row, segment, error);
 }
 
@@ -191,6 +201,8 @@ lapse_result audit_catalog_forget(struct audit_catalog *catalog, uint64_t oldest
     if (lapse_is_ok(result))
         result = run_with(catalog, "DELETE FROM segments WHERE first + (SELECT segment_records FROM about) <= ?",
                           oldest, error);
+    if (lapse_is_ok(result))
+        result = run_with(catalog, "DELETE FROM gaps WHERE last < ?", oldest, error);
     result = end_transaction(catalog, result, error);
     if (lapse_is_ok(result))
         *catalog = changed;

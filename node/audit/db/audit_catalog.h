@@ -41,18 +41,20 @@ lapse_result audit_catalog_open(const char *path, enum sqlite_use use, uint64_t 
                                 struct audit_catalog *catalog, struct lapse_error *error) LAPSE_MUST_USE;
 void audit_catalog_close(struct audit_catalog *catalog);
 
-/* The next three functions find a segment, and return NOT_FOUND if there is none. */
+/* The next four functions find a segment, and return NOT_FOUND if there is none. */
 lapse_result audit_catalog_next(struct audit_catalog *catalog, uint64_t min_revision,
                                 struct audit_catalog_segment *segment, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_catalog_last(struct audit_catalog *catalog, struct audit_catalog_segment *segment,
                                 struct lapse_error *error) LAPSE_MUST_USE;
-lapse_result audit_catalog_first_open(struct audit_catalog *catalog, struct audit_catalog_segment *segment,
-                                      struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result audit_catalog_next_open(struct audit_catalog *catalog, uint64_t min_revision,
+                                     struct audit_catalog_segment *segment, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result audit_catalog_first_closed(struct audit_catalog *catalog, struct audit_catalog_segment *segment,
+                                        struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_catalog_put(struct audit_catalog *catalog, const struct audit_catalog_segment *segment,
                                struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_catalog_remove(struct audit_catalog *catalog, uint64_t first,
                                   struct lapse_error *error) LAPSE_MUST_USE;
-/* Removes everything before `oldest` from the catalog, including segments. */
+/* Removes everything before `oldest` from the catalog, including segments and gaps. */
 lapse_result audit_catalog_forget(struct audit_catalog *catalog, uint64_t oldest, const struct chain_head *before,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -316,6 +316,110 @@ Test(audit_hostile, a_caller_limited_to_its_own_records_also_sees_a_gap)
     audit_world_free(world);
 }
 
+/* --- lost records ------------------------------------------------------------------------------------------------- */
+
+/* Starts node `i` with the records up to `last`, except for those in `gap`. */
+static struct audit_node *start_without(struct audit_world *world, uint32_t i, struct revision_range gap, uint64_t last)
+{
+    struct audit_node *node = &world->nodes[i];
+    start_with(world, i, gap.first - 1);
+    install_snapshot(node, gap.last);
+    audit_node_deliver(node, last);
+    AUDIT_EVENTUALLY(audit_now(node).newest == last);
+    return node;
+}
+
+static void declare_lost(struct audit_node *node, struct revision_range range)
+{
+    audit_set_loss(node->audit, &(struct audit_loss){.n_ranges = 1, .ranges = {range}});
+}
+
+Test(audit_hostile, readers_get_the_records_up_to_a_loss_and_then_an_error_that_names_it)
+{
+    struct audit_world *world = world_with(300);
+    const struct revision_range lost = {101, 200};
+    struct audit_node *node = start_without(world, 0, lost, 300);
+    struct audit_job tail, query;
+    declare_lost(node, lost);
+    audit_job_init(&tail, AUDIT_TAIL);
+    audit_job_init(&query, AUDIT_QUERY);
+    tail.page = query.page = 1000;
+    tail.cursor = 1;
+    query.descending = true;
+    audit_node_run_job(node, &tail);
+    audit_node_run_job(node, &query);
+    expect(tail.error.code == LAPSE_OK && tail.cursor == 101);
+    expect(query.error.code == LAPSE_OK && query.more && query.cursor == 200);
+    audit_node_run_job(node, &tail);
+    audit_node_run_job(node, &query);
+    expect(tail.error.code == LAPSE_DATA_LOSS && tail.revision == 200, "a webhook resumes after the loss");
+    expect(query.error.code == LAPSE_DATA_LOSS && strstr(query.error.message, "101 to 200") != NULL);
+    expect_eq(audit_now(node).corrupt, 0);
+    audit_job_clear(&tail);
+    audit_job_clear(&query);
+    audit_world_free(world);
+}
+
+Test(audit_hostile, evidence_fails_if_a_loss_follows_the_request)
+{
+    struct audit_world *world = world_with(300);
+    const struct revision_range lost = {101, 200};
+    const struct grant_id id = chain_grant_id(1);
+    struct audit_node *node = start_without(world, 0, lost, 300);
+    struct audit_job job;
+    declare_lost(node, lost);
+    audit_job_init(&job, AUDIT_EVIDENCE);
+    memcpy(job.filter.grant, &id, sizeof id);
+    audit_node_run_job(node, &job);
+    expect_eq(job.error.code, LAPSE_DATA_LOSS);
+    audit_job_clear(&job);
+    audit_world_free(world);
+}
+
+Test(audit_hostile, a_gap_that_no_peer_can_fill_does_not_block_older_gaps)
+{
+    struct audit_world *world = world_with(500);
+    struct audit_node *node = start_without(world, 0, (struct revision_range){101, 200}, 300);
+    install_snapshot(node, 400);
+    audit_node_deliver(node, 500);
+    AUDIT_EVENTUALLY(audit_now(node).newest == 500);
+    start_without(world, 1, (struct revision_range){301, 400}, 500);
+    audit_connect(world);
+    AUDIT_EVENTUALLY(audit_now(node).revision == 300);
+    audit_world_free(world);
+}
+
+Test(audit_hostile, segments_after_a_loss_are_closed_and_retention_removes_the_loss)
+{
+    struct audit_world *world = world_with(3500);
+    const struct revision_range lost = {501, 1200};
+    struct audit_node *node = start_without(world, 0, lost, 3500);
+    AUDIT_EVENTUALLY(n_closed(node) == 1);
+    declare_lost(node, lost);
+    audit_set_keep(node->audit, 0, 1);
+    AUDIT_EVENTUALLY(oldest(node) == 3001 && has_all(node, 3500));
+    audit_node_stop(node);
+    audit_node_start(world, 0, 3500);
+    AUDIT_EVENTUALLY(has_all(node, 3500));
+    expect_eq(audit_now(node).corrupt, 0);
+    audit_world_free(world);
+}
+
+/* Node 3 has joined at the same time, so only node 2 responds that the records were deleted. */
+Test(audit_hostile, records_that_were_deleted_on_purpose_are_no_gap_of_nodes_that_join_together)
+{
+    struct audit_world *world = world_with(1500);
+    struct audit_node *node = &world->nodes[0];
+    world->puppet = one_forgets;
+    audit_node_start(world, 0, 1000);
+    audit_node_deliver(node, 1500);
+    audit_set_loss(node->audit, &(struct audit_loss){.deleted_before = 1001});
+    audit_set_peers(node->audit, (const uint64_t[]){2, 3}, 2);
+    AUDIT_EVENTUALLY(has_all(node, 1500));
+    expect_eq(oldest(node), 1001);
+    audit_world_free(world);
+}
+
 /* --- the disk ----------------------------------------------------------------------------------------------------- */
 
 Test(audit_hostile, a_segment_missing_from_the_catalog_is_fetched_again_once)

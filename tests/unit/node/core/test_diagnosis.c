@@ -35,6 +35,21 @@ Test(diagnosis, a_cluster_with_full_disks_is_not_healthy)
                    "degraded: new access is rejected because of full disks; 1 further failure can be tolerated");
 }
 
+Test(diagnosis, missing_unknown_or_lost_audit_records_are_not_healthy)
+{
+    struct diagnosis diagnosis = create_healthy(3);
+    diagnosis.members[1].audit_missing_records = 70;
+    expect_verdict(&diagnosis,
+                   "degraded: node 2 still has to fetch 70 audit records; no further failure can be tolerated");
+    diagnosis.members[1].is_audit_unknown = true;
+    expect_verdict(&diagnosis, "degraded: node 2 has not opened and verified its audit database; no further failure "
+                               "can be tolerated");
+    diagnosis = create_healthy(3);
+    diagnosis.lost_audit_ranges = &(const struct revision_range){5, 9};
+    diagnosis.n_lost_audit_ranges = 1;
+    expect_verdict(&diagnosis, "degraded: audit records 5 to 9 are lost; 1 further failure can be tolerated");
+}
+
 Test(diagnosis, the_cause_is_reported_instead_of_its_symptoms)
 {
     struct diagnosis diagnosis = create_healthy(3);

@@ -47,6 +47,26 @@ Test(peer_frame, a_claimed_length_allocates_nothing)
     peer_frame_reader_free(&reader);
 }
 
+Test(peer_frame, an_audit_inventory_survives_a_round_trip_unless_its_gaps_overlap)
+{
+    struct peer_hello hello = {.version = PEER_PROTOCOL_VERSION, .node = 2}, read;
+    struct audit_inventory *inventory = &hello.health.audit;
+    struct buf bytes;
+    *inventory = (struct audit_inventory){.oldest = 3, .newest = 1000, .n_gaps = AUDIT_INVENTORY_GAPS};
+    for (uint32_t i = 0; i < inventory->n_gaps; i++)
+        inventory->gaps[i] = (struct revision_range){10 * i + 3, 10 * i + 5};
+    buf_init(&bytes, 4096);
+    expect(lapse_is_ok(peer_hello_encode(&hello, &bytes)));
+    expect(lapse_is_ok(peer_hello_decode(buf_slice(&bytes), &read, NULL)));
+    expect(read.health.audit.oldest == 3 && read.health.audit.newest == 1000);
+    expect_eq(memcmp(read.health.audit.gaps, inventory->gaps, sizeof inventory->gaps), 0);
+    inventory->gaps[1].first = inventory->gaps[0].last;
+    buf_clear(&bytes);
+    expect(lapse_is_ok(peer_hello_encode(&hello, &bytes)));
+    expect_not(lapse_is_ok(peer_hello_decode(buf_slice(&bytes), &read, NULL)));
+    buf_free(&bytes);
+}
+
 Test(peer_frame, a_valid_hello_survives_a_round_trip_and_invalid_ones_are_rejected)
 {
     struct buf bytes;

@@ -1,0 +1,128 @@
+"""Tests that the removal of a node loses no audit records by accident, and how a cluster behaves after a loss
+(docs/design/audit.md#replacing-nodes)."""
+
+import json
+import re
+import shutil
+import signal
+import unittest
+
+from tests.support.harness import Cluster, eventually, grpc, principal, refused
+
+SMALL_SNAPSHOTS = {"raft-snapshot-bytes": "1MiB"}
+
+
+class Replacement(unittest.TestCase):
+    def revoke_new_grant(self, cluster):
+        grant = cluster.request_active().id
+        cluster.lapse("operator", "revoke", grant, "--reason", "done")
+        return grant
+
+    def take_snapshots(self, cluster):
+        """Writes until every node has a snapshot, so that a restart no longer replays the first records."""
+        leader = cluster.leader()
+        while not all(node.metric("lapse_snapshots_taken_total") for node in cluster.nodes):
+            for i in range(100):
+                cluster.grants(
+                    "dev2",
+                    "Request",
+                    leader,
+                    subject=principal("dev2"),
+                    resource=f"fill/{i}",
+                    actions=["read"],
+                    justification="j" * 900,
+                    duration_ms=60_000,
+                )
+
+    def leave_one_copy(self, cluster):
+        """Erases the audit databases of two nodes, and returns the third. That node cannot send its records until
+        `release` is called, because its reader cannot open the catalog."""
+        self.take_snapshots(cluster)
+        holder, *others = cluster.nodes
+        for node in cluster.nodes:
+            node.kill(signal.SIGTERM)
+        holder.start()
+        eventually("the audit database is open", lambda: holder.metric("lapse_audit_revision"))
+        (holder.dir / "audit/catalog.db").rename(holder.dir / "catalog.db")
+        for node in others:
+            shutil.rmtree(node.dir / "audit")
+            node.start()
+        cluster.wait_ready()
+        eventually("the verdict names a node", lambda: "still has to fetch" in self.read_status(cluster))
+        return holder
+
+    def release(self, holder):
+        (holder.dir / "catalog.db").rename(holder.dir / "audit/catalog.db")
+
+    def read_status(self, cluster):
+        return cluster.output("operator", "cluster", "status")
+
+    def wait_for_voters(self, cluster, n, timeout="2m", code=0):
+        return cluster.output("operator", "cluster", "status", "--voters", n, "--timeout", timeout, code=code)
+
+    def check_audit(self, cluster):
+        """Returns the findings of `lapse cluster check` about the audit log."""
+        lines = cluster.lapse("operator", "cluster", "check", "--output", "json", code=None).stdout.splitlines()
+        return [finding for finding in map(json.loads, lines) if finding["check"] == "audit"]
+
+    def test_G9_the_last_copy_of_a_record_blocks_the_gate_and_the_removal(self):
+        with Cluster(settings=SMALL_SNAPSHOTS) as cluster:
+            first = self.revoke_new_grant(cluster)
+            holder = self.leave_one_copy(cluster)
+
+            self.assertIn("audit records", self.wait_for_voters(cluster, 3, timeout="3s", code=4))
+            self.assertEqual([finding["result"] for finding in self.check_audit(cluster)], ["ok", "failed", "failed"])
+            with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "audit records 1 to", "--discard-audit-records"):
+                cluster.call("operator", "Cluster", "RemoveNode", cluster.leader(), node_id=holder.id)
+            later = self.revoke_new_grant(cluster)
+            self.assertIn(later, cluster.output("auditor", "evidence", later, node=cluster.nodes[1]))
+            self.assertNotIn("is missing records", cluster.nodes[1].log(), "the command needed the missing records")
+
+            holder.kill()
+            self.release(holder)
+            self.assertIn("audit records 1 to", cluster.output("operator", "cluster", "remove-node", holder.id, code=5))
+            self.assertNotIn("are lost", self.read_status(cluster))
+
+            holder.start()
+            self.wait_for_voters(cluster, 3)
+            holder.kill()
+            cluster.lapse("operator", "cluster", "remove-node", holder.id)
+            cluster.nodes.remove(holder)
+            for node in cluster.nodes:
+                self.assertIn(first, cluster.output("auditor", "evidence", first, node=node))
+
+    def test_G9_a_loss_is_named_and_later_evidence_is_served(self):
+        with Cluster(settings=SMALL_SNAPSHOTS) as cluster:
+            first = self.revoke_new_grant(cluster)
+            holder = self.leave_one_copy(cluster)
+            holder.kill()
+            cluster.lapse("operator", "cluster", "remove-node", holder.id, "--discard-audit-records")
+            cluster.nodes.remove(holder)
+
+            last = int(re.search(r"degraded: audit records 1 to (\d+) are lost", self.wait_for_voters(cluster, 2))[1])
+            gap = f"records 1 to {last}"
+            self.assertIn(gap, self.check_audit(cluster)[-1]["found"])
+            for node in cluster.nodes:
+                self.assertEqual(node.metric("lapse_audit_lost_records"), last)
+            self.assertIn(gap, cluster.output("auditor", "evidence", first, code=2))
+            self.assertIn(gap, cluster.output("auditor", "audit", "query", code=1))
+
+            later = self.revoke_new_grant(cluster)
+            keys, export = cluster.dir / "keys.json", cluster.dir / "export.jsonl"
+            keys.write_text("".join(cluster.output("auditor", "audit", "keys", node=node) for node in cluster.nodes))
+            for user, *args in ["auditor", later, "--keys", keys], ["auditor", later[-8:]], ["dev1", later]:
+                self.assertIn(later, cluster.output(user, "evidence", *args))
+            self.assertIn("REVOKED", cluster.output("auditor", "audit", "query", "--grant", later))
+            cluster.lapse("auditor", "report")
+            for args in [], ["--confirm"]:
+                cluster.lapse("operator", "audit", "backup", cluster.dir / "backup", *args)
+
+            whole = cluster.lapse("auditor", "audit", "export", code=9)
+            self.assertIn(gap, whole.stderr)
+            export.write_text(whole.stdout)
+            self.assertIn(
+                f"{gap} are missing", cluster.output("auditor", "audit", "verify", export, "--keys", keys, code=2)
+            )
+            self.assertIn(gap, cluster.output("auditor", "audit", "query", "--keys", keys, code=2))
+            export.write_text(cluster.output("auditor", "audit", "export", "--from-revision", last + 1))
+            cluster.lapse("auditor", "audit", "verify", export, "--keys", keys)
