@@ -13,6 +13,8 @@ test('many points, all that a cluster takes', many_points_bench, suite: ['e2e', 
 subdir('grpc_echo')
 # An enforcement point that records every access that it permits.
 guard_probe = executable('guard-probe', '../support/guard_probe.c', dependencies: [client_dep, jansson_dep, threads_dep])
+# Fills a cluster with grants.
+request_grants = executable('request-grants', 'enforcement/request_grants.c', dependencies: [client_dep, threads_dep])
 # Runs a node's OpenID provider client without the node.
 oidc_probe = executable('oidc-probe', 'login/oidc_probe.c', implicit_include_directories: false, dependencies: [node_dep, json_dep])
 # A guard that leaves sessions open, which the benchmark must detect.
@@ -21,4 +23,4 @@ faulty_guard = shared_module('faulty-guard', 'bench/faulty_guard.c', client_rpc[
 # Without optimization, the compiler keeps the faults and their stack frames.
 crash_probe = executable('crash-probe', 'operations/crash_probe.c', crash_sources, dependencies: base_dep,
   c_args: ['-U_FORTIFY_SOURCE', '-Wno-unused-parameter'], override_options: 'optimization=0')
-e2e_programs = [grpc_echo, guard_probe, oidc_probe, faulty_guard, crash_probe]
+e2e_programs = [grpc_echo, guard_probe, request_grants, oidc_probe, faulty_guard, crash_probe]
