@@ -16,6 +16,11 @@
 #include "client/rpc.h"
 
 #define BUCKETS_MIN 1024u
+/* Growing rehashes all grants, and the guard renews no lease meanwhile. With half a million grants, that takes most of
+ * the default lease on a busy machine. A table of this size therefore grows to its final size in one step. */
+#define BUCKETS_DOUBLING_MAX (1u << 16)
+/* The final size covers `grants_max`, but no more grants than a cluster can have. */
+#define BUCKETS_FINAL_MAX (1u << 22)
 
 struct guard_record {
     struct guard_record *next_by_id;
@@ -90,10 +95,19 @@ static void chain_in_both(struct guard_table *table, const struct guard_record *
         chain_in(table, record->by_token);
 }
 
+/* Returns the next size of a table with `n` buckets. */
+static uint32_t grown_size(const struct guard_cache *cache, uint32_t n)
+{
+    uint32_t size = 2 * n;
+    while (n >= BUCKETS_DOUBLING_MAX && size < cache->grants_max && size < BUCKETS_FINAL_MAX)
+        size *= 2;
+    return size;
+}
+
 static void grow_table(struct guard_cache *cache)
 {
     struct guard_table *old = table_of(cache);
-    struct guard_table *table = table_new((old->mask + 1) * 2, old->links ^ 1);
+    struct guard_table *table = table_new(grown_size(cache, (uint32_t)old->mask + 1), old->links ^ 1);
     if (cache->shared)
         /* The new table reuses the entries' links of the table before the current one, so wait until no check is
          * reading that table. */
@@ -287,8 +301,8 @@ static struct guard_record *record_of(struct guard_cache *cache, struct grant_id
     if (cache->n_records > cache->id_mask) {
         struct guard_record **old = cache->by_id, *next;
         uint32_t n = cache->id_mask + 1;
-        cache->id_mask = n * 2 - 1;
-        cache->by_id = mem_calloc((size_t)n * 2, sizeof *cache->by_id);
+        cache->id_mask = grown_size(cache, n) - 1;
+        cache->by_id = mem_calloc((size_t)cache->id_mask + 1, sizeof *cache->by_id);
         for (uint32_t i = 0; i < n; i++)
             for (struct guard_record *record = old[i]; record != NULL; record = next) {
                 next = record->next_by_id;

@@ -1,4 +1,4 @@
-/* The internals of the cache. Only its reader (guard_find.c) and its writer (guard_cache.c) include this header. */
+/* The internals of the cache. Only its reader (guard_find.c), its writer (guard_cache.c) and its test use them. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_TABLE_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_TABLE_H
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "client/lib/guard/guard_cache.h"
+#include "client/lib/guard/guard_table.h"
 #include "client/rpc.h"
 #include "tests/unit/unit.h"
 
@@ -33,7 +33,7 @@ static const char *id_of(uint32_t number)
 {
     static _Thread_local char strings[32][GRANT_ID_TEXT_SIZE];
     static _Thread_local unsigned next;
-    uint8_t random[10] = {[8] = (uint8_t)(number >> 8), [9] = (uint8_t)number};
+    uint8_t random[10] = {[7] = (uint8_t)(number >> 16), [8] = (uint8_t)(number >> 8), [9] = (uint8_t)number};
     char *text = strings[next++ % 32];
     grant_id_format(grant_id_make(1700000000000, random), text);
     return text;
@@ -268,6 +268,26 @@ Test(guard_cache, a_cycle_of_parents_is_never_visible)
     a.state = LAPSE_STATE_REVOKED;
     expect(guard_cache_put(cache, &a, on_ended, &gone));
     expect_eq(gone.n, 2);
+    guard_cache_free(cache);
+}
+
+Test(guard_cache, G11_a_large_cache_has_its_final_size_and_is_not_rehashed_again)
+{
+    enum { GRANTS = 70000, GRANTS_MAX = 1000000 };
+    char resource[32];
+    struct guard_cache *cache = guard_cache_new(NULL, GRANTS_MAX);
+    for (uint32_t i = 1; i <= GRANTS; i++) {
+        struct lapse_grant grant = build_grant(i, LAPSE_STATE_ACTIVE);
+        (void)snprintf(resource, sizeof resource, "db/%u", i);
+        grant.resource = resource;
+        put_grant(cache, &grant);
+    }
+    expect_eq(guard_cache_grants(cache), GRANTS);
+    expect_geq(cache->id_mask, GRANTS_MAX);
+    expect_geq(atomic_load(&cache->table)->mask, GRANTS_MAX);
+    expect_eq(find_in_cache(cache, "db/1", 0), GRANT_ALLOWS);
+    expect_eq(find_in_cache(cache, resource, 0), GRANT_ALLOWS);
+    expect_eq(find_in_cache(cache, "db/0", 0), GRANT_OTHER_RESOURCE);
     guard_cache_free(cache);
 }
 
