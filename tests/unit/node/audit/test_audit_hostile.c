@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "node/audit/db/audit_db.h"
 #include "node/audit/limits.h"
+#include "store/store.h"
 #include "tests/unit/node/audit/audit_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -362,9 +363,12 @@ Test(audit_hostile, readers_get_the_records_up_to_a_loss_and_then_an_error_that_
 
 Test(audit_hostile, evidence_fails_if_a_loss_follows_the_request)
 {
-    struct audit_world *world = world_with(300);
+    struct audit_world *world = world_with(50);
     const struct revision_range lost = {101, 200};
-    const struct grant_id id = chain_grant_id(1);
+    const struct grant_id id = chain_grant_id(11);
+    const struct grant grant = {.id = id, .subject = slice_str("user:dev1"), .resource = slice_str("db/prod/1")};
+    chain_add(&world->chain, &(struct event_message){.type = STORE_EVENT_REQUESTED, .grant = &grant});
+    chain_grow(&world->chain, 300);
     struct audit_node *node = start_without(world, 0, lost, 300);
     struct audit_job job;
     declare_lost(node, lost);
