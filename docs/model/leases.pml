@@ -1,5 +1,5 @@
-/* A Spin model of docs/design/leases.md. Property: once a barrier is complete, the enforcement point holds no lease under
- * which it could permit the revoked grant.
+/* A Spin model of docs/design/leases.md. Property: once a barrier is complete, the enforcement point does not hold both a
+ * lease and a cache that has the revoked grant.
  *
  *   point <--point lease-- node <--node lease, admission-- leader --> the instance ends, the barrier completes
  *                               --------- report -------->
@@ -12,8 +12,11 @@
  * when the corresponding ping was sent. The ping itself takes no time, which is the worst case: a delay would only shorten
  * the lease. For the same reason, the old leader's evidence is as fresh as possible until the new leader wins.
  *
- * The model omits runs in which the point has received the revocation, because the point then denies the grant. For a
- * point that synchronizes first, `registered` stands for its activation.
+ * A run ends when the cache loses the grant, because the cache never moves back. For a point that synchronizes first,
+ * `registered` stands for its activation.
+ *
+ * The store forgets an ended instance, which may then ask for a second registration. Either the node or the guard may be
+ * of release 0.6.0, which has neither P1_ENDED nor P1_CACHE, so each of these rules must suffice alone.
  *
  * Each rule can be removed, and tests/house/check_model.py verifies that Spin then finds a violation. To see one:
  *   spin -DLEFT_OUT=P3 -search -bfs docs/model/leases.pml
@@ -40,6 +43,8 @@
 #define P8_ADMIT 19   /* After deciding LEASE_EXPIRED, the leader refuses to admit the point. */
 #define P8_LEASE 20   /* After that decision, a node at which the point is still admitted receives no lease. */
 #define P10 21        /* A point that a barrier has skipped gets no lease until it has received its activation. */
+#define P1_ENDED 22   /* A node does not register an instance that already has a cache. */
+#define P1_CACHE 23   /* A guard without a lease discards its cache if its instance may have been registered again. */
 
 #ifndef LEFT_OUT
 #define LEFT_OUT 0
@@ -62,6 +67,10 @@ bool done;  /* The barrier is complete. */
 
 /* The point's remaining lease, and the renewal that is in flight to it. */
 byte promise, pong;
+bool cached = true; /* The point's cache has the grant. */
+/* A second registration: 1 if a node of 0.6.0 has committed it, 2 if the guard is of 0.6.0, and 0 if there is none. */
+byte second;
+bool resynced; /* The point has received the resync that precedes the first pong of the second registration. */
 
 /* The node */
 byte term = 1;
@@ -123,6 +132,11 @@ inline tick(point_and_old_leader, node)
     DOWN(leased)
 }
 
+inline register_again()
+{
+    registered = 1 + won; ended = false; decided = false
+}
+
 #define EARLIER_RAN_OUT (!RULE(P7_TERM) || earlier <= (far && RULE(P7_FAR) -> 0 : MORE))
 #define REPORTED_RAN_OUT (!RULE(P7_REPORT) || reported == 0)
 #define LEASED_RAN_OUT (!RULE(P7_LEASE) || !lets || leased == 0)
@@ -130,7 +144,7 @@ inline tick(point_and_old_leader, node)
 active proctype steps()
 {
     do
-    :: d_step { done && promise > 0 -> assert(false) }
+    :: d_step { done && promise > 0 && cached -> assert(false) }
 
     /* --- Time --- */
     :: d_step { true -> tick(true, true) }
@@ -140,18 +154,26 @@ active proctype steps()
     /* --- The log --- */
     :: d_step { registered == 0 -> registered = 1 + won }
     :: d_step { revoked == 0 -> revoked = 1 + won; awaited = (registered > 0); done = (registered == 0 || ended) }
+    /* The store has forgotten the ended instance, and registers it again. A complete barrier does not wait for it. */
+    :: d_step { ended && second == 0 -> second = 1; register_again() }
+    :: d_step { ended && second == 0 && !RULE(P1_ENDED) -> second = 2; register_again() }
     :: d_step { !won && !far -> far = true }
     :: d_step { proposed -> proposed = false; ended = true; done = (revoked > 0) }
     :: d_step { lost && !RULE(P8_TERM) -> lost = false; ended = true; done = (revoked > 0) }
 
     /* --- The point --- */
     :: d_step { pong > 0 -> promise = MAX(promise, pong); pong = 0 }
+    :: atomic { admitted && applied -> cached = false; break } /* It receives the revocation, or completes a snapshot. */
+    :: atomic { admitted && second > 0 && !resynced ->
+        resynced = true; cached = (second == 2 || promise > 0 || !RULE(P1_CACHE));
+        if :: !cached -> break :: else fi }
 
     /* --- The node --- */
     :: d_step { revoked > 0 && revoked <= term && !applied -> applied = true }
     /* A point gets renewals while the barrier waits for it (lag.pml). A point that the barrier has skipped gets a lease
      * only after it has received its activation, and thus the revocation. */
-    :: d_step { admitted && lease > 0 && (!applied || awaited || !RULE(P10)) -> pong = L; made = WAIT(L) }
+    :: d_step { admitted && lease > 0 && (second > 0 -> resynced : !applied || awaited || !RULE(P10)) ->
+        pong = L; made = WAIT(L) }
     :: d_step { answer > 0 -> lease = MAX(lease, answer); answer = 0 }
     :: d_step { admission > 0 && (admission == 1 || applied || !RULE(P2)) -> admission = 0; admitted = true }
     :: d_step { !admitted && report == 0 -> report = LAST_PROMISE; repeated = (admission > 0) }
@@ -204,6 +226,6 @@ active proctype steps()
     :: d_step { registered > 0 && !OVER && (complete -> REPORTED_RAN_OUT && LEASED_RAN_OUT : EARLIER_RAN_OUT) ->
         proposed = true; decided = !won }
 
-    :: applied && !awaited && promise == 0 && pong == 0 -> break /* The point can receive no further lease. */
+    :: applied && !awaited && !ended && second == 0 && promise == 0 && pong == 0 -> break /* No further lease follows. */
     od
 }

@@ -11,9 +11,9 @@
  * next free one. The queue is round-robin over principals, and then over a principal's streams, one slot at a time.
  * Thus a thousand streams with fifty reports each delay neither a stream with one report nor another caller's write.
  *
- * The registration of a reconnecting point takes no slot. Such a registration changes nothing, so it never enters the
- * log (docs/design/replication.md#commands-that-change-nothing). The registration also must not wait, because the
- * point's lease is running out. */
+ * The registration of a reconnecting point takes no slot, and must not wait, because the point's lease is running out.
+ * It is only checked against the store (docs/design/replication.md#commands-that-change-nothing). It must never enter
+ * the log, where it would register an instance that has ended meanwhile. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -163,6 +163,7 @@ static void submit_write(struct point_stream *stream, struct point_write *write)
 {
     const struct core_call *caller = stream->subscription.core_request;
     struct core_call *call = core_call_new(CORE_WRITE, caller->principal, CALL_TIMEOUT_MS_DEFAULT);
+    call->repeat_only = write->repeats;
     call->by_login = caller->by_login;
     memcpy(call->login, caller->login, sizeof call->login);
     buf_free(&call->command);

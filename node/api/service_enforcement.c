@@ -160,7 +160,8 @@ static void send_registered(struct point_stream *stream)
                                           .lease_ms = stream->lease_ms,
                                           .node_id = subscription->edge->config->node_id,
                                           .domains = local_domains_list(&subscription->edge->own),
-                                          .level = subscription->core_request->feature_level};
+                                          .level = subscription->core_request->feature_level,
+                                          .registration_revision = stream->registered_revision};
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
     struct wire_reader reader = wire_reader(buf_slice(&stream->history));
@@ -182,10 +183,6 @@ static void start_serving(struct point_stream *stream)
     uint64_t epoch = subscription->epoch;
     bool resumes = epoch != 0 || subscription->revision != 0;
     const char *resync = subscription_resume(subscription);
-    /* A cursor from before the registration means that the instance was deregistered and has registered again. No lease
-     * covered its cache in between, so it needs a snapshot. */
-    if (resync == NULL && subscription->revision < stream->registered_revision)
-        resync = "the requested revision is older than this registration";
     /* The point may acknowledge its current revision again, because another node may not have reported the first
      * acknowledgement to the leader. */
     subscription->sent_revision = epoch == subscription->epoch ? subscription->revision : 0;
@@ -331,6 +328,12 @@ void point_registered(struct point_stream *stream, uint64_t revision)
     const struct core_call *call = stream->subscription.core_request;
     const struct validity certificate = {call->certificate_issued_ms / 1000, call->certificate_expires_ms / 1000};
     struct edge *edge = stream->subscription.edge;
+    /* A cache from before the registration means that the instance was registered twice, for example by a node of
+     * 0.6.0. The cache has missed the revocations in between, so it must not get a lease (P1). */
+    if (stream->subscription.revision != 0 && stream->subscription.revision < revision) {
+        end_instance(stream, LEASE_END_UNKNOWN);
+        return;
+    }
     stream->registered_revision = revision;
     point_check_head(stream);
     stream->core = core_point_open(edge->core, &edge->mailbox, stream->instance, certificate, &point_handler, stream);
@@ -383,8 +386,9 @@ static void on_opened(struct subscription *subscription)
     struct point_stream *stream = stream_of(subscription);
     if (!point_verify_history(stream))
         return;
-    if (subscription->core_request->superseded) {
-        end_instance(stream, LEASE_END_FENCED);
+    /* The store eventually forgets an ended instance, but a cache shows that it was registered before (P1). */
+    if (subscription->revision != 0 && !subscription->core_request->registered) {
+        end_instance(stream, subscription->core_request->superseded ? LEASE_END_FENCED : LEASE_END_UNKNOWN);
         return;
     }
     stream->history = subscription->core_request->response;

@@ -223,9 +223,7 @@ static void run_guard_open(struct core_call *call)
     const struct store *store = core_call_store(call);
     struct point point;
     call->registered = store_point_get(store, call->scan.instance, &point);
-    /* An instance that resumes after its deregistration may have had a lease, so barriers must not skip it. */
-    call->synchronizing =
-        call->registered ? point.synchronizing : store_level(store) >= LEVEL_SECOND && call->scan.point.len == 0;
+    call->synchronizing = call->registered ? point.synchronizing : store_level(store) >= LEVEL_SECOND;
     call->feature_level = store_level(store);
     call->activation_revision = call->registered ? point.activation_revision : 0;
     /* Detect an instance that a newer one has replaced. Otherwise a machine that resumes from suspension would register
@@ -301,7 +299,7 @@ static void begin_write(struct core_call *call)
 {
     metric_add(METRIC_WRITES, 1);
     call->write_begun_us = clock_boot_us();
-    call->write = (struct replica_write){.done = on_written, .owner = call};
+    call->write = (struct replica_write){.done = on_written, .owner = call, .repeat_only = call->repeat_only};
     replica_write_encoded(call->core->replica, &call->write, buf_slice(&call->command), call->timeout_ms);
 }
 

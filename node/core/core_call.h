@@ -167,8 +167,9 @@ struct core_call {
     uint64_t names; /* Revision of the list of local domains with which all names in this call were canonicalized. */
     const struct local_domain_set *own; /* The list of local domains at revision `names`. Valid until core_submit. */
     int64_t timeout_ms;
-    bool stale;    /* A read may be served from this node's store without a quorum. */
-    bool is_watch; /* The call belongs to a Grants.Watch stream. */
+    bool stale;       /* A read may be served from this node's store without a quorum. */
+    bool is_watch;    /* The call belongs to a Grants.Watch stream. */
+    bool repeat_only; /* CORE_WRITE: the command must not enter the log (struct replica_write). */
 
     /* The request. `op` selects the member. */
     union {

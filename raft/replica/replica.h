@@ -165,12 +165,15 @@ struct replica_write {
      * - UNAVAILABLE: no leader was found in time, and the write has not happened as far as this node knows.
      * - UNKNOWN: the write may have happened or may still happen. Retry with the same request key.
      * - RESOURCE_EXHAUSTED: too many writes are waiting, or the cluster is low on disk space or memory.
-     * - ABORTED: a `leader_only` write has not happened and never will. */
+     * - ABORTED: a `leader_only` or `repeat_only` write has not happened and never will. */
     void (*done)(struct replica_write *write, const struct store_outcome *outcome);
     void *owner;
     /* If the caller sets this, the write happens only if this node is the leader and appends it in the current term. It
      * is never forwarded or resent. This always applies to COMMAND_SET_TIME. */
     bool leader_only;
+    /* If the caller sets this, the write never enters the log. It succeeds only if a quorum read shows that the store
+     * already has its result. The command must have a request key. */
+    bool repeat_only;
     /* The remaining members are private. */
     uint64_t sequence;
     int64_t deadline_us;

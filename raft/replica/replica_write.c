@@ -130,12 +130,16 @@ static void on_rechecked(struct replica_read *read, lapse_result result, int64_t
     CHECK(lapse_is_ok(command_decode(buf_slice(&write->command), &command)));
     if (!lapse_is_ok(result)) {
         fail_write(&replica->writes, write, "no quorum answered in time");
-    } else if (would_change(replica, write, &command, read->leader_time_us)) {
+    } else if (!would_change(replica, write, &command, read->leader_time_us)) {
+        finish_write(&replica->writes, write);
+    } else if (write->repeat_only) {
+        (void)lapse_fail(&write->outcome.error, LAPSE_ABORTED,
+                         "the cluster's state changed while the request was being checked; retry");
+        finish_write(&replica->writes, write);
+    } else {
         unlink_write(&replica->writes, write);
         link_last(&replica->writes, write, unsent_stage(write));
         schedule_by(&replica->writes, write->deadline_us);
-    } else {
-        finish_write(&replica->writes, write);
     }
 }
 
@@ -200,8 +204,9 @@ static void begin_write(struct replica *replica, struct replica_write *write, la
         return;
     }
     register_write(writes, write);
-    if (write->has_key &&
-        !would_change(replica, write, &command, cluster_clock_upper(&replica->clock, replica->now.boot_us))) {
+    if (write->repeat_only ||
+        (write->has_key &&
+         !would_change(replica, write, &command, cluster_clock_upper(&replica->clock, replica->now.boot_us)))) {
         begin_recheck(replica, write);
         return;
     }

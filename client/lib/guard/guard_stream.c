@@ -47,6 +47,13 @@ void guard_stream_cancel(struct lapse_guard *guard, const char *reason)
     grpc_request_cancel(stream->request);
 }
 
+/* Denies all access until a new instance has loaded its snapshot. */
+static void restart_instance(struct lapse_guard *guard, const char *reason)
+{
+    guard_reset(guard, false);
+    guard_stream_cancel(guard, reason);
+}
+
 /* --- Registration ------------------------------------------------------------------------------------------------- */
 
 static void handle_registered(struct lapse_guard *guard, uint64_t epoch, const struct guard_registered *registered)
@@ -54,6 +61,10 @@ static void handle_registered(struct lapse_guard *guard, uint64_t epoch, const s
     struct guard_stream *stream = &guard->stream;
     if (stream->admitted || !guard_history_accept(guard, epoch, registered))
         return;
+    if (!guard_state_registered(&guard->state, registered->revision, registered->registration_revision)) {
+        restart_instance(guard, "the cluster has registered this instance twice; registering as a new instance");
+        return;
+    }
     stream->admitted = true;
     if (registered->lease_ms != 0)
         guard->lease_ms = registered->lease_ms;
@@ -78,14 +89,6 @@ static void handle_registered(struct lapse_guard *guard, uint64_t epoch, const s
 
 /* --- Events ------------------------------------------------------------------------------------------------------- */
 
-/* An event that cannot be applied must not count as received, so the guard denies all access until it has a new
- * snapshot. */
-static void refuse_event(struct lapse_guard *guard, const char *reason)
-{
-    guard_reset(guard, false);
-    guard_stream_cancel(guard, reason);
-}
-
 /* Handles an event about an exposure. A node sends it only if a report from this guard may resolve that exposure. */
 static void handle_exposure_event(struct lapse_guard *guard, const struct lapse_event *event)
 {
@@ -99,7 +102,7 @@ static void handle_lock_event(struct lapse_guard *guard, struct guard_locks *loc
     if (event->type == LAPSE_EVENT_UNLOCKED) {
         guard_locks_lift(locks, event->lock.name, event->revision);
     } else if (!guard_locks_put(locks, &event->lock)) {
-        refuse_event(guard, "the node sent an event with an invalid lock");
+        restart_instance(guard, "the node sent an event with an invalid lock");
         return;
     }
     if (locks == guard->locks)
@@ -183,12 +186,13 @@ static void handle_grant_event(struct lapse_guard *guard, struct guard_cache *ca
         end_grant_sessions(&removal, removal.id);
     pthread_mutex_unlock(&guard->lock);
     if (!is_valid)
-        refuse_event(guard, "the node sent an event with an invalid grant");
+        restart_instance(guard, "the node sent an event with an invalid grant");
     else if (guard->callbacks.on_grant != NULL)
         guard->callbacks.on_grant(guard->arg, grant);
 }
 
-/* Applies an event to the current cache and locks, or to those of an incomplete snapshot. */
+/* Applies an event to the current cache and locks, or to those of an incomplete snapshot. An invalid event must not
+ * count as received, so it restarts the instance. */
 static void apply_event(struct lapse_guard *guard, struct guard_cache *cache, struct guard_locks *locks,
                         const struct lapse_event *event)
 {
@@ -251,7 +255,10 @@ static void handle_resync(struct lapse_guard *guard, const char *reason)
 {
     drop_staging(guard);
     guard->stream.repeated = 0;
-    guard_state_resync(&guard->state);
+    if (!guard_state_resync(&guard->state, guard_now_us(guard))) {
+        restart_instance(guard, "the cluster may have deregistered this instance; registering as a new instance");
+        return;
+    }
     guard_set_message(guard, reason);
     pthread_mutex_lock(&guard->lock);
     guard->resyncs++;

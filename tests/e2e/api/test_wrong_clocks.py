@@ -1,13 +1,12 @@
 """Tests G3 after all machines have rebooted with wrong clocks. Access is denied while the time is unverified, and
 cluster time is then corrected."""
-import os
 import time
 import unittest
-import unittest.mock
 
 import pytest
 
-from tests.support.harness import FAKETIME, Cluster, eventually, grpc, messages, principal
+from tests.support.harness import FAKETIME, eventually, grpc, messages, principal
+from tests.support.rebooting_cluster import RebootingCluster
 
 pytestmark = pytest.mark.no_sanitizer
 
@@ -15,36 +14,7 @@ HOUR_S = 3600
 DAY_S = 24 * HOUR_S
 
 
-class Machines(Cluster):
-    """A cluster whose clocks have the offset that is written in the file `self.clock`."""
-
-    def make(self):
-        # Backdate the certificates, so that they are also valid for slow clocks.
-        with unittest.mock.patch.dict(os.environ, LD_PRELOAD=FAKETIME, FAKETIME="-10d"):
-            super().make()
-        self.clock = self.dir / "clock"
-        self.clock.write_text("+0\n")
-        for node in self.nodes:
-            node.place = [
-                "env",
-                f"LD_PRELOAD={FAKETIME}",
-                f"FAKETIME_TIMESTAMP_FILE={self.clock}",
-                "FAKETIME_NO_CACHE=1",
-                "FAKETIME_DONT_FAKE_MONOTONIC=1",
-            ]
-
-    def reboot(self, wrong):
-        """Restarts all nodes at once with the clock offset `wrong`. Deleting a node's `clock` file simulates a
-        reboot."""
-        for node in self.nodes:
-            node.kill()
-            (node.dir / "clock").unlink(missing_ok=True)
-        self.clock.write_text(f"{wrong}\n")
-        for node in self.nodes:
-            node.start()
-        self._channels.clear()
-        self.wait_ready()
-
+class Machines(RebootingCluster):
     def check(self):
         return self.grants("proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read")
 

@@ -255,6 +255,7 @@ static void resume_stream(uint64_t epoch, uint64_t revision)
     lapse_v1_SubscribeRequest first = registration();
     first.kind.registration.epoch = epoch;
     first.kind.registration.revision = revision;
+    f.registered = true;
     subscribe(&first);
     if (f.point != NULL)
         f.point->on_admitted(f.owner, newest(), false);
@@ -292,13 +293,35 @@ Test(point_stream, an_evicted_cursor_gets_resync_and_a_snapshot)
     expect_eq(metric_get(METRIC_POINT_RESYNCS), resyncs + 1);
 }
 
-Test(point_stream, a_cursor_from_before_the_registration_gets_a_snapshot)
+Test(point_stream, G5_a_cursor_from_before_the_registration_ends_the_instance)
 {
     (void)append_event(STORE_EVENT_ACTIVATED, GRANT_ACTIVE, "db/prod/a");
     f.registered_revision = 101;
     resume_stream(EPOCH, 100);
-    expect_eq(f.seen[1].kind, KIND(resync));
-    expect_not_null(strstr(f.seen[1].text, "registration"));
+    expect_null(f.point, "the leader must not admit the instance");
+    assert_ended(LAPSE_ABORTED, "register as a new instance");
+    expect_eq(last_seen(KIND(ended))->number, LEASE_END_UNKNOWN);
+}
+
+Test(point_stream, G5_a_forgotten_instance_is_not_registered_again)
+{
+    lapse_v1_SubscribeRequest first = registration();
+    first.kind.registration.epoch = EPOCH;
+    first.kind.registration.revision = 100;
+    subscribe(&first);
+    expect_eq(f.n_written, 0);
+    assert_ended(LAPSE_ABORTED, "register as a new instance");
+    expect_eq(last_seen(KIND(ended))->number, LEASE_END_UNKNOWN);
+}
+
+Test(point_stream, G5_the_registration_of_a_resuming_instance_cannot_enter_the_log)
+{
+    f.holds_writes = true;
+    resume_stream(EPOCH, 100);
+    expect(f.n_asked == 1 && f.asked[0]->repeat_only);
+    respond_to_call(f.asked[0], &(struct lapse_error){.code = LAPSE_ABORTED, .message = "retry"});
+    fixture_run();
+    assert_ended(LAPSE_ABORTED, "retry");
 }
 
 Test(point_stream, a_revision_that_no_quorum_knows_of_is_refused_counted_and_not_registered)

@@ -127,6 +127,24 @@ Test(replica_lease, a_write_of_the_leader_itself_is_applied)
     fixture_free(fixture);
 }
 
+Test(replica_lease, a_write_that_may_only_repeat_never_enters_the_log)
+{
+    struct fixture *fixture = three();
+    struct replica *replica = fixture_follower(fixture)->replica;
+    const struct command command = {.type = COMMAND_SET_ROLES,
+                                    .principal = slice_str("user:operator"),
+                                    .key = {{9, 9, 9}},
+                                    .set_roles = {.member = slice_str("user:only"), .roles = ROLE_AUDITOR}};
+    for (int i = 0; i < 3; i++) { /* Only the second write may enter the log. */
+        struct own_write own = {.write = {.done = own_done, .owner = &own, .repeat_only = i != 1}};
+        replica_write(replica, &own.write, &command, 2000);
+        fixture_run(fixture, 300);
+        expect(own.done == 1 && own.code == (i == 0 ? LAPSE_ABORTED : LAPSE_OK), "write %d", i);
+        expect_eq(store_roles_of(replica_store(replica), slice_str("user:only")), i == 0 ? 0 : ROLE_AUDITOR);
+    }
+    fixture_free(fixture);
+}
+
 Test(replica_lease, a_follower_never_forwards_a_leaders_own_write)
 {
     struct fixture *fixture = three();
