@@ -10,6 +10,7 @@ enum remaining_result {
     REMAINING_COMPLETE,
     REMAINING_TRUNCATED,    /* The visitor has stopped the search, or the search has reached LIMIT_REMAINING_SCAN. */
     REMAINING_UNKNOWN,      /* The revocation is still in progress, or the store has removed its grants. */
+    REMAINING_SELECTED,     /* A bulk revocation has selected a grant that enforcement points still allow. */
     REMAINING_OTHER_POINTS, /* The barrier is that of a lock on an enforcement point, which affects no grant. */
 };
 

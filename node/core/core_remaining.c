@@ -87,6 +87,7 @@ lapse_result core_remaining_add(struct core_call *call, const struct barrier *ba
         [REMAINING_COMPLETE] = "",
         [REMAINING_TRUNCATED] = "there are too many grants to search or to list; use `lapse list` with a filter",
         [REMAINING_UNKNOWN] = "the revocation is still in progress, or its grants are no longer stored",
+        [REMAINING_SELECTED] = "a bulk revocation is in progress, and has not reached all grants for this access yet",
         [REMAINING_OTHER_POINTS] = "the lock revokes no grant, and does not affect other enforcement points",
     };
     struct remaining_list list = {.call = call, .writer = wire_writer(&call->response)};

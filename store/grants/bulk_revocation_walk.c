@@ -149,6 +149,13 @@ static void revoke_grant(struct apply *apply, struct bulk_revocation_entry *entr
     budget->grants--;
 }
 
+void bulk_revocation_walk_revoke(struct apply *apply, struct bulk_revocation_entry *entry, uint32_t slot)
+{
+    apply->barrier.id = entry->id;
+    revoke_grant(apply, entry, slot, &(struct budget){.grants = 1, .below = LIMIT_CASCADE});
+    apply->barrier.id = 0;
+}
+
 /* Scanning a list */
 
 /* Returns the string whose index list the bulk revocation follows. */

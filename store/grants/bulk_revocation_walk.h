@@ -16,6 +16,8 @@ bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entr
 /* Revokes all grants of a bulk revocation for which bulk_revocation_is_short() is true. Returns false, and leaves
  * the entry queued, if the command's events reach `event_bytes_max` first. A task's grants are always all revoked. */
 bool bulk_revocation_walk_short(struct apply *apply, struct bulk_revocation_entry *entry, size_t event_bytes_max);
+/* Revokes a covered grant and its descendants before the scan reaches the grant. */
+void bulk_revocation_walk_revoke(struct apply *apply, struct bulk_revocation_entry *entry, uint32_t slot);
 /* Returns true if the scan method `method` is valid for the filter. */
 bool bulk_revocation_method_is_valid(const struct store_filter *filter, uint32_t method);
 /* Restores the position of the scan after a restore. */

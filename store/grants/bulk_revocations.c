@@ -263,6 +263,15 @@ bool bulk_revocations_end(struct apply *apply, uint32_t slot)
     return true;
 }
 
+void bulk_revocations_end_family(struct apply *apply, uint32_t slot)
+{
+    struct store *store = apply->store;
+    const uint32_t i = bulk_revocations_find_covering(store, slot);
+    CHECK(i < store->bulk_revocations.n);
+    bulk_revocation_walk_revoke(apply, &store->bulk_revocations.entries[i], slot);
+    update_digest(store, &store->bulk_revocations.entries[i]);
+}
+
 void bulk_revocations_forget(struct store *store, uint32_t slot)
 {
     if (store->bulk_revocations.n > 0)

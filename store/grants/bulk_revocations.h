@@ -35,6 +35,8 @@ void bulk_revocations_advance(struct apply *apply, uint32_t count);
 /* Revokes the grant in `slot` and returns true if a bulk revocation covers the grant or an ancestor. Call it before
  * an APPROVED grant is activated. */
 bool bulk_revocations_end(struct apply *apply, uint32_t slot);
+/* Revokes the live grant in `slot` and its descendants now, in the name of the bulk revocation that covers it. */
+void bulk_revocations_end_family(struct apply *apply, uint32_t slot);
 /* Moves the scan past a grant that is about to be removed from the store. */
 void bulk_revocations_forget(struct store *store, uint32_t slot);
 /* Frees the memory of the bulk revocations. */

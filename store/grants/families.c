@@ -1,15 +1,18 @@
 #include "store/grants/families.h"
 
 #include "store/enforcement/barrier_steps.h"
+#include "store/grants/bulk_revocations.h"
 #include "store/grants/task_end.h"
 #include "store/grants/transition.h"
 #include "store/lookup/extensions.h"
+#include "store/lookup/grant_state.h"
 #include "store/tasks/tasks.h"
 
 /* A grant that a command ends together with its descendants. */
 struct family {
     uint32_t slot;
     const struct transition *transition; /* NULL if the grant is an undecided extension, which is cancelled. */
+    bool is_selected;                    /* The grant ends in the name of the bulk revocation that has selected it. */
     uint64_t barrier;                    /* The ID of the barrier, if barrier_finish() must still be called for it. */
     uint32_t grants;                     /* Number of grants that have ended. */
 };
@@ -20,6 +23,10 @@ static void end_family(struct apply *apply, struct family *family, struct slice 
 {
     struct store *store = apply->store;
     const uint32_t slot = family->slot;
+    if (family->is_selected) {
+        bulk_revocations_end_family(apply, slot);
+        return;
+    }
     if (family->transition == NULL) {
         transition_end(apply, slot, transitions_find(TRANSITION_PARENT_ENDED, store_record(store, slot)->state),
                        apply->command->principal, reason);
@@ -71,10 +78,14 @@ void transition_end_series(struct apply *apply, uint32_t slot, const struct tran
 {
     struct family families[LIMIT_EXTENSIONS + 1];
     uint32_t others[LIMIT_EXTENSIONS], n = extension_others(apply, slot, others);
-    for (uint32_t i = 0; i < n; i++)
-        families[i] = (struct family){
-            .slot = others[i],
-            .transition = transitions_find((int)apply->command->type, store_record(apply->store, others[i])->state)};
+    for (uint32_t i = 0; i < n; i++) {
+        const bool is_selected = pending_bulk_revocation(apply->store, others[i], apply->now_ms) != NULL;
+        const int command = is_selected ? COMMAND_BULK_REVOKE : (int)apply->command->type;
+        families[i] =
+            (struct family){.slot = others[i],
+                            .transition = transitions_find(command, store_record(apply->store, others[i])->state),
+                            .is_selected = is_selected};
+    }
     families[n] = (struct family){.slot = slot, .transition = transition};
     end_families(apply, families, n + 1, reason);
 }

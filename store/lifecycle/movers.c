@@ -7,6 +7,7 @@
  *
  *   a grant without a basis:    its hold was confirmed ---------> revoked, under the confirmation's barrier
  *                               its person was admitted --------> revoked, with its own barrier
+ *                               a bulk revocation selected it --> revoked, with its own barrier
  *                               its hold was dismissed ---------> kept
  *                               otherwise ----------------------> its person is listed under its cause
  *   each cause, after a round:  a person was not found again ---> removed from the list
@@ -26,6 +27,7 @@
  * order of slots, this order is the same on every node. */
 #include "store/lifecycle/movers.h"
 
+#include "proto/command/levels.h"
 #include "proto/policy/hold_name.h"
 #include "store/changes/events.h"
 #include "store/enforcement/barrier_steps.h"
@@ -150,7 +152,18 @@ static bool is_spared(struct run *run, const struct grant *grant, const struct b
     return true;
 }
 
-/* Revokes the grant if an operator has confirmed the mass revocation for this cause, or if the person's grants need no
+/* Returns true, from feature level 3, for an active grant that a bulk revocation has selected but not reached. The
+ * command that removed its basis waits only for the barriers of this module, so the grant must not be skipped (G5). A
+ * person's offboarding removes the basis itself, and its barrier covers the grant. */
+static bool is_selected_elsewhere(const struct apply *apply, uint32_t slot)
+{
+    const struct store *store = apply->store;
+    const struct bulk_revocation_entry *pending = pending_bulk_revocation(store, slot, apply->now_ms);
+    return store->level >= LEVEL_THIRD && pending != NULL && pending->person == 0 &&
+           store_record(store, slot)->state == GRANT_ACTIVE;
+}
+
+/* Revokes the grant if an operator has confirmed the mass revocation for this cause, or if the grant needs no
  * confirmation. Returns true if it has revoked the grant. */
 static bool revoke_if_allowed(struct run *run, uint32_t slot, const struct grant *grant, const struct basis_loss *loss)
 {
@@ -164,7 +177,7 @@ static bool revoke_if_allowed(struct run *run, uint32_t slot, const struct grant
         movers_put(apply->store, confirmed, &value, 0);
         return true;
     }
-    if (!has_object(apply->store, ADMITTED, cause, loss->person))
+    if (!has_object(apply->store, ADMITTED, cause, loss->person) && !is_selected_elsewhere(apply, slot))
         return false;
     transition_end_family(apply, slot, transitions_find(COMMAND_BULK_REVOKE, (int)grant->state), reason);
     run->barriers++;
@@ -197,7 +210,7 @@ static void evaluate_grant(struct run *run, uint32_t slot)
     struct grant grant;
     struct basis_loss losses[BASIS_POLICY + 1];
     uint32_t n = 0;
-    if (grant_state_is_ended(state_at(store, slot, run->apply->now_ms)))
+    if (grant_state_is_ended(state_at(store, slot, run->apply->now_ms)) && !is_selected_elsewhere(run->apply, slot))
         return;
     run->n_evaluated++;
     slot_read(store, slot, &grant);

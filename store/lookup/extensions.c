@@ -68,6 +68,14 @@ static bool is_live(const struct apply *apply, uint32_t slot)
     return slot != 0 && !grant_state_is_ended(state_at(apply->store, slot, apply->now_ms));
 }
 
+/* Returns true if the end of the series must also end this grant. From feature level 3, that includes a grant that a
+ * bulk revocation has only selected, because enforcement points still allow it. */
+static bool is_member(const struct apply *apply, uint32_t slot)
+{
+    return is_live(apply, slot) ||
+           (apply->store->level >= LEVEL_THIRD && pending_bulk_revocation(apply->store, slot, apply->now_ms) != NULL);
+}
+
 bool extension_is_by_point(const struct store *store, const struct grant *terms)
 {
     return store->level >= LEVEL_SECOND && !grant_id_is_zero(terms->extends) && terms->requested_via.len > 0;
@@ -132,7 +140,7 @@ static bool collect_if_in_series(struct subject_search *subject_search, uint32_t
     const struct store *store = search->apply->store;
     bool is_candidate = slot != search->slot &&
                         store_record(store, slot)->resource == store_record(store, search->slot)->resource &&
-                        is_live(search->apply, slot);
+                        is_member(search->apply, slot);
     for (uint32_t i = 0; i < search->n; i++)
         is_candidate = is_candidate && search->others[i] != slot;
     if (is_candidate) {
@@ -163,9 +171,9 @@ static uint32_t add_detached(const struct apply *apply, uint32_t slot, uint32_t 
 uint32_t extension_others(const struct apply *apply, uint32_t slot, uint32_t others[LIMIT_EXTENSIONS])
 {
     uint32_t n = 0, other = slot;
-    while (n < LIMIT_EXTENSIONS && is_live(apply, other = extension_previous(apply->store, other)))
+    while (n < LIMIT_EXTENSIONS && is_member(apply, other = extension_previous(apply->store, other)))
         others[n++] = other;
-    for (other = slot; n < LIMIT_EXTENSIONS && is_live(apply, other = extension_next(apply->store, other));)
+    for (other = slot; n < LIMIT_EXTENSIONS && is_member(apply, other = extension_next(apply->store, other));)
         others[n++] = other;
     return n < LIMIT_EXTENSIONS && extension_may_have_series(apply->store, slot) ? add_detached(apply, slot, others, n)
                                                                                  : n;

@@ -27,7 +27,8 @@ bool extension_may_have_series(const struct store *store, uint32_t slot);
  * store. */
 uint32_t extension_next(const struct store *store, uint32_t slot);
 /* Writes the slots of the other live grants in the same series of extensions, including pending requests, to `others`.
- * Returns their number. */
+ * From feature level 3, they include the grants that a bulk revocation has selected but not reached. Returns their
+ * number. */
 uint32_t extension_others(const struct apply *apply, uint32_t slot, uint32_t others[LIMIT_EXTENSIONS]);
 /* Returns true, at feature level 2, for an extension that an enforcement point requests on its own initiative. It does
  * not count as a request of its subject. */

@@ -64,3 +64,16 @@ enum grant_state state_at(const struct store *store, uint32_t slot, int64_t now_
             return (enum grant_state)transitions_find(TRANSITION_PARENT_ENDED, (int)state)->next;
     return state;
 }
+
+const struct bulk_revocation_entry *pending_bulk_revocation(const struct store *store, uint32_t slot, int64_t now_ms)
+{
+    const struct bulk_revocations *bulk_revocations = &store->bulk_revocations;
+    uint32_t found = bulk_revocations->n;
+    for (; slot != 0 && bulk_revocations->n > 0; slot = parent_index_parent(store, slot)) {
+        if (grant_state_is_ended(own_state_at(store, slot, now_ms)))
+            return NULL;
+        if (found == bulk_revocations->n)
+            found = bulk_revocations_find_covering(store, slot);
+    }
+    return found < bulk_revocations->n ? &bulk_revocations->entries[found] : NULL;
+}

@@ -18,6 +18,7 @@ struct remaining_search {
     void *arg;
     struct slice pattern; /* The resources that are being searched. */
     uint32_t budget;      /* The number of grants that may still be examined; 0 if the search has stopped. */
+    bool has_selected;    /* A bulk revocation has selected an active grant, but has not reached it. */
 };
 
 /* Returns true if one lock denies all of `resource`, which may be a pattern. */
@@ -50,8 +51,11 @@ static bool examine_grant(void *arg, uint32_t slot)
     if (search->budget == 0 || --search->budget == 0)
         return false;
     const enum grant_state state = state_at(search->store, slot, search->now_ms);
-    if (state != GRANT_ACTIVE && state != GRANT_APPROVED)
+    if (state != GRANT_ACTIVE && state != GRANT_APPROVED) {
+        search->has_selected |= store_record(search->store, slot)->state == GRANT_ACTIVE &&
+                                pending_bulk_revocation(search->store, slot, search->now_ms) != NULL;
         return true;
+    }
     slot_read(search->store, slot, &grant);
     const bool is_resource_lock = search->selection->selector.kind == SELECT_RESOURCE_LOCK;
     if (!is_suspended(search, &grant) &&
@@ -171,5 +175,7 @@ enum remaining_result store_barrier_remaining(const struct store *store, uint64_
     struct remaining_search search = {store, &selection, now_ms, visit, arg, .budget = LIMIT_REMAINING_SCAN};
     const enum remaining_result result = search_selection(&search, &barrier);
     selection_release(&selection);
-    return search.budget == 0 ? REMAINING_TRUNCATED : result;
+    if (search.budget == 0)
+        return REMAINING_TRUNCATED;
+    return result == REMAINING_COMPLETE && search.has_selected ? REMAINING_SELECTED : result;
 }

@@ -106,6 +106,28 @@ Test(movers, leaving_a_group_revokes_its_grants_under_a_barrier)
     expect(barrier.points == 1 && !barrier.done);
 }
 
+Test(movers, G5_a_grant_that_a_bulk_revocation_has_only_selected_is_revoked_under_a_barrier)
+{
+    enum { OLDER = LIMIT_BULK_REVOCATION_AT_ONCE + 10 };
+    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
+    struct barrier barrier;
+    setup(3, DBA | ENG, NULL);
+    raise.set_feature_level.feature_level = LEVEL_THIRD;
+    apply_and_settle(raise);
+    for (uint64_t i = 0; i < OLDER; i++)
+        apply_and_settle(movers_request(100 + i, 2, "db/x"));
+    apply_and_settle(movers_request(1, 0, "db/x"));
+    apply_and_settle(movers_request(2, 1, "db/x"));
+    const struct command revocation = {
+        .type = COMMAND_BULK_REVOKE, .principal = S("user:ops"), .bulk_revoke.filter.resource = S("db/x")};
+    fixture_must(store, revocation, now_ms);
+    fixture_must(store, movers_groups(COMMAND_RENEW_LOGIN, 0, ENG), now_ms);
+    fixture_must(store, fixture_advance(2), now_ms);
+    expect_revoked(1, "user:p0 is no longer in group:dba");
+    expect(store_barrier_get(store, fixture_get(store, 1).ended_revision, &barrier));
+    expect_eq(fixture_state(store, 2), GRANT_ACTIVE, "a grant with a basis waits for the bulk revocation");
+}
+
 Test(movers, another_group_eligibility_or_role_keeps_a_grant)
 {
     setup(1, DBA, "db/x");

@@ -4,6 +4,8 @@
 #include "proto/command/levels.h"
 #include "proto/grant/terms.h"
 #include "store/limits.h"
+#include "store/points.h"
+#include "store/remaining_access.h"
 #include "tests/unit/store/store_policy_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -333,6 +335,83 @@ Test(store_extensions, G4_a_derived_grant_is_not_in_the_chain_of_its_parent)
     expect_eq(fixture_state(store, 1), 0, "the store has removed the first grant of the chain");
     fixture_must(store, fixture_about(COMMAND_REVOKE, 3, "user:req1"), SECONDS(63));
     expect(fixture_state(store, 2) == GRANT_ACTIVE && fixture_state(store, 3) == GRANT_REVOKED);
+    store_free(store);
+}
+
+/* Returns a store with the chain 1, 2, in which grant 3 derives from grant 1. Grant 4 allows the same access. A bulk
+ * revocation has selected grants 1 and 4, and has revoked as many older grants as one command may. */
+static struct store *store_with_selected_first(uint32_t level)
+{
+    struct store *store = fixture_store(NULL);
+    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
+    struct command requests[] = {fixture_request(1), extension_request(1, 2), fixture_request(3), fixture_request(4)};
+    raise.set_feature_level.feature_level = level;
+    fixture_must(store, raise, T0);
+    for (uint64_t i = 0; i < LIMIT_BULK_REVOCATION_AT_ONCE; i++) {
+        struct command older = fixture_request(100 + i);
+        older.request.terms.ticket = S("INC-1");
+        older.request.terms.resource = S("web/other");
+        fixture_must(store, older, T0);
+        approve_grant(store, 100 + i, T0);
+    }
+    requests[0].request.terms.ticket = requests[3].request.terms.ticket = S("INC-1");
+    requests[1].request.terms.ticket = requests[2].request.terms.ticket = S("INC-2");
+    requests[2].request.terms.parent = fixture_id(1);
+    for (size_t i = 0; i < ARRAY_LEN(requests); i++) {
+        fixture_must(store, requests[i], T0);
+        approve_grant(store, i + 1, T0);
+    }
+    fixture_must(store,
+                 (struct command){.type = COMMAND_BULK_REVOKE,
+                                  .principal = S("user:ops"),
+                                  .bulk_revoke = {.filter.ticket = S("INC-1"), .reason = S("leak")}},
+                 T0);
+    expect_eq(fixture_state(store, 1), GRANT_ACTIVE, "the grant has no event yet");
+    return store;
+}
+
+Test(store_extensions, G5_the_end_of_a_chain_does_not_skip_a_grant_that_a_bulk_revocation_has_selected)
+{
+    for (int i = 0; i < 2; i++) {
+        struct store *store = store_with_selected_first(LEVEL_THIRD);
+        const struct store_outcome outcome =
+            fixture_must(store, fixture_about(i == 0 ? COMMAND_REVOKE : COMMAND_COMPLETE, 2, "user:req1"), T0);
+        const struct grant first = fixture_get(store, 1), derived = fixture_get(store, 3);
+        expect(first.state == GRANT_REVOKED && derived.state == GRANT_REVOKED);
+        expect_lt(derived.ended_revision, outcome.revision, "the command's barrier follows their events");
+        expect(slice_equal(first.ended_by, S("user:ops")) && slice_equal(first.reason, S("leak")));
+        expect_eq(fixture_state(store, 4), GRANT_ACTIVE, "other grants keep their place in the bulk revocation");
+        const uint64_t barrier = first.ended_revision - LIMIT_BULK_REVOCATION_AT_ONCE - 1;
+        struct barrier bulk;
+        store = restore_store(store);
+        fixture_must(store, fixture_advance(100), T0);
+        expect(store_barrier_get(store, barrier, &bulk) && bulk.done);
+        expect_eq(bulk.grants, LIMIT_BULK_REVOCATION_AT_ONCE + 3);
+        store_free(store);
+    }
+}
+
+Test(store_extensions, G2_feature_level_2_leaves_a_selected_grant_to_its_bulk_revocation)
+{
+    struct store *store = store_with_selected_first(LEVEL_SECOND);
+    expect_eq(fixture_must(store, fixture_about(COMMAND_REVOKE, 2, "user:ops"), T0).n_events, 1);
+    store_free(store);
+}
+
+static bool reject_remaining(void *arg, const struct grant *grant, struct slice to_lock)
+{
+    (void)arg, (void)grant, (void)to_lock;
+    expect(false, "no grant remains that a command could revoke");
+    return true;
+}
+
+Test(store_extensions, the_remaining_access_is_incomplete_while_a_selected_grant_has_no_event)
+{
+    struct store *store = store_with_selected_first(LEVEL_THIRD);
+    const uint64_t barrier = fixture_must(store, fixture_about(COMMAND_REVOKE, 2, "user:ops"), T0).revision;
+    expect_eq(store_barrier_remaining(store, barrier, T0, reject_remaining, NULL), REMAINING_SELECTED);
+    fixture_must(store, fixture_advance(100), T0);
+    expect_eq(store_barrier_remaining(store, barrier, T0, reject_remaining, NULL), REMAINING_COMPLETE);
     store_free(store);
 }
 
