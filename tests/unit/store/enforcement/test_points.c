@@ -364,6 +364,31 @@ Test(store_points, a_scoped_enforcer_uses_only_grants_that_it_guards)
 /* --- sessions ----------------------------------------------------------------------------------------------------- */
 
 /* A point that was disconnected reports the end of a session later. */
+Test(store_points, G9_a_session_is_recorded_after_the_store_has_removed_its_grant)
+{
+    for (uint32_t level = LEVEL_SECOND; level <= LEVEL_THIRD; level++) {
+        struct store *store = fixture_store(&(struct store_options){.ended_retention_ms = 1000});
+        struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
+        struct command point = fixture_register("edge-1", 1, SCOPE);
+        struct command start = points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1);
+        raise.set_feature_level.feature_level = point.register_point.feature_level = level;
+        fixture_must(store, raise, T0);
+        points_activate(store, 1);
+        (void)points_revoke(store, 1);
+        fixture_must(store, fixture_advance(100), T0 + 2000);
+        expect_eq(fixture_state(store, 1), 0);
+        fixture_must(store, point, T0 + 2000);
+        const uint32_t n_events = level == LEVEL_THIRD;
+        expect_eq(fixture_apply(store, start, T0 + 2000).n_events, n_events);
+        expect_eq(fixture_apply(store, points_session(COMMAND_REPORT_SESSION_END, 6, 1, 1), T0 + 2000).n_events,
+                  n_events);
+        start.report_session_start.session = fixture_random_id(7);
+        start.report_session_start.grant = grant_id_make(T0 + 2000, (const uint8_t[10]){1});
+        expect_eq(fixture_apply(store, start, T0 + 2000).error.code, LAPSE_NOT_FOUND, "a new grant cannot be removed");
+        points_finish(store);
+    }
+}
+
 Test(store_points, the_reported_session_end_time_is_accepted_within_bounds)
 {
     struct store *store = fixture_store(NULL);
