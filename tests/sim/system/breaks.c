@@ -1,6 +1,6 @@
 /* Plants the defects of --break, mostly by wrapping a function of the product. The other defects are in points.c,
- * history.c, renewals.c and cluster.c. The features low-limits, false-hints, lost-hints and slow-activation are implemented here,
- * too, because they wrap functions. */
+ * history.c, renewals.c and cluster.c. The features low-limits, false-hints, lost-hints, slow-activation,
+ * paced-revocations, old-nodes and old-guards are implemented here, too, because they wrap functions. */
 #include "tests/sim/system/breaks.h"
 
 #include "client/lib/guard/guard_internal.h"
@@ -17,6 +17,8 @@
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
+#include "store/grants/bulk_revocation_walk.h"
+#include "store/lookup/grant_state.h"
 #include "tests/sim/break_leases.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"
@@ -113,9 +115,34 @@ WRAP(uint32_t, lease_suspend_renewal_ms, (struct lease_node * node, struct lease
     return is_broken(BREAK_LAG) && ttl_ms < entry->lease_ms ? 0 : ttl_ms;
 }
 
+/* With paced-revocations, the time before which the leader starts no further batch, as if a point had a slow link. */
+static int64_t next_batch_us;
+
 WRAP(bool, lease_leader_allows_batch, (struct lease_leader * leader, int64_t now_us))
 {
+    if (sim_now_us() < next_batch_us)
+        return false;
     return __real_lease_leader_allows_batch(leader, now_us) || is_broken(BREAK_PACING);
+}
+
+/* Returns whether nodes register a forgotten instance again and send it a snapshot, as in 0.6.0. */
+static bool has_old_nodes(void)
+{
+    return feature_is_enabled(WITH_OLD_NODES) || is_broken(BREAK_SECOND_REGISTRATION);
+}
+
+WRAP(bool, point_verify_history, (struct point_stream * stream))
+{
+    struct subscription *subscription = &stream->subscription;
+    struct core_call *call = subscription->core_request;
+    if (!__real_point_verify_history(stream))
+        return false;
+    if (has_old_nodes() && subscription->revision != 0 && !call->registered && !call->superseded) {
+        subscription->revision = 0;
+        subscription->epoch = UINT64_MAX; /* An unknown epoch causes the resync. */
+        call->synchronizing = false;
+    }
+    return true;
 }
 
 WRAP(void, point_registered, (struct point_stream * stream, uint64_t revision))
@@ -178,6 +205,30 @@ WRAP(bool, exposures_are_full, (const struct store *store, struct slice principa
 {
     inflates_count = feature_is_enabled(WITH_LOW_LIMITS) && exposure_at(store, 0) != NULL;
     return __real_exposures_are_full(store, principal);
+}
+
+/* With paced-revocations, a bulk revocation of a few grants takes as many steps as a large one. */
+WRAP(bool, bulk_revocation_is_short, (const struct store *store, const struct store_filter *filter))
+{
+    const bool may_be_paced = grant_id_is_zero(filter->task_id) && filter->policy.len == 0;
+    return !(feature_is_enabled(WITH_PACED_REVOCATIONS) && may_be_paced) &&
+           __real_bulk_revocation_is_short(store, filter);
+}
+
+WRAP(bool, bulk_revocation_walk_slice,
+     (struct apply * apply, struct bulk_revocation_entry *entry, struct bulk_revocation_walk *walk, uint32_t count))
+{
+    if (!feature_is_enabled(WITH_PACED_REVOCATIONS))
+        return __real_bulk_revocation_walk_slice(apply, entry, walk, count);
+    if (sim_now_us() < world.active_until_us && sim_now_us() >= next_batch_us)
+        next_batch_us = sim_now_us() + sim_spread(50 * MILLISECOND, SECOND);
+    return __real_bulk_revocation_walk_slice(apply, entry, walk, 1);
+}
+
+WRAP(const struct bulk_revocation_entry *, pending_bulk_revocation,
+     (const struct store *store, uint32_t slot, int64_t now_ms))
+{
+    return is_broken(BREAK_SELECTED) ? NULL : __real_pending_bulk_revocation(store, slot, now_ms);
 }
 
 static bool has_recorded_sessions(const struct store *store, const struct random_id *instance)
@@ -298,6 +349,19 @@ WRAP(bool, selection_was_checked, (const struct exposure_selection *selection, s
 }
 
 /* --- Guards --- */
+
+/* Returns whether guards do not check that their cache belongs to their registration, as in 0.6.0. */
+static bool has_old_guards(void)
+{
+    return feature_is_enabled(WITH_OLD_GUARDS) || is_broken(BREAK_SECOND_REGISTRATION);
+}
+
+WRAP(bool, guard_state_registered, (struct guard_state * state, uint64_t admitted, uint64_t registered))
+{
+    if (has_old_guards())
+        return __real_guard_state_registered(state, admitted, 1);
+    return __real_guard_state_registered(state, admitted, has_old_nodes() ? 0 : registered);
+}
 
 WRAP(bool, guard_cache_put,
      (struct guard_cache * cache, const struct lapse_grant *grant, guard_ended_cb ended, void *arg))

@@ -18,6 +18,9 @@
     X(BREAK_LAG, "lag", "P5: a node refuses a renewal while any revocation is in flight")                              \
     X(BREAK_FIRST_SYNC, "first-sync", "P10: barriers wait for a point during its first synchronization")               \
     X(BREAK_ACTIVATION, "activation", "P10: a point gets leases although barriers skip it")                            \
+    X(BREAK_SECOND_REGISTRATION, "second-registration",                                                                \
+      "P1: a forgotten instance registers again, and keeps its cache")                                                 \
+    X(BREAK_SELECTED, "selected", "the revocation of a series skips a grant that a bulk revocation has selected")      \
     X(BREAK_EARLY_MOVE, "early-move", "P10: a session moves to an unrelated grant while barriers skip its point")      \
     X(BREAK_EARLY_EVIDENCE, "early-evidence", "P10: the report of a synchronizing point resolves exposures")           \
     X(BREAK_SNAPSHOT_EVENTS, "snapshot-events", "a node sends no events until a point's snapshot is complete")         \

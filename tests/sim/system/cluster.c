@@ -12,6 +12,7 @@
 #include "node/core/core_internal.h"
 #include "node/lapsed.h"
 #include "node/node.h"
+#include "proto/command/levels.h"
 #include "tests/sim/system/breaks.h"
 #include "tests/sim/system/envelope.h"
 #include "tests/sim/system/history.h"
@@ -211,6 +212,36 @@ bool cluster_has_converged(void)
             oracle_report(ONE_HISTORY, "the digests of node1 and %s differ", node->host->name);
     }
     return true;
+}
+
+/* --- The feature level --- */
+
+/* With level-changes, the cluster starts at the level of the previous release. */
+WRAP(void, store_apply,
+     (struct store * store, const struct command *command, int64_t time_ms, store_event_cb on_event, void *arg,
+      struct store_outcome *outcome))
+{
+    if (command->type != COMMAND_INIT || !feature_is_enabled(WITH_LEVEL_CHANGES)) {
+        __real_store_apply(store, command, time_ms, on_event, arg, outcome);
+        return;
+    }
+    struct command older = *command;
+    older.init.feature_level = level_newest() - 1;
+    __real_store_apply(store, &older, time_ms, on_event, arg, outcome);
+}
+
+void cluster_raise_level(void *unused)
+{
+    struct lapse_client *operator= cluster_connect(OPERATOR, NULL);
+    thread_sleep(sim_between(0, world.active_until_us - sim_now_us()));
+    while (history_level_raised_us() == FOREVER && sim_now_us() < world.active_until_us) {
+        struct lapse_upgrade upgrade;
+        struct lapse_error error;
+        if (!lapse_is_ok(lapse_upgrade(operator, &(struct lapse_upgrade_args){0}, CALL_TIMEOUT_MS, &upgrade, &error)))
+            sim_trace("the feature level stays: %s", error.message);
+        thread_sleep(SECOND);
+    }
+    lapse_client_free(operator);
 }
 
 /* --- Clients --- */

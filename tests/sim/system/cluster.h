@@ -43,6 +43,9 @@ bool cluster_has_converged(void);
  * command was rejected or its outcome is unknown. */
 bool cluster_commit(enum core_op op, struct command *command);
 
+/* A thread's function: raises the feature level at a random time, and retries until world.active_until_us. */
+void cluster_raise_level(void *unused);
+
 /* Starts a node, unless it is running or its host is powered off. */
 void cluster_start_node(struct cluster_node *node);
 void cluster_kill_node(struct cluster_node *node);

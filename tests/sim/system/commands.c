@@ -14,6 +14,8 @@
 #include "proto/model.h"
 #include "proto/policy/login.h"
 #include "proto/policy/scim.h"
+#include "store/operations/limits.h"
+#include "tests/sim/system/ageing.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/exposures.h"
 #include "tests/sim/system/faults.h"
@@ -113,9 +115,11 @@ static enum lapse_code wait_for_barrier(struct execution *execution, const struc
 static bool review_failure(struct lapse_client *client, struct command_run *run)
 {
     struct lapse_barrier_view view;
-    if (!lapse_is_ok(
-            lapse_get_barrier(client, &(struct lapse_get_barrier_args){.barrier = run->barrier}, 3000, &view, NULL)))
-        return false;
+    const lapse_result result =
+        lapse_get_barrier(client, &(struct lapse_get_barrier_args){.barrier = run->barrier}, 3000, &view, NULL);
+    if (!lapse_is_ok(result))
+        return result.code == LAPSE_NOT_FOUND &&
+               ageing_skipped_since(run->began_us) > LIMIT_ENDED_RETENTION_MS * MILLISECOND * 9 / 10;
     exposures_check_barrier(run, &view);
     if (view.barrier.outcome == LAPSE_OUTCOME_ENFORCED) {
         sim_trace("%s of grant-%u has succeeded by now", feature_name(run->kind), run->grant->number);
@@ -163,6 +167,18 @@ static enum lapse_code revoke_in_bulk(struct execution *execution)
     RETURN_OUTCOME(execution, lapse_bulk_revoke, &args, struct lapse_bulk_revoke_result);
 }
 
+/* Below feature level 3, the revocation of an extension skips the grants that this command has only selected (see the
+ * known defects in docs/guarantees.md). */
+static enum lapse_code revoke_ticket(struct execution *execution)
+{
+    const struct lapse_bulk_revoke_args args = {
+        execution->request_id, {.ticket = execution->run->grant->ticket}, REASON, LAPSE_WAIT_ENFORCED};
+    if (args.filter.ticket[0] == '\0' ||
+        (feature_is_enabled(WITH_PACED_REVOCATIONS) && history_level_raised_us() == FOREVER))
+        return LAPSE_CANCELLED;
+    RETURN_OUTCOME(execution, lapse_bulk_revoke, &args, struct lapse_bulk_revoke_result);
+}
+
 static enum lapse_code end_one_session(struct execution *execution)
 {
     const struct access *access = execution->run->access;
@@ -204,7 +220,10 @@ static enum lapse_code lock_subject(struct execution *execution)
 
 static enum lapse_code lock_resource(struct execution *execution)
 {
-    struct known_grant *grant = execution->run->grant->original;
+    uint32_t first = 0; /* The first grant for the resource holds the reservation. */
+    while (strcmp(world.grants[first]->resource, execution->run->grant->resource) != 0)
+        first++;
+    struct known_grant *grant = world.grants[first];
     if (!reserve_target(execution, &grant->is_reserved))
         return LAPSE_CANCELLED;
     return lock_target(execution, LAPSE_LOCK_RESOURCE, grant->resource);
@@ -330,6 +349,7 @@ static const struct {
     [WITH_REVOKE_RECEIVED] = {revoke_grant, COVERS_GRANT},
     [WITH_REVOKE_TASK] = {revoke_task, COVERS_GRANT, TASK_POLICY},
     [WITH_BULK_REVOKE] = {revoke_in_bulk, COVERS_SUBJECT},
+    [WITH_REVOKE_TICKET] = {revoke_ticket, COVERS_TICKET},
     [WITH_LOCK_SUBJECT] = {lock_subject, COVERS_PERSON},
     [WITH_LOCK_RESOURCE] = {lock_resource, COVERS_RESOURCE},
     [WITH_OFFBOARD] = {offboard_person, COVERS_PERSON_GRANTS},

@@ -152,5 +152,5 @@ bool envelope_is_exceeded(const struct instance *instance)
     const bool is_withheld = feature_is_enabled(WITH_SLOW_ACTIVATION) && world.n_faults > 0 && world.n_operators > 0;
     return is_too_long || is_withheld || !has_majority(host, false) || is_lease_too_short(point, interruption) ||
            instance->process->state != PROCESS_RUNNING || point->is_locked || history_is_frozen() ||
-           faults_occurred(FEATURE_BIT(WITH_RESTORE), point, sim_now_us(), FOREVER);
+           faults_occurred(FEATURE_BIT(WITH_RESTORE) | FEATURE_BIT(WITH_AGEING), point, sim_now_us(), FOREVER);
 }

@@ -5,6 +5,7 @@
 
 #include "client/lib/guard/guard_internal.h"
 #include "proto/model.h"
+#include "store/operations/limits.h"
 #include "store/store.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
@@ -52,14 +53,16 @@ static bool is_same_access(const struct known_grant *a, const struct known_grant
     return strcmp(a->resource, b->resource) == 0;
 }
 
-/* Returns whether the cluster may be unable to list the grants in a scope, because of a limit or a restore. */
+/* Returns whether the cluster may be unable to list the grants in a scope, because of a limit or a restore, or
+ * because it may have removed some of them. */
 static bool may_widen(struct slice scope)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < world.n_grants; i++)
         n += scope_overlaps(scope, slice_str(world.grants[i]->resource));
     return n > LIMIT_EXPOSURE_GRANTS || feature_is_enabled(WITH_LOW_LIMITS) || feature_is_enabled(WITH_BURSTS) ||
-           features_have_any(FEATURE_BIT(WITH_SUSTAINED_LOAD) | FEATURE_BIT(WITH_LARGE_BATCH)) || history_epoch() > 1;
+           features_have_any(FEATURE_BIT(WITH_SUSTAINED_LOAD) | FEATURE_BIT(WITH_LARGE_BATCH)) || history_epoch() > 1 ||
+           sim_now_us() + sim_skipped_us() >= LIMIT_ENDED_RETENTION_MS / 2 * MILLISECOND * 98 / 100;
 }
 
 /* --- The history --- */
@@ -140,6 +143,15 @@ void exposures_begin_epoch(uint64_t revision)
 
 /* --- Precision --- */
 
+/* Returns whether a grant of this series of extensions has the ticket. `grant` may be NULL. */
+static bool has_ticket_in_series(const struct known_grant *grant, const char *ticket)
+{
+    for (uint32_t i = 0; i < world.n_grants && grant != NULL; i++)
+        if (world.grants[i]->original == grant->original && strcmp(world.grants[i]->ticket, ticket) == 0)
+            return true;
+    return false;
+}
+
 /* Returns whether the command would end some session under this grant. */
 static bool may_end_use(const struct command_run *command, const struct known_grant *grant)
 {
@@ -150,7 +162,11 @@ static bool may_end_use(const struct command_run *command, const struct known_gr
     case COVERS_ONE_GRANT: /* The barrier also covers other grants, and may belong to a concurrent command. */
         return strcmp(grant->policy, target->policy) == 0 || grant->person == target->person ||
                may_end_use(command, grant->parent) ||
-               (target->parent != NULL && grant->person == target->parent->person);
+               (target->parent != NULL && grant->person == target->parent->person) ||
+               (target->ticket[0] != '\0' && feature_is_enabled(WITH_REVOKE_TICKET));
+    case COVERS_TICKET: /* A session could have moved to an extension, and a task stops with its first grant. */
+        return has_ticket_in_series(grant, target->ticket) || has_ticket_in_series(grant->task, target->ticket) ||
+               may_end_use(command, grant->parent);
     case COVERS_PERSON: /* A lock also suspends the grants for which the person is responsible. */
         return grant->person == target->person || may_end_use(command, grant->parent);
     case COVERS_LOGIN:

@@ -5,6 +5,7 @@
 
 #include "client/lib/guard/guard_internal.h"
 #include "proto/model.h"
+#include "tests/sim/system/ageing.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/commands.h"
 #include "tests/sim/system/history.h"
@@ -41,6 +42,7 @@ void faults_notify_command(void)
 
 static void sleep_during_fault(void)
 {
+    ageing_prolong_fault();
     thread_sleep(sim_chance(50) ? sim_spread(10 * MILLISECOND, 2 * SECOND) : sim_between(2 * SECOND, 8 * SECOND));
 }
 
@@ -86,6 +88,7 @@ static void cut_power(struct cluster_node *node)
     virtual_disk_crash(platform_get_disk(node->data_dir), sim_prng());
     sleep_during_fault();
     host->boots++;
+    host->skipped_us = 0;
     host->booted_us = sim_now_us() - sim_between(5 * SECOND, 20 * SECOND);
     host->is_powered_off = false;
     cluster_start_node(node);

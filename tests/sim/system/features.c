@@ -1,5 +1,6 @@
 #include "tests/sim/system/features.h"
 
+#include "base/check.h"
 #include "tests/sim/system/runtime/scheduler.h"
 
 #define FEATURE_ROW(identifier, name, percent) {name, percent},
@@ -10,14 +11,29 @@ static const struct {
 
 static feature_set enabled;
 
+/* Makes the features more frequent that the profile "ageing" combines with its skips. */
+static void draw_for_ageing(void)
+{
+    static const enum feature frequent[] = {WITH_REVOKE_TICKET,    WITH_PACED_REVOCATIONS, WITH_SHARED_RESOURCES,
+                                            WITH_SCHEDULED_GRANTS, WITH_LEVEL_CHANGES,     WITH_POINT_PARTITION,
+                                            WITH_LOW_LIMITS};
+    for (size_t i = 0; i < ARRAY_LEN(frequent); i++)
+        enabled |= sim_chance(40) ? FEATURE_BIT(frequent[i]) : 0;
+    if (sim_chance(40))
+        enabled |= FEATURE_BIT(sim_chance(50) ? WITH_OLD_GUARDS : WITH_OLD_NODES);
+}
+
 void features_draw(feature_set with, feature_set without)
 {
     for (enum feature feature = 0; feature < FEATURE_COUNT; feature++)
         enabled |= features[feature].percent > 0 && sim_chance(features[feature].percent) ? FEATURE_BIT(feature) : 0;
+    if ((with & FEATURE_BIT(WITH_AGEING)) != 0)
+        draw_for_ageing();
     if ((with & ALL_CONDITIONS) != 0)
         enabled &= ~(ALL_FAULTS | FEATURE_BIT(WITH_RESTORE) | FEATURE_BIT(WITH_ROLLBACK) | FEATURE_BIT(WITH_REGIONS) |
                      FEATURE_BIT(WITH_FAR_REGIONS) | FEATURE_BIT(WITH_SNAPSHOTS) | FEATURE_BIT(WITH_TRANSIENT_POINTS) |
-                     FEATURE_BIT(WITH_FALSE_HINTS) | FEATURE_BIT(WITH_LOST_HINTS) | FEATURE_BIT(WITH_PREEMPTION));
+                     FEATURE_BIT(WITH_FALSE_HINTS) | FEATURE_BIT(WITH_LOST_HINTS) | FEATURE_BIT(WITH_PREEMPTION) |
+                     FEATURE_BIT(WITH_PACED_REVOCATIONS) | FEATURE_BIT(WITH_LEVEL_CHANGES));
     enabled = (enabled | with) & ~without;
     if (feature_is_enabled(WITH_LOST_MINORITY))
         enabled |= FEATURE_BIT(WITH_FIVE_NODES);

@@ -13,6 +13,7 @@
     X(WITH_REVOKE_RECEIVED, "revoke-received", 15)                                                                     \
     X(WITH_REVOKE_TASK, "revoke-task", 30)                                                                             \
     X(WITH_BULK_REVOKE, "bulk-revoke", 30)                                                                             \
+    X(WITH_REVOKE_TICKET, "revoke-ticket", 20)                                                                         \
     X(WITH_LOCK_SUBJECT, "lock-subject", 40)                                                                           \
     X(WITH_LOCK_RESOURCE, "lock-resource", 25)                                                                         \
     X(WITH_OFFBOARD, "offboard", 30)                                                                                   \
@@ -65,6 +66,9 @@
     X(WITH_MANY_DERIVED_GRANTS, "many-derived-grants", 25)                                                             \
     X(WITH_SECOND_NAME, "second-name", 15)                                                                             \
     X(WITH_COUNTED_USES, "counted-uses", 15)                                                                           \
+    X(WITH_SHARED_RESOURCES, "shared-resources", 20)                                                                   \
+    X(WITH_SCHEDULED_GRANTS, "scheduled-grants", 20)                                                                   \
+    X(WITH_PACED_REVOCATIONS, "paced-revocations", 15)                                                                 \
     /* Resources and enforcement points */                                                                             \
     X(WITH_STUCK_SESSIONS, "stuck-sessions", 55)                                                                       \
     X(WITH_REPORTED_FAILURES, "reported-failures", 40)                                                                 \
@@ -93,6 +97,10 @@
     X(WITH_ROLLBACK, "rollback", 5)                                                                                    \
     X(WITH_FALSE_HINTS, "false-hints", 20)                                                                             \
     X(WITH_LOST_HINTS, "lost-hints", 20)                                                                               \
+    X(WITH_LEVEL_CHANGES, "level-changes", 15)                                                                         \
+    X(WITH_AGEING, "ageing", 0)                                                                                        \
+    X(WITH_OLD_GUARDS, "old-guards", 0)                                                                                \
+    X(WITH_OLD_NODES, "old-nodes", 0)                                                                                  \
     X(WITH_DELAYED_REPORTS, "delayed-reports", 0)                                                                      \
     X(WITH_SLOW_ACTIVATION, "slow-activation", 0)                                                                      \
     X(WITH_SLOW_SUBSCRIBER, "slow-subscriber", 0)

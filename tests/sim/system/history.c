@@ -5,12 +5,15 @@
 
 #include "base/minmax.h"
 #include "client/lib/api.h"
+#include "client/lib/guard/guard_internal.h"
 #include "node/core/core_audit.h"
+#include "proto/command/levels.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/breaks.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/exposures.h"
 #include "tests/sim/system/oracle.h"
+#include "tests/sim/system/points.h"
 #include "tests/sim/system/runtime/wrap.h"
 
 #define REVISIONS_MAX 524288u
@@ -34,6 +37,8 @@ static struct {
         int bulk_revocations; /* Number of bulk revocations in progress after this event. */
     } events[REVISIONS_MAX];
     uint64_t epoch, revision;
+    int64_t raised_us; /* When `has_newest_level` was set. */
+    bool has_newest_level;
     int64_t time_ms, elected_us;
     struct random_id expired_leases[1024];
     uint32_t n_expired_leases;
@@ -54,6 +59,11 @@ uint64_t history_revision(void)
 uint64_t history_epoch(void)
 {
     return history.epoch;
+}
+
+int64_t history_level_raised_us(void)
+{
+    return history.has_newest_level ? history.raised_us : FOREVER;
 }
 
 int64_t history_time_ms(void)
@@ -105,6 +115,7 @@ static struct known_grant *add_grant(const struct grant *grant)
     grant_id_format(grant->id, known->id_text);
     CHECK(slice_to_cstr(grant->subject, known->subject, NAME_SIZE) &&
           slice_to_cstr(grant->policy, known->policy, NAME_SIZE) &&
+          slice_to_cstr(grant->ticket, known->ticket, NAME_SIZE) &&
           slice_to_cstr(grant->resource, known->resource, NAME_SIZE));
     char *wildcard = strchr(known->resource, '*');
     if (wildcard != NULL)
@@ -141,6 +152,8 @@ static void update_grant(const struct store_event *event)
     history.events[event->revision].grant = known;
     history.events[event->revision].state = known->state = event->grant->state;
     known->activated_ms = event->grant->activated_ms;
+    if (known->activated_ms != 0 && known->activated_ms < event->grant->not_before_ms)
+        oracle_report(NEVER_LATE, "grant-%u became active before its start", known->number);
     if (known->deadline_ms != event->grant->deadline_ms) {
         known->deadline_ms = event->grant->deadline_ms;
         known->deadline_us = sim_now_us() + (known->deadline_ms - event->time_ms + 1) * MILLISECOND * 101 / 100;
@@ -148,12 +161,25 @@ static void update_grant(const struct store_event *event)
     if (grant_state_is_ended(known->state) && known->ended_us == FOREVER) {
         known->ended_revision = event->revision;
         known->ended_us = sim_now_us();
+        known->ended_ms = event->time_ms;
         known->barrier = event->barrier_id;
         oracle_check_decisions(known);
     }
 }
 
 /* --- Events --- */
+
+/* A forgotten instance that has never completed a snapshot is equivalent to a new one, so it may register again. */
+static void forget_expiry_without_cache(struct random_id instance)
+{
+    for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++)
+        if (point->instance != NULL && instance_has_guard(point->instance) && point->instance->guard->state.complete &&
+            memcmp(point->instance->guard->instance, instance.bytes, sizeof instance.bytes) == 0)
+            return;
+    for (uint32_t i = history.n_expired_leases; i-- > 0;)
+        if (random_id_equal(&history.expired_leases[i], &instance))
+            history.expired_leases[i] = history.expired_leases[--history.n_expired_leases];
+}
 
 static void record_event(const struct store_event *event, int64_t now_ms)
 {
@@ -183,6 +209,10 @@ static void record_event(const struct store_event *event, int64_t now_ms)
                                                       : slice_str("");
     sim_trace("revision %" PRIu64 ": %s %.*s", event->revision, store_event_name(event->type), (int)about.len,
               (const char *)about.data);
+    if (event->type == STORE_EVENT_POINT_REGISTERED)
+        forget_expiry_without_cache(event->point->instance);
+    if (event->type == STORE_EVENT_LEVEL_RAISED)
+        oracle_count(COUNT_LEVEL_CHANGES);
     if (event->type == STORE_EVENT_POINT_ENDED && event->point->ended != POINT_END_LEFT) {
         CHECK(history.n_expired_leases < ARRAY_LEN(history.expired_leases));
         history.expired_leases[history.n_expired_leases++] = event->point->instance;
@@ -196,10 +226,14 @@ WRAP(void, core_audit_event, (struct core * core, const struct store_event *even
     if (history.is_frozen)
         return;
     history.epoch = store_epoch(replica_store(core->replica));
-    if (event->revision > history.revision)
+    if (event->revision > history.revision) {
+        if (!history.has_newest_level)
+            history.raised_us = sim_now_us();
+        history.has_newest_level = store_level(replica_store(core->replica)) == level_newest();
         record_event(event, core_time_ms(core));
-    else if (!chain_head_equal(event->head, &history.events[event->revision].head))
+    } else if (!chain_head_equal(event->head, &history.events[event->revision].head)) {
         oracle_report(ONE_HISTORY, "revision %" PRIu64 " differs from another node's", event->revision);
+    }
 }
 
 /* Extends the oracle's deadlines if a majority has restarted since it last had a leader. A new leader may then continue

@@ -21,6 +21,7 @@
 #include "tests/sim/system/scenario.h"
 
 #define EXIT_USAGE 2
+#define AGEING_SEEDS_MIN 20
 
 #define BREAK_ROW(identifier, name, description) {name, description},
 static const struct {
@@ -43,7 +44,7 @@ static struct {
 struct result {
     struct findings findings;
     uint64_t fingerprint;
-    int64_t simulated_us;
+    int64_t simulated_us, skipped_us;
 };
 
 /* Disables leak detection, because the memory of killed simulated processes is deliberately never freed. */
@@ -199,6 +200,7 @@ static _Noreturn void run_child(uint64_t seed, const char *directory, struct res
     scenario_run();
     result->fingerprint = sim_fingerprint();
     result->simulated_us = sim_now_us();
+    result->skipped_us = sim_skipped_us();
     exit(EXIT_SUCCESS);
 }
 
@@ -253,7 +255,7 @@ static void print_replay(const char *heading, uint64_t seed, const char *message
 
 static struct {
     uint64_t runs, failures;
-    int64_t simulated_us;
+    int64_t simulated_us, skipped_us;
     uint64_t counts[COUNTER_COUNT], successes[FEATURE_COUNT];
 } totals;
 
@@ -270,6 +272,7 @@ static void add_to_totals(const struct result *result)
     totals.runs++;
     totals.failures += result->findings.failure[0] != '\0';
     totals.simulated_us += result->simulated_us;
+    totals.skipped_us += result->skipped_us;
     for (size_t i = 0; i < COUNTER_COUNT; i++)
         totals.counts[i] += result->findings.counts[i];
     for (size_t i = 0; i < FEATURE_COUNT; i++)
@@ -279,14 +282,30 @@ static void add_to_totals(const struct result *result)
 static void print_totals(void)
 {
     const double simulated_s = (double)totals.simulated_us / SECOND;
-    printf("%" PRIu64 " seeds, %" PRIu64 " with violations; %.0f simulated seconds, %.0f per CPU second\n ",
-           totals.runs, totals.failures, simulated_s, simulated_s / get_cpu_seconds());
+    printf("%" PRIu64 " seeds, %" PRIu64 " with violations; %.0f simulated seconds, %.0f per CPU second; %" PRId64
+           " skipped hours\n ",
+           totals.runs, totals.failures, simulated_s, simulated_s / get_cpu_seconds(),
+           totals.skipped_us / (3600 * SECOND));
     for (size_t i = 0; i < COUNTER_COUNT; i++)
         printf(" %" PRIu64 " %s%s", totals.counts[i], counter_names[i], i + 1 < COUNTER_COUNT ? "," : "\n  successes:");
     for (enum feature feature = 0; feature < FEATURE_COUNT; feature++)
         if ((ALL_COMMANDS & FEATURE_BIT(feature)) != 0)
             printf(" %s %" PRIu64, feature_name(feature), totals.successes[feature]);
     putchar('\n');
+}
+
+/* Returns false if the profile "ageing" has run many seeds without one of the events that it exists for. */
+static bool has_aged(void)
+{
+    if ((settings.with & FEATURE_BIT(WITH_AGEING)) == 0 || totals.runs < AGEING_SEEDS_MIN)
+        return true;
+    for (size_t i = COUNT_EXPIRED_KEYS; i < COUNTER_COUNT; i++) {
+        if (totals.counts[i] == 0) {
+            printf("FAILED: the runs had no %s\n", counter_names[i]);
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Runs a seed and adds it to the totals. Returns whether it ended with a violation other than a crash. */
@@ -316,5 +335,5 @@ WRAP(int, main, (int argc, char **argv))
         puts("FAILED: no seed caught the defect");
         return EXIT_FAILURE;
     }
-    return totals.failures == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return totals.failures == 0 && has_aged() ? EXIT_SUCCESS : EXIT_FAILURE;
 }

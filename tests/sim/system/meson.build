@@ -1,8 +1,8 @@
 # The whole-system simulation: world.h.
 system_sources = files(
   'runtime/loop.c', 'runtime/network.c', 'runtime/platform.c', 'runtime/scheduler.c', 'runtime/threads.c',
-  'availability.c', 'breaks.c', 'catch_up.c', 'cluster.c', 'commands.c', 'exposures.c', 'faults.c', 'features.c', 'history.c', 'main.c', 'oracle.c',
-  'points.c', 'scenario.c', 'workload.c', 'envelope.c', 'renewals.c', '../break_leases.c')
+  'ageing.c', 'availability.c', 'breaks.c', 'catch_up.c', 'cluster.c', 'commands.c', 'envelope.c', 'exposures.c', 'faults.c', 'features.c',
+  'history.c', 'main.c', 'oracle.c', 'points.c', 'renewals.c', 'scenario.c', 'workload.c', '../break_leases.c')
 system_wraps = custom_target('system simulation wraps', input: ['runtime/list_wraps.py', system_sources], output: 'wraps.rsp',
   command: [python, '@INPUT0@', '@OUTPUT@', system_sources])
 system_sim = executable('lapse-system-sim', system_sources, files('../events.c', '../virtual_disk.c'), sim_commit,
@@ -19,6 +19,7 @@ test('sim of the system', system_sim, args: ['--seeds', '10'], suite: 'quick', t
 short_runs = ['--without', 'restore,rollback,long-leases,far-regions,transient-points,bursts']
 synchronizing_runs = [short_runs, '--with', 'slow-activation,extensions,kept-sessions,stuck-sessions',
                       '--without', 'faults,five-nodes,many-derived-grants,low-limits,checker']
+overlapping_runs = [short_runs, '--with', 'revoke-ticket,paced-revocations,extensions,shared-resources']
 system_tests = {
   'sim G5 the barrier': ['--seeds', '200'],
   # Without faults, more commands succeed, and each success is checked.
@@ -33,6 +34,8 @@ system_tests = {
                                      '--without', 'faults,restore,rollback,far-regions,transient-points,bursts'],
   'sim G5 with lost, late and false hints': ['--first', '11001', '--seeds', '12', '--with', 'false-hints,lost-hints,node-pause,node-partition', short_runs],
   'sim G5 while points are synchronizing': ['--first', '12001', '--seeds', '12', synchronizing_runs],
+  'sim G5 ageing': ['--first', '14001', '--seeds', '20', '--with', 'ageing'],
+  'sim G5 overlapping revocations': ['--first', '15001', '--seeds', '15', overlapping_runs],
   'sim G6 fail closed': ['--first', '1001', '--seeds', '40', '--with', 'node-partition,point-partition,quorum-loss'],
   'sim G6 between regions': ['--first', '2001', '--seeds', '15', '--with', 'far-regions'],
   'sim G7 gapless': ['--first', '3001', '--seeds', '40', '--with', 'snapshots,node-partition,node-kill'],
@@ -105,6 +108,8 @@ system_breaks = {
   'lag': ['--with', 'sustained-load,distant-points'],
   'first-sync': ['--with', 'large-batch,distant-points'],
   'activation': short_runs,
+  'second-registration': [short_runs, '--with', 'ageing'],
+  'selected': [overlapping_runs, '--without', 'faults,five-nodes,level-changes,checker'],
   'early-move': synchronizing_runs,
   'early-evidence': synchronizing_runs,
   'snapshot-events': ['--with', 'large-batch,sustained-load,distant-points'],

@@ -8,6 +8,10 @@
 #include "client/lib/guard/guard_internal.h"
 #include "client/lib/codec.h"
 #include "client/rpc.h"
+#include "store/enforcement/limits.h"
+#include "store/operations/limits.h"
+#include "store/state/limits.h"
+#include "tests/sim/system/ageing.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"
@@ -72,6 +76,8 @@ bool command_covers_grant(const struct command_run *command, const struct known_
         return grant == target || command_covers_grant(command, grant->parent);
     case COVERS_SUBJECT:
         return strcmp(grant->subject, target->subject) == 0 || command_covers_grant(command, grant->parent);
+    case COVERS_TICKET:
+        return strcmp(grant->ticket, target->ticket) == 0 || command_covers_grant(command, grant->parent);
     case COVERS_PERSON:
         return grant->person == target->person;
     case COVERS_PERSON_GRANTS:
@@ -99,7 +105,15 @@ bool command_covers_access(const struct command_run *command, const struct acces
  * revoked. The caller cannot know the time of the commit. */
 static bool may_be_newer(const struct command_run *command, const struct known_grant *grant)
 {
-    return command->coverage == COVERS_SUBJECT && grant->requested_us >= command->began_us;
+    return (command->coverage == COVERS_SUBJECT || command->coverage == COVERS_TICKET) &&
+           grant->requested_us >= command->began_us;
+}
+
+/* Returns whether the sessions that a check-only point has admitted under the grant must be assumed to be open. */
+static bool may_have_checked_sessions(const struct known_grant *grant)
+{
+    const int64_t ended_ms = grant->ended_ms != 0 ? min_i64(grant->ended_ms, grant->deadline_ms) : grant->deadline_ms;
+    return grant->was_checked && !grant->is_from_old_epoch && ended_ms + LIMIT_CHECK_ONLY_MS > history_time_ms();
 }
 
 /* Returns whether the command ends grants permanently, as a revocation does. A lock or a logout only prohibits their
@@ -194,7 +208,7 @@ void oracle_check_success(struct command_run *command)
         if (is_logout ? grant->person != command->grant->person
                       : !command_covers_grant(command, grant) || may_be_newer(command, grant))
             continue;
-        if (grant->was_checked && !grant->is_from_old_epoch && !is_logout && command->kind != WITH_REVOKE_RECEIVED)
+        if (may_have_checked_sessions(grant) && !is_logout && command->kind != WITH_REVOKE_RECEIVED)
             oracle_report(NO_ACCESS_AFTER_SUCCESS,
                           "%s of grant-%u succeeded, but a check-only point has admitted grant-%u",
                           feature_name(command->kind), command->grant->number, grant->number);
@@ -239,7 +253,7 @@ static bool has_path_to_quorum(const struct host *host)
 void oracle_check_stale_termination(const struct known_session *session)
 {
     const struct instance *instance = session->instance;
-    const int64_t stale_us = sim_now_us() - instance->lease_seen_us;
+    const int64_t stale_us = sim_now_us() - instance->lease_seen_us + ageing_skipped_since(instance->lease_seen_us);
     if (stale_us < instance->point->max_stale_ms * MILLISECOND * 98 / 100)
         oracle_report(FAIL_CLOSED, "%s terminates %s after only %" PRId64 " ms without a lease", instance->point->id,
                       session->description, stale_us / MILLISECOND);
@@ -303,6 +317,11 @@ static bool must_be_audited(const struct known_session *session)
     /* A restore loses the part of the log that was written after the backup. */
     if (instance == NULL || session->access->grant->is_from_old_epoch)
         return false;
+    /* Below feature level 3, the cluster rejects a report about a grant that it has removed (see the known defects in
+     * docs/guarantees.md). */
+    if (feature_is_enabled(WITH_LEVEL_CHANGES) && session->started_us < history_level_raised_us() &&
+        ageing_skipped_since(session->access->grant->requested_us) >= LIMIT_ENDED_RETENTION_MS * MILLISECOND * 9 / 10)
+        return false;
     /* A guard that closes sends its last reports only for a limited time. */
     const feature_set obstacles = ALL_FAULTS & ~FEATURE_BIT(WITH_POINT_STOP);
     return instance_has_guard(instance) ||
@@ -322,6 +341,13 @@ static bool may_be_unrecorded(const struct known_session *session)
     return min_i64(sim_now_us() - 5 * SECOND, session->instance->ended_us) - session->started_us < delay_us;
 }
 
+/* Returns whether a paused node may have held a copy of the session's report until its request key had expired (see the
+ * known defects in docs/guarantees.md). */
+static bool may_be_repeated(const struct known_session *session)
+{
+    return ageing_skipped_since(session->started_us) >= LIMIT_REQUEST_ID_WINDOW_MS * MILLISECOND * 9 / 10;
+}
+
 void oracle_check_audit(struct lapse_client *auditor)
 {
     static const enum lapse_event_type types[] = {LAPSE_EVENT_SESSION_STARTED, LAPSE_EVENT_SESSION_ENDED};
@@ -334,6 +360,8 @@ void oracle_check_audit(struct lapse_client *auditor)
             struct lapse_event event;
             CHECK(lapse_is_ok(codec_decode(&schema_event, slice_of(bytes.data, bytes.len), &event, NULL)));
             struct known_session *session = points_find_session(slice_str(event.session.description));
+            if (session->has_end_record && event.type == LAPSE_EVENT_SESSION_STARTED && may_be_repeated(session))
+                continue;
             session->has_start_record |= event.type == LAPSE_EVENT_SESSION_STARTED;
             /* Ignore an end record that names another grant, because a session that moves to another grant is recorded
              * as an end and a start. */

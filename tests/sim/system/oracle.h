@@ -38,7 +38,14 @@
     X(COUNT_LOAD, "revocations of the load")                                                                           \
     X(COUNT_AVAILABLE_IN_FAULT, "checks of G11 during a fault")                                                        \
     X(COUNT_BYSTANDERS, "bystander sessions")                                                                          \
-    X(COUNT_MOVES, "moves of guards")
+    X(COUNT_MOVES, "moves of guards")                                                                                  \
+    X(COUNT_LEVEL_CHANGES, "changes of the feature level")                                                             \
+    /* With the profile "ageing", main.c requires each of the following events. Each node counts them. */              \
+    X(COUNT_EXPIRED_KEYS, "evictions of request keys")                                                                 \
+    X(COUNT_REMOVED_GRANTS, "removed grants")                                                                          \
+    X(COUNT_REMOVED_RECEIPTS, "evictions of receipts")                                                                 \
+    X(COUNT_CLEANED_SUMMARIES, "cleanups of the summary")                                                              \
+    X(COUNT_FORGOTTEN_INSTANCES, "forgotten instances")
 
 #define LIST_IDENTIFIER(identifier, name) identifier,
 enum property { PROPERTIES(LIST_IDENTIFIER) };

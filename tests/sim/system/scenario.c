@@ -2,6 +2,7 @@
 
 #include "client/lib/guard/guard_internal.h"
 #include "node/limits.h"
+#include "tests/sim/system/ageing.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/commands.h"
@@ -23,7 +24,7 @@ struct world world;
 /* Runs people, operators and faults for `duration_us`, and then waits until all of them have finished. */
 static void run_activity(int64_t duration_us, struct lapse_client *operator, bool saves_state)
 {
-    struct thread *threads[PEOPLE + OPERATORS + 4], **end = threads;
+    struct thread *threads[PEOPLE + OPERATORS + 6], **end = threads;
     world.active_until_us = sim_now_us() + duration_us;
     for (uint32_t i = 0; i < PEOPLE; i++)
         *end++ = thread_spawn(workload_run, &world.people[i]);
@@ -35,6 +36,10 @@ static void run_activity(int64_t duration_us, struct lapse_client *operator, boo
     *end++ = thread_spawn(faults_run, NULL);
     if (availability_has_profile())
         *end++ = thread_spawn(availability_run, NULL);
+    if (feature_is_enabled(WITH_AGEING))
+        *end++ = thread_spawn(ageing_run, NULL);
+    if (feature_is_enabled(WITH_LEVEL_CHANGES))
+        *end++ = thread_spawn(cluster_raise_level, NULL);
     thread_sleep(sim_between(0, duration_us / 2));
     if (saves_state && feature_is_enabled(WITH_ROLLBACK)) {
         cluster_copy_directories();
@@ -199,7 +204,8 @@ static void run_scenario(void *unused)
     points_create();
     (void)thread_spawn(oracle_monitor, NULL);
     const bool is_long = feature_is_enabled(WITH_LARGE_BATCH) || feature_is_enabled(WITH_SLOW_CATCH_UP);
-    run_activity(is_long ? 20 * SECOND : sim_between(8 * SECOND, 20 * SECOND), operator, true);
+    const int64_t duration_us = is_long ? 20 * SECOND : sim_between(8 * SECOND, 20 * SECOND);
+    run_activity(feature_is_enabled(WITH_AGEING) ? 3 * duration_us : duration_us, operator, true);
     if (feature_is_enabled(WITH_ROLLBACK)) {
         observe_rollback();
         sim_stop();

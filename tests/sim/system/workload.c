@@ -5,6 +5,7 @@
 #include "base/random.h"
 #include "proto/policy/account.h"
 #include "proto/policy/login.h"
+#include "tests/sim/system/ageing.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/history.h"
@@ -146,7 +147,9 @@ static struct known_grant *request_grant(struct lapse_client *client, struct lap
     static const char *const actions[] = {ACTION};
     struct lapse_mutation result;
     struct lapse_error error;
+    static const char *const tickets[] = {"INC-1", "INC-2", "INC-3"};
     args->justification = "simulated work";
+    args->ticket = feature_is_enabled(WITH_REVOKE_TICKET) ? tickets[sim_below(ARRAY_LEN(tickets))] : NULL;
     args->actions = args->extends == NULL ? actions : NULL;
     args->n_actions = args->extends == NULL;
     if (!lapse_is_ok(lapse_request(client, args, CALL_TIMEOUT_MS, &result, &error))) {
@@ -158,11 +161,17 @@ static struct known_grant *request_grant(struct lapse_client *client, struct lap
     return grant;
 }
 
-/* Each grant gets a subtree of its own, so that no unrelated grant allows the same access. */
+/* Names a new subtree, so that no unrelated grant allows the same access. */
 static void name_resource(char resource[NAME_SIZE], const char *area)
 {
     static uint32_t counter;
     (void)snprintf(resource, NAME_SIZE, "%s%u/*", area, counter++);
+}
+
+/* Names one of a few subtrees, which the grants of all people share. */
+static void name_shared_resource(char resource[NAME_SIZE], const char *area)
+{
+    (void)snprintf(resource, NAME_SIZE, "%sshared%u/*", area, sim_below(2));
 }
 
 struct known_grant *workload_request_plain_grant(struct lapse_client *client, const char *subject, const char *area)
@@ -180,6 +189,8 @@ static int64_t draw_duration_ms(void)
 {
     if (feature_is_enabled(WITH_SLOW_ACTIVATION))
         return sim_between(5000, 12000); /* The grant expires while its point is synchronizing again. */
+    if (feature_is_enabled(WITH_AGEING) && sim_chance(60))
+        return ageing_draw_duration_ms();
     return feature_is_enabled(WITH_SHORT_GRANTS) && sim_chance(60) ? sim_between(1000, 8000)
                                                                    : sim_between(61000, 200000);
 }
@@ -211,11 +222,17 @@ static void derive_grants(struct lapse_client *client, const struct known_grant 
 static void request_new_grant(struct lapse_client *client, const struct person *person, const char *subject)
 {
     char resource[NAME_SIZE];
-    name_resource(resource, point_get_area(&world.points[sim_below(world.n_points)]));
+    const char *area = point_get_area(&world.points[sim_below(world.n_points)]);
+    if (feature_is_enabled(WITH_SHARED_RESOURCES) && sim_chance(50))
+        name_shared_resource(resource, area);
+    else
+        name_resource(resource, area);
     struct lapse_request_args args = {
         .subject = subject, .resource = resource, .duration_ms = draw_duration_ms(), .policy = draw_policy(person)};
     if (feature_is_enabled(WITH_COUNTED_USES) && sim_chance(30))
         args.max_uses = 1 + sim_below(4);
+    if (feature_is_enabled(WITH_SCHEDULED_GRANTS) && sim_chance(30))
+        args.not_before_ms = history_time_ms() + (sim_chance(70) ? sim_between(1000, 8000) : draw_duration_ms());
     const struct known_grant *grant = request_grant(client, &args);
     if (grant == NULL || args.max_uses > 0)
         return;
@@ -235,7 +252,10 @@ static void extend_grant(struct lapse_client *client, const char *subject)
             strcmp(grant->subject, subject) == 0 && (next == NULL || grant->deadline_ms < next->deadline_ms))
             next = grant;
     }
-    if (next != NULL && next->deadline_ms - history_time_ms() < sim_spread(1500, 12000))
+    /* An early extension overlaps its predecessor for long enough that commands find both. */
+    const bool is_early =
+        features_have_any(FEATURE_BIT(WITH_AGEING) | FEATURE_BIT(WITH_REVOKE_TICKET)) && sim_chance(50);
+    if (next != NULL && (is_early || next->deadline_ms - history_time_ms() < sim_spread(1500, 12000)))
         (void)request_grant(client,
                             &(struct lapse_request_args){.extends = next->id_text, .duration_ms = draw_duration_ms()});
 }

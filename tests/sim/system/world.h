@@ -55,8 +55,8 @@ struct known_grant {
     uint32_t number; /* Its index in world.grants. */
     struct grant_id id;
     char id_text[GRANT_ID_TEXT_SIZE];
-    char subject[NAME_SIZE], policy[NAME_SIZE];
-    char resource[NAME_SIZE]; /* A path that only this grant, its ancestors and their extensions allow. */
+    char subject[NAME_SIZE], policy[NAME_SIZE], ticket[NAME_SIZE];
+    char resource[NAME_SIZE]; /* A path that the grant allows. Unrelated grants allow it only if they share it. */
     struct person *person;    /* The person that the subject names; NULL for the helper that receives derived grants. */
     struct known_grant *parent;   /* NULL unless it is derived. */
     struct known_grant *original; /* The first grant of its chain of extensions, possibly itself. */
@@ -64,7 +64,7 @@ struct known_grant {
     bool is_task_root;            /* Revoking this grant revokes its whole task. */
     bool is_extended;
     enum grant_state state;
-    int64_t activated_ms, deadline_ms;
+    int64_t activated_ms, deadline_ms, ended_ms;
     uint32_t max_uses, uses_permitted;
     uint32_t n_children;
     int64_t deadline_us; /* The latest true time to which `deadline_ms` can correspond. */
@@ -168,6 +168,7 @@ enum coverage {
     COVERS_GRANT,     /* A grant with its extensions and descendants, and its task if it is the task's root. */
     COVERS_ONE_GRANT, /* A grant with its descendants. Another policy may still allow its extensions. */
     COVERS_SUBJECT,   /* The existing grants of one subject name. */
+    COVERS_TICKET,    /* The existing grants of one ticket, with their descendants. */
     COVERS_PERSON,    /* All access of a person, under all of the person's names. */
     /* Like COVERS_PERSON, plus all grants that derive from the person's grants or belong to the person's tasks. */
     COVERS_PERSON_GRANTS,

@@ -42,7 +42,7 @@ WRAP(int64_t, clock_boot_ms, (void))
 
 WRAP(int64_t, clock_wall_ms, (void))
 {
-    return START_WALL_MS + sim_now_us() / 1000;
+    return START_WALL_MS + (sim_now_us() + sim_skipped_us()) / 1000;
 }
 
 WRAP(void, clock_boot_id, (char id[CLOCK_BOOT_ID_SIZE]))

@@ -61,6 +61,7 @@ static struct {
 
     struct host hosts[HOSTS_MAX];
     uint32_t n_hosts;
+    int64_t skipped_us;
     int32_t drift_ppm;
 
     struct {
@@ -205,13 +206,25 @@ struct host *host_find(const char *name)
 
 int64_t host_clock_us(const struct host *host)
 {
-    return (sim.now_us - host->booted_us) * (1000000 + host->drift_ppm) / 1000000;
+    return (sim.now_us - host->booted_us) * (1000000 + host->drift_ppm) / 1000000 + host->skipped_us;
 }
 
 int64_t host_true_time_us(const struct host *host, int64_t clock_us)
 {
     const int64_t rate = 1000000 + host->drift_ppm;
-    return host->booted_us + (clock_us * 1000000 + rate - 1) / rate;
+    return host->booted_us + ((clock_us - host->skipped_us) * 1000000 + rate - 1) / rate;
+}
+
+void sim_skip(int64_t duration_us)
+{
+    sim.skipped_us += duration_us;
+    for (uint32_t i = 0; i < sim.n_hosts; i++)
+        sim.hosts[i].skipped_us += duration_us;
+}
+
+int64_t sim_skipped_us(void)
+{
+    return sim.skipped_us;
 }
 
 /* --- Processes --- */

@@ -26,10 +26,11 @@ struct host {
     char name[16]; /* The host name, which is also its network address. */
     uint32_t index;
     uint32_t region;
-    uint32_t boots;    /* Number of reboots so far. */
-    int64_t booted_us; /* Origin of its boot clock; negative before the first reboot. */
-    int32_t drift_ppm; /* Error of its boot clock's rate. */
-    int64_t sync_us;   /* Mean duration of a sync on its disk. */
+    uint32_t boots;     /* Number of reboots so far. */
+    int64_t booted_us;  /* Origin of its boot clock; negative before the first reboot. */
+    int64_t skipped_us; /* Time by which sim_skip has advanced its boot clock since it booted. */
+    int32_t drift_ppm;  /* Error of its boot clock's rate. */
+    int64_t sync_us;    /* Mean duration of a sync on its disk. */
     bool is_powered_off;
 };
 
@@ -55,6 +56,10 @@ void sim_init(uint64_t seed, int trace_fd);
 void sim_run(void);
 void sim_stop(void);
 int64_t sim_now_us(void);
+/* Advances the boot clocks of all hosts and the wall clock at once. True time, and thus every pending event, stays. */
+void sim_skip(int64_t duration_us);
+/* Returns the sum of all skips. */
+int64_t sim_skipped_us(void);
 /* Calls `run(arg, tag)` after `delay_us`, outside of any process. The callback must not block. */
 void sim_after(int64_t delay_us, event_cb run, void *arg, uint64_t tag);
 /* Sets the probability, in parts per million, that a thread is preempted before it acquires a mutex. */
