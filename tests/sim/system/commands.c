@@ -497,6 +497,22 @@ static void revoke_remaining_grants(struct lapse_client *client)
     }
 }
 
+/* Executes a command for any grant of the access's series, shortly after a bulk revocation has begun. */
+static void overlap_bulk_revocation(void *arg)
+{
+    const struct access *access = arg;
+    struct known_grant *grant = access->grant;
+    const enum feature kind =
+        sim_chance(50) && feature_is_enabled(WITH_REVOKE) ? WITH_REVOKE : feature_pick(ALL_COMMANDS);
+    for (uint32_t i = 0, n = 0; i < world.n_grants; i++)
+        if (world.grants[i]->original == access->grant->original && sim_below(++n) == 0)
+            grant = world.grants[i];
+    struct lapse_client *client = cluster_connect(OPERATOR, NULL);
+    thread_sleep(sim_spread(MILLISECOND, 500 * MILLISECOND));
+    (void)execute_command(client, kind, kind == WITH_LOGOUT ? access->grant : grant, access);
+    lapse_client_free(client);
+}
+
 void commands_run(void *unused)
 {
     struct lapse_client *client = cluster_connect(OPERATOR, NULL);
@@ -510,8 +526,14 @@ void commands_run(void *unused)
             access = sim_chance(85) ? pick_access(commands[kind].policy) : NULL;
         struct known_grant *grant = access != NULL ? access->grant : history_pick_grant("");
         code = LAPSE_CANCELLED;
+        const bool is_paced =
+            feature_is_enabled(WITH_PACED_REVOCATIONS) && (kind == WITH_REVOKE_TICKET || kind == WITH_BULK_REVOKE);
+        struct thread *overlap =
+            is_paced && access != NULL ? thread_spawn(overlap_bulk_revocation, (void *)access) : NULL;
         if (grant != NULL)
             code = execute_command(client, kind, kind == WITH_LOGOUT ? grant : pick_relative(grant), access);
+        if (overlap != NULL)
+            thread_join(overlap);
         const bool had_effect = code == LAPSE_OK || code == LAPSE_ABORTED;
         thread_sleep(had_effect ? sim_between(MILLISECOND, pause_us) : sim_between(MILLISECOND, 200 * MILLISECOND));
     }

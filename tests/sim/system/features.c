@@ -14,11 +14,12 @@ static feature_set enabled;
 /* Makes the features more frequent that the profile "ageing" combines with its skips. */
 static void draw_for_ageing(void)
 {
-    static const enum feature frequent[] = {WITH_REVOKE_TICKET,    WITH_PACED_REVOCATIONS, WITH_SHARED_RESOURCES,
-                                            WITH_SCHEDULED_GRANTS, WITH_LEVEL_CHANGES,     WITH_POINT_PARTITION,
-                                            WITH_LOW_LIMITS};
+    static const enum feature frequent[] = {WITH_SHARED_RESOURCES, WITH_SCHEDULED_GRANTS, WITH_LEVEL_CHANGES,
+                                            WITH_POINT_PARTITION, WITH_LOW_LIMITS};
     for (size_t i = 0; i < ARRAY_LEN(frequent); i++)
         enabled |= sim_chance(40) ? FEATURE_BIT(frequent[i]) : 0;
+    if (sim_chance(50))
+        enabled |= FEATURE_BIT(WITH_REVOKE_TICKET) | FEATURE_BIT(WITH_PACED_REVOCATIONS) | FEATURE_BIT(WITH_EXTENSIONS);
     if (sim_chance(40))
         enabled |= FEATURE_BIT(sim_chance(50) ? WITH_OLD_GUARDS : WITH_OLD_NODES);
 }
