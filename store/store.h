@@ -240,6 +240,8 @@ const struct local_domain_set *store_local_domains(const struct store *store);
 int64_t store_time_ms(const struct store *store); /* The latest time of any applied command. */
 /* Returns the earliest time at which an ADVANCE would have an effect, or INT64_MAX if there is none. O(1). */
 int64_t store_next_due_ms(const struct store *store);
+/* Like store_next_due_ms, for an ADVANCE with `only_urgent`. */
+int64_t store_next_urgent_ms(const struct store *store);
 
 /* A digest of the whole state. Equal states have equal digests. It is updated incrementally, so reading it is O(1). */
 struct store_digest {

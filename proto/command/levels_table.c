@@ -27,6 +27,7 @@ const struct level_field level_fields[] = {
     {&layout_exposure_report, 6, LEVEL_SECOND},
     {&layout_exposure_report, 7, LEVEL_SECOND},
     {&layout_disk_receipt, 6, LEVEL_SECOND},
+    {&layout_disk_advance_command, 2, LEVEL_THIRD},
     {NULL, 0, 0},
 };
 

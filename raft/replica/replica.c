@@ -558,7 +558,7 @@ void replica_set_pressure(struct replica *replica, uint32_t percent)
 
 void replica_pause_timers(struct replica *replica, bool is_paused)
 {
-    replica->throttle.is_paused = is_paused;
+    throttle_set_paused(&replica->throttle, is_paused);
 }
 
 void replica_get_status(const struct replica *replica, struct replica_status *status)

@@ -84,8 +84,11 @@ static lapse_result apply_item(struct replica *replica, uint64_t index, const st
          * propose the next. */
         int64_t now_us = replica_read_boot_us(replica);
         replica->batch.advancing = false;
+        if (command.advance.only_urgent)
+            throttle_took_urgent(&replica->throttle, outcome.n_events);
         throttle_advanced(&replica->throttle, now_us, now_us - since_us,
-                          store_next_due_ms(replica->store) <= store_time_ms(replica->store));
+                          !command.advance.only_urgent &&
+                              store_next_due_ms(replica->store) <= store_time_ms(replica->store));
     }
     *work += 1 + outcome.n_events;
     return lapse_ok();

@@ -161,10 +161,13 @@ void replica_batch_submit(struct replica *replica, struct log_entry *entries, ui
 
 static int64_t advance_due_us(const struct replica *replica)
 {
-    if (!replica_is_ready(replica) || replica->batch.advancing || replica->throttle.is_paused)
+    const struct throttle *throttle = &replica->throttle;
+    if (!replica_is_ready(replica) || replica->batch.advancing ||
+        (throttle->is_paused && (throttle->urgent_left == 0 || store_level(replica->store) < LEVEL_THIRD)))
         return INT64_MAX;
-    int64_t due_us = cluster_clock_when(&replica->clock, store_next_due_ms(replica->store));
-    return due_us > replica->throttle.advance_us ? due_us : replica->throttle.advance_us;
+    int64_t due_us = cluster_clock_when(&replica->clock, throttle->is_paused ? store_next_urgent_ms(replica->store)
+                                                                             : store_next_due_ms(replica->store));
+    return due_us > throttle->advance_us ? due_us : throttle->advance_us;
 }
 
 void replica_batch_add_own(struct entry_writer *writer, const struct command *command, uint64_t sequence)
@@ -239,7 +242,11 @@ void replica_batch_flush(struct replica *replica)
     }
 
     if (advance_due_us(replica) <= now_us) {
-        const struct command advance = {.type = COMMAND_ADVANCE, .advance.max_timers = replica->throttle.slice};
+        const struct throttle *throttle = &replica->throttle;
+        const struct command advance = {
+            .type = COMMAND_ADVANCE,
+            .advance = {.max_timers = throttle->is_paused ? throttle->urgent_left : throttle->slice,
+                        .only_urgent = throttle->is_paused}};
         entry_begin(&writer, time_ms);
         replica_batch_add_own(&writer, &advance, replica->term);
         replica->batch.advancing = true;

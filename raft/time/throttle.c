@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/minmax.h"
 
 /* Target time for applying one batch (slice) of expired deadlines: BUSY_SLICE_US while clients are writing, and
  * otherwise IDLE_SLICE_US. */
@@ -12,6 +13,9 @@
 /* Minimum number of expired deadlines per batch. Below this number, the fixed cost of a log entry outweighs that of its
  * content. */
 #define SLICE_MIN 100u
+/* Number of urgent timers that may be processed during one pause. It is small compared to a batch, so a mass activation
+ * is paced like a mass expiry. */
+#define URGENT_PER_PAUSE 64u
 
 #define ADVANCE_PRESSURE 25u
 #define ADVANCE_PAUSE_US 5000ll
@@ -35,6 +39,19 @@ void throttle_set_pressure(struct throttle *throttle, uint32_t percent)
 {
     CHECK(percent <= 100);
     throttle->pressure = percent;
+}
+
+void throttle_set_paused(struct throttle *throttle, bool is_paused)
+{
+    if (is_paused && !throttle->is_paused)
+        throttle->urgent_left = URGENT_PER_PAUSE;
+    throttle->is_paused = is_paused;
+}
+
+void throttle_took_urgent(struct throttle *throttle, uint32_t n_events)
+{
+    /* A command without events also counts, because it occupies the log. */
+    throttle->urgent_left -= (uint32_t)min_i64(throttle->urgent_left, max_i64(n_events, 1));
 }
 
 void throttle_took_commands(struct throttle *throttle, int64_t now_us)

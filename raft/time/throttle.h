@@ -23,18 +23,23 @@
 #include <stdint.h>
 
 struct throttle {
-    uint32_t slice;      /* Maximum number of expired deadlines that the next ADVANCE command processes. */
-    uint32_t pressure;   /* Backpressure from the audit database, in percent. */
-    bool is_paused;      /* No ADVANCE may be proposed (replica_pause_timers). */
-    int64_t written_us;  /* Time at which client commands were last appended. */
-    int64_t advance_us;  /* Earliest time for the next ADVANCE, the command that processes expired deadlines. */
-    int64_t commands_us; /* Earliest time for the next commands that do not end access. */
-    int64_t ends_us;     /* Earliest time for the next commands that end access. */
+    uint32_t slice;       /* Maximum number of expired deadlines that the next ADVANCE command processes. */
+    uint32_t pressure;    /* Backpressure from the audit database, in percent. */
+    bool is_paused;       /* Only urgent timers may be processed (replica_pause_timers). */
+    uint32_t urgent_left; /* Number of urgent timers that the current pause still allows. */
+    int64_t written_us;   /* Time at which client commands were last appended. */
+    int64_t advance_us;   /* Earliest time for the next ADVANCE, the command that processes expired deadlines. */
+    int64_t commands_us;  /* Earliest time for the next commands that do not end access. */
+    int64_t ends_us;      /* Earliest time for the next commands that end access. */
 };
 
 void throttle_init(struct throttle *throttle);
 /* Sets the backpressure, from 0 to 100. */
 void throttle_set_pressure(struct throttle *throttle, uint32_t percent);
+/* Starts or stops a pause. */
+void throttle_set_paused(struct throttle *throttle, bool is_paused);
+/* Records an ADVANCE that processed only urgent timers, and emitted `n_events`. */
+void throttle_took_urgent(struct throttle *throttle, uint32_t n_events);
 /* Records that client commands were appended to the log. */
 void throttle_took_commands(struct throttle *throttle, int64_t now_us);
 /* Records that applying an ADVANCE took `took_us`. `full` means that more deadlines had expired than it could

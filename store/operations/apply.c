@@ -131,7 +131,7 @@ static struct slice timeout_reason(const struct store *store, uint32_t slot)
     return waiting_is_complete(&grant) ? slice_str("its subject did not log in before the timeout") : (struct slice){0};
 }
 
-/* Handles the first timer of HEAP_LIVE. The caller has checked that it is due at this command's time. */
+/* Handles the first timer of HEAP_SCHEDULED or HEAP_LIVE. The caller has checked that it is due. */
 static void fire_timer(struct apply *apply, uint32_t slot)
 {
     struct store *store = apply->store;
@@ -158,10 +158,10 @@ static uint32_t advance_timers(struct apply *apply, uint32_t count)
     uint32_t done = 0, slot;
     const size_t bytes_max = LIMIT_BATCH_EVENT_BYTES / (store->bulk_revocations.n > 0 ? 2 : 1);
     for (; done < count && (slot = timers_due(store, apply->now_ms, &kind)) != 0; done++) {
-        if (events_fill_batch(apply, bytes_max))
+        if (events_fill_batch(apply, bytes_max) || (apply->command->advance.only_urgent && kind != HEAP_SCHEDULED))
             break;
         timers_prefetch(store);
-        if (kind == HEAP_LIVE)
+        if (kind != HEAP_ENDED)
             fire_timer(apply, slot);
         else if (retention_note_attempt(store, apply->now_ms))
             done += transition_drop(store, slot);
@@ -170,7 +170,8 @@ static uint32_t advance_timers(struct apply *apply, uint32_t count)
     return done < count ? count - done : 0;
 }
 
-/* Applies ADVANCE. While a bulk revocation is in progress, timers get at most half of the batch. */
+/* Applies ADVANCE. While a bulk revocation is in progress, timers get at most half of the batch. The timers of objects
+ * precede activations, because they can end a scheduled grant, for example with its task. */
 static lapse_result apply_advance(struct apply *apply)
 {
     struct store *store = apply->store;
@@ -179,6 +180,10 @@ static lapse_result apply_advance(struct apply *apply)
     lapse_result result = apply_permit(apply);
     if (!lapse_is_ok(result))
         return result;
+    if (apply->command->advance.only_urgent) {
+        (void)advance_timers(apply, object_kinds_advance(apply, count));
+        return lapse_ok();
+    }
     uint32_t bulk_revocations = store->bulk_revocations.n > 0 ? (count + 1) / 2 : 0;
     bulk_revocations_advance(apply, bulk_revocations +
                                         advance_timers(apply, object_kinds_advance(apply, count - bulk_revocations)));

@@ -3,6 +3,7 @@
 #include <sys/random.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "proto/command/levels.h"
 #include "proto/grant/hash.h"
 #include "store/cluster/feature_level.h"
@@ -194,12 +195,15 @@ void store_free(struct store *store)
     free(store);
 }
 
+int64_t store_next_urgent_ms(const struct store *store)
+{
+    const struct object *object = object_next_due(&store->objects);
+    return min_i64(timers_next_activation(store), object != NULL ? object->due_ms : INT64_MAX);
+}
+
 int64_t store_next_due_ms(const struct store *store)
 {
-    int64_t timers = timers_next_due(store);
-    const struct object *object = object_next_due(&store->objects);
-    if (object != NULL && object->due_ms < timers)
-        timers = object->due_ms;
+    const int64_t timers = min_i64(timers_next_due(store), store_next_urgent_ms(store));
     const bool has_work =
         store->bulk_revocations.n > 0 || store->movers.has_work || store->points.orders[POINTS_DEPARTING].n > 0;
     return has_work && store->time_ms < timers ? store->time_ms : timers;
@@ -212,7 +216,7 @@ static uint64_t bytes_held(const struct store *store)
              requesters_bytes(store) + extra_approvals_bytes(store);
     bytes += table_bytes(&store->ids) + table_bytes(&store->lists);
     bytes += points_bytes(&store->points) + barriers_bytes(&store->barriers) + sessions_bytes(&store->sessions);
-    for (int kind = 0; kind < 2; kind++)
+    for (int kind = 0; kind < HEAP_KINDS; kind++)
         bytes += store->heaps[kind].capacity * sizeof(struct timer);
     bytes += object_table_bytes(&store->objects) + bulk_revocations_bytes(store) + tokens_bytes(store) +
              eligibility_bytes(store) + accounts_bytes(store) + login_quotas_bytes(store);

@@ -48,8 +48,8 @@ enum index_kind {
 /* The index links and flags of a grant. Snapshots do not read this derived data, so it is never copied. */
 struct links {
     uint32_t next_id;                 /* Link in the hash chain of IDs, or in the free list. */
-    uint32_t timer : 27;              /* Position in a heap (see timers.c), or 0 if the grant has no timer. */
-    uint32_t timer_heap : 1;          /* The enum heap_kind of that heap. */
+    uint32_t timer : 26;              /* Position in a heap (see timers.c), or 0 if the grant has no timer. */
+    uint32_t timer_heap : 2;          /* The enum heap_kind of that heap. */
     uint32_t has_responsible : 1;     /* The grant has a responsible person. */
     uint32_t has_relatives : 1;       /* The grant has a struct parent_entry. */
     uint32_t has_extra_approvals : 1; /* See extra_approvals.h. */
@@ -88,8 +88,10 @@ struct timer {
 };
 
 enum heap_kind {
-    HEAP_LIVE, /* Timeouts, activations, deadlines, and ended parents that still have live children. */
-    HEAP_ENDED /* Ended grants that may be removed, ordered by the time at which they ended. */
+    HEAP_SCHEDULED, /* Activations. */
+    HEAP_LIVE,      /* Timeouts, deadlines, and ended parents that still have live children. */
+    HEAP_ENDED,     /* Ended grants that may be removed, ordered by the time at which they ended. */
+    HEAP_KINDS
 };
 
 /* The live grants that give a role, by subject (store/lookup/role_grants.c). */
@@ -151,8 +153,8 @@ struct store {
     struct item_pool parent_index;
     struct table parent_index_slots;
     uint32_t extension_counts[4096]; /* The number of stored extensions, by a hash of their subject and resource. */
-    struct priority_queue heaps[2];  /* Items of struct timer, by enum heap_kind. */
-    uint32_t states[GRANT_TIMED_OUT + 1]; /* Number of grants in each state. */
+    struct priority_queue heaps[HEAP_KINDS]; /* Items of struct timer, by enum heap_kind. */
+    uint32_t states[GRANT_TIMED_OUT + 1];    /* Number of grants in each state. */
     uint32_t locked_logins;
     struct login_quotas *login_quotas; /* NULL before the first login. */
     uint32_t other_names;              /* Number of certificate names that are linked to people as additional names. */
@@ -293,7 +295,10 @@ void timers_free(struct store *store);
 void timers_arm(struct store *store, uint32_t slot);
 void timers_disarm(struct store *store, uint32_t slot);
 int64_t timers_next_due(const struct store *store);
-/* Returns the slot of the grant with the earliest timer if that is due at `now_ms`, or 0. */
+/* Returns the time of the next activation, or INT64_MAX. */
+int64_t timers_next_activation(const struct store *store);
+/* Returns the slot of the grant whose timer fires next, or 0 if no timer is due at `now_ms`. That is the earliest
+ * timer, except that activations come first from feature level 3. */
 uint32_t timers_due(const struct store *store, int64_t now_ms, enum heap_kind *kind);
 /* Prefetches the grants whose timers may be next. */
 void timers_prefetch(const struct store *store);

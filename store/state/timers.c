@@ -6,20 +6,22 @@
  *
  * An ended grant also has no timer while an exposure names it.
  *
- * There are two heaps, both ordered by (time, ID). HEAP_LIVE has the timers that produce events. HEAP_ENDED has ended
- * grants, ordered by the time at which their end was recorded. Its first grant is also the first to be removed early
- * when there are too many ended grants. */
+ * There are three heaps, all ordered by (time, ID). HEAP_SCHEDULED has the activations, which can thereby overtake a
+ * mass expiry. HEAP_LIVE has the other timers that produce events. HEAP_ENDED has ended grants, ordered by the time at
+ * which their end was recorded. Its first grant is also the first to be removed early when there are too many ended
+ * grants. */
 #include <endian.h>
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/minmax.h"
+#include "proto/command/levels.h"
 #include "store/limits.h"
 #include "store/state/availability.h"
 #include "store/state/internal.h"
 
 #define CHILDREN 4u
-_Static_assert(LIMIT_LIVE_GRANTS + LIMIT_ENDED_GRANTS < 1u << 27, "each heap position must fit in links.timer");
+_Static_assert(LIMIT_LIVE_GRANTS + LIMIT_ENDED_GRANTS < 1u << 26, "each heap position must fit in links.timer");
 
 static int64_t due_of(const struct timer *timer)
 {
@@ -85,6 +87,7 @@ static bool compute_timer(const struct store *store, uint32_t slot, enum heap_ki
         return true;
     case GRANT_APPROVED:
         slot_read_shared(store, slot, &terms);
+        *kind = HEAP_SCHEDULED;
         *due_ms = terms.not_before_ms;
         return true;
     case GRANT_ACTIVE:
@@ -134,24 +137,35 @@ static int64_t heap_due(const struct store *store, enum heap_kind kind)
     return kind == HEAP_ENDED ? removal_time(store, due_of(heap->items)) : due_of(heap->items);
 }
 
+int64_t timers_next_activation(const struct store *store)
+{
+    return heap_due(store, HEAP_SCHEDULED);
+}
+
 int64_t timers_next_due(const struct store *store)
 {
-    return min_i64(heap_due(store, HEAP_LIVE), heap_due(store, HEAP_ENDED));
+    return min_i64(timers_next_activation(store), min_i64(heap_due(store, HEAP_LIVE), heap_due(store, HEAP_ENDED)));
 }
 
 uint32_t timers_due(const struct store *store, int64_t now_ms, enum heap_kind *kind)
 {
-    int64_t live = heap_due(store, HEAP_LIVE), ended = heap_due(store, HEAP_ENDED);
-    if (live > now_ms && ended > now_ms)
-        return 0;
-    if (live != ended) {
-        *kind = live < ended ? HEAP_LIVE : HEAP_ENDED;
-    } else {
-        struct grant_id live_id = store_record(store, slot_of(store->heaps[HEAP_LIVE].items))->id;
-        struct grant_id ended_id = store_record(store, slot_of(store->heaps[HEAP_ENDED].items))->id;
-        *kind = grant_id_compare(live_id, ended_id) < 0 ? HEAP_LIVE : HEAP_ENDED;
+    uint32_t first = 0;
+    int64_t first_ms = now_ms;
+    for (enum heap_kind heap = 0; heap < HEAP_KINDS; heap++) {
+        const int64_t due_ms = heap_due(store, heap);
+        if (due_ms > first_ms)
+            continue;
+        const uint32_t slot = slot_of(store->heaps[heap].items);
+        if (first != 0 && due_ms == first_ms &&
+            id_before(store_record(store, first)->id, store_record(store, slot)->id))
+            continue;
+        first = slot;
+        first_ms = due_ms;
+        *kind = heap;
+        if (heap == HEAP_SCHEDULED && store->level >= LEVEL_THIRD)
+            break;
     }
-    return slot_of(store->heaps[*kind].items);
+    return first;
 }
 
 void timers_prefetch(const struct store *store)
@@ -180,6 +194,6 @@ bool store_may_have_trimmed_after(const struct store *store, uint64_t revision)
 
 void timers_free(struct store *store)
 {
-    free(store->heaps[HEAP_LIVE].items);
-    free(store->heaps[HEAP_ENDED].items);
+    for (enum heap_kind kind = 0; kind < HEAP_KINDS; kind++)
+        free(store->heaps[kind].items);
 }

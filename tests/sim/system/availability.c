@@ -16,11 +16,15 @@
 #define SUBJECT_PREFIX "spiffe://" TRUST_DOMAIN "/workload/"
 #define BYSTANDER_SUBJECT SUBJECT_PREFIX "bystander"
 #define BATCH_SUBJECT SUBJECT_PREFIX "batch"
+#define SCHEDULED_SUBJECT SUBJECT_PREFIX "next-shift"
 #define HOUR_MS 3600000
 
 /* A batch has few grants, which have long justifications. Its 10 MB occupy the slowest link for more than a lease. */
 #define BATCH_GRANTS 8000
 #define BATCH_JUSTIFICATION_BYTES 1000
+/* Maximum delay of a grant that starts during a batch. Its event may wait on the link behind the pacing window and one
+ * batch, and a distant point overestimates cluster time by its round trip. */
+#define SCHEDULED_DELAY_MS_MAX 1000
 #define REQUESTERS 8u
 #define CALLS_PER_REQUESTER 100u
 
@@ -29,6 +33,7 @@
 
 static struct lapse_client *requesters[REQUESTERS];
 static int64_t batch_deadline_ms;
+static int64_t scheduled_start_ms; /* 0 if no grant is scheduled. */
 /* When each enforcement point was last outside the envelope, or 0 if it has had a full lease since. */
 static int64_t envelope_exceeded_us[POINTS_MAX];
 
@@ -73,6 +78,11 @@ static void run_requesters(void (*run)(void *client), uint32_t n)
         thread_join(threads[--n]);
 }
 
+static bool is_batch_long_lived(void)
+{
+    return batch_deadline_ms > history_time_ms() + HOUR_MS / 2;
+}
+
 static void request_part_of_batch(void *client)
 {
     char justification[BATCH_JUSTIFICATION_BYTES + 1] = "", id[GRANT_ID_TEXT_SIZE];
@@ -81,6 +91,21 @@ static void request_part_of_batch(void *client)
         .subject = BATCH_SUBJECT, .justification = justification, .deadline_ms = batch_deadline_ms};
     for (uint32_t i = 0; i < BATCH_GRANTS / (REQUESTERS * CALLS_PER_REQUESTER); i++)
         CHECK(request_grant(client, args, id));
+}
+
+/* Requests a grant that starts during the batch, unless another condition or a fault may delay its commit. */
+static void schedule_grant(int64_t start_ms)
+{
+    char id[GRANT_ID_TEXT_SIZE];
+    const struct lapse_request_args args = {.subject = SCHEDULED_SUBJECT,
+                                            .justification = "the next shift",
+                                            .not_before_ms = start_ms,
+                                            .duration_ms = HOUR_MS};
+    const feature_set harmless = FEATURE_BIT(WITH_LARGE_BATCH) | FEATURE_BIT(WITH_DISTANT_POINTS);
+    if (features_have_any((ALL_CONDITIONS | ALL_FAULTS) & ~harmless))
+        return;
+    CHECK(request_grant(requesters[0], args, id));
+    scheduled_start_ms = start_ms;
 }
 
 void availability_prepare(void)
@@ -101,6 +126,8 @@ void availability_prepare(void)
     }
     if (feature_is_enabled(WITH_LARGE_BATCH) || feature_is_enabled(WITH_SLOW_CATCH_UP))
         run_requesters(request_part_of_batch, REQUESTERS * CALLS_PER_REQUESTER);
+    if (feature_is_enabled(WITH_LARGE_BATCH) && !is_batch_long_lived())
+        schedule_grant(batch_deadline_ms + sim_between(0, 1000));
 }
 
 #define REVOCATION_INTERVAL_US (SECOND * REQUESTERS * CALLS_PER_REQUESTER / REVOCATIONS_PER_SECOND_MAX)
@@ -143,6 +170,7 @@ static void revoke_batch(void *unused)
         .filter.subject = BATCH_SUBJECT, .reason = "the project has finished", .wait = LAPSE_WAIT_RECEIVED};
     struct lapse_bulk_revoke_result result;
     thread_sleep(sim_between(8 * SECOND, 14 * SECOND));
+    schedule_grant(history_time_ms() + sim_between(1000, 2000));
     if (!lapse_is_ok(lapse_bulk_revoke(cluster_connect(OPERATOR, NULL), &args, 60000, &result, NULL)))
         return;
     for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++)
@@ -251,7 +279,7 @@ void availability_run(void *unused)
         *end++ = thread_spawn(lose_minority, NULL);
     if (feature_is_enabled(WITH_INTERRUPTION))
         *end++ = thread_spawn(interrupt_network, NULL);
-    if (feature_is_enabled(WITH_LARGE_BATCH) && batch_deadline_ms > history_time_ms() + HOUR_MS / 2)
+    if (feature_is_enabled(WITH_LARGE_BATCH) && is_batch_long_lived())
         *end++ = thread_spawn(revoke_batch, NULL);
     if (feature_is_enabled(WITH_SUSTAINED_LOAD)) {
         thread_sleep(sim_chance(50) ? 0 : 3 * SECOND); /* The load begins before or after the points are ready. */
@@ -319,6 +347,12 @@ void availability_release_bystander(struct instance *instance, const char *reaso
         lapse_guard_session_close(session, NULL);
 }
 
+static bool is_scheduled_grant_due(const struct instance *instance)
+{
+    const int64_t now_ms = guard_state_time_ms(&instance->guard->state, host_clock_us(instance->process->host));
+    return scheduled_start_ms != 0 && now_ms > scheduled_start_ms + SCHEDULED_DELAY_MS_MAX;
+}
+
 void availability_check(const struct instance *instance)
 {
     const char *id = instance->point->id;
@@ -337,5 +371,8 @@ void availability_check(const struct instance *instance)
         oracle_report(AVAILABLE, "%s has lost its lease", id);
     } else if (availability_has_profile() && !is_permitted(instance, BYSTANDER_SUBJECT)) {
         oracle_report(AVAILABLE, "%s denies the bystander", id);
+    } else if (is_scheduled_grant_due(instance) && !is_permitted(instance, SCHEDULED_SUBJECT)) {
+        oracle_report(AVAILABLE, "%s denies a scheduled grant more than %d ms after its start", id,
+                      SCHEDULED_DELAY_MS_MAX);
     }
 }

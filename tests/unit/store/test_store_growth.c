@@ -453,6 +453,7 @@ static void query_cluster(struct run *run)
     QUERY(store_local_domains(store));
     QUERY(store_time_ms(store));
     QUERY(store_next_due_ms(store));
+    QUERY(store_next_urgent_ms(store));
     QUERY(store_digest(store));
     QUERY(store_chain_head(store));
     QUERY(store_counts(store, &(struct store_counts){0}));

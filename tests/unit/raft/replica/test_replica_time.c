@@ -5,33 +5,70 @@
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
 
-static void activate_grant(struct fixture *fixture, int64_t duration_ms)
+static void commit_command(struct fixture *fixture, const struct command *command)
 {
-    struct fixture_node *leader = fixture_leader(fixture);
     struct fixture_write write;
-    struct command command = {.type = COMMAND_SET_ROLES,
-                              .principal = slice_str("user:operator"),
-                              .set_roles = {.member = slice_str("user:dev1"), .roles = ROLE_REQUESTER}};
-    fixture_command(leader, &write, &command, 1000);
+    fixture_command(fixture_leader(fixture), &write, command, 1000);
     fixture_run(fixture, 3);
-    command.set_roles.member = slice_str("user:oncall");
-    command.set_roles.roles = ROLE_APPROVER;
-    fixture_command(leader, &write, &command, 1000);
-    fixture_run(fixture, 3);
-    struct command request = {.type = COMMAND_REQUEST, .principal = slice_str("user:dev1"), .request.grant = {{1}}};
+    expect_eq(write.outcome.error.code, LAPSE_OK, "%s", write.outcome.error.message);
+}
+
+static void approve_grant(struct fixture *fixture, uint8_t id, int64_t not_before_ms, int64_t duration_ms)
+{
+    struct command request = {.type = COMMAND_REQUEST, .principal = slice_str("user:dev1"), .request.grant = {{id}}};
     request.request.terms.subject = slice_str("user:dev1");
     request.request.terms.resource = slice_str("db/prod");
     request.request.terms.actions[0] = slice_str("read");
     request.request.terms.n_actions = 1;
+    request.request.terms.not_before_ms = not_before_ms;
     request.request.terms.duration_ms = duration_ms;
     request.request.terms.justification = slice_str("a test");
-    fixture_command(leader, &write, &request, 1000);
-    fixture_run(fixture, 3);
-    expect_eq(write.outcome.error.code, LAPSE_OK, "%s", write.outcome.error.message);
-    struct command approve = {.type = COMMAND_APPROVE, .principal = slice_str("user:oncall"), .approve.grant = {{1}}};
-    fixture_command(leader, &write, &approve, 1000);
-    fixture_run(fixture, 3);
-    expect_eq(write.outcome.error.code, LAPSE_OK, "%s", write.outcome.error.message);
+    commit_command(fixture, &request);
+    commit_command(
+        fixture,
+        &(struct command){.type = COMMAND_APPROVE, .principal = slice_str("user:oncall"), .approve.grant = {{id}}});
+}
+
+static void activate_grant(struct fixture *fixture, int64_t duration_ms)
+{
+    struct command command = {.type = COMMAND_SET_ROLES,
+                              .principal = slice_str("user:operator"),
+                              .set_roles = {.member = slice_str("user:dev1"), .roles = ROLE_REQUESTER}};
+    commit_command(fixture, &command);
+    command.set_roles.member = slice_str("user:oncall");
+    command.set_roles.roles = ROLE_APPROVER;
+    commit_command(fixture, &command);
+    approve_grant(fixture, 1, 0, duration_ms);
+}
+
+static uint64_t count_active(const struct fixture_node *node)
+{
+    struct store_counts counts;
+    store_counts(replica_store(node->replica), &counts);
+    return counts.active;
+}
+
+Test(replica, G11_a_pause_of_timers_admits_a_limited_number_of_activations)
+{
+    const uint8_t scheduled = 100;
+    struct fixture *fixture = three();
+    struct fixture_node *leader = fixture_leader(fixture);
+    activate_grant(fixture, 1000);
+    const int64_t start_ms = store_time_ms(replica_store(leader->replica)) + 2000;
+    for (uint8_t i = 0; i < scheduled; i++)
+        approve_grant(fixture, 2 + i, i == 0 ? start_ms : start_ms + 1000, 60000);
+    replica_pause_timers(leader->replica, true);
+    fixture_run(fixture, 2000);
+    expect_eq(count_active(leader), 2);
+    fixture_run(fixture, 2000);
+    expect_lt(count_active(leader), scheduled, "a mass activation is paced");
+    expect_eq(leader->expired, 0);
+    replica_pause_timers(leader->replica, false);
+    fixture_run(fixture, 10);
+    expect_eq(count_active(leader), scheduled);
+    expect_eq(leader->expired, 1);
+    assert_equal_stores(fixture);
+    fixture_free(fixture);
 }
 
 Test(replica, a_grant_expires_on_every_node_at_its_deadline)
