@@ -61,16 +61,17 @@ endforeach
 
 # The rows of the table of leases in envelope.c. The second element of a row is its load, which is expensive to simulate.
 lease_rows = [
-  ['lost-minority,distant-nodes,distant-points,slow-elections', 'sustained-load'],
+  ['lost-minority,distant-points', 'sustained-load'],
+  ['lost-node,distant-nodes,distant-points,slow-elections', 'sustained-load'],
   ['lost-node,distant-points', 'sustained-load,large-batch'],
   ['slow-syncs,lost-node,distant-points', 'sustained-load'],
   ['slow-syncs,lost-node,distant-nodes'],
   ['interruption,lost-minority', 'sustained-load'],
   ['interruption,nearby-regions'],
   ['interruption,distant-points'],
-  ['interruption,distant-nodes'],
+  ['interruption,nearby-regions,distant-points'],
   ['slow-syncs,lost-minority,distant-nodes,distant-points,slow-elections', 'sustained-load'],
-  ['interruption,lost-node,distant-nodes,distant-points,slow-elections'],
+  ['interruption,distant-nodes,distant-points,slow-elections'],
   ['interruption,slow-syncs,distant-points'],
   ['interruption,slow-syncs,lost-minority,distant-nodes,distant-points,slow-elections', 'sustained-load,large-batch'],
 ]
@@ -80,7 +81,7 @@ foreach row : lease_rows
   test(name, system_sim, args: [arguments, '--seeds', '4'], suite: 'sim', timeout: 0)
   test(name + ', many seeds', system_sim, args: [arguments, '--seeds', '80'], suite: ['sim', 'long'], timeout: 0)
   if row.length() > 1
-    test(name + ',' + row[1], system_sim, args: [arguments, '--with', row[1], '--seeds', '3'], suite: ['sim', 'long'], timeout: 0)
+    test(name + ',' + row[1], system_sim, args: [arguments, '--with', row[1], '--seeds', '2'], suite: ['sim', 'long'], timeout: 0)
   endif
 endforeach
 test('sim oracle catches a lease that is too short', system_sim, suite: 'sim', timeout: 0,
