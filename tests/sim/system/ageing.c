@@ -85,6 +85,12 @@ int64_t ageing_skipped_since(int64_t since_us)
     return skipped_us;
 }
 
+bool ageing_may_have_passed(int64_t constant_ms, int64_t since_us)
+{
+    return (sim_now_us() - since_us) * 102 / 100 + ageing_skipped_since(since_us) >= constant_ms * MILLISECOND &&
+           n_skips > 0;
+}
+
 /* Lets the time pass in the model, too: deadlines approach, limited work finishes, and logins expire. */
 static void age_world(int64_t duration_us)
 {

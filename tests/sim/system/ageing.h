@@ -13,6 +13,8 @@ void ageing_run(void *unused);
 void ageing_prolong_fault(void);
 /* Returns the sum of the skips since the true time `since_us`. */
 int64_t ageing_skipped_since(int64_t since_us);
+/* Returns whether skips may have made a time constant expire for something that happened at `since_us`. */
+bool ageing_may_have_passed(int64_t constant_ms, int64_t since_us);
 /* Returns a random duration that is comparable to a skip. */
 int64_t ageing_draw_duration_ms(void);
 

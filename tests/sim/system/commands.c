@@ -118,8 +118,7 @@ static bool review_failure(struct lapse_client *client, struct command_run *run)
     const lapse_result result =
         lapse_get_barrier(client, &(struct lapse_get_barrier_args){.barrier = run->barrier}, 3000, &view, NULL);
     if (!lapse_is_ok(result))
-        return result.code == LAPSE_NOT_FOUND &&
-               ageing_skipped_since(run->began_us) > LIMIT_ENDED_RETENTION_MS * MILLISECOND * 9 / 10;
+        return result.code == LAPSE_NOT_FOUND && ageing_may_have_passed(LIMIT_ENDED_RETENTION_MS, run->began_us);
     exposures_check_barrier(run, &view);
     if (view.barrier.outcome == LAPSE_OUTCOME_ENFORCED) {
         sim_trace("%s of grant-%u has succeeded by now", feature_name(run->kind), run->grant->number);

@@ -7,6 +7,7 @@
 #include "proto/model.h"
 #include "store/operations/limits.h"
 #include "store/store.h"
+#include "tests/sim/system/ageing.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/history.h"
@@ -62,7 +63,7 @@ static bool may_widen(struct slice scope)
         n += scope_overlaps(scope, slice_str(world.grants[i]->resource));
     return n > LIMIT_EXPOSURE_GRANTS || feature_is_enabled(WITH_LOW_LIMITS) || feature_is_enabled(WITH_BURSTS) ||
            features_have_any(FEATURE_BIT(WITH_SUSTAINED_LOAD) | FEATURE_BIT(WITH_LARGE_BATCH)) || history_epoch() > 1 ||
-           sim_now_us() + sim_skipped_us() >= LIMIT_ENDED_RETENTION_MS / 2 * MILLISECOND * 98 / 100;
+           ageing_may_have_passed(LIMIT_ENDED_RETENTION_MS / 2, 0);
 }
 
 /* --- The history --- */
@@ -257,6 +258,9 @@ void exposures_check_failure(const struct command_run *command)
 
 void exposures_check_barrier(const struct command_run *command, const struct lapse_barrier_view *view)
 {
+    /* The store may have removed the command's grants (docs/design/exposures.md#windows). */
+    if (ageing_may_have_passed(LIMIT_ENDED_RETENTION_MS, command->began_us))
+        return;
     for (size_t i = 0; i < view->n_exposures; i++) {
         const struct lapse_exposure *listed = &view->exposures[i];
         if (listed->kind == LAPSE_EXPOSURE_CHECK_ONLY ? !concerns_checker(command)

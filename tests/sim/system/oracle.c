@@ -231,11 +231,13 @@ static bool is_running(const struct cluster_node *node)
     return node->process->state == PROCESS_RUNNING;
 }
 
-/* Returns whether the host can receive from a node that is connected to a majority, directly or through other nodes. */
-static bool has_path_to_quorum(const struct host *host)
+/* Returns whether the host can receive from, or send to, a node that is connected to a majority, directly or through
+ * other nodes. */
+static bool has_path_to_quorum(const struct host *host, bool sends)
 {
     for (uint32_t first = 0; first < cluster.n_nodes; first++) {
-        if (!is_running(&cluster.nodes[first]) || !network_is_open(cluster.nodes[first].host, host))
+        const struct host *node = cluster.nodes[first].host;
+        if (!is_running(&cluster.nodes[first]) || !(sends ? network_is_open(host, node) : network_is_open(node, host)))
             continue;
         uint32_t reached = 1u << first;
         for (uint32_t step = 0; step < 2 * cluster.n_nodes * cluster.n_nodes; step++) {
@@ -248,6 +250,19 @@ static bool has_path_to_quorum(const struct host *host)
             return true;
     }
     return false;
+}
+
+/* A node may respond to a ping while the route back is cut. The renewal then arrives when that route opens. */
+static void track_quorum(struct instance *instance)
+{
+    const struct host *host = instance->point->host;
+    if (has_path_to_quorum(host, true))
+        instance->quorum_reached_us = sim_now_us();
+    if (has_path_to_quorum(host, false))
+        instance->quorum_seen_us = sim_now_us();
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        if (network_is_open(cluster.nodes[i].host, host))
+            instance->quorum_seen_us = max_i64(instance->quorum_seen_us, instance->quorum_reached_us);
 }
 
 void oracle_check_stale_termination(const struct known_session *session)
@@ -279,8 +294,7 @@ void oracle_check_leases(void)
 {
     for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++) {
         struct instance *instance = point->instance;
-        if (has_path_to_quorum(point->host))
-            instance->quorum_seen_us = sim_now_us();
+        track_quorum(instance);
         availability_check(instance);
         if (!instance_is_deciding(instance)) {
             check_kept_sessions(instance);
@@ -320,7 +334,7 @@ static bool must_be_audited(const struct known_session *session)
     /* Below feature level 3, the cluster rejects a report about a grant that it has removed (see the known defects in
      * docs/guarantees.md). */
     if (feature_is_enabled(WITH_LEVEL_CHANGES) && session->started_us < history_level_raised_us() &&
-        ageing_skipped_since(session->access->grant->requested_us) >= LIMIT_ENDED_RETENTION_MS * MILLISECOND * 9 / 10)
+        ageing_may_have_passed(LIMIT_ENDED_RETENTION_MS, session->access->grant->requested_us))
         return false;
     /* A guard that closes sends its last reports only for a limited time. */
     const feature_set obstacles = ALL_FAULTS & ~FEATURE_BIT(WITH_POINT_STOP);
@@ -345,7 +359,7 @@ static bool may_be_unrecorded(const struct known_session *session)
  * known defects in docs/guarantees.md). */
 static bool may_be_repeated(const struct known_session *session)
 {
-    return ageing_skipped_since(session->started_us) >= LIMIT_REQUEST_ID_WINDOW_MS * MILLISECOND * 9 / 10;
+    return ageing_may_have_passed(LIMIT_REQUEST_ID_WINDOW_MS, session->started_us);
 }
 
 void oracle_check_audit(struct lapse_client *auditor)
