@@ -223,7 +223,8 @@ const struct cluster_time *store_cluster_time(const struct store *store);
 bool store_has_distant_nodes(const struct store *store);
 /* Returns the lifecycle settings, with defaults for unset values. The slices are valid until the next apply. */
 struct lifecycle_settings store_lifecycle(const struct store *store);
-/* Returns true while grants that may have lost their role, group or eligibility still have to be evaluated. */
+/* Returns true while grants that may have lost their role, group or eligibility still have to be evaluated. That
+ * includes the time of any bulk revocation, because the evaluation skips the grants that it has selected. */
 bool store_is_evaluating_movers(const struct store *store);
 /* Returns the leader preference. The store does not track membership, so the result may name nodes that were
  * removed. */

@@ -11,6 +11,7 @@
 #include "client/cli/policy/policy_diff.h"
 #include "client/cli/policy/policy_losses.h"
 #include "client/cli/policy/policy_test.h"
+#include "client/cli/side_effects.h"
 #include "proto/policy/hold_name.h"
 
 #define LOSSES_DISPLAYED 50u
@@ -131,6 +132,9 @@ struct progress {
     /* Number of disallowed grants that are neither revoked nor waiting for an operator's confirmation. */
     uint64_t n_waiting;
     bool has_group_grants;
+    /* A command has revoked a grant since the change. It may be another bulk revocation, whose barrier is still
+     * open. */
+    bool has_other_revocations;
 };
 
 static lapse_result collect_hold(void *holds, const void *item, int64_t now_ms, struct lapse_error *error)
@@ -159,6 +163,8 @@ static void check_grant(void *arg, const struct lapse_grant *grant)
     if (grant->state == LAPSE_STATE_REVOKED) {
         if (grant->ended_revision > progress->policy->version && grant->ended_by[0] == '\0')
             json_array_append_new(progress->revoked, json_string(grant->id));
+        else if (grant->ended_revision > progress->policy->version)
+            progress->has_other_revocations = true;
     } else if (policy_effect_of(progress->policy, grant) == POLICY_STAYS) {
         progress->has_group_grants |= grant->basis.group[0] != '\0' || grant->basis.subject_group[0] != '\0';
     } else if (!find_hold(progress, "by:", slice_str(grant->requester))) {
@@ -221,7 +227,9 @@ static int await_barriers(struct cli *cli, const json_t *grant_ids)
 
 static int report_progress(struct cli *cli, const struct progress *progress)
 {
-    const int code = await_barriers(cli, progress->revoked);
+    int code = await_barriers(cli, progress->revoked);
+    if (progress->has_other_revocations)
+        code = outcome_worst(code, side_effects_await_bulk_revocations(cli, progress->policy->version));
     if (progress->hold[0] == '\0' && (progress->n_waiting == 0 || !progress->is_changed))
         return code;
     fflush(cli->out);

@@ -14,8 +14,11 @@
 
 static void add_barrier(struct side_effects *effects, uint64_t id)
 {
-    if (id == 0 || (effects->n_barriers > 0 && effects->barriers[effects->n_barriers - 1] == id))
+    if (id == 0)
         return;
+    for (size_t i = effects->n_barriers; i-- > 0;)
+        if (effects->barriers[i] == id)
+            return;
     effects->barriers = mem_realloc(effects->barriers, (effects->n_barriers + 1) * sizeof *effects->barriers);
     effects->barriers[effects->n_barriers++] = id;
 }
@@ -50,7 +53,7 @@ static lapse_result await_evaluation(struct cli *cli, struct lapse_hold_list *ho
         lapse_hold_list_free(holds);
         if (clock_boot_ms() >= deadline_ms)
             return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED,
-                              "the cluster is still evaluating which grants to revoke; check them with `lapse list`");
+                              "the cluster is still evaluating or revoking grants; check them with `lapse list`");
     }
 }
 
@@ -78,7 +81,11 @@ static void add_cluster_revocation(void *effects, const struct lapse_audit_recor
     struct lapse_event event;
     if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, NULL)))
         return;
-    if (event.grant.ended_by[0] == '\0')
+    /* The cluster leaves a grant to the bulk revocation that has selected it. A task's revocation selects nothing in
+     * advance, because it completes in one command. */
+    if (event.type == LAPSE_EVENT_BULK_REVOCATION_COMPLETED && event.bulk_revocation.task_id[0] == '\0')
+        add_barrier(effects, event.bulk_revocation.id);
+    else if (event.type == LAPSE_EVENT_REVOKED && event.grant.ended_by[0] == '\0')
         add_barrier(effects, event.barrier_id);
     codec_release(&schema_event, &event);
 }
@@ -86,7 +93,7 @@ static void add_cluster_revocation(void *effects, const struct lapse_audit_recor
 /* Waits for the background revocations, and adds their barriers. Returns an exit code. */
 static int find_cluster_revocations(struct cli *cli, struct side_effects *effects)
 {
-    static const enum lapse_event_type types[] = {LAPSE_EVENT_REVOKED};
+    static const enum lapse_event_type types[] = {LAPSE_EVENT_REVOKED, LAPSE_EVENT_BULK_REVOCATION_COMPLETED};
     static const struct lapse_audit_callbacks callbacks = {add_cluster_revocation, NULL};
     struct lapse_hold_list holds;
     struct lapse_error error;
@@ -118,6 +125,32 @@ int side_effects_await(struct cli *cli, struct side_effects *effects)
         code = outcome_worst(code, outcome_of_barrier(cli, effects->barriers[i]));
     side_effects_free(effects);
     return code;
+}
+
+static void add_other_bulk_revocation(void *arg, const struct lapse_audit_record *record)
+{
+    struct side_effects *effects = arg;
+    add_cluster_revocation(effects, record);
+    if (effects->n_barriers > 0 && effects->barriers[effects->n_barriers - 1] == effects->revision + 1)
+        effects->n_barriers--;
+}
+
+int side_effects_await_bulk_revocations(struct cli *cli, uint64_t revision)
+{
+    static const enum lapse_event_type type = LAPSE_EVENT_BULK_REVOCATION_COMPLETED;
+    static const struct lapse_audit_callbacks callbacks = {add_other_bulk_revocation, NULL};
+    struct side_effects effects = {.revision = revision};
+    struct lapse_hold_list holds;
+    struct lapse_error error;
+    lapse_result result = await_evaluation(cli, &holds, &error);
+    if (lapse_is_ok(result)) {
+        const struct lapse_audit_tail_args args = {{.types = &type, .n_types = 1}, revision + 1, holds.revision};
+        lapse_hold_list_free(&holds);
+        result = record_source_read(cli->client, cli->timeout_ms, &args, &callbacks, &effects, &error);
+    }
+    effects.revision = 0;
+    const int code = side_effects_await(cli, &effects);
+    return lapse_is_ok(result) ? code : cli_fail(&error);
 }
 
 int side_effects_report(struct cli *cli, struct side_effects *effects, const char *name, const char *what,

@@ -20,6 +20,9 @@ void side_effects_add(struct side_effects *effects, struct lapse_change *done);
  * and any error, and returns an exit code. It is CLI_INCOMPLETE if a hold may have postponed revocations, or if the
  * caller may no longer read them. Releases `effects`. */
 int side_effects_await(struct cli *cli, struct side_effects *effects);
+/* Waits for the barriers of the bulk revocations that were in progress at or after the change at `revision`, except
+ * for the one that the change itself has started. Prints the barriers and any error, and returns an exit code. */
+int side_effects_await_bulk_revocations(struct cli *cli, uint64_t revision);
 /* Runs output_change and side_effects_await for a last change. `effects` has the earlier changes, and may be NULL.
  * Releases `effects` and `done`. */
 int side_effects_report(struct cli *cli, struct side_effects *effects, const char *name, const char *what,

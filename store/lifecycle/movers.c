@@ -7,7 +7,6 @@
  *
  *   a grant without a basis:    its hold was confirmed ---------> revoked, under the confirmation's barrier
  *                               its person was admitted --------> revoked, with its own barrier
- *                               a bulk revocation selected it --> revoked, with its own barrier
  *                               its hold was dismissed ---------> kept
  *                               otherwise ----------------------> its person is listed under its cause
  *   each cause, after a round:  a person was not found again ---> removed from the list
@@ -152,20 +151,10 @@ static bool is_spared(struct run *run, const struct grant *grant, const struct b
     return true;
 }
 
-/* Returns true, from feature level 3, for an active grant that a bulk revocation has selected but not reached. The
- * command that removed its basis waits only for the barriers of this module, so the grant must not be skipped (G5). A
- * person's offboarding removes the basis itself, and its barrier covers the grant. */
-static bool is_selected_elsewhere(const struct apply *apply, uint32_t slot)
-{
-    const struct store *store = apply->store;
-    const struct bulk_revocation_entry *pending = pending_bulk_revocation(store, slot, apply->now_ms);
-    return store->level >= LEVEL_THIRD && pending != NULL && pending->person == 0 &&
-           store_record(store, slot)->state == GRANT_ACTIVE;
-}
-
-/* Revokes the grant if an operator has confirmed the mass revocation for this cause, or if the grant needs no
- * confirmation. Returns true if it has revoked the grant. */
-static bool revoke_if_allowed(struct run *run, uint32_t slot, const struct grant *grant, const struct basis_loss *loss)
+/* Revokes the grant if an operator has confirmed the mass revocation for this cause, or if the person's grants need no
+ * confirmation and no bulk revocation has selected the grant. Returns true if it has revoked the grant. */
+static bool revoke_if_allowed(struct run *run, uint32_t slot, const struct grant *grant, const struct basis_loss *loss,
+                              bool is_selected)
 {
     struct apply *apply = run->apply;
     struct movers_work value;
@@ -177,7 +166,7 @@ static bool revoke_if_allowed(struct run *run, uint32_t slot, const struct grant
         movers_put(apply->store, confirmed, &value, 0);
         return true;
     }
-    if (!has_object(apply->store, ADMITTED, cause, loss->person) && !is_selected_elsewhere(apply, slot))
+    if (!has_object(apply->store, ADMITTED, cause, loss->person) || is_selected)
         return false;
     transition_end_family(apply, slot, transitions_find(COMMAND_BULK_REVOKE, (int)grant->state), reason);
     run->barriers++;
@@ -203,14 +192,21 @@ static void pass_to_subject(const struct store *store, const struct grant *grant
 }
 
 /* Evaluates one grant. Each lost permission counts separately, so one whose revocation awaits confirmation or was
- * dismissed does not hide another. */
+ * dismissed does not hide another.
+ *
+ * A grant that a bulk revocation has selected is left to that revocation, for which the caller of a change also waits
+ * (store_is_evaluating_movers). From feature level 3, a confirmed hold revokes such a grant itself, because the hold's
+ * barrier must not complete while points allow the grant (G5). */
 static void evaluate_grant(struct run *run, uint32_t slot)
 {
     const struct store *store = run->apply->store;
     struct grant grant;
     struct basis_loss losses[BASIS_POLICY + 1];
     uint32_t n = 0;
-    if (grant_state_is_ended(state_at(store, slot, run->apply->now_ms)) && !is_selected_elsewhere(run->apply, slot))
+    const bool is_selected = store->level >= LEVEL_THIRD &&
+                             pending_bulk_revocation(store, slot, run->apply->now_ms) != NULL &&
+                             movers_confirmed(store, 0) > 0;
+    if (grant_state_is_ended(state_at(store, slot, run->apply->now_ms)) && !is_selected)
         return;
     run->n_evaluated++;
     slot_read(store, slot, &grant);
@@ -224,9 +220,9 @@ static void evaluate_grant(struct run *run, uint32_t slot)
         n += is_ours && is_new && !is_spared(run, &grant, loss);
     }
     for (uint32_t i = 0; i < n; i++)
-        if (revoke_if_allowed(run, slot, &grant, &losses[i]))
+        if (revoke_if_allowed(run, slot, &grant, &losses[i], is_selected))
             return;
-    for (uint32_t i = 0; i < n; i++)
+    for (uint32_t i = 0; i < n && !is_selected; i++)
         list_in_hold(run, &grant, &losses[i]);
 }
 

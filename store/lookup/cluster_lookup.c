@@ -69,7 +69,7 @@ struct leader_preference store_preference(const struct store *store)
 
 bool store_is_evaluating_movers(const struct store *store)
 {
-    return store->movers.has_work;
+    return store->movers.has_work || store->bulk_revocations.n > 0;
 }
 
 struct lifecycle_settings store_lifecycle(const struct store *store)

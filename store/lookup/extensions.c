@@ -70,7 +70,7 @@ static bool is_live(const struct apply *apply, uint32_t slot)
 
 /* Returns true if the end of the series must also end this grant. From feature level 3, that includes a grant that a
  * bulk revocation has only selected, because enforcement points still allow it. */
-static bool is_member(const struct apply *apply, uint32_t slot)
+static bool must_end_with_series(const struct apply *apply, uint32_t slot)
 {
     return is_live(apply, slot) ||
            (apply->store->level >= LEVEL_THIRD && pending_bulk_revocation(apply->store, slot, apply->now_ms) != NULL);
@@ -140,7 +140,7 @@ static bool collect_if_in_series(struct subject_search *subject_search, uint32_t
     const struct store *store = search->apply->store;
     bool is_candidate = slot != search->slot &&
                         store_record(store, slot)->resource == store_record(store, search->slot)->resource &&
-                        is_member(search->apply, slot);
+                        must_end_with_series(search->apply, slot);
     for (uint32_t i = 0; i < search->n; i++)
         is_candidate = is_candidate && search->others[i] != slot;
     if (is_candidate) {
@@ -171,9 +171,10 @@ static uint32_t add_detached(const struct apply *apply, uint32_t slot, uint32_t 
 uint32_t extension_others(const struct apply *apply, uint32_t slot, uint32_t others[LIMIT_EXTENSIONS])
 {
     uint32_t n = 0, other = slot;
-    while (n < LIMIT_EXTENSIONS && is_member(apply, other = extension_previous(apply->store, other)))
+    while (n < LIMIT_EXTENSIONS && must_end_with_series(apply, other = extension_previous(apply->store, other)))
         others[n++] = other;
-    for (other = slot; n < LIMIT_EXTENSIONS && is_member(apply, other = extension_next(apply->store, other));)
+    for (other = slot;
+         n < LIMIT_EXTENSIONS && must_end_with_series(apply, other = extension_next(apply->store, other));)
         others[n++] = other;
     return n < LIMIT_EXTENSIONS && extension_may_have_series(apply->store, slot) ? add_detached(apply, slot, others, n)
                                                                                  : n;

@@ -96,7 +96,7 @@ static void chain_in_both(struct guard_table *table, const struct guard_record *
 }
 
 /* Returns the next size of a table with `n` buckets. */
-static uint32_t grown_size(const struct guard_cache *cache, uint32_t n)
+static uint32_t choose_table_size(const struct guard_cache *cache, uint32_t n)
 {
     uint32_t size = 2 * n;
     while (n >= BUCKETS_DOUBLING_MAX && size < cache->grants_max && size < BUCKETS_FINAL_MAX)
@@ -107,7 +107,7 @@ static uint32_t grown_size(const struct guard_cache *cache, uint32_t n)
 static void grow_table(struct guard_cache *cache)
 {
     struct guard_table *old = table_of(cache);
-    struct guard_table *table = table_new(grown_size(cache, (uint32_t)old->mask + 1), old->links ^ 1);
+    struct guard_table *table = table_new(choose_table_size(cache, (uint32_t)old->mask + 1), old->links ^ 1);
     if (cache->shared)
         /* The new table reuses the entries' links of the table before the current one, so wait until no check is
          * reading that table. */
@@ -301,7 +301,7 @@ static struct guard_record *record_of(struct guard_cache *cache, struct grant_id
     if (cache->n_records > cache->id_mask) {
         struct guard_record **old = cache->by_id, *next;
         uint32_t n = cache->id_mask + 1;
-        cache->id_mask = grown_size(cache, n) - 1;
+        cache->id_mask = choose_table_size(cache, n) - 1;
         cache->by_id = mem_calloc((size_t)cache->id_mask + 1, sizeof *cache->by_id);
         for (uint32_t i = 0; i < n; i++)
             for (struct guard_record *record = old[i]; record != NULL; record = next) {

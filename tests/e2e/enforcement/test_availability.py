@@ -8,8 +8,8 @@ import uuid
 
 import pytest
 
-from tests.support.harness import LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, messages, rounds
-from tests.support.probe import WithProbes
+from tests.support.harness import LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, messages, principal, rounds
+from tests.support.probe import WithProbes, watch
 from tests.support.subscriber import Link
 
 LEASE_S = 12  # Long enough for a busy machine.
@@ -107,6 +107,22 @@ class LargeBatches(WithLink):
         self.assertEqual(node.metric("lapse_receipts_lease_expired_total"), 0)
         paced_s = (self.GRANTS * last.ByteSize() - self.IN_FLIGHT_BYTES_MAX) / self.BYTES_PER_SECOND
         self.assertGreater(committed_s, paced_s, "the batch was committed faster than the link could deliver it")
+
+    def test_G5_the_removal_of_a_role_waits_for_the_bulk_revocation_that_has_selected_its_grant(self):
+        cluster, member = self.cluster, principal("dev2")
+        self.request_batch(duration_ms=600_000, ticket="INC-1")
+        rules = [dict(name="all", requesters=["user:*"], resources=["db/prod/*"], automatic=True)]
+        cluster.call("operator", "Policies", "Apply", policy=dict(name="roles", rules=rules, revoke_disallowed=True))
+        terms = dict(resource="db/prod/orders", actions=["read"], duration_ms=600_000, justification="test")
+        grant = cluster.grants("dev2", "Request", subject=member, ticket="INC-1", policy="roles", **terms).grant
+        self.link.ONE_WAY_S, self.link.rate = 0.01, self.BYTES_PER_SECOND
+        probe = self.probe("slow", nodes=[self.link], lease_ms=LEASE_S * 1000).wait_deciding()
+        watch([probe], grant)
+        self.link.rate = self.BYTES_PER_SECOND // 2
+
+        cluster.grants("operator", "BulkRevoke", filter={"ticket": "INC-1"}, reason="leak")
+        cluster.lapse("operator", "cluster", "roles", "set", member, "auditor", "--yes", "--timeout", "120s")
+        self.verdicts.revoked(grant, time.monotonic_ns(), [probe])
 
     def test_G11_a_bulk_revocation_over_a_slow_link_interrupts_no_bystander(self):
         def revoke():

@@ -452,6 +452,7 @@ static void summarize_message(const lapse_v1_SubscribeResponse *message, struct 
         break;
     case lapse_v1_SubscribeResponse_registered_tag:
         seen->revision = message->kind.registered.revision;
+        seen->mark = message->kind.registered.registration_revision;
         seen->number = message->kind.registered.lease_ms;
         seen->time_us = (int64_t)message->kind.registered.node_id;
         slice_to_hex(slice_of(message->kind.registered.recovery_key.bytes, message->kind.registered.recovery_key.size),

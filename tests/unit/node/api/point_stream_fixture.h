@@ -23,7 +23,7 @@ struct seen {
     uint32_t number; /* Event type, TTL, code, cause or lease, depending on `kind`. */
     int64_t time_us;
     uint32_t reconnect_window_ms;
-    uint64_t mark; /* The stream position that a pong reports. */
+    uint64_t mark; /* The stream position that a pong reports, or the revision at which a registration was committed. */
     bool has_hash;
     char text[513]; /* Grant ID, request_id or reason, depending on `kind`. */
 };

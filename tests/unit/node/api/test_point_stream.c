@@ -62,6 +62,7 @@ Test(point_stream, a_new_point_is_checked_registered_admitted_and_gets_a_snapsho
     expect_eq(f.n_seen, 3);
     expect_eq(f.seen[0].kind, KIND(registered));
     expect_eq(f.seen[0].revision, 100);
+    expect_eq(f.seen[0].mark, 90);
     expect_eq(f.seen[0].number, 3000);
     expect_eq(f.seen[0].time_us, 3, "the node's id");
     expect_eq(f.seen[1].kind, KIND(snapshot_grant));

@@ -363,7 +363,6 @@ Test(store_points, a_scoped_enforcer_uses_only_grants_that_it_guards)
 
 /* --- sessions ----------------------------------------------------------------------------------------------------- */
 
-/* A point that was disconnected reports the end of a session later. */
 Test(store_points, G9_a_session_is_recorded_after_the_store_has_removed_its_grant)
 {
     for (uint32_t level = LEVEL_SECOND; level <= LEVEL_THIRD; level++) {
@@ -389,6 +388,7 @@ Test(store_points, G9_a_session_is_recorded_after_the_store_has_removed_its_gran
     }
 }
 
+/* A point that was disconnected reports the end of a session later. */
 Test(store_points, the_reported_session_end_time_is_accepted_within_bounds)
 {
     struct store *store = fixture_store(NULL);

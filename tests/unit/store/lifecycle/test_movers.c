@@ -106,26 +106,48 @@ Test(movers, leaving_a_group_revokes_its_grants_under_a_barrier)
     expect(barrier.points == 1 && !barrier.done);
 }
 
-Test(movers, G5_a_grant_that_a_bulk_revocation_has_only_selected_is_revoked_under_a_barrier)
+/* Gives users 0 to 3 the grants 1 to 4, after more grants of user 4 than a bulk revocation revokes at once. */
+static void setup_long_list(void)
 {
-    enum { OLDER = LIMIT_BULK_REVOCATION_AT_ONCE + 10 };
     struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
-    struct barrier barrier;
-    setup(3, DBA | ENG, NULL);
+    setup(5, DBA | ENG, NULL);
     raise.set_feature_level.feature_level = LEVEL_THIRD;
     apply_and_settle(raise);
-    for (uint64_t i = 0; i < OLDER; i++)
-        apply_and_settle(movers_request(100 + i, 2, "db/x"));
-    apply_and_settle(movers_request(1, 0, "db/x"));
-    apply_and_settle(movers_request(2, 1, "db/x"));
-    const struct command revocation = {
-        .type = COMMAND_BULK_REVOKE, .principal = S("user:ops"), .bulk_revoke.filter.resource = S("db/x")};
-    fixture_must(store, revocation, now_ms);
+    for (uint64_t i = 0; i < LIMIT_BULK_REVOCATION_AT_ONCE + 900; i++)
+        apply_and_settle(movers_request(100 + i, 4, "db/x"));
+    for (uint32_t person = 0; person < 4; person++)
+        apply_and_settle(movers_request(person + 1, person, "db/x"));
+}
+
+static const struct command revoke_databases = {.type = COMMAND_BULK_REVOKE,
+                                                .principal = {(const uint8_t *)"user:ops", 8},
+                                                .bulk_revoke.filter.resource = {(const uint8_t *)"db/x", 4}};
+
+Test(movers, G5_the_evaluation_lasts_until_a_bulk_revocation_has_reached_the_grants_that_it_has_selected)
+{
+    setup_long_list();
+    fixture_must(store, revoke_databases, now_ms);
     fixture_must(store, movers_groups(COMMAND_RENEW_LOGIN, 0, ENG), now_ms);
-    fixture_must(store, fixture_advance(2), now_ms);
-    expect_revoked(1, "user:p0 is no longer in group:dba");
-    expect(store_barrier_get(store, fixture_get(store, 1).ended_revision, &barrier));
-    expect_eq(fixture_state(store, 2), GRANT_ACTIVE, "a grant with a basis waits for the bulk revocation");
+    while (store_is_evaluating_movers(store))
+        fixture_must(store, fixture_advance(2), now_ms);
+    expect_eq(fixture_state(store, 1), GRANT_REVOKED);
+    expect_text(fixture_get(store, 1).ended_by, "user:ops");
+}
+
+Test(movers, G5_a_confirmed_hold_revokes_the_grants_that_a_bulk_revocation_has_only_selected)
+{
+    struct barrier barrier;
+    setup_long_list();
+    for (uint32_t person = 0; person < 3; person++)
+        fixture_must(store, movers_groups(COMMAND_RENEW_LOGIN, person, ENG), now_ms);
+    apply_and_settle(fixture_advance(1));
+    expect_eq(count_held("group:dba"), 3);
+    fixture_must(store, revoke_databases, now_ms);
+    const uint64_t id = fixture_must(store, movers_named(COMMAND_CONFIRM_HOLD, "group:dba"), now_ms).revision;
+    while (store_barrier_get(store, id, &barrier) && !barrier.done)
+        fixture_must(store, fixture_advance(20), now_ms);
+    expect(barrier.done && barrier.grants == 3);
+    expect_eq(fixture_state(store, 4), GRANT_ACTIVE, "a grant with a basis waits for the bulk revocation");
 }
 
 Test(movers, another_group_eligibility_or_role_keeps_a_grant)
