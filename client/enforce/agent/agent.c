@@ -323,6 +323,34 @@ static void stop_agent(struct agent *agent)
     agent_decider_free(agent->decider);
 }
 
+/* Reports each map that never applies, because a grant for an earlier map then opens its application. Returns their
+ * number. */
+static uint32_t report_unreachable_maps(const struct agent_maps *maps,
+                                        void (*each)(void *arg, const char *where, const char *fault), void *arg)
+{
+    uint32_t n_faults = 0;
+    for (uint32_t i = 0; i < maps->n; i++) {
+        const struct agent_map *earlier = agent_maps_find_covering(maps, i);
+        if (earlier == NULL)
+            continue;
+        char where[AGENT_MAP_NAME_SIZE + 4], fault[AGENT_MAP_NAME_SIZE + 200];
+        (void)snprintf(where, sizeof where, "map %s", maps->maps[i]->name);
+        (void)snprintf(fault, sizeof fault,
+                       "this map never applies, because the earlier map %s matches all its requests. Add match.host to "
+                       "both maps, or move the more specific map to the front",
+                       earlier->name);
+        each(arg, where, fault);
+        n_faults++;
+    }
+    return n_faults;
+}
+
+static void log_fault(void *arg, const char *where, const char *fault)
+{
+    (void)arg;
+    log_warn("the configuration has a fault", LOG_STR("section", where), LOG_STR("fault", fault));
+}
+
 lapse_result agent_run(const char *file, struct agent_config *config, bool accept_new_history,
                        struct lapse_error *error)
 {
@@ -344,6 +372,7 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
     if (ports->n > 0 && config->proxy.headers.uri[0] != '\0' && config->proxy.headers.connection[0] == '\0')
         log_warn("connections.ports is set without http.connection-header, so the agent cannot close the proxy's "
                  "connections");
+    (void)report_unreachable_maps(&config->maps, log_fault, NULL);
     if (lapse_is_ok(result))
         result = start_point(&agent, accept_new_history, error);
     if (!lapse_is_ok(result)) {
@@ -372,5 +401,6 @@ uint32_t agent_check(const struct agent_config *config, void (*each)(void *arg, 
                      void *arg)
 {
     static const char *const services[] = {"/etc/pam.d", "/usr/lib/pam.d", NULL};
-    return config->local[0] == '\0' ? 0 : pam_services_check(services, each, arg);
+    const uint32_t n_faults = report_unreachable_maps(&config->maps, each, arg);
+    return n_faults + (config->local[0] == '\0' ? 0 : pam_services_check(services, each, arg));
 }

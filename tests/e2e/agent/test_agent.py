@@ -413,6 +413,30 @@ action.* = write
         self.cluster.output("oncall", "revoke", grant, "--until", "received")
         self.assertEqual(self.through(port, "/reports/q3")[0], 403)
 
+    def test_check_reports_a_map_that_an_earlier_map_makes_unreachable(self):
+        head = (self.dir / "agent.conf").read_text().partition("[map ")[0]
+        rest = "subject = user:dev1\nresource = web/wiki\naction = read\n"
+        for first, second, is_unreachable in [
+            ("", "", True),
+            ("", "match.host = wiki.example.org", True),
+            ("match.host = reports.example.org", "match.host = wiki.example.org", False),
+            ("match.host = reports.example.org", "", False),
+            ("match.host = *.example.org", "match.host = wiki.example.org", True),
+            ("match.path = /*", "", True),
+            ("match.path = /a/*", "match.path = /a/b/*", True),
+            ("match.path = /a/*", "match.path = /ab", False),
+            ("match.path = /a", "match.path = /a/*", False),
+            ("match.method = GET, HEAD", "match.method = GET", True),
+            ("match.method = GET", "match.method = GET, HEAD", False),
+            ("match.method = OPTIONS", "", False),
+        ]:
+            with self.subTest(first=first, second=second):
+                config = self.dir / "two-maps.conf"
+                config.write_text(f"{head}[map reports]\n{first}\n{rest}[map wiki]\n{second}\n{rest}")
+                done = harness.run(LAPSE, "agent", "--config", config, "--check", check=False)
+                self.assertEqual(done.returncode, int(is_unreachable), done.stdout + done.stderr)
+                self.assertEqual("map wiki: this map never applies" in done.stdout, is_unreachable, done.stdout)
+
     def test_a_link_cannot_inject_html_or_a_command_into_a_denial(self):
         for port in (self.nginx_port, self.haproxy_port):
             status, headers, body = self.through(port, "/reports/%3Cb%3E$(id)'.html")

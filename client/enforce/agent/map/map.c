@@ -57,6 +57,25 @@ static const struct agent_map *find_map(const struct agent_maps *maps, const str
     return NULL;
 }
 
+/* Returns whether `outer` matches every request that `inner` matches. */
+static bool covers_map(const struct agent_map *outer, const struct agent_map *inner)
+{
+    bool is_covered = (!outer->has_path || path_matches(outer->path, inner->has_path ? inner->path : "*")) &&
+                      (outer->host[0] == '\0' || host_matches(outer->host, inner->host)) &&
+                      (outer->n_methods == 0 || inner->n_methods > 0);
+    for (uint32_t i = 0; i < inner->n_methods && is_covered; i++)
+        is_covered = method_matches(outer, inner->methods[i]);
+    return is_covered;
+}
+
+const struct agent_map *agent_maps_find_covering(const struct agent_maps *maps, uint32_t index)
+{
+    for (uint32_t i = 0; i < index; i++)
+        if (covers_map(maps->maps[i], maps->maps[index]))
+            return maps->maps[i];
+    return NULL;
+}
+
 /* ---- Ambiguous paths */
 
 static bool template_uses(const struct agent_template *template, enum agent_variable variable)

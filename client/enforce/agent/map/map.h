@@ -54,6 +54,9 @@ struct agent_maps {
 /* Returns the map with this name, or appends an empty one. Returns NULL beyond LIMIT_AGENT_MAPS. */
 struct agent_map *agent_maps_get(struct agent_maps *maps, const char *name);
 void agent_maps_free(struct agent_maps *maps); /* accepts NULL and a zeroed struct */
+/* Returns an earlier map that matches all requests of the map at `index` (below maps->n), which therefore never
+ * applies. Returns NULL if no single map does. */
+const struct agent_map *agent_maps_find_covering(const struct agent_maps *maps, uint32_t index);
 
 /* The settings of a struct agent_map. */
 extern const struct setting agent_map_settings[];
