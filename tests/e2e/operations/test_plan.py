@@ -401,6 +401,16 @@ class Machine(unittest.TestCase):
         run(LAPSE, "pki", "issue", "user/dev5", "--dir", self.pki)
         self.assert_installs(self.revoked_in(combined, "dev5"))
 
+    def test_a_file_from_a_run_that_stopped_is_replaced_unless_it_has_a_newer_crl(self):
+        self.prepare_node()
+        first = self.revoked_in((self.pki / "ca.pem").read_text(), "dev1")
+        second = self.revoked_in(first, "dev2")
+        self.assert_installs(first)
+        for other, refusal in (first + "# From another copy of the plan.\n", None), (second, "has an older CRL"):
+            for path in self.etc / "authorities.pem", next(self.etc.glob("plan/*/node1")) / "ca.pem.next":
+                path.write_text(other)
+            self.assert_installs(first, refusal)
+
     def test_a_crl_is_compared_only_with_those_of_its_own_ca_while_that_ca_is_trusted(self):
         self.prepare_node()
         old_ca = (self.pki / "ca.pem").read_text()

@@ -114,6 +114,10 @@ put() {
 is_new() { ! cmp -s "$1" "$state/$1"; }
 remember() { put "$1" "$state/$1"; }
 
+# needs_install FILE TARGET: succeeds if the plan's file has changed. It also succeeds if TARGET is another version from
+# a run that stopped before `remember FILE`.
+needs_install() { is_new "$1" || { cmp -s "$state/$1.next" "$2" && ! cmp -s "$1" "$2"; }; }
+
 # is_ours FILE: fails if the machine has a configuration file that did not come from this plan.
 is_ours() {
   [ ! -e "/etc/lapse/$1" ] || [ -e "$state/$1.next" ] || cmp -s "$1" "/etc/lapse/$1" ||
@@ -122,7 +126,7 @@ is_ours() {
 
 # install_file FILE TARGET [MODE]: installs a file. Like dpkg, it never overwrites changes made on this machine.
 install_file() {
-  is_new "$1" || return 0
+  needs_install "$1" "$2" || return 0
   [ ! -e "$state/$1" ] || [ ! -e "$2" ] || cmp -s "$1" "$2" || cmp -s "$state/$1" "$2" || cmp -s "$state/$1.next" "$2" ||
     die "$2 was changed on this machine, and $part/$1 was changed in the plan; make the two files identical, and try again"
   put "$1" "$state/$1.next"
@@ -180,7 +184,7 @@ explain_older_crl() {
 # CRLs undoes none.
 refuse_older_crls() (
   installed=/etc/lapse/${ca_file:-ca.pem}
-  { [ -e ca.pem ] && is_new ca.pem && grep -qs 'BEGIN X509 CRL' "$installed"; } || exit 0
+  { [ -e ca.pem ] && needs_install ca.pem "$installed" && grep -qs 'BEGIN X509 CRL' "$installed"; } || exit 0
   shopt -s nullglob inherit_errexit
   work=$(mktemp -d)
   trap 'rm -r "$work"' EXIT
@@ -195,7 +199,7 @@ refuse_older_crls() (
     reason=$(explain_older_crl "${versions%.*}")
     [ -n "$reason" ] || continue
     echo "$part on $HOSTNAME: ca.pem was not installed, because it could undo a revocation. Compared with $installed," \
-      "it $reason of the CA $(<"${versions%.*}.name"). Use the latest copy of the plan, or append the CRLs in that file to pki/ca.pem" >&2
+      "it $reason of the CA $(<"${versions%.*}.name"). Use the latest copy of the plan. If two copies have diverged, append the CRLs in that file to pki/ca.pem, and run only: run.sh revoke" >&2
     exit 90
   done
 )

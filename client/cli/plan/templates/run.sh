@@ -279,7 +279,7 @@ initialise() {
 # wait_for_voters COUNT
 wait_for_voters() {
   lapse cluster status --voters "$1" --timeout "${LAPSE_TIMEOUT:-5m}" >/dev/null && return
-  postpone cluster "it does not have $1 healthy voters. If a node is still fetching audit records, wait; otherwise check that the nodes can reach each other's peer port (7401)"
+  postpone cluster "it does not have $1 healthy voters. Wait if a node is still fetching audit records. Otherwise, check that the nodes can reach each other's peer port (7401)"
   return 1
 }
 
