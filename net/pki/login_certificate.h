@@ -22,9 +22,9 @@ struct login_signer;
  * with the file's name and the problem. The caller frees `*signer`. */
 lapse_result login_signer_load(const char *certificate, const char *key, struct login_signer **signer,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Return whether a CA file contains the login CA that issued the signer, and whether the signer is listed in
- * a CRL of that file or in one that this process has loaded earlier. */
+/* Returns whether a CA file contains the login CA that issued the signer. */
 bool login_signer_has_issuer_in(const struct login_signer *signer, const struct buf *ca_file);
+/* Returns whether the signer is listed in a CRL of a CA file, or in a CRL that this process has loaded earlier. */
 bool login_signer_is_revoked_in(const struct login_signer *signer, const struct buf *ca_file);
 void login_signer_free(struct login_signer *signer); /* Accepts NULL. */
 struct validity login_signer_validity(const struct login_signer *signer);
