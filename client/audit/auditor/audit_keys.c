@@ -166,7 +166,8 @@ lapse_result audit_head_check(const struct audit_keys *keys, const struct lapse_
     if (!has_key(keys, head->node_id, head->public_key))
         return lapse_fail(error, LAPSE_DATA_LOSS,
                           "the head of revision %" PRIu64
-                          " is signed with a key that is not a trusted key of node %" PRIu64,
+                          " is signed with a key that is not a trusted key of node %" PRIu64
+                          ". If the node is new, get its audit.pub from the operators, and add it with --keys",
                           head->revision, head->node_id);
     if (!is_signed(head))
         return lapse_fail(error, LAPSE_DATA_LOSS,

@@ -188,6 +188,11 @@ void audit_statements_compare(void *arg, const struct lapse_audit_record *record
 lapse_result audit_statements_end(const struct audit_statements *statements, struct audit_statements_verdict *verdict,
                                   struct lapse_error *error)
 {
+    if (statements->bad[0] != '\0' && statements->bad_lines == statements->bad_expected)
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "the statement log of session %s does not match its audit record: its lines were modified, "
+                          "or the files are not in the order oldest first",
+                          statements->bad);
     if (statements->bad[0] != '\0')
         return lapse_fail(error, LAPSE_DATA_LOSS,
                           "the statement log of session %s does not match its audit record: found %" PRIu64

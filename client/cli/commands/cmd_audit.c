@@ -754,8 +754,9 @@ const struct cli_command command_audit_verify = {
                "audit archive`. Several files are verified as one chain; list the oldest first.\n\n"
                "The exit code is 0 if all records form one chain whose last record is covered by a node's signature. "
                "It is 2 if a record was modified, removed, moved or added, or the log was truncated. It is 5 if no "
-               "error was found, but the last records are unsigned or some statements belong to a session without an "
-               "end record.",
+               "error was found, but the last records are unsigned, or some statements belong to a session without an "
+               "end record. It is also 5 if a session has no lines in the given statement logs, although they may have "
+               "been removed.",
     .flags = audit_verify_flags,
     .examples = audit_verify_examples,
     .run = cmd_audit_verify,

@@ -9,7 +9,7 @@ import unittest
 import urllib.request
 
 from tests.support.database_proxy import Proxy, ProxyCase, Raw
-from tests.support.harness import eventually, principal, run
+from tests.support.harness import LAPSE, eventually, principal, run
 
 MIB = 1 << 20
 SIZE = 50 * MIB
@@ -139,6 +139,16 @@ class DiskTest(ProxyCase):
         self.assertEqual(self.proxy.psql("read", COUNT).returncode, 0)
         self.assertEqual(self.metric("available"), 1)
         self.assert_executed_and_logged(2)
+
+    def test_check_reports_a_disk_below_the_floor(self):
+        def check():
+            return run(LAPSE, "proxy", "--check", "--config", self.proxy.args[-1], check=False)
+
+        self.assertNotIn("statements-min-free-bytes", check().stdout)
+        self.leave_free(SIZE // 20)
+        done = check()
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("orders: the proxy refuses all statements", done.stdout)
 
     def test_a_refusal_aborts_the_transaction_like_any_other_error(self):
         simple, pipeline, implicit = (self.client("write") for _ in range(3))

@@ -1,7 +1,9 @@
 /* `lapse proxy --check` finds settings that let a user bypass the proxy or that prevent it from working. */
+#include <libgen.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/statvfs.h>
 
 #include "base/bytes.h"
 #include "base/check.h"
@@ -10,6 +12,7 @@
 #include "client/enforce/db/postgres/pg_residual_access.h"
 #include "client/enforce/db/proxy/proxy.h"
 #include "client/enforce/db/proxy/server.h"
+#include "client/enforce/db/proxy/statement_space.h"
 
 /* Number of connections opened to detect a load balancer in front of several servers. */
 #define CONNECTIONS 6
@@ -311,11 +314,35 @@ static void check_database(struct checking *checking)
     PQfinish(server);
 }
 
+/* Reports a file system that is below the statement log's floor. The log's directory may not exist before the service
+ * first starts. */
+static void check_log_space(struct checking *checking)
+{
+    const struct proxy_database *database = checking->database;
+    char path[sizeof database->statements];
+    struct statvfs space;
+    memcpy(path, database->statements, sizeof path);
+    if (path[0] == '\0' || statvfs(dirname(path), &space) != 0 || space.f_blocks == 0)
+        return;
+    const uint64_t free_bytes = (uint64_t)space.f_bavail * space.f_frsize;
+    const uint64_t floor_bytes =
+        database->statements_floor_bytes > 0
+            ? database->statements_floor_bytes
+            : (uint64_t)statement_space_default_floor((uint64_t)space.f_blocks * space.f_frsize);
+    if (free_bytes < floor_bytes)
+        report_fault(checking,
+                     "the proxy refuses all statements, because the disk of %s has %.1f MiB free, and the floor is "
+                     "%.1f MiB. Free some space, or lower statements-min-free-bytes",
+                     database->statements, (double)free_bytes / (1 << 20), (double)floor_bytes / (1 << 20));
+}
+
 static uint32_t check_all(const struct proxy_config *config, struct checking *checking)
 {
     for (uint32_t i = 0; i < config->n_databases; i++) {
         checking->database = &config->databases[i];
         check_database(checking);
+        if (!checking->is_passive)
+            check_log_space(checking);
     }
     return checking->n;
 }
