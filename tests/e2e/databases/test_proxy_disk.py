@@ -19,6 +19,7 @@ COUNT = "select nextval('executed')"
 SYNC = (b"S", b"")
 BIND_AND_EXECUTE = (b"B", b"\0" * 8), (b"E", b"\0" * 5)
 REFUSED = "E53100"
+SUBSTITUTES_MAX = 16
 
 
 def query(sql):
@@ -51,6 +52,12 @@ class Client(Raw):
     def exchange(self, *messages):
         self.send(*messages)
         return self.responses()
+
+    def last_error(self, *messages):
+        """Sends the messages, and returns the last error before the proxy closes the connection."""
+        self.send(*messages)
+        self.socket.settimeout(30)
+        return [body for kind, body in iter(self.read, None) if kind == b"E"][-1].decode()
 
 
 class DiskTest(ProxyCase):
@@ -174,6 +181,57 @@ class DiskTest(ProxyCase):
             self.assertEqual(client.exchange(*extended(COUNT), SYNC), ["1", "2", "D", "C", "ZI"])
         self.assertEqual(self.server.sql("SELECT count(*) FROM orders WHERE state = 'partial'"), "0")
         self.assert_executed_and_logged(3)
+
+    def test_G8_a_refused_user_cannot_fill_the_log_of_the_server(self):
+        floods = (
+            [query("")],
+            [parse(""), SYNC],
+            [(b"S", b"malformed")],
+            [(b"H", b"malformed")],
+            [(b"C", b"S\xff\0"), SYNC],
+        )
+        clients, retrying, bystander = [self.client() for _ in floods], self.client(), self.bystander()
+        retrying.ask(query("begin"))
+        self.leave_free(FLOOR - MIB)
+        start = len(self.server.log())
+
+        for client, flood in zip(clients, floods):
+            self.assertRegex(client.last_error(SYNC, *200 * flood), "terminating connection: .* statement log")
+        for n in range(SUBSTITUTES_MAX):
+            if n == 1:
+                self.assertEqual(retrying.exchange(query("rollback")), ["C", "ZI"])
+            retrying.send(SYNC, query(COUNT))
+            self.assertEqual(retrying.responses(2)[1], REFUSED)
+        self.assertIn("terminating connection", retrying.last_error(SYNC, query(COUNT)))
+        self.assertIn("rejects new sessions", self.proxy.psql("read", COUNT).stderr)
+        self.assertLessEqual(self.server.log()[start:].count("ERROR:"), 3 * SUBSTITUTES_MAX)
+
+        for _ in range(2):  # An admitted statement resets the count.
+            self.leave_free(FLOOR - MIB)
+            bystander.send((b"C", b"Sname\0"), SYNC, *SUBSTITUTES_MAX * [query(COUNT)])
+            self.assertEqual(bystander.responses(1 + SUBSTITUTES_MAX), ["3", "ZI", *SUBSTITUTES_MAX * [REFUSED, "ZI"]])
+            self.leave_free(SIZE)
+            self.assertEqual(bystander.exchange(query(COUNT))[-2:], ["C", "ZI"])
+        self.assert_executed_and_logged(2)
+
+    def test_G8_a_refused_transaction_with_a_savepoint_releases_its_locks(self):
+        clients = running, failed, simple, finished = [self.client("write") for _ in range(4)]
+        for client in clients:
+            client.ask(query("begin; update orders set state = state where false; savepoint inner_block"))
+        self.assertEqual(failed.exchange(query("select 1 / 0")), ["E22012", "ZE"])
+        finished.ask(query("commit"))
+        finished.ask(query("begin; update orders set state = state where false"))
+        locks = "SELECT count(*) FROM pg_locks WHERE relation = 'orders'::regclass"
+        self.assertEqual(self.server.sql(locks), "4")
+        self.leave_free(FLOOR - MIB)
+
+        for client in running, failed:
+            self.assertIn("a transaction with a savepoint", client.last_error(*extended("ROLLBACK"), SYNC))
+        self.assertEqual(simple.exchange(query("ROLLBACK")), ["C", "ZI"])
+        self.assertEqual(finished.exchange(*extended("ROLLBACK"), SYNC), [REFUSED, "ZE"])
+        eventually("the locks are released", lambda: self.server.sql(locks) == "0")
+        self.leave_free(SIZE)
+        self.assertEqual(finished.exchange(*extended("ROLLBACK"), SYNC), ["1", "2", "C", "ZI"])
 
     def block(self, client, *messages):
         """Sends a statement that waits for a lock, followed by `messages`. Returns the session that holds the lock."""

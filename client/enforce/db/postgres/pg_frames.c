@@ -68,7 +68,7 @@ size_t pg_frames_feed(struct pg_frames *frames, struct slice bytes, pg_frame_cb 
     return complete;
 }
 
-struct slice pg_frames_take_part(const struct pg_frames *frames, struct slice *bytes)
+struct slice pg_frames_consume_part(const struct pg_frames *frames, struct slice *bytes)
 {
     const size_t missing = frames->have < PG_HEADER_BYTES ? PG_HEADER_BYTES - frames->have : frames->left;
     const struct slice part = slice_of(bytes->data, frames->broken || bytes->len < missing ? bytes->len : missing);

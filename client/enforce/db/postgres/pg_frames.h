@@ -24,7 +24,7 @@ void pg_frames_free(struct pg_frames *frames);
 size_t pg_frames_feed(struct pg_frames *frames, struct slice bytes, pg_frame_cb each, void *arg);
 /* Removes the start of `*bytes` up to the end of the current header or body, and returns it. Feeding such parts lets
  * the caller treat each message separately. */
-struct slice pg_frames_take_part(const struct pg_frames *frames, struct slice *bytes);
+struct slice pg_frames_consume_part(const struct pg_frames *frames, struct slice *bytes);
 /* Returns true at a message boundary. */
 static inline bool pg_frames_is_between(const struct pg_frames *frames)
 {

@@ -310,7 +310,7 @@ static void on_function_call(struct pg_trace *trace, struct slice front, uint32_
             read_values(trace, slice_of(front.data + 4, front.len - 4), len - 4);
 }
 
-/* Returns true for a well-formed Close, which cannot fail. */
+/* Returns true for a well-formed Close. */
 static bool is_valid_close(const char *name, uint32_t len)
 {
     return (*name == 'S' || *name == 'P') && strlen(name) + 1 == len;

@@ -28,5 +28,8 @@
 /* Time after which the bytes that a user has added to the statement logs count half, when the proxy chooses the users
  * to refuse first. */
 #define LIMIT_STATEMENTS_DECAY_MS (3600 * 1000)
+/* Maximum number of refused statements that can cause an error in the server's log after a session's last admitted
+ * statement. The proxy terminates a session that would exceed it. */
+#define LIMIT_STATEMENTS_SUBSTITUTES 16u
 
 #endif

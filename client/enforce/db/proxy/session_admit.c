@@ -8,20 +8,39 @@
  *           53100 and the reason <--     <-- 42601 syntax error
  *
  * The proxy responds by itself if the server is idle and has no transaction to abort. A client that keeps retrying then
- * does not add to the server's own log, which may be on the same disk. */
+ * does not add to the server's own log, which may be on the same disk. A pipeline keeps the server busy, so the number
+ * of substitutes is also limited. The session is terminated at that limit, and a refused user cannot reconnect. */
 #include <strings.h>
 
 #include "base/check.h"
+#include "client/enforce/db/proxy/limits.h"
 #include "client/enforce/db/proxy/session_internal.h"
 
 #define SUBSTITUTE_SQL "refused by lapse proxy"
 #define SQLSTATE_SYNTAX_ERROR "42601"
+
+/* Returns true for a message that starts no statement, but can still cause an error in the server's log: a Sync or
+ * Flush with a body, or a Close whose name may be invalid in the client's encoding. */
+static bool can_fail_without_statement(char type, struct slice front)
+{
+    if (type == 'S' || type == 'H')
+        return front.len > 0;
+    for (size_t i = 0; type == 'C' && i < front.len; i++)
+        if (front.data[i] >= 0x80)
+            return true;
+    return false;
+}
 
 static void trace_message(void *arg, char type, struct slice front, uint32_t len)
 {
     struct proxy_session *session = arg;
     if (session->is_dropping)
         return;
+    /* The start of the message may have been forwarded already, so it is too late for a substitute. */
+    if (can_fail_without_statement(type, front) && !statement_lines_admit(session->lines, &session->refusal)) {
+        session_end_for(session, "the client sent a message that could fail while the statement log is unavailable");
+        return;
+    }
     pg_trace_client(session->trace, type, front, len, session->received_us);
     statement_lines_reserve(session->lines, type, front);
 }
@@ -47,6 +66,10 @@ void session_send_refusal(struct proxy_session *session)
         &message, &(struct pg_error_report){"ERROR", session->refusal.sqlstate, text, STATEMENT_REFUSAL_HINT})));
     session_forward(session, session->server, session->client, buf_slice(&message));
     buf_free(&message);
+    /* An error releases only the locks acquired after the last savepoint, and the client's rollback may be refused. */
+    if (session->has_savepoint)
+        session_end_for(session, "the statement log is unavailable, and a transaction with a savepoint would keep "
+                                 "its locks");
 }
 
 static void refuse_message(struct proxy_session *session, char type)
@@ -59,10 +82,15 @@ static void refuse_message(struct proxy_session *session, char type)
     session->skips_to_sync = !is_simple;
     if ((status == 'I' || status == 'E') && !session->halfway) {
         session_send_refusal(session);
-        if (is_simple)
+        if (is_simple && session->state == SESSION_OPEN)
             send_message(session, session->client, 'Z', slice_of(&status, 1));
         return;
     }
+    if (session->n_substitutes == LIMIT_STATEMENTS_SUBSTITUTES) {
+        session_end_for(session, "too many pipelined statements were refused while the statement log is unavailable");
+        return;
+    }
+    session->n_substitutes++;
     pg_trace_substitute(session->trace, is_simple ? 'Q' : 'P', session->received_us);
     session->has_substitutes = true;
     send_message(session, session->server, is_simple ? 'Q' : 'P',
@@ -103,7 +131,10 @@ static enum admission decide_message(struct proxy_session *session, struct slice
     if (!pg_trace_can_report(type) ||
         (is_rollback(session, bytes) && statement_log_is_writable(session->upstream->log)))
         return ADMISSION_FORWARD;
-    return statement_lines_admit(session->lines, &session->refusal) ? ADMISSION_FORWARD : ADMISSION_REFUSE;
+    if (!statement_lines_admit(session->lines, &session->refusal))
+        return ADMISSION_REFUSE;
+    session->n_substitutes = 0;
+    return ADMISSION_FORWARD;
 }
 
 void session_admit(struct proxy_session *session, struct slice bytes)
@@ -118,7 +149,7 @@ void session_admit(struct proxy_session *session, struct slice bytes)
             if (admission == ADMISSION_REFUSE)
                 refuse_message(session, (char)bytes.data[0]);
         }
-        const struct slice part = pg_frames_take_part(&session->from_client, &bytes);
+        const struct slice part = pg_frames_consume_part(&session->from_client, &bytes);
         (void)pg_frames_feed(&session->from_client, part, trace_message, session);
         admitted = session->is_dropping ? slice_of(bytes.data, 0) : slice_of(admitted.data, admitted.len + part.len);
         if (session->from_client.broken || !pg_trace_can_follow(session->trace))

@@ -108,6 +108,8 @@ struct proxy_session {
     bool is_dropping;                 /* The client's current message is not forwarded. */
     bool skips_to_sync;               /* A message of the extended protocol was refused, and no Sync has followed. */
     bool has_substitutes;             /* The server may not have responded to all substitutes for refused messages. */
+    uint32_t n_substitutes;           /* Number of substitutes since the last admitted statement. */
+    bool has_savepoint;               /* The open transaction may have a savepoint. */
     bool replaces_error;              /* The server's last message is the error of a substitute. */
     int64_t end_at_ms;                /* ENDING: when the next WATCHDOG_TERMINATE is sent. */
 
@@ -157,6 +159,7 @@ void session_admit(struct proxy_session *session, struct slice bytes);
 /* Returns true if the server's message must be replaced with session_send_refusal. Call it before the message is
  * traced. */
 bool session_is_substitute_error(struct proxy_session *session, char type, struct slice front);
+/* Sends the error for a refused message. Terminates the session if its transaction may have a savepoint. */
 void session_send_refusal(struct proxy_session *session);
 
 /* session_end.c */

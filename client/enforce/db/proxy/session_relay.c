@@ -95,6 +95,10 @@ static void on_server_message(void *arg, char type, struct slice front, uint32_t
     if (type == 'C' && slice_starts_with(front, slice_str("PREPARE TRANSACTION")))
         watchdog_send(session->upstream->watchdog,
                       &(struct watchdog_command){.kind = WATCHDOG_MARK_PREPARED, .session = session});
+    if (type == 'C' && slice_starts_with(front, slice_str("SAVEPOINT")))
+        session->has_savepoint = true;
+    else if (type == 'Z' && slice_equal(front, slice_str("I")))
+        session->has_savepoint = false;
     session->replaces_error = session->has_substitutes && session_is_substitute_error(session, type, front);
     if (session->trace != NULL)
         pg_trace_server(session->trace, type, front, session->received_us);
@@ -138,7 +142,7 @@ static void on_server_data(struct stream *server, struct slice bytes)
     session->received_us = clock_boot_us();
     /* The error of a substitute can be replaced only if it is relayed separately. */
     while (session->has_substitutes && bytes.len > 0)
-        relay_response(session, pg_frames_take_part(&session->from_server, &bytes));
+        relay_response(session, pg_frames_consume_part(&session->from_server, &bytes));
     if (bytes.len > 0)
         relay_response(session, bytes);
     if (session->trace != NULL) {
