@@ -190,6 +190,16 @@ WRAP(void, barriers_evict, (struct store * store, uint32_t max, int64_t now_ms))
         oracle_count(COUNT_REMOVED_RECEIPTS);
 }
 
+/* A cleanup either discards a bucket of the summary, or keeps it and schedules the next cleanup. */
+WRAP(void, objects_write, (struct store * store, const struct object *object))
+{
+    const struct object *old =
+        object->kind == OBJECT_EXPOSURE_SUMMARY ? store_object(store, object->kind, object->name) : NULL;
+    if (old != NULL && old->due_ms < object->due_ms)
+        oracle_count(COUNT_CLEANED_SUMMARIES);
+    __real_objects_write(store, object);
+}
+
 WRAP(void, objects_discard, (struct store * store, enum object_kind kind, struct slice name))
 {
     if (kind == OBJECT_EXPOSURE_SUMMARY)
