@@ -169,12 +169,13 @@ void audit_set_loss(struct audit *audit, const struct audit_loss *loss)
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
 }
 
-void audit_poll_inventory(struct audit *audit, struct audit_inventory *inventory)
+void audit_poll_inventory(struct audit *audit, struct audit_inventory *inventory, struct audit_loss *loss)
 {
     _Static_assert(AUDIT_INVENTORY_GAPS == LIMIT_AUDIT_GAPS, "an inventory lists every gap");
     if (pthread_mutex_trylock(&audit->lock) != 0)
         return;
     const struct audit_gaps *tracker = &audit->published;
+    *loss = audit->loss;
     *inventory = (struct audit_inventory){0};
     if (audit->is_verified)
         *inventory =

@@ -45,6 +45,7 @@ struct audit_loss {
 };
 /* Returns the last lost range that overlaps the revisions from `first` to `last`, or NULL. */
 const struct revision_range *audit_loss_find(const struct audit_loss *loss, uint64_t first, uint64_t last);
+bool audit_loss_has_same_ranges(const struct audit_loss *a, const struct audit_loss *b);
 
 struct audit_options {
     const char *dir;
@@ -100,11 +101,11 @@ void audit_set_time(struct audit *audit, int64_t time_ms);
 /* Sets the other nodes, from which records may be fetched. */
 void audit_set_peers(struct audit *audit, const uint64_t *ids, uint32_t n);
 /* Sets the records that no member stores. Jobs that need lost records then fail with DATA_LOSS instead of UNAVAILABLE.
- * A later call can withdraw a loss. */
+ * The ranges are saved in the background, and loaded after a restart. A later call can withdraw a loss. */
 void audit_set_loss(struct audit *audit, const struct audit_loss *loss);
-/* Copies the inventory of the committed records. Never blocks: it leaves `inventory` unchanged if the writer is busy
- * with it. */
-void audit_poll_inventory(struct audit *audit, struct audit_inventory *inventory);
+/* Copies the inventory of the committed records, and the loss that was last set or loaded. Never blocks: it leaves both
+ * unchanged if the writer is busy with them. */
+void audit_poll_inventory(struct audit *audit, struct audit_inventory *inventory, struct audit_loss *loss);
 /* Handles a frame from node `from`. The sender is authenticated, but the frame's format is not trusted. */
 void audit_receive(struct audit *audit, uint64_t from, struct slice frame);
 

@@ -327,7 +327,7 @@ static lapse_result no_record(struct audit_job *job)
                       job->viewer.len > 0 ? ", or you do not have permission to read it" : "");
 }
 
-static lapse_result take_revision(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
+static lapse_result read_revision(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
 {
     (void)finding;
     *(uint64_t *)arg = sqlite_column_number(row, 0);
@@ -340,7 +340,7 @@ static lapse_result find_request(struct finding *finding, uint64_t *revision)
 {
     const struct search search = {.sql = "SELECT revision FROM %s WHERE grant_id = ?1 AND type = 1",
                                   .grant = finding->job->filter.grant,
-                                  .each = take_revision,
+                                  .each = read_revision,
                                   .arg = revision};
     *revision = 0;
     return search_all(finding, finding->first, &search);

@@ -32,6 +32,11 @@ const struct revision_range *audit_loss_find(const struct audit_loss *loss, uint
     return NULL;
 }
 
+bool audit_loss_has_same_ranges(const struct audit_loss *a, const struct audit_loss *b)
+{
+    return a->n_ranges == b->n_ranges && memcmp(a->ranges, b->ranges, a->n_ranges * sizeof *a->ranges) == 0;
+}
+
 lapse_result audit_gaps_load(struct audit_db *db, struct audit_gaps *tracker, struct lapse_error *error)
 {
     struct audit_gaps read = {.oldest = db->catalog.oldest};

@@ -140,6 +140,7 @@ struct audit_writer {
     uint64_t peers[LIMIT_PEERS];
     uint32_t n_peers;
     struct audit_loss loss;
+    struct audit_loss saved_loss; /* The ranges that the catalog lists. */
 };
 
 /* The condition for which a sleeping writer waits. */

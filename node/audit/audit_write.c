@@ -206,6 +206,22 @@ void audit_requeue_position(struct audit *audit)
     STAILQ_INSERT_HEAD(&writer->batch, item, entry);
 }
 
+/* Reads the lost ranges from the catalog, and publishes them unless the core has already set a loss. */
+static lapse_result load_loss(struct audit *audit, struct lapse_error *error)
+{
+    struct audit_writer *writer = &audit->writer;
+    struct audit_loss *saved = &writer->saved_loss;
+    lapse_result result = audit_catalog_lost(&writer->db->catalog, saved->ranges, &saved->n_ranges, error);
+    if (!lapse_is_ok(result) || saved->n_ranges == 0)
+        return result;
+    CHECK(pthread_mutex_lock(&audit->lock) == 0);
+    if (audit->loss.n_ranges == 0)
+        audit->loss = *saved;
+    writer->loss = audit->loss;
+    CHECK(pthread_mutex_unlock(&audit->lock) == 0);
+    return result;
+}
+
 static void open_database(struct audit *audit, int64_t now_us)
 {
     struct audit_writer *writer = &audit->writer;
@@ -213,6 +229,8 @@ static void open_database(struct audit *audit, int64_t now_us)
     if (writer->db != NULL || now_us < writer->retry_us)
         return;
     lapse_result result = audit_db_open(audit->dir, AUDIT_DB_WRITE, audit->segment_records, &writer->db, &error);
+    if (lapse_is_ok(result))
+        result = load_loss(audit, &error);
     if (lapse_is_ok(result))
         result = audit_gaps_load(writer->db, &writer->tracker, &error);
     if (lapse_is_ok(result)) {
@@ -416,6 +434,19 @@ static void verify_next_slice(struct audit *audit)
         audit_publish(audit);
 }
 
+static void save_loss(struct audit *audit, int64_t now_us)
+{
+    struct audit_writer *writer = &audit->writer;
+    struct lapse_error error;
+    if (writer->db == NULL || now_us < writer->retry_us ||
+        audit_loss_has_same_ranges(&writer->loss, &writer->saved_loss))
+        return;
+    if (lapse_is_ok(audit_catalog_set_lost(&writer->db->catalog, writer->loss.ranges, writer->loss.n_ranges, &error)))
+        writer->saved_loss = writer->loss;
+    else
+        audit_write_failed(audit, &error);
+}
+
 void *audit_write_main(void *arg)
 {
     struct audit *audit = arg;
@@ -434,6 +465,7 @@ void *audit_write_main(void *arg)
         if (frame != NULL)
             handle_frame(audit, frame, now_us);
         verify_next_slice(audit);
+        save_loss(audit, now_us);
         audit_fetch_step(audit, now_us);
         audit_heads_step(audit, now_us);
         audit_segments_step(audit, now_us);

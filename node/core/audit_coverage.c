@@ -41,25 +41,54 @@ static bool find_unstored(const struct audit_coverage *coverage, struct revision
     return false;
 }
 
-void audit_coverage_find_loss(const struct audit_coverage *coverage, struct audit_loss *loss)
+/* Appends the records in `within` that no member stores to `loss`, whose ranges must precede `within`. */
+static void add_unstored(const struct audit_coverage *coverage, struct revision_range within, struct audit_loss *loss)
+{
+    for (struct revision_range range; find_unstored(coverage, within, &range); within.first = range.last + 1) {
+        if (loss->n_ranges > 0 && loss->ranges[loss->n_ranges - 1].last + 1 == range.first)
+            loss->ranges[loss->n_ranges - 1].last = range.last;
+        else if (loss->n_ranges < ARRAY_LEN(loss->ranges))
+            loss->ranges[loss->n_ranges++] = range;
+    }
+}
+
+void audit_coverage_find_loss(const struct audit_coverage *coverage, const struct audit_loss *previous,
+                              struct audit_loss *loss)
 {
     struct revision_range within = {1, INT64_MAX}, stored;
     uint64_t first_stored = INT64_MAX;
+    bool have_all_reported = coverage->n_members > 0;
     *loss = (struct audit_loss){0};
     for (uint32_t i = 0; i < coverage->n_members; i++) {
         const struct audit_inventory *inventory = &coverage->members[i].inventory;
-        if (inventory->oldest == 0)
-            return;
+        have_all_reported &= inventory->oldest != 0;
         within.first = max_u64(within.first, inventory->oldest);
         within.last = min_u64(within.last, inventory->newest); /* The member may have stored later records since. */
         if (find_stored(inventory, 1, &stored))
             first_stored = min_u64(first_stored, stored.first);
     }
-    if (coverage->n_members == 0)
-        return;
-    loss->deleted_before = within.first = min_u64(within.first, first_stored);
-    while (loss->n_ranges < ARRAY_LEN(loss->ranges) && find_unstored(coverage, within, &loss->ranges[loss->n_ranges]))
-        within.first = loss->ranges[loss->n_ranges++].last + 1;
+    within.first = min_u64(within.first, first_stored);
+    if (have_all_reported) {
+        loss->deleted_before = within.first;
+        add_unstored(coverage, within, loss);
+        within.first = max_u64(within.first, within.last + 1);
+    }
+    /* The reports are inconclusive from `within.first` on. No member can have fetched a record that was lost. */
+    for (const struct revision_range *lost = previous->ranges; lost < previous->ranges + previous->n_ranges; lost++)
+        add_unstored(coverage, (struct revision_range){max_u64(within.first, lost->first), lost->last}, loss);
+}
+
+/* Finds the first range of records in `within` that no member stores, and that does not start with a lost record. */
+static bool find_unstored_except(const struct audit_coverage *coverage, const struct audit_loss *loss,
+                                 struct revision_range within, struct revision_range *range)
+{
+    while (find_unstored(coverage, within, range)) {
+        const struct revision_range *lost = audit_loss_find(loss, range->first, range->first);
+        if (lost == NULL)
+            return true;
+        within.first = lost->last + 1;
+    }
+    return false;
 }
 
 uint64_t audit_coverage_count_missing(const struct audit_inventory *inventory, const struct audit_loss *loss)
@@ -71,8 +100,8 @@ uint64_t audit_coverage_count_missing(const struct audit_inventory *inventory, c
     return missing;
 }
 
-bool audit_coverage_find_last_copy(const struct audit_coverage *coverage, uint32_t leaving, uint64_t settled,
-                                   uint64_t revision, struct revision_range *range)
+bool audit_coverage_find_last_copy(const struct audit_coverage *coverage, const struct audit_loss *loss,
+                                   uint32_t leaving, uint64_t settled, uint64_t revision, struct revision_range *range)
 {
     CHECK(leaving < coverage->n_members);
     struct audit_coverage others = {.n_members = 0};
@@ -97,7 +126,7 @@ bool audit_coverage_find_last_copy(const struct audit_coverage *coverage, uint32
     /* The records that all other members have deleted on purpose need no copy. */
     struct revision_range stored;
     for (uint64_t from = oldest_min; find_stored(&own, from, &stored); from = stored.last + 1)
-        if (find_unstored(&others, stored, range))
+        if (find_unstored_except(&others, loss, stored, range))
             return true;
     return false;
 }

@@ -15,15 +15,17 @@ struct audit_coverage {
     uint32_t n_members;
 };
 
-/* Finds the records that no member stores. `loss` is empty while the inventory of any member is unknown. A member that
- * is down still counts with its last report, because it may return. */
-void audit_coverage_find_loss(const struct audit_coverage *coverage, struct audit_loss *loss);
+/* Finds the records that no member stores. A member that is down still counts with its last report, because it may
+ * return. While the inventory of any member is unknown, no further record counts as lost. The records in `previous`
+ * stay lost until a member reports them or retention passes them. `loss` must not be `previous`. */
+void audit_coverage_find_loss(const struct audit_coverage *coverage, const struct audit_loss *previous,
+                              struct audit_loss *loss);
 /* Returns the number of records that a member lacks, except in the gaps that it can never fill because of `loss`. */
 uint64_t audit_coverage_count_missing(const struct audit_inventory *inventory, const struct audit_loss *loss);
-/* Returns true if the member at position `leaving` may store records that no other member currently reports, and sets
- * `*range` to the first such range. `revision` is the store's revision. A member that has reached `settled`, an earlier
- * revision, is assumed to be writing the later records from its Raft log. */
-bool audit_coverage_find_last_copy(const struct audit_coverage *coverage, uint32_t leaving, uint64_t settled,
-                                   uint64_t revision, struct revision_range *range);
+/* Returns true if the member at position `leaving` may store records that no other member currently reports and that
+ * are not in `loss`, and sets `*range` to the first such range. `revision` is the store's revision. A member that has
+ * reached `settled`, an earlier revision, is assumed to be writing the later records from its Raft log. */
+bool audit_coverage_find_last_copy(const struct audit_coverage *coverage, const struct audit_loss *loss,
+                                   uint32_t leaving, uint64_t settled, uint64_t revision, struct revision_range *range);
 
 #endif

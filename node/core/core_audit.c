@@ -209,14 +209,14 @@ static void collect_inventories(struct core *core, const struct audit_inventory 
     core->audit->coverage = next;
 }
 
-static void update_loss(struct core *core)
+static void update_loss(struct core *core, const struct audit_loss *previous)
 {
     struct core_audit *audit = core->audit;
-    struct audit_loss loss = {0};
+    struct audit_loss loss = *previous;
     uint64_t n_records = 0;
     /* A new node that is not in its own configuration yet may not have learned all members. */
     if (find_member(&audit->coverage, core->config.node_id) != NULL)
-        audit_coverage_find_loss(&audit->coverage, &loss);
+        audit_coverage_find_loss(&audit->coverage, previous, &loss);
     for (const struct revision_range *range = loss.ranges; range < loss.ranges + loss.n_ranges; range++) {
         n_records += range->last - range->first + 1;
         if (audit_loss_find(&audit->loss, range->first, range->last) == NULL)
@@ -224,10 +224,17 @@ static void update_loss(struct core *core)
                       LOG_U64("last", range->last));
     }
     metric_set(METRIC_AUDIT_LOST, (int64_t)n_records);
-    if (loss.deleted_before != audit->loss.deleted_before ||
-        memcmp(loss.ranges, audit->loss.ranges, sizeof loss.ranges) != 0)
+    if (loss.deleted_before != previous->deleted_before || !audit_loss_has_same_ranges(&loss, previous))
         audit_set_loss(audit->audit, &loss);
     audit->loss = loss;
+}
+
+static void update_coverage(struct core *core, struct audit_inventory *own)
+{
+    struct audit_loss previous = core->audit->loss;
+    audit_poll_inventory(core->audit->audit, own, &previous);
+    collect_inventories(core, own);
+    update_loss(core, &previous);
 }
 
 void core_audit_compare_members(struct core *core, struct audit_inventory *own)
@@ -235,9 +242,7 @@ void core_audit_compare_members(struct core *core, struct audit_inventory *own)
     struct core_audit *audit = core->audit;
     memmove(audit->revisions + 1, audit->revisions, HEALTH_BEHIND_ROUNDS * sizeof *audit->revisions);
     audit->revisions[0] = store_revision(replica_store(core->replica));
-    audit_poll_inventory(audit->audit, own);
-    collect_inventories(core, own);
-    update_loss(core);
+    update_coverage(core, own);
 }
 
 void core_audit_diagnose(const struct core *core, struct diagnosis *diagnosis)
@@ -258,12 +263,11 @@ lapse_result core_audit_check_removal(struct core *core, uint64_t id, struct lap
 {
     struct core_audit *audit = core->audit;
     struct revision_range range;
-    audit_poll_inventory(audit->audit, &core->health.own.audit);
-    collect_inventories(core, &core->health.own.audit);
+    update_coverage(core, &core->health.own.audit);
     const struct audit_member *member = find_member(&audit->coverage, id);
     /* The replica rejects the removal of an unknown node, and of the only member. */
     if (member == NULL || audit->coverage.n_members == 1 ||
-        !audit_coverage_find_last_copy(&audit->coverage, (uint32_t)(member - audit->coverage.members),
+        !audit_coverage_find_last_copy(&audit->coverage, &audit->loss, (uint32_t)(member - audit->coverage.members),
                                        audit->revisions[HEALTH_BEHIND_ROUNDS],
                                        store_revision(replica_store(core->replica)), &range))
         return lapse_ok();

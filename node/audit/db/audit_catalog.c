@@ -257,6 +257,60 @@ lapse_result audit_catalog_set_gaps(struct audit_catalog *catalog, const struct 
     return end_transaction(catalog, result, error);
 }
 
+/* --- Lost records ------------------------------------------------------------------------------------------------- */
+
+lapse_result audit_catalog_lost(struct audit_catalog *catalog, struct revision_range ranges[LIMIT_AUDIT_GAPS],
+                                uint32_t *n, struct lapse_error *error)
+{
+    int64_t n_tables = 0;
+    bool is_sound = true;
+    *n = 0;
+    lapse_result result =
+        sqlite_number(&catalog->file, "SELECT count(*) FROM sqlite_master WHERE name = 'lost'", &n_tables, error);
+    if (!lapse_is_ok(result) || n_tables == 0)
+        return result;
+    struct sqlite3_stmt *row = sqlite_prepare(&catalog->file, "SELECT first, last FROM lost ORDER BY first", error);
+    if (row == NULL)
+        return lapse_failed(error->code);
+    while (is_sound && sqlite_step(&catalog->file, row)) {
+        const struct revision_range range = {sqlite_column_number(row, 0), sqlite_column_number(row, 1)};
+        is_sound = *n < LIMIT_AUDIT_GAPS && range.first > (*n == 0 ? 0 : ranges[*n - 1].last) &&
+                   range.first <= range.last && range.last < INT64_MAX;
+        if (is_sound)
+            ranges[(*n)++] = range;
+    }
+    result = sqlite_done(&catalog->file, row, error);
+    if (lapse_is_ok(result) && !is_sound)
+        return lapse_fail(error, LAPSE_DATA_LOSS, "%s: its list of lost records is damaged", catalog->file.name);
+    return result;
+}
+
+static lapse_result add_lost(struct audit_catalog *catalog, struct revision_range range, struct lapse_error *error)
+{
+    struct sqlite3_stmt *put = sqlite_prepare(&catalog->file, "INSERT INTO lost(first, last) VALUES(?, ?)", error);
+    if (put == NULL)
+        return lapse_failed(error->code);
+    sqlite_bind_number(put, 1, range.first);
+    sqlite_bind_number(put, 2, range.last);
+    return sqlite_run_once(&catalog->file, put, error);
+}
+
+/* The first loss creates the table. VERSION does not change, so that 0.6.0, which ignores the table, can open the
+ * catalog after a rollback. */
+lapse_result audit_catalog_set_lost(struct audit_catalog *catalog, const struct revision_range *ranges, uint32_t n,
+                                    struct lapse_error *error)
+{
+    lapse_result result =
+        sqlite_execute(&catalog->file,
+                       "BEGIN IMMEDIATE;"
+                       "CREATE TABLE IF NOT EXISTS lost(first INTEGER PRIMARY KEY, last INTEGER NOT NULL);"
+                       "DELETE FROM lost",
+                       error);
+    for (uint32_t i = 0; i < n && lapse_is_ok(result); i++)
+        result = add_lost(catalog, ranges[i], error);
+    return end_transaction(catalog, result, error);
+}
+
 /* --- Keys --------------------------------------------------------------------------------------------------------- */
 
 lapse_result audit_catalog_put_key(struct audit_catalog *catalog, uint64_t node_id, const uint8_t key[AUDIT_KEY_BYTES],

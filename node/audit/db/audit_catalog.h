@@ -1,4 +1,4 @@
-/* DIR/audit/catalog.db lists the segments, the gaps, and the public keys of all nodes.
+/* DIR/audit/catalog.db lists the segments, the gaps, the lost records, and the public keys of all nodes.
  *
  * A gap is a range of revisions whose records may be missing. Every record outside the gaps exists and is durable. A
  * gap is written and synced before the records that follow it, and is shortened only after its records have been
@@ -8,6 +8,7 @@
 
 #include "node/audit/db/sqlite_file.h"
 #include "node/audit/limits.h"
+#include "raft/peers/audit_inventory.h"
 
 #define AUDIT_KEY_BYTES 32
 
@@ -66,6 +67,13 @@ lapse_result audit_catalog_add_gap(struct audit_catalog *catalog, const struct a
                                    struct lapse_error *error) LAPSE_MUST_USE;
 /* Replaces all gaps in the catalog with the `n` gaps in `gaps`. */
 lapse_result audit_catalog_set_gaps(struct audit_catalog *catalog, const struct audit_gap *gaps, uint32_t n,
+                                    struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Reads the ranges of records that no member of the cluster stores, in order. */
+lapse_result audit_catalog_lost(struct audit_catalog *catalog, struct revision_range ranges[LIMIT_AUDIT_GAPS],
+                                uint32_t *n, struct lapse_error *error) LAPSE_MUST_USE;
+/* Replaces all lost ranges in the catalog with the `n` ranges in `ranges`. */
+lapse_result audit_catalog_set_lost(struct audit_catalog *catalog, const struct revision_range *ranges, uint32_t n,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Stores a node's key. The number of keys is limited per node, so one node cannot displace the keys of others. */

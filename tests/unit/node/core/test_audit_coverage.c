@@ -5,6 +5,8 @@
 #define REVISION 1000u
 #define SETTLED 990u
 
+static const struct audit_loss no_loss;
+
 /* Returns a member that has reached REVISION, with one gap unless `gap_first` is 0. */
 static struct audit_member create_member(uint64_t oldest, uint64_t gap_first, uint64_t gap_last)
 {
@@ -19,21 +21,33 @@ static struct audit_coverage create_cluster(struct audit_member a, struct audit_
 }
 
 /* Expects that the removal of the first member loses the records from `first` to `last`, or none if both are 0. */
-static void expect_last_copy(struct audit_coverage coverage, uint64_t first, uint64_t last)
+static void expect_last_copy_after(const struct audit_loss *loss, struct audit_coverage coverage, uint64_t first,
+                                   uint64_t last)
 {
     struct revision_range range;
-    if (!audit_coverage_find_last_copy(&coverage, 0, SETTLED, REVISION, &range))
+    if (!audit_coverage_find_last_copy(&coverage, loss, 0, SETTLED, REVISION, &range))
         range = (struct revision_range){0};
     expect_eq(range.first, first);
     expect_eq(range.last, last);
 }
 
-static void expect_loss(struct audit_coverage coverage, uint64_t first, uint64_t last)
+static void expect_last_copy(struct audit_coverage coverage, uint64_t first, uint64_t last)
+{
+    expect_last_copy_after(&no_loss, coverage, first, last);
+}
+
+static void expect_loss_after(const struct audit_loss *previous, struct audit_coverage coverage, uint64_t first,
+                              uint64_t last)
 {
     struct audit_loss loss;
-    audit_coverage_find_loss(&coverage, &loss);
+    audit_coverage_find_loss(&coverage, previous, &loss);
     expect_eq(loss.n_ranges, first != 0);
     expect(loss.n_ranges == 0 || (loss.ranges[0].first == first && loss.ranges[0].last == last));
+}
+
+static void expect_loss(struct audit_coverage coverage, uint64_t first, uint64_t last)
+{
+    expect_loss_after(&no_loss, coverage, first, last);
 }
 
 static const struct audit_member unknown;
@@ -84,7 +98,7 @@ Test(audit_coverage, records_that_were_deleted_on_purpose_are_neither_lost_nor_a
     expect_last_copy(create_cluster(unknown, retaining, joining), 0, 0);
     expect_last_copy(create_cluster(create_member(1, 0, 0), retaining, joining), 1, 200);
     const struct audit_coverage restored = create_cluster(retaining, joining, joining);
-    audit_coverage_find_loss(&restored, &loss);
+    audit_coverage_find_loss(&restored, &no_loss, &loss);
     expect(loss.n_ranges == 0 && loss.deleted_before == 201);
 }
 
@@ -94,8 +108,31 @@ Test(audit_coverage, a_gap_is_missing_only_while_a_member_has_its_last_record)
         create_cluster(create_member(1, 101, 200), create_member(1, 1, 200), create_member(1, 1, 300));
     struct audit_loss loss;
     expect_loss(coverage, 101, 200);
-    audit_coverage_find_loss(&coverage, &loss);
+    audit_coverage_find_loss(&coverage, &no_loss, &loss);
     expect_eq(audit_coverage_count_missing(&coverage.members[1].inventory, &loss), 0);
     expect_eq(audit_coverage_count_missing(&coverage.members[2].inventory, &loss), 300);
     expect_last_copy(coverage, 1, 100);
+}
+
+Test(audit_coverage, a_loss_remains_until_a_member_reports_the_records_or_retention_passes_them)
+{
+    const struct audit_loss loss = {.n_ranges = 1, .ranges = {{101, 200}}};
+    const struct audit_member lacking = create_member(1, 101, 300), retaining = create_member(301, 0, 0);
+    struct audit_member replaying = lacking;
+    replaying.inventory.newest = replaying.inventory.gaps[0].last = 150;
+    expect_loss_after(&loss, create_cluster(unknown, unknown, unknown), 101, 200);
+    expect_loss_after(&loss, create_cluster(unknown, lacking, lacking), 101, 200);
+    expect_loss_after(&loss, create_cluster(replaying, lacking, lacking), 101, 200);
+    expect_loss_after(&loss, create_cluster(lacking, lacking, lacking), 101, 300);
+    expect_loss_after(&loss, create_cluster(unknown, lacking, create_member(1, 101, 150)), 101, 150);
+    expect_loss_after(&loss, create_cluster(unknown, lacking, create_member(1, 0, 0)), 0, 0);
+    expect_loss_after(&loss, create_cluster(unknown, retaining, retaining), 0, 0);
+}
+
+Test(audit_coverage, no_member_has_the_last_copy_of_a_lost_record)
+{
+    const struct audit_loss loss = {.n_ranges = 1, .ranges = {{101, 200}}};
+    const struct audit_member lacking = create_member(1, 101, 200), lacking_more = create_member(1, 101, 300);
+    expect_last_copy_after(&loss, create_cluster(unknown, lacking, lacking), 0, 0);
+    expect_last_copy_after(&loss, create_cluster(unknown, lacking_more, lacking_more), 201, 300);
 }
