@@ -18,6 +18,8 @@
 #define NODE_TIMEOUT_MS 2000u
 /* Nodes that support this feature level report their log index and their audit records to each other. */
 #define AUDIT_LEVEL 3u
+/* The audit log is checked after the Raft log, and a restarted node keeps its audit records. */
+#define AUDIT_ADVICE ". It is safe to restart another node, but do not remove or erase one yet"
 
 /* The voters that the responding node is connected to, including itself. */
 struct voters {
@@ -162,17 +164,17 @@ static lapse_result check_audit(uint64_t *revision, uint64_t current, const stru
         if (voter->audit_missing_records > 0)
             return lapse_fail(error, LAPSE_UNAVAILABLE,
                               "node %" PRIu64 " has not caught up: it still has to fetch %" PRIu64
-                              " audit records. Do not stop or remove another node yet",
+                              " audit records" AUDIT_ADVICE,
                               voter->id, voter->audit_missing_records);
         if (voter->audit_revision == 0)
             return lapse_fail(error, LAPSE_UNAVAILABLE,
                               "node %" PRIu64 " has not reported its audit records. Check its log. While a node runs "
-                              "0.6.0, your endpoints must also include every node",
+                              "0.6.0, your endpoints must also include every node" AUDIT_ADVICE,
                               voter->id);
         if (voter->audit_revision < *revision)
             return lapse_fail(error, LAPSE_UNAVAILABLE,
                               "node %" PRIu64 " has not caught up: it reports audit records up to revision %" PRIu64
-                              " of %" PRIu64 ". Do not stop or remove another node yet",
+                              " of %" PRIu64 AUDIT_ADVICE,
                               voter->id, voter->audit_revision, *revision);
     }
     return lapse_ok();
