@@ -142,6 +142,7 @@ lapse_result audit_source_read(const struct audit_source *source, audit_record_c
         result = audit_verify_end(verify, &verified.verdict, error);
     if (lapse_is_ok(result)) {
         describe_proof(source, &verified);
+        record_source_describe_loss(&newest, verified.verdict.first, verified.text, sizeof verified.text);
         *proof = verified;
     }
     audit_verify_free(verify);

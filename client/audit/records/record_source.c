@@ -71,15 +71,28 @@ lapse_result record_source_first(struct lapse_client *client, uint32_t timeout_m
     return result;
 }
 
+void record_source_describe_loss(const struct lapse_audit_head *newest, uint64_t first, char *description, size_t size)
+{
+    size_t n = newest->n_lost;
+    while (n > 0 && newest->lost[n - 1].last >= first)
+        n--;
+    if (n > 0)
+        cstr_append(description, size,
+                    "; audit records %" PRIu64 " to %" PRIu64 " are lost, so only later records are included",
+                    newest->lost[n - 1].first, newest->lost[n - 1].last);
+}
+
 lapse_result record_source_open(struct lapse_client *client, uint32_t timeout_ms, struct record_source *source,
                                 struct lapse_error *error)
 {
-    *source = (struct record_source){.range = {.proof = "read from the cluster without verification"}};
+    *source =
+        (struct record_source){.range.proof = source->proof, .proof = "read from the cluster without verification"};
     lapse_result result = lapse_audit_head(client, NULL, timeout_ms, &source->newest, error);
     if (lapse_is_ok(result))
         result = record_source_check(client, timeout_ms, source->newest.head.revision, error);
     if (lapse_is_ok(result))
         result = record_source_first(client, timeout_ms, &source->range, error);
+    record_source_describe_loss(&source->newest, source->range.first, source->proof, sizeof source->proof);
     source->range.cluster = source->newest.head.cluster;
     source->range.last = source->newest.head.revision;
     source->range.until_ms = source->newest.head.time_ms;

@@ -9,6 +9,7 @@
 struct record_source {
     struct lapse_audit_head newest;
     struct record_range range; /* The range of all records. Its strings are borrowed. */
+    char proof[160];           /* The buffer of `range.proof`. */
 };
 
 /* Reads the newest head and the range of records. Returns PERMISSION_DENIED if the caller may read only its own
@@ -30,6 +31,8 @@ lapse_result record_source_read(struct lapse_client *client, uint32_t timeout_ms
  * last loss instead, and sets `range->lost`. */
 lapse_result record_source_first(struct lapse_client *client, uint32_t timeout_ms, struct record_range *range,
                                  struct lapse_error *error) LAPSE_MUST_USE;
+/* Appends the last lost range that precedes record `first`, if there is one, to the description of a source. */
+void record_source_describe_loss(const struct lapse_audit_head *newest, uint64_t first, char *description, size_t size);
 /* Writes the hash of the record before `from`, for an export's header. Returns NOT_FOUND if the node does not have
  * it. */
 lapse_result record_source_previous(struct lapse_client *client, uint32_t timeout_ms, uint64_t from,

@@ -44,8 +44,9 @@ struct archiving {
     struct audit_source source;  /* Provides the nodes' public keys for verifying signatures. */
     struct audit_verify *verify; /* Verifies all files in the directory. */
     struct audit_verdict verdict;
-    uint64_t first;   /* First revision in the existing full files; 0 if there are none. */
-    uint64_t written; /* Number of new files. */
+    uint64_t first;        /* First revision in the existing full files; 0 if there are none. */
+    uint64_t latest_first; /* First revision in the existing file of latest records; 0 if there is none. */
+    uint64_t written;      /* Number of new files. */
 };
 
 /* ---- The directory */
@@ -181,25 +182,32 @@ static void read_record_time(void *arg, const struct lapse_audit_record *record)
     json_decref(event);
 }
 
-/* Finds the first record to write: the record after the archive's last, or else the first that the nodes still have. */
+/* Finds the first record to write. An existing archive continues after its full files, and never replaces its latest
+ * records with fewer. A new archive starts with the nodes' oldest record, or after the last loss. */
 static lapse_result find_begin(const struct archiving *archiving, uint64_t *from, struct lapse_error *error)
 {
-    struct record_range retained = {0};
-    lapse_result result = record_source_first(archiving->cli->client, archiving->cli->timeout_ms, &retained, error);
+    const struct lapse_audit_head *newest = &archiving->newest;
+    *from = archiving->verdict.records > 0 ? archiving->verdict.last + 1 : archiving->latest_first;
+    /* An existing archive must not wait for older records that the node still lacks. */
+    struct record_range retained = {.first = *from != 0 ? newest->oldest_revision : 0};
+    lapse_result result = lapse_ok();
+    if (retained.first == 0)
+        result = record_source_first(archiving->cli->client, archiving->cli->timeout_ms, &retained, error);
     if (!lapse_is_ok(result))
         return result;
-    *from = archiving->verdict.records == 0 ? retained.first : archiving->verdict.last + 1;
-    if (retained.first > *from && retained.lost.last != 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "cannot continue %s: audit records %" PRIu64 " to %" PRIu64
-                          " are lost; keep the directory as evidence, and start a new archive in another directory",
-                          archiving->directory, retained.lost.first, retained.lost.last);
+    *from = *from != 0 ? *from : retained.first;
+    for (size_t i = 0; i < newest->n_lost; i++)
+        if (newest->lost[i].last >= *from)
+            return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                              "cannot continue %s: audit records %" PRIu64 " to %" PRIu64
+                              " are lost; keep the directory as evidence, and start a new archive in another directory",
+                              archiving->directory, newest->lost[i].first, newest->lost[i].last);
     if (retained.first > *from)
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
-            "%s ends with record %" PRIu64 ", but the nodes' oldest record is %" PRIu64
+            "%s continues with record %" PRIu64 ", but the nodes' oldest record is %" PRIu64
             "; copy the missing records from another archive, or start a new archive in another directory",
-            archiving->directory, *from - 1, retained.first);
+            archiving->directory, *from, retained.first);
     return result;
 }
 
@@ -239,15 +247,53 @@ static lapse_result write_due(struct archiving *archiving, int64_t before_ms, st
 
 /* --- Output ------------------------------------------------------------------------------------------------------- */
 
+/* Returns the number of lost ranges that the archive lacks. They are the first ranges of `newest.lost`. */
+static size_t count_lost_ranges(const struct archiving *archiving)
+{
+    const struct audit_verdict *v = &archiving->verdict;
+    size_t n = 0;
+    while (n < archiving->newest.n_lost && (v->records == 0 || archiving->newest.lost[n].first < v->first))
+        n++;
+    return n;
+}
+
+static json_t *lost_ranges_json(const struct archiving *archiving)
+{
+    json_t *ranges = json_array();
+    for (size_t i = 0; i < count_lost_ranges(archiving); i++)
+        json_array_append_new(ranges, json_pack("{s:I, s:I}", "first", (json_int_t)archiving->newest.lost[i].first,
+                                                "last", (json_int_t)archiving->newest.lost[i].last));
+    return ranges;
+}
+
+/* Prints the lost records that the archive lacks, and the records that it omits because they precede a loss. */
+static void print_lost_ranges(const struct archiving *archiving)
+{
+    FILE *out = archiving->cli->out;
+    uint64_t next = archiving->newest.oldest_revision;
+    for (size_t i = 0; i < count_lost_ranges(archiving); i++) {
+        const struct lapse_revision_range *lost = &archiving->newest.lost[i];
+        if (next < lost->first)
+            fprintf(out,
+                    "audit records %" PRIu64 " to %" PRIu64 " are not included, because they precede a loss; save them "
+                    "with `lapse audit export --from-revision %" PRIu64 " --to-revision %" PRIu64 "`\n",
+                    next, lost->first - 1, next, lost->first - 1);
+        fprintf(out, "audit records %" PRIu64 " to %" PRIu64 " are lost, because no node has them\n", lost->first,
+                lost->last);
+        next = lost->last + 1;
+    }
+}
+
 static void print_outcome(const struct archiving *archiving)
 {
     const struct audit_verdict *v = &archiving->verdict;
     FILE *out = archiving->cli->out;
     char clock[AUDIT_CLOCK_SIZE];
     if (cli_output(archiving->cli) == CLI_JSON) {
-        output_json_line(out, json_pack("{s:I, s:I, s:I, s:I, s:I}", "files_written", (json_int_t)archiving->written,
-                                        "first_revision", (json_int_t)v->first, "last_revision", (json_int_t)v->last,
-                                        "last_ms", (json_int_t)v->last_ms, "signed_by", (json_int_t)v->signed_by));
+        output_json_line(out, json_pack("{s:I, s:I, s:I, s:I, s:I, s:o}", "files_written",
+                                        (json_int_t)archiving->written, "first_revision", (json_int_t)v->first,
+                                        "last_revision", (json_int_t)v->last, "last_ms", (json_int_t)v->last_ms,
+                                        "signed_by", (json_int_t)v->signed_by, "lost", lost_ranges_json(archiving)));
         return;
     }
     if (v->records == 0)
@@ -256,8 +302,10 @@ static void print_outcome(const struct archiving *archiving)
                 " records, and all of them must be older than --before\n",
                 cli_number(archiving->cli, "records"));
     else
-        fprintf(out, "%s is complete: records %" PRIu64 " to %" PRIu64 ", up to %s\n", archiving->directory, v->first,
-                v->last, audit_clock(v->last_ms, clock));
+        fprintf(out, "%s %s records %" PRIu64 " to %" PRIu64 ", up to %s\n", archiving->directory,
+                count_lost_ranges(archiving) == 0 ? "is complete:" : "has only", v->first, v->last,
+                audit_clock(v->last_ms, clock));
+    print_lost_ranges(archiving);
 }
 
 static void close_archive(struct archiving *archiving)
@@ -370,6 +418,7 @@ static lapse_result write_backup(struct archiving *archiving, struct lapse_error
     uint64_t from = 0;
     lapse_result result = check_history(archiving, verify, &verdict, error);
     audit_verify_free(verify);
+    archiving->latest_first = verdict.records > 0 ? verdict.first : 0;
     if (lapse_is_ok(result))
         result = write_due(archiving, 0, error);
     if (lapse_is_ok(result))
@@ -383,6 +432,35 @@ static lapse_result write_backup(struct archiving *archiving, struct lapse_error
     return result;
 }
 
+/* Fails if the node of `client` may have records that precede the full files. */
+static lapse_result require_no_older_records(const struct archiving *archiving, struct lapse_client *client,
+                                             struct lapse_error *error)
+{
+    struct lapse_audit_head own;
+    lapse_result result = lapse_audit_head(client, NULL, archiving->cli->timeout_ms, &own, error);
+    if (!lapse_is_ok(result))
+        return result;
+    struct record_range retained = {.first = own.oldest_revision};
+    if (retained.first == 0) /* The node runs 0.6.0. */
+        result = record_source_first(client, archiving->cli->timeout_ms, &retained, error);
+    size_t i = 0;
+    for (; i < own.n_lost && own.lost[i].first <= retained.first; i++)
+        retained.first = own.lost[i].last + 1;
+    if (lapse_is_ok(result) && i < own.n_lost && own.lost[i].last < archiving->first)
+        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                            "the node may have records %" PRIu64 " to %" PRIu64
+                            ", which a new backup omits because they precede a loss; save them with `lapse audit "
+                            "export`, and set audit.require-backup = no until retention has deleted them",
+                            retained.first, own.lost[i].first - 1);
+    else if (lapse_is_ok(result) && retained.first < archiving->first)
+        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                            "the node's oldest record is %" PRIu64 ", but %s starts with %" PRIu64
+                            "; restore the missing files, or move the directory aside and back up from this node",
+                            retained.first, archiving->directory, archiving->first);
+    lapse_audit_head_free(&own);
+    return result;
+}
+
 /* Confirms the full files, which end with `revision`, to one node, unless that node has older records than they do. */
 static lapse_result confirm_to_node(const struct archiving *archiving, const char *endpoint, uint64_t revision,
                                     struct lapse_error *error)
@@ -393,18 +471,9 @@ static lapse_result confirm_to_node(const struct archiving *archiving, const cha
                                                    .audit_revision = revision};
     struct lapse_backup_confirmation confirmation;
     struct lapse_client *client = NULL;
-    struct record_range retained = {0};
     lapse_result result = lapse_client_new(&options, &client, error);
     if (lapse_is_ok(result))
-        result = record_source_first(client, timeout_ms, &retained, error);
-    /* A new archive starts after the last loss, but the node may have records before that loss. */
-    if (retained.lost.first > archiving->newest.oldest_revision)
-        retained.first = archiving->newest.oldest_revision;
-    if (lapse_is_ok(result) && retained.first < archiving->first)
-        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                            "the node's oldest record is %" PRIu64 ", but %s starts with %" PRIu64
-                            "; restore the missing files, or move the directory aside and back up from this node",
-                            retained.first, archiving->directory, archiving->first);
+        result = require_no_older_records(archiving, client, error);
     if (lapse_is_ok(result))
         result = lapse_confirm_backup(client, &args, timeout_ms, &confirmation, error);
     lapse_client_free(client);

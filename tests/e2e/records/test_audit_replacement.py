@@ -1,10 +1,12 @@
 """Tests that the removal of a node loses no audit records by accident, and how a cluster behaves after a loss
 (docs/design/audit.md#replacing-nodes)."""
 
+import contextlib
 import json
 import re
 import shutil
 import signal
+import sqlite3
 import unittest
 
 from tests.support.harness import Cluster, eventually, grpc, principal, refused
@@ -65,17 +67,61 @@ class Replacement(unittest.TestCase):
         lines = cluster.lapse("operator", "cluster", "check", "--output", "json", code=None).stdout.splitlines()
         return [finding for finding in map(json.loads, lines) if finding["check"] == "audit"]
 
+    def check_backups_after_a_loss_in_the_middle(self, cluster):
+        """Lets both nodes lose records 101 to 200. The first node has also deleted the earlier records."""
+        old, new = cluster.dir / "old", cluster.dir / "new"
+        cluster.lapse("operator", "audit", "backup", old)
+        last_copy = (old / "epoch-1/latest.jsonl.gz").read_bytes()
+        pruned, holder = cluster.nodes
+        for node in cluster.nodes:
+            node.kill(signal.SIGTERM)
+        for node in cluster.nodes:
+            with contextlib.closing(sqlite3.connect(node.dir / "audit/catalog.db")) as catalog, catalog:
+                catalog.execute("ATTACH ? AS segment", [str(next(node.dir.glob("audit/*1.db")))])
+                catalog.execute("INSERT INTO gaps SELECT 101, revision, hash FROM records WHERE revision = 200")
+                if node is pruned:
+                    catalog.execute(
+                        "UPDATE about SET oldest = 101, before = (SELECT hash FROM records WHERE revision = 100)"
+                    )
+                catalog.execute("DELETE FROM records WHERE revision BETWEEN ? AND 200", [1 if node is pruned else 101])
+            node.start()
+        self.wait_for_loss(cluster, 100)
+
+        self.assertIn("records 101 to 200 are lost", cluster.output("operator", "audit", "backup", old, code=5))
+        self.assertEqual((old / "epoch-1/latest.jsonl.gz").read_bytes(), last_copy)
+        written = cluster.output("operator", "audit", "backup", new, "--records", 500, node=holder)
+        self.assertIn("records 1 to 100 are not included", written)
+        self.assertIn("records 101 to 200 are lost", written)
+        for endpoints in f"{pruned.endpoint},{holder.endpoint}", f"{holder.endpoint},{pruned.endpoint}":
+            rejected = cluster.output("operator", "audit", "backup", new, "--confirm", "--endpoints", endpoints, code=9)
+            self.assertIn(f"{holder.endpoint}, which keeps its records: the node may have records 1 to 100", rejected)
+            self.assertNotIn(pruned.endpoint, rejected)
+
+    def wait_for_loss(self, cluster, n_records):
+        eventually(
+            f"every node reports {n_records} lost records",
+            lambda: all(node.metric("lapse_audit_lost_records") == n_records for node in cluster.nodes),
+        )
+
     def test_G9_the_last_copy_of_a_record_blocks_the_gate_and_the_removal(self):
         with Cluster(settings=SMALL_SNAPSHOTS) as cluster:
             first = self.revoke_new_grant(cluster)
+            self.take_snapshots(cluster)
+            self.revoke_new_grant(cluster)
+            backed_up = json.loads(cluster.output("auditor", "audit", "head"))["head"]["revision"]
+            backup = ["operator", "audit", "backup", cluster.dir / "backup", "--records", backed_up]
+            cluster.lapse(*backup)
             holder = self.leave_one_copy(cluster)
 
-            self.assertIn("audit records", self.wait_for_voters(cluster, 3, timeout="3s", code=4))
+            gate = self.wait_for_voters(cluster, 3, timeout="3s", code=4)
+            self.assertIn("audit records. It is safe to restart another node, but do not remove", gate)
             self.assertEqual([finding["result"] for finding in self.check_audit(cluster)], ["ok", "failed", "failed"])
             with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "audit records 1 to", "--discard-audit-records"):
                 cluster.call("operator", "Cluster", "RemoveNode", cluster.leader(), node_id=holder.id)
             later = self.revoke_new_grant(cluster)
             self.assertIn(later, cluster.output("auditor", "evidence", later, node=cluster.nodes[1]))
+            cluster.output(*backup, node=cluster.nodes[1])
+            cluster.output("auditor", "audit", "export", "--from-revision", int(backed_up) + 1, node=cluster.nodes[1])
             self.assertNotIn("is missing records", cluster.nodes[1].log(), "the command needed the missing records")
 
             holder.kill()
@@ -90,6 +136,8 @@ class Replacement(unittest.TestCase):
             cluster.nodes.remove(holder)
             for node in cluster.nodes:
                 self.assertIn(first, cluster.output("auditor", "evidence", first, node=node))
+
+            self.check_backups_after_a_loss_in_the_middle(cluster)
 
     def test_G9_a_loss_is_named_and_later_evidence_is_served(self):
         with Cluster(settings=SMALL_SNAPSHOTS) as cluster:
@@ -107,15 +155,36 @@ class Replacement(unittest.TestCase):
             self.assertIn(gap, cluster.output("auditor", "evidence", first, code=2))
             self.assertIn(gap, cluster.output("auditor", "audit", "query", code=1))
 
+            # A member that never reports must not withdraw the loss, even from nodes that restart.
+            cluster.call("operator", "Cluster", "AddNode", cluster.leader(), node_id=4, address="127.0.0.1:1")
+            for node in cluster.nodes:
+                node.kill(signal.SIGTERM)
+                node.start()
+            cluster.wait_ready()
+            self.wait_for_loss(cluster, last)
+            self.assertIn(f"{gap} are lost", self.read_status(cluster))
+            cluster.lapse("operator", "cluster", "remove-node", 4)
+
             later = self.revoke_new_grant(cluster)
             keys, export = cluster.dir / "keys.json", cluster.dir / "export.jsonl"
             keys.write_text("".join(cluster.output("auditor", "audit", "keys", node=node) for node in cluster.nodes))
             for user, *args in ["auditor", later, "--keys", keys], ["auditor", later[-8:]], ["dev1", later]:
                 self.assertIn(later, cluster.output(user, "evidence", *args))
             self.assertIn("REVOKED", cluster.output("auditor", "audit", "query", "--grant", later))
-            cluster.lapse("auditor", "report")
-            for args in [], ["--confirm"]:
-                cluster.lapse("operator", "audit", "backup", cluster.dir / "backup", *args)
+            backup = ["operator", "audit", "backup", cluster.dir / "backup"]
+            for command in (
+                ["auditor", "report"],
+                backup,
+                ["auditor", "audit", "archive", "--out", cluster.dir / "archive", "--records", 2],
+                ["auditor", "report", "--archive", cluster.dir / "archive"],
+            ):
+                printed = " ".join(cluster.output(*command).split())
+                self.assertIn(f"{gap} are lost", printed)
+                self.assertNotIn("is complete", printed)
+            self.assertEqual(
+                json.loads(cluster.output(*backup, "--output", "json"))["lost"], [{"first": 1, "last": last}]
+            )
+            cluster.lapse(*backup, "--confirm")
 
             whole = cluster.lapse("auditor", "audit", "export", code=9)
             self.assertIn(gap, whole.stderr)
