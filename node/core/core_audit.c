@@ -275,7 +275,7 @@ lapse_result core_audit_check_removal(struct core *core, uint64_t id, struct lap
                       "cannot remove node %" PRIu64 ": no other member reports audit records %" PRIu64 " to %" PRIu64
                       ". %s until the others have fetched them (`lapse cluster status`), or accept their loss with "
                       "--discard-audit-records",
-                      id, range.first, range.last, member->is_current ? "Wait" : "Keep the node running");
+                      id, range.first, range.last, member->is_current ? "Wait" : "Start the node, and keep it running");
 }
 
 /* --- Metrics ------------------------------------------------------------------------------------------------------ */
