@@ -22,7 +22,7 @@ struct piece {
     struct {
         uint64_t epoch;
         struct blob *event;
-    } * records;
+    } *records;
     uint32_t n, capacity;
     size_t bytes;
     uint64_t first;         /* Revision of the last element of `records`. */
