@@ -192,5 +192,8 @@ bool tls_stream_was_refused(const struct stream *stream);
  * domain, CRLs and deny list. A call costs two signature checks (0.2 ms), so spread many calls over several loop
  * iterations. */
 bool tls_stream_still_valid(const struct stream *stream, const struct tls_identity *identity);
+/* Returns true if a CRL that `identity` applies lists a certificate of the peer's chain. Unlike
+ * tls_stream_still_valid, it ignores an expiry and the removal of a CA. The stream must be open. */
+bool tls_stream_is_revoked(const struct stream *stream, const struct tls_identity *identity);
 
 #endif

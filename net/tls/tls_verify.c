@@ -400,6 +400,13 @@ bool tls_stream_still_valid(const struct stream *stream, const struct tls_identi
     return valid;
 }
 
+bool tls_stream_is_revoked(const struct stream *stream, const struct tls_identity *identity)
+{
+    const bool is_listed = is_revoked(identity, SSL_get0_verified_chain(((const struct tls_stream *)stream)->ssl));
+    ERR_clear_error();
+    return is_listed;
+}
+
 /* --- The identity's own certificate ------------------------------------------------------------------------------- */
 
 /* Returns a context, which the caller frees, for verifying the chain that `identity` presents. */

@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import signal
 import subprocess
 import types
@@ -15,7 +16,7 @@ import types
 import pytest
 
 from tests.support.database_proxy import Proxy, ProxyCase
-from tests.support.harness import LAPSE, assert_conventional, eventually, principal, run
+from tests.support.harness import DOMAIN, LAPSE, assert_conventional, eventually, principal, run
 from tests.support.postgres import TRUST, Session
 from tests.support.proxies import fetch
 
@@ -75,6 +76,28 @@ class ProxyTest(ProxyCase):
                 self.ended(session)
                 self.assert_told(session, why)
         self.cluster.lapse("operator", "unlock", f"subject:{principal('dev1')}")
+
+    def test_a_session_outlasts_the_removal_of_its_ca(self):
+        ca_file = self.cluster.pki.files("dev1")[2]
+        trusted, old = ca_file.read_text(), self.cluster.dir / "old-ca"
+        self.addCleanup(ca_file.write_text, trusted)
+        run(LAPSE, "pki", "init", "--dir", old, "--domain", DOMAIN)
+        run(LAPSE, "pki", "issue", "user/dev1", "--dir", old)
+        for source, target in zip(("dev1.pem", "dev1.key"), self.cluster.pki.files("former")):
+            shutil.copy(old / source, target)
+        self.grant()
+
+        def is_admitted():
+            return self.proxy.psql("read", "select 1", person="former").returncode == 0
+
+        ca_file.write_text(trusted + (old / "ca.pem").read_text())
+        eventually("the proxy trusts the old CA", is_admitted)
+        as_former = types.SimpleNamespace(conninfo=functools.partial(self.proxy.conninfo, person="former"))
+        session = self.enterContext(Session(as_former, "read", "orders"))
+        self.assertEqual(session.ask("select 1"), "1")
+        ca_file.write_text(trusted)
+        eventually("the proxy no longer trusts the old CA", lambda: not is_admitted())
+        self.assertEqual(session.ask("select 1 from pg_sleep(2)"), "1")
 
     def test_a_revoked_certificate_loses_its_session_and_stays_rejected_with_an_older_ca_file(self):
         pki = self.cluster.pki

@@ -16,7 +16,7 @@
 /* Grace period before a session whose termination is not verified becomes an exposure. The watchdog may have to wait
  * for another session of the same revocation to terminate first. */
 #define LOST_GRACE_MS 600
-/* Maximum number of certificates that are verified again per tick. Each costs two signature checks. */
+/* Maximum number of certificates that are checked against the CRLs per tick. */
 #define VERIFIED_PER_TICK 64
 
 /* --- Releasing sessions ------------------------------------------------------------------------------------------- */
@@ -305,10 +305,11 @@ void session_host_renew_watchdog(const struct session_host *host, struct watchdo
                                                        .until_ms = clock_boot_ms() + status.sessions_valid_for_ms});
 }
 
-/* Verifies the certificates of some sessions that have not been verified since the CA file was reloaded. */
+/* Checks the CRLs for some sessions that have not been checked since the CA file was reloaded. A session outlasts the
+ * expiry of its certificate and the replacement of its CA, because its grant limits it. */
 static void verify_certificates(struct session_host *host)
 {
-    static const char reason[] = "your certificate was revoked, or its CA is no longer trusted";
+    static const char reason[] = "your certificate was revoked";
     unsigned n_verified = 0;
     struct proxy_session *session, *next;
     for (session = TAILQ_FIRST(&host->sessions); session != NULL && n_verified < VERIFIED_PER_TICK; session = next) {
@@ -318,7 +319,7 @@ static void verify_certificates(struct session_host *host)
             continue;
         n_verified++;
         session->identity_number = host->identity_number;
-        if (tls_stream_still_valid(session->client, host->point->identity))
+        if (!tls_stream_is_revoked(session->client, host->point->identity))
             continue;
         session_end_for(session, reason);
         if (session->state < SESSION_LOGIN)

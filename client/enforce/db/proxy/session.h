@@ -84,7 +84,7 @@ void session_on_warn(void *point, struct lapse_guard_session *session, const str
 /* A watchdog_report_cb that handles a watchdog's report about a session. */
 void session_on_watchdog_report(void *session, enum watchdog_report_kind report, const char *reason);
 
-/* Retries pending terminations, and terminates sessions whose certificate is no longer valid. Call it periodically. */
+/* Retries pending terminations, and terminates sessions whose certificate was revoked. Call it periodically. */
 void session_host_tick(struct session_host *host);
 /* Sends the watchdog the time at which it must terminate all sessions if the proxy freezes. */
 void session_host_renew_watchdog(const struct session_host *host, struct watchdog *watchdog);
