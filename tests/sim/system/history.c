@@ -239,8 +239,8 @@ WRAP(void, core_audit_event, (struct core * core, const struct store_event *even
     }
 }
 
-/* Returns the longest part of an outage that a cold start may not count, because a skip without a leader has left cluster time
- * ahead of the wall clocks. This is a known defect (docs/guarantees.md). */
+/* Returns the longest part of an outage that a cold start may not count, because a skip without a leader has left
+ * cluster time ahead of the wall clocks. This is a known defect (docs/guarantees.md). */
 static int64_t estimate_uncounted_outage_us(void)
 {
     const bool is_possible = feature_is_enabled(WITH_AGEING) && feature_is_enabled(WITH_NODE_POWER_LOSS);
