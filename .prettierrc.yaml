@@ -4,7 +4,7 @@ tabWidth: 2
 # The console's templates must not be wrapped: htm removes white space that contains a line break, unlike HTML.
 embeddedLanguageFormatting: "off"
 overrides:
-  - files: client/console/pages/*.js
+  - files: client/integrations/console/pages/*.js
     options:
       singleQuote: true
       arrowParens: avoid

@@ -3,7 +3,7 @@
  * The timer sends the same signal to the same thread. A blocked report and a crash during the report therefore both
  * enter the handler a second time, which terminates the process. The handler neither allocates memory nor takes locks.
  *
- * The seccomp filter in client/enforce/agent/connections/privileged_helper.c must allow the handler's system calls. */
+ * The seccomp filter in client/agent/connections/privileged_helper.c must allow the handler's system calls. */
 #include "base/crash.h"
 
 #include <dlfcn.h>

@@ -12,8 +12,8 @@ import argparse
 import math
 import statistics
 
-from tests.e2e.mcp.gateway import Gateway
-from tests.e2e.mcp.peers import Agents, Server
+from tests.integrations.mcp.gateway import Gateway
+from tests.integrations.mcp.peers import Agents, Server
 from tests.support.harness import LONG_LEASES, Cluster
 
 WAYS = "direct", "gateway", "gateway, counts uses"

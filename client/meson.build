@@ -10,10 +10,11 @@ client_deps = [proto_dep, urcu_dep, threads_dep,
   declare_dependency(sources: [client_rpc[0], client_rpc[1]], compile_args: '-iquoteclient')]
 
 subdir('lib')
-subdir('enforce')
+subdir('point')
+subdir('agent')
 subdir('audit')
 subdir('cli')
-subdir('console')
+subdir('integrations')
 
 # The installed libraries. The shared one exports only the symbols in lapse.map. The static one includes the internal libraries that it uses.
 client_map = meson.current_source_dir() / 'lib/lapse.map'
@@ -40,10 +41,8 @@ import('pkgconfig').generate(
     'header_flags': '-I${srcdir}/client/lib/include -iquote${srcdir} -iquote${prefix}/client'})
 
 # The PAM module is built without sanitizers, because the programs that load it lack their runtime. Unit tests check its parts with sanitizers.
-pam_sources = files('enforce/pam/arguments.c', 'enforce/pam/agent_client.c', 'enforce/pam/orphans.c')
-pam_deps = [pam_dep, jansson_dep]
 if features['pam']
-  pam_lapse = shared_module('pam_lapse', pam_sources, grant_attributes, 'enforce/pam/pam_lapse.c',
+  pam_lapse = shared_module('pam_lapse', pam_sources, grant_attributes, 'integrations/pam/pam_lapse.c',
     files('../base/bytes.c', '../base/check.c', '../base/result.c', '../base/settings.c', '../base/suggest.c', '../base/text.c', '../proto/grant/grant.c', '../proto/grant/identifiers.c',
       '../proto/grant/network.c', '../proto/grant/reasons.c'),
     name_prefix: '', link_args: '-Wl,-z,defs', # Otherwise an undefined symbol would be noticed only when a login fails.
@@ -55,13 +54,13 @@ endif
 # The commands that have their own executables (cli/executable.h). With --as-needed, each loads only the libraries that it calls.
 command_executables = []
 foreach name, program : {
-    'agent': ['enforce/agent/main.c', agent_dep, arguments_dep],
-    'console': ['console/main.c', console_dep, cli_dep],
+    'agent': ['agent/main.c', agent_dep, arguments_dep],
+    'console': ['integrations/console/main.c', console_dep, cli_dep],
     'login': ['cli/login_main.c', login_dep, cli_dep],
-    'mcp': ['enforce/mcp/main.c', mcp_dep, arguments_dep],
-    'probe': ['enforce/probe/main.c', probe_dep, arguments_dep],
-    'provisioner': ['enforce/db/provisioner/main.c', provisioner_dep, arguments_dep],
-    'proxy': ['enforce/db/proxy/main.c', proxy_dep, arguments_dep],
+    'mcp': ['integrations/mcp/main.c', mcp_dep, arguments_dep],
+    'probe': ['integrations/probe/main.c', probe_dep, arguments_dep],
+    'provisioner': ['integrations/provisioner/main.c', provisioner_dep, arguments_dep],
+    'proxy': ['integrations/proxy/main.c', proxy_dep, arguments_dep],
 }
   command_executables += executable('lapse-' + name, program[0], crash_sources, implicit_include_directories: false,
     dependencies: [program[2], program[1]], install: true)

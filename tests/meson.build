@@ -1,12 +1,13 @@
 # The targets that scripts/test builds: `quick` for the suite of that name, and `checked` with sanitizers.
 quick = [lapsed, lapse_exe]
 checked = []
+unit_programs = {} # See unit/meson.build.
 has_all_features = true
 foreach name, is_enabled : features
   has_all_features = has_all_features and is_enabled
 endforeach
 
-foreach directory : ['pauses', 'next', 'unit', 'fuzz', 'sim'] + (has_all_features ? ['e2e', 'house', 'releases', 'fault', 'chaos'] : [])
+foreach directory : ['integrations', 'pauses', 'next', 'unit', 'fuzz', 'sim'] + (has_all_features ? ['e2e', 'house', 'releases', 'fault', 'chaos'] : [])
   subdir(directory)
 endforeach
 alias_target('quick', quick)

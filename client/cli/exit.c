@@ -61,7 +61,7 @@ static bool is_for_console(void)
     return form != NULL && strcmp(form, "json") == 0;
 }
 
-/* Prints an error, as JSON if the console runs the command (client/console/documents.c). The message may quote input
+/* Prints an error, as JSON if the console runs the command (console/documents.c). The message may quote input
  * that is not UTF-8. */
 static void print_error(enum lapse_code code, const char *message, const char *ending)
 {

@@ -24,3 +24,7 @@ text_dep = declare_dependency(link_with: text_lib, dependencies: [client_dep, js
 # Supervision of programs that must be terminated when their access ends.
 program_dep = declare_dependency(link_with: static_library('lapse-program', files('program/init.c', 'program/supervisor.c', 'program/program.c'),
   implicit_include_directories: false, dependencies: client_dep))
+
+# The startup and framing of PostgreSQL's protocol, which `lapse connect` relays.
+postgres_dep = declare_dependency(dependencies: base_dep, link_with: static_library('lapse-postgres', files('postgres/pg_message.c'),
+  implicit_include_directories: false, dependencies: base_dep))

@@ -19,12 +19,12 @@ import urllib.request
 
 import pytest
 
-from tests.e2e.mcp.gateway import Gateway, Raw
-from tests.support.console import Console
+from tests.integrations.mcp.gateway import Gateway, Raw
+from tests.integrations.console.console import Console
 from tests.support.harness import LAPSE, LONG_LEASES, eventually, run
 from tests.support.login_cluster import Issuer, LoginCluster, Person
-from tests.support.mariadb import Mariadb
-from tests.support.provisioner import Provisioner
+from tests.integrations.common.mariadb import Mariadb
+from tests.integrations.provisioner.provisioner import Provisioner
 
 HERE = pathlib.Path(__file__).resolve().parent
 

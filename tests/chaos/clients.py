@@ -15,9 +15,9 @@ import re
 import threading
 
 from tests.chaos.containers import Container, list_descendants
-from tests.e2e.mcp.gateway import Raw
-from tests.e2e.mcp.peers import is_alive
-from tests.support import postgres
+from tests.integrations.mcp.gateway import Raw
+from tests.integrations.mcp.peers import is_alive
+from tests.integrations.common import postgres
 from tests.support.harness import eventually
 from tests.support.streams import Application, Client
 

@@ -7,7 +7,7 @@ import psycopg2
 
 from tests.support import network
 from tests.support.harness import eventually
-from tests.support.postgres import TRUST, Postgres, Standby
+from tests.integrations.common.postgres import TRUST, Postgres, Standby
 
 # With "mmap", a killed server leaves nothing in /dev/shm.
 SETTINGS = {"dynamic_shared_memory_type": "mmap"}

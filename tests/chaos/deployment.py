@@ -19,12 +19,12 @@ import threading
 
 from tests.chaos.containers import Container, Sidecar, create_nodejs_example, list_descendants
 from tests.chaos.databases import Database, ReplicatedDatabase
-from tests.e2e.mcp import peers
-from tests.e2e.mcp.gateway import Gateway
+from tests.integrations.mcp import peers
+from tests.integrations.mcp.gateway import Gateway
 from tests.support import network
-from tests.support.database_proxy import RESOURCE, SCHEMA, Proxy
+from tests.integrations.proxy.database_proxy import RESOURCE, SCHEMA, Proxy
 from tests.support.harness import LAPSE, Cluster, free_ports
-from tests.support.provisioner import Provisioner
+from tests.integrations.provisioner.provisioner import Provisioner
 from tests.support.proxies import Process, shipped, write_nginx
 from tests.support.streams import Application
 

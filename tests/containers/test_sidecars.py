@@ -17,7 +17,7 @@ import unittest
 
 import pytest
 
-from tests.support import postgres
+from tests.integrations.common import postgres
 from tests.support.harness import LAPSE, LONG_LEASES, ROOT, WAIT_TIMEOUT_S, Cluster, eventually, free_ports, run
 from tests.support.proxies import Application, Process, fetch, shipped, user, write_nginx
 

@@ -11,9 +11,9 @@ import threading
 from tests.chaos.clients import ACCESS_BY_KIND
 from tests.e2e.scim.senders import Okta, Person
 from tests.fault.matrix_deployment import RECEIVER_NAME, Machine
-from tests.support.console import Console
+from tests.integrations.console.console import Console
 from tests.support.harness import LAPSE, WAIT_TIMEOUT_S, eventually
-from tests.support.prober import Prober
+from tests.integrations.probe.prober import Prober
 
 EXIT_UNAVAILABLE = 4
 SESSION_USERS = "dev3", "dev4"

@@ -14,11 +14,11 @@ import unittest
 
 import pytest
 
-from tests.e2e.mcp.gateway import Gateway, Raw
+from tests.integrations.mcp.gateway import Gateway, Raw
 from tests.support import namespaces, slow_dns
-from tests.support.database_proxy import RESOURCE, SCHEMA, Proxy
+from tests.integrations.proxy.database_proxy import RESOURCE, SCHEMA, Proxy
 from tests.support.harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, postgres_programs, run
-from tests.support.postgres import Postgres, Session, unprivileged
+from tests.integrations.common.postgres import Postgres, Session, unprivileged
 from tests.support.proxies import Process, fetch
 
 pytestmark = [pytest.mark.isolated(by=namespaces.network_and_mounts), pytest.mark.no_sanitizer]

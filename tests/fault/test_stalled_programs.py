@@ -12,7 +12,7 @@ import unittest
 import pytest
 
 from tests.support.harness import LAPSE, LAPSED, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, free_ports, principal
-from tests.support.prober import Prober
+from tests.integrations.probe.prober import Prober
 from tests.support.proxies import fetch
 
 pytestmark = pytest.mark.no_sanitizer

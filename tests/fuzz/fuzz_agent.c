@@ -8,8 +8,8 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "client/enforce/agent/http/ext_authz.h"
-#include "client/enforce/agent/map/request_attributes.h"
+#include "client/agent/http/ext_authz.h"
+#include "client/agent/map/request_attributes.h"
 #include "proto/api/authzen.h"
 #include "proto/grant/grant.h"
 

@@ -5,10 +5,10 @@
 
 #include "base/check.h"
 #include "base/limits.h"
-#include "client/enforce/mcp/http_text.h"
-#include "client/enforce/mcp/limits.h"
-#include "client/enforce/mcp/mapping.h"
-#include "client/enforce/mcp/message.h"
+#include "client/integrations/mcp/http_text.h"
+#include "client/integrations/mcp/limits.h"
+#include "client/integrations/mcp/mapping.h"
+#include "client/integrations/mcp/message.h"
 #include "proto/grant/grant.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

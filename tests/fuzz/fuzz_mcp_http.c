@@ -12,8 +12,8 @@
 #include <strings.h>
 
 #include "base/check.h"
-#include "client/enforce/mcp/http_connection.h"
-#include "client/enforce/mcp/limits.h"
+#include "client/integrations/mcp/http_connection.h"
+#include "client/integrations/mcp/limits.h"
 #include "tests/sim/prng.h"
 
 #define BODY_MAX 2048u

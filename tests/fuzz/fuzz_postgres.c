@@ -6,9 +6,9 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "client/enforce/db/postgres/pg_message.h"
-#include "client/enforce/db/postgres/pg_passwords.h"
-#include "client/enforce/db/postgres/pg_trace.h"
+#include "client/lib/postgres/pg_message.h"
+#include "client/integrations/proxy/pg_passwords.h"
+#include "client/integrations/proxy/pg_trace.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

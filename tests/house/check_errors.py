@@ -47,7 +47,7 @@ def find_log_messages():
 
 def find_codes():
     yield from (f"`{code}`" for code in re.findall(r"LAPSE_(\w+) = [1-9]", read("base/result.h")))
-    reasons = re.search(r"names\[\] = \{(.*?)\}", read("client/enforce/common/counters.c"), re.S)[1]
+    reasons = re.search(r"names\[\] = \{(.*?)\}", read("client/point/counters.c"), re.S)[1]
     yield from (f"`{reason}`" for reason in re.findall(r'"(\w+)"', reasons))
     yield from (f"| {code} |" for code in re.findall(r"CLI_\w+ = (\d+)", read("client/cli/cli.h")))
 
@@ -61,7 +61,7 @@ wrong = [
 wrong += [f"{PAGE} has {row}, which no longer occurs in the source; remove the row" for row in rows if row not in there]
 table = read("proto/grant/reasons.c")
 reported = {
-    *re.findall(r'"(\w+)"', re.search(r"names\[\] = \{(.*?)\}", read("client/enforce/common/counters.c"), re.S)[1]),
+    *re.findall(r'"(\w+)"', re.search(r"names\[\] = \{(.*?)\}", read("client/point/counters.c"), re.S)[1]),
     *(
         code
         for path in ROOT.glob("client/**/*.c")

@@ -16,9 +16,13 @@ RETIRED = set(
 DECLARATIONS = [
     ("API name", ["proto/lapse/v1/*.proto"], r"(?m)^ *(?:message|enum|service|rpc|oneof) (\w+)"),
     ("API field", ["proto/lapse/v1/*.proto"], r"(?m)^ +(?:[\w.]+ )*(\w+) = \d+;"),
-    ("metric", ["node/shared/metrics.h", "client/enforce/**/*.c"], r'"(lapse_\w+)",'),
+    (
+        "metric",
+        ["node/shared/metrics.h", "client/point/*.c", "client/agent/**/*.c", "client/integrations/**/*.c"],
+        r'"(lapse_\w+)",',
+    ),
     ("alert", ["dist/monitoring/lapse-alerts.yml"], r"alert: (\w+)"),
-    ("setting", ["node/config/config.c", "client/enforce/**/config.c"], r'\{(?:NULL|"\w+"), "([a-z.-]+)"'),
+    ("setting", ["node/config/config.c", "client/**/config.c"], r'\{(?:NULL|"\w+"), "([a-z.-]+)"'),
 ]
 
 

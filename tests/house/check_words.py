@@ -51,8 +51,8 @@ ALLOWED = {
         "Doors (",
     ],
     # SQL column definitions.
-    "tests/e2e/databases/test_connect.py": ["(a text)"],
-    "tests/e2e/databases/test_proxy_attacks.py": ["(a text)"],
+    "tests/integrations/proxy/test_connect.py": ["(a text)"],
+    "tests/integrations/proxy/test_proxy_attacks.py": ["(a text)"],
 }
 # Words that are correct in prose but replace a standard term in a name, and their replacements.
 RETIRED_IN_NAMES = {

@@ -43,7 +43,7 @@ def find_strings():
                     part[1:-1] if part[0] == '"' else "u" if part.startswith("PRI") else "%s" for part in parts
                 )
                 yield path, text.replace('\\"', '"').replace("\\n", "\n").replace("\\r", "\n")
-    for path in sorted((ROOT / "client/console/pages").glob("*.js")):
+    for path in sorted((ROOT / "client/integrations/console/pages").glob("*.js")):
         code = re.sub(r"^\s*(//|/?\*).*", "", path.read_text(encoding="utf-8"), flags=re.M)
         yield path, re.sub(r"\$\{[^{}]*\}", "%s", code).replace("<code>", "`").replace("'lapse ", "`lapse ").replace(
             "'", "`"

@@ -1,4 +1,4 @@
-# The directories mirror the source tree. Each of unit_directories declares its Criterion programs in unit_programs:
+# The directories mirror the source tree. Each declares its Criterion programs in unit_programs:
 # name -> [sources, dependencies, optional C arguments].
 # A test that replaces a part of the product needs a program of its own. The suite "unit" runs them with sanitizers, and "quick" without.
 #
@@ -15,20 +15,18 @@ break_leases_dep = declare_dependency(sources: files('../sim/break_leases.c'),
     '-Wl,--wrap=lease_table_report'])
 echo_service = files('../e2e/grpc_echo/echo_service.c')
 
-unit_directories = ['base', 'net', 'proto', 'store', 'raft', 'node', 'client', 'client/enforce']
-foreach directory : unit_directories + (features['bench'] ? ['bench'] : [])
-  unit_programs = {}
+foreach directory : ['base', 'net', 'proto', 'store', 'raft', 'node', 'client'] + (features['bench'] ? ['bench'] : [])
   subdir(directory)
-  foreach name, what : unit_programs
-    program = executable('test-' + name, what[0], dependencies: [what[1], unit_dep], c_args: what.get(2, []),
-        # Tests compile faster without optimization. The core-* programs include product sources, for which gcc gives false warnings at -O0.
-        override_options: 'optimization=@0@'.format(name.startswith('core-') ? 1 : 0))
-    is_quick = name not in features # A program that is named after an optional feature requires it.
-    test(name, program, suite: is_quick ? ['unit', 'quick'] : 'unit', timeout: 1200, env: unit_env,
-      priority: name in ['node', 'client', 'store', 'nearest'] ? 2 : 0) # The longest programs start first.
-    quick += is_quick ? program : []
-    checked += program
-  endforeach
+endforeach
+foreach name, what : unit_programs
+  program = executable('test-' + name, what[0], dependencies: [what[1], unit_dep], c_args: what.get(2, []),
+      # Tests compile faster without optimization. The core-* programs include product sources, for which gcc gives false warnings at -O0.
+      override_options: 'optimization=@0@'.format(name.startswith('core-') ? 1 : 0))
+  is_quick = name not in features # A program that is named after an optional feature requires it.
+  test(name, program, suite: is_quick ? ['unit', 'quick'] : 'unit', timeout: 1200, env: unit_env,
+    priority: name in ['node', 'client', 'store', 'nearest'] ? 2 : 0) # The longest programs start first.
+  quick += is_quick ? program : []
+  checked += program
 endforeach
 
 planted_faults = executable('planted-faults', 'runner/planted_faults.c', dependencies: [unit_dep, threads_dep], override_options: 'optimization=0')

@@ -327,7 +327,7 @@ static void add_session_entry(struct grant_evidence *evidence, const struct laps
     add_entry(evidence, record, event, "access", title, detail);
 }
 
-/* client/enforce/db/proxy/statement_log.c writes session.record. */
+/* client/integrations/proxy/statement_log.c writes session.record. */
 bool session_has_statements(const json_t *session)
 {
     return strstr(audit_text(session, "record"), "statements=") != NULL;

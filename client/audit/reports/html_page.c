@@ -5,7 +5,7 @@
 /* A cell without spaces, such as a name, ID or time, stays on one line up to this length. */
 #define WORD_BYTES 40
 
-/* The colours and sizes are those of client/console/pages/style.css. */
+/* The colours and sizes are those of client/integrations/console/pages/style.css. */
 static const char style[] =
     ":root{--page:#fbfbfc;--card:#fff;--ink:#16181d;--soft:#5c6370;--line:#e4e6ea;--edge:#c9cdd4;--accent:#3f51c8;"
     "--pale:#c3caf5;--good:#1b7a43;--bad:#c4291c;--open:#8a5a00}"

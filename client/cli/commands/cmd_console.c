@@ -1,4 +1,4 @@
-/* The flags and help of lapse console. Its code is in client/console/. */
+/* The flags and help of lapse console. Its code is in client/integrations/console/. */
 #include "client/cli/command.h"
 
 static const struct cli_flag console_flags[] = {

@@ -1,4 +1,4 @@
-/* The flags and help of lapse mcp. Its code is in client/enforce/mcp/. */
+/* The flags and help of lapse mcp. Its code is in client/integrations/mcp/. */
 #include "client/cli/command.h"
 
 static const struct cli_flag mcp_flags[] = {

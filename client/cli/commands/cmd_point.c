@@ -1,4 +1,5 @@
-/* The flags and help of lapse agent, proxy and provisioner. Their code is in client/enforce/. */
+/* The flags and help of lapse agent, proxy and provisioner.
+ * Their code is in client/agent/ and client/integrations/. */
 #include "client/cli/command.h"
 
 static const struct cli_flag agent_flags[] = {

@@ -1,4 +1,4 @@
-/* The flags and help of lapse probe. Its code is in client/enforce/probe/. */
+/* The flags and help of lapse probe. Its code is in client/integrations/probe/. */
 #include "client/cli/command.h"
 
 static const struct cli_flag probe_flags[] = {

@@ -8,7 +8,7 @@
 
 #include "base/check.h"
 #include "client/lib/link.h"
-#include "client/enforce/db/postgres/pg_message.h"
+#include "client/lib/postgres/pg_message.h"
 #include "net/tcp_socket.h"
 #include "net/tcp_stream.h"
 

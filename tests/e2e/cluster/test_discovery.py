@@ -7,7 +7,7 @@ import signal
 import unittest
 
 from tests.support.agent import Agent
-from tests.support.database_proxy import SCHEMA, Proxy
+from tests.integrations.proxy.database_proxy import SCHEMA, Proxy
 from tests.support.harness import (
     DOMAIN,
     LAPSE,
@@ -21,7 +21,7 @@ from tests.support.harness import (
     run,
     spiffe_id,
 )
-from tests.support.postgres import Postgres, Session
+from tests.integrations.common.postgres import Postgres, Session
 from tests.support.proxies import fetch
 
 LOGIN_END_OID = "2.25.276240262015322445480800813079893595891.2"

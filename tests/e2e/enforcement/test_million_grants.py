@@ -7,9 +7,9 @@ import types
 
 import pytest
 
-from tests.support.database_proxy import RESOURCE, SCHEMA, Proxy
+from tests.integrations.proxy.database_proxy import RESOURCE, SCHEMA, Proxy
 from tests.support.harness import BUILD, Cluster, eventually
-from tests.support.postgres import Postgres, Session
+from tests.integrations.common.postgres import Postgres, Session
 from tests.support.probe import WithProbes, watch
 
 GRANTS = 1_000_000

@@ -18,12 +18,12 @@ from tests.e2e.agent.conformance import CREDENTIALS, require_proxies
 from tests.e2e.gateway import gateways
 from tests.e2e.gateway.gateways import GUIDE, HOST
 from tests.e2e.login.providers.oidc_provider import OidcProvider
-from tests.e2e.pages.case import Accessible
-from tests.e2e.pages.visitor import Visitor
+from tests.integrations.console.pages.case import Accessible
+from tests.integrations.console.pages.visitor import Visitor
 from tests.support import documents
 from tests.support.harness import WAIT_TIMEOUT_S, eventually, free_ports
 from tests.support.proxies import Process, fetch
-from tests.support.shared_console import SharedConsole
+from tests.integrations.console.shared_console import SharedConsole
 
 pytestmark = pytest.mark.external
 

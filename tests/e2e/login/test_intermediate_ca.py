@@ -9,10 +9,10 @@ import unittest
 
 import pytest
 
-from tests.support.database_proxy import SCHEMA, Proxy
+from tests.integrations.proxy.database_proxy import SCHEMA, Proxy
 from tests.support.harness import DOMAIN, LAPSE, Pki, eventually, postgres_programs, run
 from tests.support.login_cluster import Issuer, LoginCluster, Person
-from tests.support.postgres import Postgres
+from tests.integrations.common.postgres import Postgres
 
 pytestmark = pytest.mark.no_sanitizer
 

@@ -17,7 +17,7 @@ import pytest
 
 from tests.support import documents, harness
 from tests.support.harness import LAPSE, ROOT, eventually, free_ports, postgres_programs
-from tests.support.prober import Web
+from tests.integrations.probe.prober import Web
 from tests.support.reader import DEV_CLUSTER, Point, Reader, ports_in_a_row
 
 pytestmark = [pytest.mark.no_sanitizer, pytest.mark.slow]

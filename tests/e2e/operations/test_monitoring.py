@@ -14,14 +14,14 @@ import urllib.parse
 
 import pytest
 
-from tests.e2e.mcp.gateway import Gateway
-from tests.support.database_proxy import SCHEMA, Proxy
+from tests.integrations.mcp.gateway import Gateway
+from tests.integrations.proxy.database_proxy import SCHEMA, Proxy
 from tests.support.documents import block
 from tests.support.harness import LAPSE, Cluster, eventually, free_ports
 from tests.support.monitoring import ALERT, ALERTS, MONITORING
 from tests.support.point import Point
-from tests.support.postgres import Postgres
-from tests.support.prober import Prober, Web
+from tests.integrations.common.postgres import Postgres
+from tests.integrations.probe.prober import Prober, Web
 from tests.support.proxies import Process, fetch, shipped
 
 pytestmark = [

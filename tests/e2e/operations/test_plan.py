@@ -12,7 +12,7 @@ import unittest
 
 import pytest
 
-from tests.support import postgres
+from tests.integrations.common import postgres
 from tests.support.harness import LAPSE, LAPSED, postgres_programs, run
 
 pytestmark = pytest.mark.no_sanitizer

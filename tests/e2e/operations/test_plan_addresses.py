@@ -6,7 +6,7 @@ import re
 import tempfile
 import unittest
 
-from tests.support import postgres
+from tests.integrations.common import postgres
 from tests.support.harness import LAPSE, LAPSED, eventually, postgres_programs, run
 
 NODES = ["lapse1.example.org", "[2001:DB8:0::2]:7500", "2001:db8::3"]

@@ -16,7 +16,7 @@ import unittest
 import pytest
 
 from tests.support import documents
-from tests.support.console import Console
+from tests.integrations.console.console import Console
 from tests.support.harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, grpc, messages, principal
 from tests.support.point import Point
 from tests.support.proxies import Application, Process, fetch, shipped, user, write_nginx

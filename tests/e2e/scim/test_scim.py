@@ -12,10 +12,10 @@ import unittest
 
 from tests.e2e.scim.senders import GROUP, PROVIDERS, Authentik, Entra, Issuer, Okta, OktaWizard, Person, ScimCluster
 from tests.support import documents
-from tests.support.database_proxy import RESOURCE, SCHEMA, Proxy
+from tests.integrations.proxy.database_proxy import RESOURCE, SCHEMA, Proxy
 from tests.support.harness import LONG_LEASES, eventually, messages, postgres_programs, principal, rounds
 from tests.support.point import Point
-from tests.support.postgres import Postgres, Session
+from tests.integrations.common.postgres import Postgres, Session
 from tests.support.subscriber import Subscriber
 
 

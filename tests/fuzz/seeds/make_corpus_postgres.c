@@ -1,6 +1,6 @@
 /* Seeds of fuzz_postgres: first packets, and short conversations. */
 #include "base/check.h"
-#include "client/enforce/db/postgres/pg_message.h"
+#include "client/lib/postgres/pg_message.h"
 #include "tests/fuzz/seeds/make_corpus.h"
 
 /* One message: its sender ('c' or 's'), its type, and its body with "|" for NUL. */

@@ -2,13 +2,13 @@ unit_programs += {
   # Tests the command, and tests liblapse and the guard against fake nodes that misbehave on demand.
   'client': [files(
     'audit/records/test_review_analysis.c', 'cli/policy/test_issuer_yaml.c', 'cli/policy/test_policy_yaml.c',
-    'cli/test_parse.c', 'cli/test_profile.c', 'cli/test_suggested_commands.c', 'console/test_methods.c',
+    'cli/test_parse.c', 'cli/test_profile.c', 'cli/test_suggested_commands.c',
     'lib/fake_enforcement.c', 'lib/fake_node.c', 'lib/guard/test_guard.c', 'lib/guard/test_guard_batches.c',
     'lib/guard/test_guard_cache.c', 'lib/guard/test_guard_exposures.c', 'lib/guard/test_guard_fork.c',
     'lib/guard/test_guard_history.c', 'lib/guard/test_guard_locks.c', 'lib/guard/test_guard_moves.c',
     'lib/guard/test_guard_refusals.c', 'lib/guard/test_guard_sessions.c', 'lib/guard/test_guard_state.c',
     'lib/guard/test_guard_tally.c', 'lib/test_client.c', 'lib/test_membership.c', 'lib/test_watch.c'),
-    [client_dep, cli_dep, console_dep]],
+    [client_dep, cli_dep]],
   # The test controls the latency of each node.
   'nearest': [files('lib/fake_enforcement.c', 'lib/fake_node.c', 'lib/test_link_near.c'), [client_dep]],
   # The test replaces the DNS resolver.
@@ -23,4 +23,12 @@ unit_programs += {
     'audit/reports/test_report_probes.c', 'audit/reports/test_undo.c', 'audit/reports/test_use_gaps.c',
     'audit/reports/test_who.c') + store_fixture,
     [audit_dep, store_dep]],
+  # These tests use a fake guard whose verdicts they control.
+  'agent': [files(
+    'agent/config/test_config.c', 'agent/config/test_proxy.c', 'agent/connections/test_connections.c',
+    'agent/http/test_ext_authz.c', 'agent/http/test_http.c', 'agent/map/test_map.c', 'agent/programs/test_programs.c',
+    'agent/sessions/test_local.c', 'point/test_point.c', 'fake_guard.c'), agent_dep],
+  'agent-files': [files(
+    'agent/sessions/test_pam_services.c', 'agent/sessions/test_session_terminal.c', 'point/test_history_file.c'),
+    [agent_dep, audit_dep, client_dep, cc.find_library('util')]],
 }

@@ -1,4 +1,4 @@
-/* The parser of the PROXY protocol. tests/e2e/databases/test_proxy_protocol.py tests the listeners. */
+/* The parser of the PROXY protocol. tests/integrations/proxy/test_proxy_protocol.py tests the listeners. */
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <stdio.h>

@@ -16,7 +16,7 @@ from tests.e2e.login.providers.glewlwyd import Glewlwyd
 from tests.e2e.login.providers.oidc_provider import OidcProvider
 from tests.support.harness import LAPSE, eventually, free_ports
 from tests.support.login_cluster import LoginCluster
-from tests.support.postgres import Postgres, Session
+from tests.integrations.common.postgres import Postgres, Session
 from tests.support.proxies import Process
 
 pytestmark = pytest.mark.external

@@ -1,0 +1,406 @@
+#include "client/agent/agent.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/log_queue.h"
+#include "client/agent/http/ext_authz.h"
+#include "client/agent/http/http.h"
+#include "client/agent/limits.h"
+#include "client/agent/sessions/local.h"
+#include "client/agent/sessions/pam_services.h"
+#include "client/point/location.h"
+#include "client/point/private_directory.h"
+#include "client/point/point.h"
+#include "client/point/limits.h"
+
+struct agent {
+    struct enforcement_point point;
+    const char *file;
+    struct agent_config *config;
+    struct agent_decider *decider;
+    struct worker_pool *pool; /* Runs decisions that wait for the cluster. */
+    struct agent_http *http;
+    struct ext_authz *ext_authz;
+    /* Owned here until `connections` takes it over. NULL if connections are not closed. */
+    struct privileged_helper *helper;
+    /* At most one of `local`, `connections` and `programs` is set. Other threads may read them before they are set. */
+    _Atomic(struct agent_local *) local;
+    _Atomic(struct connections *) connections;
+    _Atomic(struct programs *) programs;
+    _Atomic(bool) is_scan_requested;
+    /* The directory for programs or connections, below point.state-directory; "" if there is none. */
+    char directory[AGENT_PATH_SIZE + sizeof "/connections"];
+    /* The lock on `directory`, or -1. An agent that closes connections holds the lock until its process exits. */
+    int directory_lock;
+    bool stopping;
+    bool helper_died; /* The agent can no longer close connections, although it registered as able to. */
+};
+
+/* --- Callbacks of the point --------------------------------------------------------------------------------------- */
+
+/* Runs on the guard's thread. An agent has only one kind of session. */
+static void on_terminate_session(void *point, struct lapse_guard_session *session,
+                                 const struct lapse_guard_termination *ending)
+{
+    const struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    if (agent->connections != NULL)
+        connections_on_end_session(session, ending);
+    else if (agent->programs != NULL)
+        programs_on_end_session(session, ending);
+    else
+        agent_local_on_end_session(point, session, ending);
+}
+
+/* Starts the scan for an earlier agent's sessions, if the guard has requested it. The request may arrive before the
+ * agent is ready to scan, so both the guard's thread and the main thread call this function. */
+static void start_scan(struct agent *agent)
+{
+    const bool is_open = agent->connections != NULL || agent->programs != NULL || agent->local != NULL;
+    if (!is_open || connections_has_leftovers(agent->connections) || !atomic_exchange(&agent->is_scan_requested, false))
+        return;
+    if (agent->programs != NULL) {
+        programs_scan(agent->programs);
+    } else if (agent->local != NULL) {
+        agent_local_scan(agent->local);
+    } else {
+        /* Every earlier connection on the ports is closed. No other instance at this location has admitted one
+         * since, because this process has held `directory_lock` throughout. */
+        lapse_guard_scan_complete(agent->point.guard);
+    }
+}
+
+static void on_scan(void *point)
+{
+    struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    agent->is_scan_requested = true;
+    start_scan(agent);
+}
+
+/* Reloads the configuration. The maps are always replaced, without checking whether they changed. */
+static lapse_result reload_config(struct enforcement_point *point, struct buf *changed, struct buf *held,
+                                  struct lapse_error *error)
+{
+    struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    struct agent_config *fresh = mem_calloc(1, sizeof *fresh);
+    lapse_result result = agent_config_load(agent->file, fresh, error);
+    if (lapse_is_ok(result))
+        result = agent_config_check_reload(agent->file, agent->config, fresh, error);
+    if (lapse_is_ok(result))
+        result = point_config_check(&fresh->point, error);
+    if (lapse_is_ok(result)) {
+        agent_config_apply_live(agent->config, fresh, changed, held);
+        log_setup(agent->config->point.log_level, agent->config->point.log_format, STDERR_FILENO);
+        agent_decider_set_maps(agent->decider, &fresh->maps);
+    }
+    agent_config_free(fresh);
+    free(fresh);
+    return result;
+}
+
+static void on_stop(struct enforcement_point *point, int signal)
+{
+    struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    if (agent->stopping)
+        _exit(128 + signal);
+    agent->stopping = true;
+    log_info("stopping");
+    uv_stop(&point->loop);
+}
+
+/* Exits when another agent has taken over the ID, so that the service manager notices and proxies stop receiving
+ * denials from this process. An agent with sessions keeps running to terminate them on time. */
+static void on_tick(struct enforcement_point *point)
+{
+    struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    programs_tick(agent->programs);
+    start_scan(agent);
+    agent->helper_died = agent->connections != NULL && !connections_can_close(agent->connections);
+    if (agent->helper_died || (point->is_fenced && agent->local == NULL && agent->programs == NULL))
+        uv_stop(&point->loop);
+}
+
+static void write_metrics(void *point, struct exposition *page)
+{
+    const struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    struct programs_status programs;
+    programs_get_status(agent->programs, &programs);
+    exposition_number(
+        page, "lapse_agent_programs", "gauge",
+        "Programs that close their own client connections on revocation, and are connected to the agent's event stream",
+        programs.connected);
+    exposition_number(page, "lapse_agent_programs_disconnected", "gauge",
+                      "Registered programs that are disconnected from the agent's event stream; their client "
+                      "connections count as open",
+                      programs.silent);
+    exposition_number(page, "lapse_agent_connections_unconfirmed", "gauge",
+                      "Connections that a program must terminate and has not yet confirmed as closed",
+                      programs.unconfirmed);
+}
+
+/* --- Startup ------------------------------------------------------------------------------------------------------ */
+
+static void name_directory(struct agent *agent, const char *kind)
+{
+    const char *parent = agent->config->point.state_directory;
+    (void)private_directory_create(parent); /* a failure is reported when the directory is used */
+    (void)snprintf(agent->directory, sizeof agent->directory, "%s/%s", parent, kind);
+}
+
+static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCATION_SIZE], struct lapse_error *error)
+{
+    const struct helper_ports *ports = &agent->config->connections.ports;
+    char detail[sizeof "net:18446744073709551615" + LIMIT_AGENT_PORTS * sizeof ",65535"];
+    if (agent->config->point.state_directory[0] == '\0') {
+        log_warn("point.state-directory is not set, so after a restart the agent cannot verify that its earlier "
+                 "connections are closed");
+        return lapse_ok();
+    }
+    name_directory(agent, "connections");
+    if (private_directory_create(agent->directory))
+        agent->directory_lock = open(agent->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (agent->directory_lock < 0 || flock(agent->directory_lock, LOCK_EX | LOCK_NB) != 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot lock %s: %s", agent->directory,
+                          errno == EWOULDBLOCK ? "another agent is using it. Stop that agent, or use another directory"
+                                               : strerror(errno));
+    (void)snprintf(detail, sizeof detail, "net:%" PRIu64, point_namespace("net"));
+    for (uint32_t i = 0; i < ports->n; i++)
+        cstr_append(detail, sizeof detail, ",%u", ports->ports[i]);
+    return point_location(agent->directory, detail, name, error);
+}
+
+/* Names this agent's location, which identifies where a later agent can find its sessions (common/location.h). Leaves
+ * `name` empty if no later agent could find them. */
+static lapse_result locate_work(struct agent *agent, char name[POINT_LOCATION_SIZE], struct lapse_error *error)
+{
+    const struct agent_config *config = agent->config;
+    char detail[sizeof config->local_state + sizeof ",pid:18446744073709551615"];
+    if (agent->helper != NULL)
+        return locate_connections(agent, name, error);
+    if (config->ends == LAPSE_TERMINATION_NONE)
+        return lapse_ok();
+    if (agent_config_has_programs(config)) {
+        name_directory(agent, "programs");
+        return point_location(config->point.state_directory, "programs", name, error);
+    }
+    /* The location omits the random ID that point_location stores in a directory. A reboot empties the session
+     * directory and terminates all sessions, and the next agent needs the same location to report that. */
+    (void)snprintf(detail, sizeof detail, "%s,pid:%" PRIu64, config->local_state, point_namespace("pid"));
+    return point_location("", detail, name, error);
+}
+
+static lapse_result start_point(struct agent *agent, bool accept_new_history, struct lapse_error *error)
+{
+    const struct agent_config *config = agent->config;
+    /* Only sessions on this machine have a terminal on which the user can be notified. */
+    bool has_terminals = config->local[0] != '\0';
+    uint32_t most_ms = config->point.lease_ms * 5 / 6;
+    uint32_t end_ms = LOCAL_SESSION_END_MS < most_ms ? LOCAL_SESSION_END_MS : most_ms;
+    const char *scope[LIMIT_SCOPE_PATTERNS];
+    struct lapse_guard_location locations[LIMIT_SCOPE_PATTERNS];
+    char location[POINT_LOCATION_SIZE] = "";
+    lapse_result result = locate_work(agent, location, error);
+    if (!lapse_is_ok(result))
+        return result;
+    for (uint32_t i = 0; i < config->n_scope; i++) {
+        scope[i] = config->scope[i];
+        locations[i] = (struct lapse_guard_location){scope[i], location};
+    }
+    const struct point_options options = {
+        .config = &config->point,
+        .accept_new_history = accept_new_history,
+        .is_confined = true,
+        .guard =
+            {
+                .scope = scope,
+                .n_scope = config->n_scope,
+                .locations = locations,
+                .n_locations = location[0] == '\0' ? 0 : config->n_scope,
+                .termination = agent->helper != NULL ? LAPSE_TERMINATION_WHILE_RUNNING : config->ends,
+                .use_share = config->use_share,
+                /* The margin lets the agent report a failed termination, with its reason, before this timeout. */
+                .terminate_timeout_ms = end_ms + end_ms / 10,
+            },
+        .callbacks = {.guard = {.on_terminate_session = on_terminate_session,
+                                .on_scan = on_scan,
+                                .on_move_session = has_terminals ? agent_local_on_move_session : NULL,
+                                .on_warn_session = has_terminals ? agent_local_on_warn_session : NULL},
+                      .reload = reload_config,
+                      .stop = on_stop,
+                      .tick = on_tick,
+                      .tick_ms = 500,
+                      .metrics = write_metrics}};
+    return point_begin(&agent->point, &options, error);
+}
+
+static lapse_result open_connections(struct agent *agent, struct lapse_error *error)
+{
+    struct privileged_helper *helper = agent->helper;
+    agent->helper = NULL;
+    if (helper == NULL)
+        return lapse_ok();
+    struct connections *connections = NULL;
+    lapse_result result = connections_open(helper, &agent->config->connections, agent->directory, agent->point.guard,
+                                           &connections, error);
+    agent->connections = connections;
+    agent_decider_set_connections(agent->decider, connections);
+    return result;
+}
+
+static lapse_result open_programs(struct agent *agent, struct lapse_error *error)
+{
+    if (!agent_config_has_programs(agent->config))
+        return lapse_ok();
+    struct programs *programs = NULL;
+    lapse_result result =
+        programs_open(agent->directory, agent->config->record_after_ms, agent->point.guard, &programs, error);
+    agent->programs = programs;
+    agent_decider_set_programs(agent->decider, programs);
+    return result;
+}
+
+static lapse_result start_listeners(struct agent *agent, struct lapse_error *error)
+{
+    const struct agent_config *config = agent->config;
+    struct agent_decider *decider = agent->decider;
+    const struct agent_http_options http = {
+        .address = config->http, .config = config, .decider = decider, .pool = agent->pool};
+    const struct agent_local_options local = {.config = config, .decider = decider, .pool = agent->pool};
+    lapse_result result = lapse_ok();
+    if (config->http[0] != '\0') {
+        result = agent_http_start(&http, &agent->http, error);
+        if (lapse_is_ok(result))
+            log_info("listening for checks", LOG_STR("address", config->http),
+                     LOG_U64("port", agent_http_port(agent->http)));
+    }
+    if (lapse_is_ok(result) && config->local[0] != '\0') {
+        struct agent_local *started = NULL;
+        result = agent_local_start(&local, &started, error);
+        agent->local = started;
+        if (lapse_is_ok(result))
+            log_info("listening for local programs", LOG_STR("address", config->local));
+    }
+    if (lapse_is_ok(result) && config->ext_authz[0] != '\0') {
+        result = ext_authz_start(&agent->point.loop, config->ext_authz, &config->ext_authz_callers, decider,
+                                 agent->pool, &agent->ext_authz, error);
+        if (lapse_is_ok(result))
+            log_info("listening for ext_authz", LOG_STR("address", config->ext_authz),
+                     LOG_U64("port", ext_authz_port(agent->ext_authz)));
+    }
+    return result;
+}
+
+/* --- Running and stopping ----------------------------------------------------------------------------------------- */
+
+/* Stops the listeners, then waiting checks, then connections. The point stops last, so that its deregistration covers
+ * all of them. */
+static void stop_agent(struct agent *agent)
+{
+    programs_drain(agent->programs);
+    agent_http_quiesce(agent->http);
+    ext_authz_shutdown(agent->ext_authz);
+    while (agent->ext_authz != NULL && !ext_authz_is_idle(agent->ext_authz))
+        (void)uv_run(&agent->point.loop, UV_RUN_ONCE);
+    worker_pool_end(agent->pool);
+    programs_stop(agent->programs);
+    agent_http_stop(agent->http);
+    agent_local_stop(agent->local);
+    connections_stop(agent->connections);
+    ext_authz_free(agent->ext_authz);
+    point_end(&agent->point);
+    worker_pool_free(agent->pool);
+    agent_local_free(agent->local);
+    connections_free(agent->connections);
+    programs_free(agent->programs);
+    agent_decider_free(agent->decider);
+}
+
+/* Reports each map that never applies, because a grant for an earlier map then opens its application. Returns their
+ * number. */
+static uint32_t report_unreachable_maps(const struct agent_maps *maps,
+                                        void (*each)(void *arg, const char *where, const char *fault), void *arg)
+{
+    uint32_t n_faults = 0;
+    for (uint32_t i = 0; i < maps->n; i++) {
+        const struct agent_map *earlier = agent_maps_find_covering(maps, i);
+        if (earlier == NULL)
+            continue;
+        char where[AGENT_MAP_NAME_SIZE + 4], fault[AGENT_MAP_NAME_SIZE + 200];
+        (void)snprintf(where, sizeof where, "map %s", maps->maps[i]->name);
+        (void)snprintf(fault, sizeof fault,
+                       "this map never applies, because the earlier map %s matches all its requests. Add match.host to "
+                       "both maps, or move the more specific map to the front",
+                       earlier->name);
+        each(arg, where, fault);
+        n_faults++;
+    }
+    return n_faults;
+}
+
+static void log_fault(void *arg, const char *where, const char *fault)
+{
+    (void)arg;
+    log_warn("the configuration has a fault", LOG_STR("section", where), LOG_STR("fault", fault));
+}
+
+lapse_result agent_run(const char *file, struct agent_config *config, bool accept_new_history,
+                       struct lapse_error *error)
+{
+    struct agent agent = {.file = file, .config = config, .directory_lock = -1};
+    log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
+    CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
+    (void)umask(0117); /* Sockets are accessible to their owner and group only. */
+    /* Fork before any thread starts and before any external input is read. Without the capability the agent still runs,
+     * and registers as a point that does not terminate sessions. */
+    const struct helper_ports *ports = &config->connections.ports;
+    struct lapse_error helper_error;
+    const bool has_helper_failed = ports->n > 0 && !lapse_is_ok(helper_start(ports, &agent.helper, &helper_error));
+    /* Capabilities belong to a thread, so drop this one before the log's thread can inherit it. */
+    lapse_result result = helper_drop_capability(error);
+    log_queue_start();
+    if (has_helper_failed)
+        log_warn("the agent cannot close client connections when a grant is revoked or expires",
+                 LOG_STR("reason", helper_error.message));
+    if (ports->n > 0 && config->proxy.headers.uri[0] != '\0' && config->proxy.headers.connection[0] == '\0')
+        log_warn("connections.ports is set without http.connection-header, so the agent cannot close the proxy's "
+                 "connections");
+    (void)report_unreachable_maps(&config->maps, log_fault, NULL);
+    if (lapse_is_ok(result))
+        result = start_point(&agent, accept_new_history, error);
+    if (!lapse_is_ok(result)) {
+        helper_stop(agent.helper);
+        return result;
+    }
+    agent.decider = agent_decider_new(agent.point.guard, &agent.point.counters, &config->maps);
+    agent.pool = worker_pool_new(LIMIT_AGENT_WORKERS, LIMIT_AGENT_WAITING);
+    result = open_connections(&agent, error);
+    if (lapse_is_ok(result))
+        result = open_programs(&agent, error);
+    if (lapse_is_ok(result))
+        result = start_listeners(&agent, error);
+    if (lapse_is_ok(result)) {
+        start_scan(&agent);
+        result = point_serve(&agent.point, error);
+    }
+    stop_agent(&agent);
+    if (agent.helper_died)
+        return lapse_fail(error, LAPSE_INTERNAL,
+                          "the helper process that closes connections has exited; restart the agent");
+    return result;
+}
+
+uint32_t agent_check(const struct agent_config *config, void (*each)(void *arg, const char *where, const char *fault),
+                     void *arg)
+{
+    static const char *const services[] = {"/etc/pam.d", "/usr/lib/pam.d", NULL};
+    const uint32_t n_faults = report_unreachable_maps(&config->maps, each, arg);
+    return n_faults + (config->local[0] == '\0' ? 0 : pam_services_check(services, each, arg));
+}

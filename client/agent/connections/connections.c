@@ -1,0 +1,690 @@
+#include "client/agent/connections/connections.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/queue.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/hash_table.h"
+#include "base/log.h"
+#include "base/sha256.h"
+#include "base/thread.h"
+#include "client/agent/connections/sockets.h"
+#include "client/agent/limits.h"
+#include "client/point/location.h"
+#include "client/lib/guard/wide_sessions.h"
+
+/* Number of counters of exact bindings. Subjects whose hashes collide share a counter. */
+#define SHARES 16384u
+/* Number of old connections checked for each new one. With two, closed connections never outnumber the open ones plus
+ * one second's arrivals. */
+#define CHECKED_PER_INSERT 2
+#define OLD_US 1000000
+/* Interval between attempts to verify that a connection is closed. */
+#define RETRY_MS 500
+
+#define LAST_USE "the request that consumed the grant's last use may still be in progress"
+#define NOT_KNOWN "the agent allowed a request without knowing its TCP connection, and so cannot close it"
+
+struct connection;
+TAILQ_HEAD(binding_queue, binding);
+
+struct binding {
+    LIST_ENTRY(binding) in_connection;
+    struct connections *owner;
+    struct connection *connection;
+    struct lapse_guard_session *session;
+    uint64_t id;
+    char grant[27];
+    uint8_t key[SHA256_BYTES]; /* The result of hash_query. */
+    uint32_t *share;           /* The subject's counter of exact bindings, or NULL if this binding is wide. */
+    /* The remaining members are protected by `ending_lock`, unless noted otherwise. */
+    struct binding_queue *queue; /* The queue that holds the binding: `ending`, `retrying` or NULL. */
+    bool is_used_up;
+    bool has_failed; /* An attempt to close the binding's connection has failed. Protected by `lock`. */
+    TAILQ_ENTRY(binding) in_ending;
+};
+
+struct connection_key {
+    uint64_t family, cookie;
+};
+
+struct connection {
+    struct connection_key key;
+    UT_hash_handle hh;
+    TAILQ_ENTRY(connection) by_age;
+    /* Family 0 marks the placeholder for all requests of one grant whose TCP connection is unknown. */
+    struct agent_connection where;
+    int64_t checked_us;
+    /* The hashes of the first request's subject and client address. */
+    uint64_t subject_hash, address_hash;
+    uint32_t n_bindings;
+    LIST_HEAD(, binding) bindings;
+};
+
+/* A copy of the connection's identity, because requests start and finish while it is being closed. */
+struct target {
+    struct agent_connection where;
+    uint64_t cookie;
+    uint64_t binding_id;
+};
+
+struct connections {
+    struct lapse_guard *guard;
+    struct privileged_helper *helper;
+    struct connections_config config;
+    pthread_mutex_t lock; /* Protects the members up to `ending_lock`, and everything reachable from them. */
+    uint64_t last_binding_id;
+    uint32_t n_exact_bindings;
+    uint32_t shares[SHARES]; /* The numbers of exact bindings, by the hash of their subject. */
+    /* The directory that was passed to point_location; "" if there is none, or if the location has been discarded. */
+    const char *directory;
+    struct sockets sockets;
+    struct connection *by_key;
+    TAILQ_HEAD(, connection) by_age; /* Known connections, least recently checked first. */
+    /* This lock is acquired last. It is never held during a call into the guard, because the guard's callback acquires
+     * it too. */
+    pthread_mutex_t ending_lock;
+    pthread_cond_t wake;
+    struct binding_queue ending, retrying;
+    int64_t retry_ms; /* The time at which the bindings in `retrying` move to `ending` for another attempt. */
+    bool stopping;
+    pthread_t thread;
+    /* Multipath TCP connections of a previous agent that are not gone yet. Only `thread` changes them. */
+    struct target *leftovers;
+    _Atomic(size_t) n_leftovers;
+};
+
+/* ---- Bindings */
+
+/* Moves the binding to the end of `queue`, or out of its queue if that is NULL. The caller holds `ending_lock`. */
+static void binding_enqueue(struct binding *binding, struct binding_queue *queue)
+{
+    if (binding->queue != NULL)
+        TAILQ_REMOVE(binding->queue, binding, in_ending);
+    binding->queue = queue;
+    if (queue != NULL)
+        TAILQ_INSERT_TAIL(queue, binding, in_ending);
+}
+
+/* Reports a binding whose connection could not be closed as an exposure, and schedules another attempt. Only the thread
+ * that closes connections calls this function. */
+static void binding_fail(struct binding *binding, const char *reason)
+{
+    struct connections *connections = binding->owner;
+    binding->has_failed = true;
+    lapse_guard_session_failed(binding->session, reason);
+    pthread_mutex_lock(&connections->ending_lock);
+    if (TAILQ_EMPTY(&connections->retrying))
+        connections->retry_ms = clock_boot_ms() + RETRY_MS;
+    binding_enqueue(binding, &connections->retrying);
+    pthread_mutex_unlock(&connections->ending_lock);
+}
+
+/* Frees the binding. `failure` is NULL if data no longer flows, and otherwise the reason for abandoning the session. */
+static void binding_drop(struct binding *binding, const char *failure)
+{
+    struct connections *connections = binding->owner;
+    const struct lapse_guard_session_result end = {.failure = failure};
+    lapse_guard_session_close(binding->session, &end);
+    pthread_mutex_lock(&connections->ending_lock);
+    binding_enqueue(binding, NULL);
+    pthread_mutex_unlock(&connections->ending_lock);
+    LIST_REMOVE(binding, in_connection);
+    binding->connection->n_bindings--;
+    if (binding->share != NULL) {
+        --*binding->share;
+        connections->n_exact_bindings--;
+    }
+    free(binding);
+}
+
+static struct binding *find_binding(const struct connection *connection, uint64_t id)
+{
+    struct binding *binding;
+    LIST_FOREACH (binding, &connection->bindings, in_connection)
+        if (binding->id == id)
+            return binding;
+    return NULL;
+}
+
+/* ---- Connections */
+
+static struct connection *lookup_connection(const struct connections *connections, int family, uint64_t cookie)
+{
+    const struct connection_key key = {.family = (uint64_t)family, .cookie = cookie};
+    struct connection *connection;
+    HASH_FIND(hh, connections->by_key, &key, sizeof key, connection);
+    return connection;
+}
+
+static bool is_known(const struct connection *connection)
+{
+    return connection->where.family != 0;
+}
+
+static void drop_if_unused(struct connections *connections, struct connection *connection)
+{
+    if (!LIST_EMPTY(&connection->bindings))
+        return;
+    if (is_known(connection))
+        TAILQ_REMOVE(&connections->by_age, connection, by_age);
+    HASH_DEL(connections->by_key, connection);
+    free(connection);
+}
+
+/* Frees a connection that is verified as closed. */
+static void drop_all(struct connections *connections, struct connection *connection)
+{
+    while (!LIST_EMPTY(&connection->bindings))
+        binding_drop(LIST_FIRST(&connection->bindings), NULL);
+    drop_if_unused(connections, connection);
+}
+
+static void mark_checked(struct connections *connections, struct connection *connection)
+{
+    connection->checked_us = clock_boot_us();
+    TAILQ_REMOVE(&connections->by_age, connection, by_age);
+    TAILQ_INSERT_TAIL(&connections->by_age, connection, by_age);
+}
+
+static void check_oldest(struct connections *connections)
+{
+    struct connection *oldest;
+    for (int i = 0; i < CHECKED_PER_INSERT && (oldest = TAILQ_FIRST(&connections->by_age)) != NULL; i++) {
+        if (oldest->checked_us + OLD_US > clock_boot_us())
+            return;
+        if (sockets_is_gone(&connections->sockets, &oldest->where, oldest->key.cookie))
+            drop_all(connections, oldest);
+        else
+            mark_checked(connections, oldest);
+    }
+}
+
+static struct connection *get_connection(struct connections *connections, const struct agent_connection *where,
+                                         uint64_t cookie)
+{
+    struct connection *connection = lookup_connection(connections, where->family, cookie);
+    if (connection != NULL) {
+        if (is_known(connection))
+            mark_checked(connections, connection);
+        return connection;
+    }
+    check_oldest(connections);
+    connection = mem_calloc(1, sizeof *connection);
+    *connection = (struct connection){
+        .key = {.family = (uint64_t)where->family, .cookie = cookie}, .where = *where, .checked_us = clock_boot_us()};
+    LIST_INIT(&connection->bindings);
+    HASH_ADD(hh, connections->by_key, key, sizeof connection->key, connection);
+    if (is_known(connection))
+        TAILQ_INSERT_TAIL(&connections->by_age, connection, by_age);
+    return connection;
+}
+
+/* --- Admission ---------------------------------------------------------------------------------------------------- */
+
+/* A request that the guard has permitted, and that is not bound to its connection yet. */
+struct admission {
+    const struct lapse_guard_query *query;
+    bool is_counted;           /* The grant has a use limit. */
+    uint8_t key[SHA256_BYTES]; /* The key of an exact binding for this request. */
+    uint64_t subject_hash, address_hash;
+    struct lapse_guard_decision *decision;
+    char *detail;
+};
+
+static void deny_request(const struct admission *admission, const char *verdict, const char *detail)
+{
+    admission->decision->permit = false;
+    admission->decision->verdict = verdict;
+    (void)snprintf(admission->detail, AGENT_DETAIL_SIZE, "%s", detail);
+}
+
+/* Computes the key of a binding. A wide binding depends only on the credentials, to which locks can apply. The hash
+ * must be cryptographic, because a client that found a collision could hide a request from a lock. */
+static void hash_query(const struct lapse_guard_query *query, bool is_wide, uint8_t key[SHA256_BYTES])
+{
+    const struct slice none = {NULL, 0};
+    size_t lengths[9];
+    const struct slice parts[ARRAY_LEN(lengths) + 1] = {
+        slice_str(query->subject),
+        slice_str(query->spiffe_id),
+        slice_of(query->certificate_sha256.data, query->certificate_sha256.len),
+        slice_of(query->key_sha256.data, query->key_sha256.len),
+        slice_of(query->token_sha256.data, query->token_sha256.len),
+        slice_of(&query->login_signer, sizeof query->login_signer),
+        is_wide ? none : slice_str(query->resource),
+        is_wide ? none : slice_str(query->action),
+        is_wide ? none : slice_str(query->address),
+        slice_of(lengths, sizeof lengths)};
+    for (size_t i = 0; i < ARRAY_LEN(lengths); i++)
+        lengths[i] = parts[i].len;
+    sha256_of(parts, ARRAY_LEN(parts), key);
+}
+
+/* Handles a request whose connection the agent could not close. Denies it with `cause` and returns NULL, unless the
+ * configuration allows it. In that case, returns the grant's placeholder, and discards this agent's location
+ * (common/location.h), because a later agent's scan cannot find the request. */
+static struct connection *get_untracked(struct connections *connections, const struct admission *admission,
+                                        const char *cause)
+{
+    static const struct agent_connection unknown = {.family = 0};
+    if (!connections->config.allows_untracked) {
+        deny_request(admission, "UNTRACKED", cause);
+        return NULL;
+    }
+    if (connections->directory[0] != '\0' && !point_location_discard(connections->directory)) {
+        log_error("cannot record a request without a known connection, so it is denied",
+                  LOG_STR("directory", connections->directory), LOG_STR("error", strerror(errno)));
+        deny_request(admission, "UNTRACKED", "the agent cannot write to point.state-directory");
+        return NULL;
+    }
+    connections->directory = "";
+    return get_connection(connections, &unknown, hash_keyed(slice_str(admission->decision->grant)));
+}
+
+/* Returns the connection that will carry the request, or denies the request and returns NULL. Sets `*is_idle` if all
+ * earlier requests on the connection are complete. */
+static struct connection *find_connection(struct connections *connections, const struct admission *admission,
+                                          struct agent_connection where, bool *is_idle)
+{
+    struct socket_found found;
+    *is_idle = false;
+    if (where.family == 0)
+        return get_untracked(connections, admission,
+                             "connections.ports requires the client's TCP connection, but the proxy reported none; set "
+                             "http.connection-header, and disable HTTP/3");
+    if (!helper_has_port(&connections->config.ports, where.server_port)) {
+        char cause[AGENT_DETAIL_SIZE];
+        (void)snprintf(cause, sizeof cause, "the request arrived on port %u; add that port to connections.ports",
+                       where.server_port);
+        return get_untracked(connections, admission, cause);
+    }
+    const enum socket_presence presence = sockets_lookup(&connections->sockets, &where, &found);
+    if (presence == SOCKET_GONE) {
+        deny_request(admission, "NO_CONNECTION",
+                     "the client's connection was not found: the client has disconnected, or the proxy passed the "
+                     "wrong addresses");
+        return NULL;
+    }
+    const bool is_new = presence == SOCKET_OPEN && lookup_connection(connections, where.family, found.cookie) == NULL;
+    if (presence != SOCKET_OPEN ||
+        (is_new && sockets_find_multipath(&connections->sockets, &found, &where.mptcp_token) != 0))
+        return get_untracked(connections, admission,
+                             "cannot find the client's socket; connections.ports requires the proxy's network "
+                             "namespace, and the socket's own addresses in http.connection-header");
+    struct connection *connection = get_connection(connections, &where, found.cookie);
+    if (is_new) {
+        connection->subject_hash = admission->subject_hash;
+        connection->address_hash = admission->address_hash;
+    }
+    if (connection->subject_hash != admission->subject_hash && connection->address_hash != admission->address_hash)
+        return get_untracked(connections, admission,
+                             "a load balancer shares this connection between users; remove connections.ports, or "
+                             "make the load balancer use one connection for each client");
+    /* A connection that was upgraded to HTTP/2 reports HTTP/1 for its first request, which may be checked late. */
+    connection->where.is_sequential = connection->where.is_sequential && where.is_sequential;
+    /* With Multipath TCP, an earlier response may still be queued on another subflow. */
+    *is_idle = connection->where.is_sequential && found.unconfirmed == 0 && connection->where.mptcp_token == 0;
+    return connection;
+}
+
+static bool binding_matches(const struct binding *binding, const char *grant, const uint8_t key[SHA256_BYTES])
+{
+    return memcmp(binding->key, key, sizeof binding->key) == 0 && strcmp(binding->grant, grant) == 0;
+}
+
+static bool has_binding(const struct connection *connection, const char *grant, const uint8_t key[SHA256_BYTES])
+{
+    const struct binding *binding;
+    LIST_FOREACH (binding, &connection->bindings, in_connection)
+        if (binding_matches(binding, grant, key))
+            return true;
+    return false;
+}
+
+/* Returns true if the request gets an exact binding. Bindings that are likely to become exposures are wide, so that
+ * they do not open one exposure for each resource. A subject can use at most half of the remaining capacity. */
+static bool allows_exact_binding(const struct connections *connections, const struct connection *connection,
+                                 const struct admission *admission, uint32_t share)
+{
+    if (!is_known(connection) || connection->n_bindings == 0)
+        return is_known(connection);
+    return !admission->is_counted && connection->where.mptcp_token == 0 &&
+           connection->n_bindings < LIMIT_AGENT_EXACT_BINDINGS_PER_CONNECTION &&
+           share + connections->n_exact_bindings < LIMIT_AGENT_EXACT_BINDINGS;
+}
+
+/* Checks the request again, and atomically begins the session of a new binding. Returns NULL if the request is
+ * denied. */
+static struct binding *binding_begin(struct connections *connections, struct connection *connection,
+                                     const struct admission *admission)
+{
+    struct lapse_error error;
+    struct lapse_guard_decision *decision = admission->decision;
+    uint32_t *share = &connections->shares[admission->subject_hash % SHARES];
+    const bool is_exact = allows_exact_binding(connections, connection, admission, *share);
+    struct binding *binding = mem_calloc(1, sizeof *binding);
+    *binding = (struct binding){.owner = connections, .connection = connection, .id = ++connections->last_binding_id};
+    memcpy(binding->grant, decision->grant, sizeof binding->grant);
+    struct lapse_guard_session_options options = {.query = *admission->query,
+                                                  .grant = admission->is_counted || !is_exact ? binding->grant : NULL,
+                                                  .data = binding,
+                                                  .pinned = admission->is_counted,
+                                                  .unrecorded = true};
+    options.query.dry_run = true; /* The preceding check has already counted a use of the grant. */
+    if (!lapse_is_ok(is_exact
+                         ? lapse_guard_session_begin(connections->guard, &options, decision, &binding->session, &error)
+                         : guard_session_begin_wide(connections->guard, &options, decision, &binding->session, &error)))
+        deny_request(admission, "BUSY", "too many sessions are open");
+    if (binding->session == NULL) {
+        free(binding);
+        return NULL;
+    }
+    memcpy(binding->grant, decision->grant, sizeof binding->grant);
+    if (is_exact) {
+        memcpy(binding->key, admission->key, sizeof binding->key);
+        binding->share = share;
+        ++*share;
+        connections->n_exact_bindings++;
+    }
+    connection->n_bindings++;
+    LIST_INSERT_HEAD(&connection->bindings, binding, in_connection);
+    return binding;
+}
+
+/* Ensures that a binding of the connection covers the request. Returns false if the request is denied. */
+static bool bind_request(struct connections *connections, struct connection *connection,
+                         const struct admission *admission)
+{
+    uint8_t wide_key[SHA256_BYTES];
+    if (has_binding(connection, admission->decision->grant, admission->key))
+        return true;
+    /* Begin a session even if a wide binding exists. A lock on this resource may have arrived after the check, but
+     * before that binding began. */
+    struct binding *binding = binding_begin(connections, connection, admission);
+    if (binding == NULL || binding->share != NULL)
+        return binding != NULL;
+    hash_query(admission->query, true, wide_key);
+    if (has_binding(connection, binding->grant, wide_key)) {
+        binding_drop(binding, NULL);
+    } else if (connection->n_bindings > LIMIT_AGENT_BINDINGS) {
+        binding_drop(binding, NULL);
+        deny_request(admission, "BUSY", "the connection has used too many grants; open a new connection");
+        return false;
+    } else {
+        memcpy(binding->key, wide_key, sizeof binding->key);
+    }
+    return true;
+}
+
+static bool admit_request(struct connections *connections, const struct admission *admission,
+                          const struct agent_connection *where)
+{
+    bool is_idle;
+    struct connection *connection = find_connection(connections, admission, *where, &is_idle);
+    if (connection == NULL)
+        return false;
+    for (struct binding *next, *binding = LIST_FIRST(&connection->bindings); is_idle && binding != NULL;
+         binding = next) {
+        next = LIST_NEXT(binding, in_connection);
+        if (!binding_matches(binding, admission->decision->grant, admission->key))
+            binding_drop(binding, NULL);
+    }
+    bool permit = bind_request(connections, connection, admission);
+    drop_if_unused(connections, connection);
+    return permit;
+}
+
+bool connections_admit(struct connections *connections, const struct agent_connection *where,
+                       const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision,
+                       char detail[AGENT_DETAIL_SIZE])
+{
+    struct admission admission = {.query = query,
+                                  .is_counted = counted,
+                                  .subject_hash = hash_keyed(slice_str(decision->subject)),
+                                  .address_hash = hash_keyed(slice_str(query->address)),
+                                  .decision = decision,
+                                  .detail = detail};
+    hash_query(query, false, admission.key);
+    pthread_mutex_lock(&connections->lock);
+    bool permit = admit_request(connections, &admission, where);
+    pthread_mutex_unlock(&connections->lock);
+    return permit;
+}
+
+/* --- Termination -------------------------------------------------------------------------------------------------- */
+
+void connections_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending)
+{
+    struct binding *binding = lapse_guard_session_data(session);
+    struct connections *connections = binding->owner;
+    pthread_mutex_lock(&connections->ending_lock);
+    binding->is_used_up = strcmp(ending->reason, "EXHAUSTED") == 0;
+    binding_enqueue(binding, &connections->ending);
+    pthread_cond_signal(&connections->wake);
+    pthread_mutex_unlock(&connections->ending_lock);
+}
+
+/* Waits until there is work, and sets `is_retry` if a retry is due. Returns false if the thread must exit. */
+static bool wait_for_ending(struct connections *connections, bool *is_retry)
+{
+    *is_retry = false;
+    pthread_mutex_lock(&connections->ending_lock);
+    while (TAILQ_EMPTY(&connections->ending) && !connections->stopping && !*is_retry) {
+        const int64_t left_ms = connections->retry_ms - clock_boot_ms();
+        if (TAILQ_EMPTY(&connections->retrying) && connections->n_leftovers == 0) {
+            pthread_cond_wait(&connections->wake, &connections->ending_lock);
+        } else if (left_ms > 0) {
+            const struct timespec until = clock_moment_after((uint32_t)left_ms);
+            (void)pthread_cond_timedwait(&connections->wake, &connections->ending_lock, &until);
+        } else {
+            while (!TAILQ_EMPTY(&connections->retrying))
+                binding_enqueue(TAILQ_FIRST(&connections->retrying), &connections->ending);
+            connections->retry_ms = clock_boot_ms() + RETRY_MS;
+            *is_retry = true;
+        }
+    }
+    bool stopping = connections->stopping;
+    pthread_mutex_unlock(&connections->ending_lock);
+    return !stopping;
+}
+
+/* Returns true if the binding's connection must be closed. It returns false in two cases:
+ * - The connection is unknown. Its session is then abandoned.
+ * - The request was the grant's last use. It may run until its connection is closed or carries the next request. */
+static bool must_close(struct binding *binding)
+{
+    struct connections *connections = binding->owner;
+    struct connection *connection = binding->connection;
+    if (!is_known(connection)) {
+        binding_drop(binding, NOT_KNOWN);
+        drop_if_unused(connections, connection);
+    } else if (!binding->is_used_up) {
+        return true;
+    } else if (sockets_is_gone(&connections->sockets, &connection->where, connection->key.cookie)) {
+        drop_all(connections, connection);
+    } else {
+        binding_fail(binding, LAST_USE);
+    }
+    return false;
+}
+
+static void close_target(struct connections *connections, const struct target *target)
+{
+    struct lapse_error error;
+    bool closed = lapse_is_ok(helper_close_connection(connections->helper, &target->where, target->cookie, &error));
+    pthread_mutex_lock(&connections->lock);
+    struct connection *connection = lookup_connection(connections, target->where.family, target->cookie);
+    struct binding *binding = connection == NULL ? NULL : find_binding(connection, target->binding_id);
+    if (closed && connection != NULL) {
+        drop_all(connections, connection);
+    } else if (binding != NULL) {
+        if (!binding->has_failed)
+            log_error("cannot close a connection whose grant is no longer valid", LOG_STR("grant", binding->grant),
+                      LOG_STR("reason", error.message));
+        binding_fail(binding, error.message);
+    }
+    pthread_mutex_unlock(&connections->lock);
+}
+
+static void close_leftovers(struct connections *connections)
+{
+    struct lapse_error error;
+    size_t n = 0;
+    for (size_t i = 0; i < connections->n_leftovers; i++) {
+        const struct target target = connections->leftovers[i];
+        if (!lapse_is_ok(helper_close_connection(connections->helper, &target.where, target.cookie, &error)))
+            connections->leftovers[n++] = target;
+    }
+    connections->n_leftovers = n;
+}
+
+static void *run_closing_thread(void *arg)
+{
+    struct connections *connections = arg;
+    struct target target;
+    bool is_retry;
+    thread_set_name("connections");
+    while (wait_for_ending(connections, &is_retry)) {
+        if (is_retry)
+            close_leftovers(connections);
+        pthread_mutex_lock(&connections->lock);
+        /* The queue may be empty if the request has completed in the meantime. */
+        pthread_mutex_lock(&connections->ending_lock);
+        struct binding *binding = TAILQ_FIRST(&connections->ending);
+        if (binding != NULL)
+            binding_enqueue(binding, NULL);
+        pthread_mutex_unlock(&connections->ending_lock);
+        bool closes = binding != NULL && must_close(binding);
+        if (closes)
+            target = (struct target){binding->connection->where, binding->connection->key.cookie, binding->id};
+        pthread_mutex_unlock(&connections->lock);
+        if (closes)
+            close_target(connections, &target);
+    }
+    return NULL;
+}
+
+/* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
+
+struct left_behind {
+    const struct helper_ports *ports;
+    struct target *targets;
+    size_t n, capacity;
+};
+
+static void on_left_behind(void *arg, const struct agent_connection *where, uint64_t cookie)
+{
+    struct left_behind *left = arg;
+    if (!helper_has_port(left->ports, where->server_port))
+        return;
+    ARRAY_GROW(left->targets, left->n, left->capacity);
+    left->targets[left->n++] = (struct target){.where = *where, .cookie = cookie};
+}
+
+static lapse_result close_left_behind(struct connections *connections, struct lapse_error *error)
+{
+    struct left_behind left = {.ports = &connections->config.ports};
+    lapse_result result = lapse_ok();
+    int failed = sockets_each(&connections->sockets, on_left_behind, &left);
+    if (failed != 0)
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot list open connections: %s", strerror(failed));
+    /* A closed Multipath TCP connection can linger for a minute, so the agent starts without waiting for it. */
+    connections->leftovers = left.targets;
+    for (size_t i = 0; i < left.n && lapse_is_ok(result); i++) {
+        const struct target target = left.targets[i];
+        if (target.where.mptcp_token != 0)
+            connections->leftovers[connections->n_leftovers++] = target;
+        else
+            result = helper_close_connection(connections->helper, &target.where, target.cookie, error);
+    }
+    if (left.n > 0 && lapse_is_ok(result))
+        log_info("closed client connections that were opened before the agent started", LOG_U64("connections", left.n));
+    return result;
+}
+
+lapse_result connections_open(struct privileged_helper *helper, const struct connections_config *config,
+                              const char *directory, struct lapse_guard *guard, struct connections **out,
+                              struct lapse_error *error)
+{
+    struct connections *connections = mem_calloc(1, sizeof *connections);
+    connections->helper = helper;
+    connections->config = *config;
+    connections->guard = guard;
+    connections->directory = directory;
+    CHECK(pthread_mutex_init(&connections->lock, NULL) == 0);
+    CHECK(pthread_mutex_init(&connections->ending_lock, NULL) == 0);
+    clock_condition_init(&connections->wake);
+    TAILQ_INIT(&connections->by_age);
+    TAILQ_INIT(&connections->ending);
+    TAILQ_INIT(&connections->retrying);
+    CHECK(sockets_open(&connections->sockets));
+    lapse_result result = close_left_behind(connections, error);
+    CHECK(pthread_create(&connections->thread, NULL, run_closing_thread, connections) == 0);
+    if (lapse_is_ok(result)) {
+        *out = connections;
+        return result;
+    }
+    connections_stop(connections);
+    connections_free(connections);
+    return result;
+}
+
+bool connections_has_leftovers(const struct connections *connections)
+{
+    return connections != NULL && connections->n_leftovers > 0;
+}
+
+bool connections_can_close(const struct connections *connections)
+{
+    return helper_is_running(connections->helper);
+}
+
+void connections_stop(struct connections *connections)
+{
+    if (connections == NULL)
+        return;
+    pthread_mutex_lock(&connections->ending_lock);
+    connections->stopping = true;
+    pthread_cond_signal(&connections->wake);
+    pthread_mutex_unlock(&connections->ending_lock);
+    CHECK(pthread_join(connections->thread, NULL) == 0);
+    /* A connection that stays open keeps its sessions, so the cluster opens an exposure that the next agent can
+     * resolve. */
+    for (struct connection *next, *connection = TAILQ_FIRST(&connections->by_age); connection != NULL;
+         connection = next) {
+        struct lapse_error error;
+        next = TAILQ_NEXT(connection, by_age);
+        if (lapse_is_ok(
+                helper_close_connection(connections->helper, &connection->where, connection->key.cookie, &error)))
+            drop_all(connections, connection);
+    }
+}
+
+void connections_free(struct connections *connections)
+{
+    if (connections == NULL)
+        return;
+    struct connection *connection, *next;
+    HASH_ITER (hh, connections->by_key, connection, next) {
+        HASH_DEL(connections->by_key, connection);
+        /* Closing the guard has already freed the sessions. */
+        while (!LIST_EMPTY(&connection->bindings)) {
+            struct binding *binding = LIST_FIRST(&connection->bindings);
+            LIST_REMOVE(binding, in_connection);
+            free(binding);
+        }
+        free(connection);
+    }
+    free(connections->leftovers);
+    sockets_close(&connections->sockets);
+    helper_stop(connections->helper);
+    CHECK(pthread_cond_destroy(&connections->wake) == 0);
+    CHECK(pthread_mutex_destroy(&connections->ending_lock) == 0);
+    CHECK(pthread_mutex_destroy(&connections->lock) == 0);
+    free(connections);
+}

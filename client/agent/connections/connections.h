@@ -1,0 +1,66 @@
+/* Tracks the TCP connections on which a proxy has admitted requests, and closes them when access is revoked or expires.
+ * Each connection is bound to the grants that allowed its requests.
+ *
+ *   permitted --> find the socket --> bind it to the grant (a session at the guard) --> 200
+ *   access is lost --> on_terminate_session --> the helper closes the socket --> the guard reports to the cluster
+ *
+ * HTTP/1 carries one request at a time. When the next request starts and the client has acknowledged every byte, the
+ * previous request is complete and its binding is dropped. With HTTP/2, every request may still be in progress, so
+ * bindings accumulate. An exact binding covers one query. Beyond the limits on exact bindings, a wide binding covers
+ * all further resources of its grant (wide_sessions.h).
+ *
+ * A request is untracked if the agent could not close its connection. Such a request is denied, unless the
+ * configuration allows it. It is then bound to a placeholder, and its session is abandoned when it loses access. A
+ * tracked connection that cannot be closed is an exposure until a retry succeeds.
+ *
+ * A Multipath TCP connection outlives its subflows (sockets.h). It is therefore an exposure until the kernel drops it,
+ * and each retry closes the subflows that the client has added.
+ *
+ * Bindings are indexed by the kernel's socket cookie, so a later connection from the same port is never mistaken for an
+ * earlier one. Bindings of closed connections are removed as new connections arrive. Thread-safe. */
+#ifndef LAPSE_CLIENT_AGENT_CONNECTIONS_CONNECTIONS_H
+#define LAPSE_CLIENT_AGENT_CONNECTIONS_CONNECTIONS_H
+
+#include "client/agent/connections/privileged_helper.h"
+#include "client/agent/map/map.h"
+
+struct connections;
+
+struct connections_config {
+    struct helper_ports ports; /* The proxy's ports. Empty if the agent does not close connections. */
+    bool allows_untracked;
+};
+
+/* Takes ownership of `helper`. First closes all existing connections on the ports, because a previous agent may have
+ * admitted them under unknown grants. Borrows `directory`, which was passed to point_location, or is "". Fails with
+ * UNAVAILABLE. */
+lapse_result connections_open(struct privileged_helper *helper, const struct connections_config *config,
+                              const char *directory, struct lapse_guard *guard, struct connections **connections,
+                              struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns true while a Multipath TCP connection from before connections_open still exists. Accepts NULL. */
+bool connections_has_leftovers(const struct connections *connections);
+/* Returns false if the privileged helper has died, so that connections can no longer be closed. */
+bool connections_can_close(const struct connections *connections);
+/* Closes all open connections, because nothing would supervise them afterwards. Admission must have stopped. Accepts
+ * NULL. */
+void connections_stop(struct connections *connections);
+/* Call it after the guard has been closed. Accepts NULL. */
+void connections_free(struct connections *connections);
+
+/* Binds a permitted request to its connection. Call it before sending the permit. Returns false if the request must be
+ * denied, with the reason in `decision` and `detail`:
+ * - The grant has become inactive since the decision.
+ * - NO_CONNECTION: the client has disconnected, or the proxy reported the wrong connection.
+ * - UNTRACKED: the agent could not close the connection.
+ * - BUSY: too many sessions are open.
+ *
+ * Set `counted` if the grant counts uses. In that case, also call this before spending the use, so that no termination
+ * in between is missed. */
+bool connections_admit(struct connections *connections, const struct agent_connection *where,
+                       const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision,
+                       char detail[AGENT_DETAIL_SIZE]);
+
+/* The guard's termination callback for sessions of this module. */
+void connections_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
+
+#endif

@@ -1,0 +1,262 @@
+#include "client/agent/http/decide.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "client/agent/limits.h"
+
+struct agent_decider {
+    struct lapse_guard *guard;
+    pthread_rwlock_t lock; /* Protects `maps`. */
+    struct agent_maps maps;
+    struct connections *connections; /* NULL if admitted requests are never terminated. */
+    struct programs *programs;       /* NULL unless the callers are programs that close their own connections. */
+    struct counters *counters;
+};
+
+struct agent_decider *agent_decider_new(struct lapse_guard *guard, struct counters *counters, struct agent_maps *maps)
+{
+    struct agent_decider *decider = mem_calloc(1, sizeof *decider);
+    decider->guard = guard;
+    decider->counters = counters;
+    CHECK(pthread_rwlock_init(&decider->lock, NULL) == 0);
+    agent_decider_set_maps(decider, maps);
+    return decider;
+}
+
+void agent_decider_free(struct agent_decider *decider)
+{
+    if (decider == NULL)
+        return;
+    CHECK(pthread_rwlock_destroy(&decider->lock) == 0);
+    agent_maps_free(&decider->maps);
+    free(decider);
+}
+
+void agent_decider_set_maps(struct agent_decider *decider, struct agent_maps *maps)
+{
+    struct agent_maps old;
+    CHECK(pthread_rwlock_wrlock(&decider->lock) == 0);
+    old = decider->maps;
+    decider->maps = *maps;
+    CHECK(pthread_rwlock_unlock(&decider->lock) == 0);
+    *maps = (struct agent_maps){0};
+    agent_maps_free(&old);
+}
+
+void agent_decider_set_connections(struct agent_decider *decider, struct connections *connections)
+{
+    decider->connections = connections;
+}
+
+void agent_decider_set_programs(struct agent_decider *decider, struct programs *programs)
+{
+    decider->programs = programs;
+}
+
+struct programs *agent_decider_programs(const struct agent_decider *decider)
+{
+    return decider->programs;
+}
+
+struct lapse_guard *agent_decider_guard(const struct agent_decider *decider)
+{
+    return decider->guard;
+}
+
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
+
+/* Returns the challenge for a client that must present another credential (RFC 6750 for tokens), or NULL if only
+ * another grant would help. */
+static const char *challenge_of(const struct agent_check_request *check, const char *reason)
+{
+    bool bad = strcmp(reason, "BAD_TOKEN") == 0 || strcmp(reason, "UNKNOWN_TOKEN") == 0 ||
+               (check->has_token && strcmp(reason, "PAST_DEADLINE") == 0);
+    if (bad)
+        return "Bearer realm=\"lapse\", error=\"invalid_token\"";
+    if (strcmp(reason, "NO_SUBJECT") != 0)
+        return NULL;
+    return check->takes_token ? "Bearer realm=\"lapse\"" : "Lapse realm=\"lapse\"";
+}
+
+/* Finalizes, counts and logs a response. Every decision passes through this function. */
+static void finalize_response(struct agent_decider *decider, const struct agent_check_request *check,
+                              struct agent_response *response, bool permit, const char *reason)
+{
+    int64_t now_us = clock_boot_us();
+    response->permit = response->decision.permit = permit;
+    response->waits = false;
+    response->reason = reason;
+    response->challenge = permit ? NULL : challenge_of(check, reason);
+    response->status = permit ? 200 : response->challenge != NULL ? 401 : 403;
+    if (!check->has_token)
+        memcpy(response->decision.subject, check->subject, sizeof response->decision.subject);
+    if (!permit) {
+        response->decision.valid_for_ms = 0;
+        (void)reason_explain(reason, &(struct reason_case){check->resource, check->action, response->decision.grant},
+                             response->message);
+    }
+    bool logged = counters_count(decider->counters, reason, now_us - response->began_us, now_us);
+    if (permit)
+        log_debug("permitted", LOG_STR("subject", response->decision.subject), LOG_STR("resource", check->resource),
+                  LOG_STR("action", check->action), LOG_STR("grant", response->decision.grant));
+    else if (logged)
+        log_info("denied", LOG_STR("reason", reason), LOG_STR("detail", response->detail),
+                 LOG_STR("subject", response->decision.subject), LOG_STR("resource", check->resource),
+                 LOG_STR("action", check->action), LOG_STR("grant", response->decision.grant));
+}
+
+static void init_response(struct agent_response *response)
+{
+    *response = (struct agent_response){.reason = "OTHER", .status = 403, .began_us = clock_boot_us()};
+    response->decision.staleness_ms = -1;
+}
+
+static const char *refusal_name(enum agent_refusal refusal)
+{
+    static const char *const names[] = {"",         "BAD_REQUEST",     "NO_MAP",    "NO_SUBJECT",
+                                        "NO_VALUE", "AMBIGUOUS_VALUE", "BAD_VALUE", "NO_ACTION",
+                                        "PUBLIC",   "BAD_TOKEN"};
+    CHECK(refusal != AGENT_MAPPED && (size_t)refusal < ARRAY_LEN(names));
+    return names[refusal];
+}
+
+struct lapse_guard_query agent_query_of(const struct agent_check_request *check)
+{
+    struct lapse_guard_query query = {.subject = check->subject,
+                                      .resource = check->resource,
+                                      .action = check->action,
+                                      .spiffe_id = check->spiffe_id,
+                                      .address = check->address,
+                                      .login_signer = check->login_signer,
+                                      .dry_run = check->is_repeated};
+    if (check->has_certificate)
+        query.certificate_sha256 = (struct lapse_bytes){check->certificate_sha256, sizeof check->certificate_sha256};
+    if (check->has_key)
+        query.key_sha256 = (struct lapse_bytes){check->key_sha256, sizeof check->key_sha256};
+    if (check->has_token)
+        query.token_sha256 = (struct lapse_bytes){check->token_sha256, sizeof check->token_sha256};
+    return query;
+}
+
+/* Binds the request's connection to the grant. No permit is sent before this has succeeded. */
+static bool admit_request(struct agent_decider *decider, const struct agent_check_request *check,
+                          const struct lapse_guard_query *query, bool counted, struct agent_response *response)
+{
+    if (decider->programs != NULL || check->program[0] != '\0')
+        return programs_admit(decider->programs, check, query, &response->decision, response->detail);
+    return decider->connections == NULL || connections_admit(decider->connections, &check->connection, query, counted,
+                                                             &response->decision, response->detail);
+}
+
+/* Decides a request that has already been validated. */
+static void check_with_guard(struct agent_decider *decider, const struct agent_check_request *check,
+                             struct agent_response *response)
+{
+    struct lapse_guard_query query = agent_query_of(check);
+    /* A request that requires a minimum revision may be decided again after the cache has caught up, so this first
+     * check must not count as a use of the grant. */
+    query.dry_run = query.dry_run || check->revision > 0;
+    bool permit = lapse_guard_check(decider->guard, &query, &response->decision);
+    bool behind = response->decision.revision < check->revision;
+    if (permit && !behind && query.dry_run && !check->is_repeated) {
+        query.dry_run = false;
+        permit = lapse_guard_check(decider->guard, &query, &response->decision);
+    }
+    bool uses = !permit && strcmp(response->decision.verdict, "USE_REQUIRED") == 0;
+    response->waits = behind || uses;
+    if (strcmp(response->decision.verdict, "OUT_OF_SCOPE") == 0)
+        (void)snprintf(response->detail, sizeof response->detail,
+                       "the resource is outside this agent's scope, so grants for it do not apply; add it to "
+                       "point.scope in the agent's configuration");
+    if (response->waits)
+        return;
+    permit = permit && admit_request(decider, check, &query, false, response);
+    finalize_response(decider, check, response, permit, response->decision.verdict);
+}
+
+void agent_decide(struct agent_decider *decider, const struct agent_request *request, struct agent_check_request *check,
+                  struct agent_response *response)
+{
+    init_response(response);
+    CHECK(pthread_rwlock_rdlock(&decider->lock) == 0);
+    enum agent_refusal refusal = agent_maps_apply(&decider->maps, request, check, response->detail);
+    CHECK(pthread_rwlock_unlock(&decider->lock) == 0);
+    if (refusal == AGENT_MAPPED)
+        check_with_guard(decider, check, response);
+    else
+        finalize_response(decider, check, response, refusal == AGENT_PUBLIC, refusal_name(refusal));
+}
+
+void agent_decide_check(struct agent_decider *decider, const struct agent_check_request *check,
+                        struct agent_response *response)
+{
+    init_response(response);
+    enum agent_refusal refusal = agent_check_request_validate(check, response->detail);
+    if (refusal == AGENT_MAPPED)
+        check_with_guard(decider, check, response);
+    else
+        finalize_response(decider, check, response, false, refusal_name(refusal));
+}
+
+static void deny_request(struct agent_decider *decider, const struct agent_check_request *check,
+                         struct agent_response *response, const char *reason, const struct lapse_error *cause)
+{
+    (void)snprintf(response->detail, sizeof response->detail, "%.*s", AGENT_DETAIL_SIZE - 1, cause->message);
+    finalize_response(decider, check, response, false, reason);
+}
+
+/* Spends one use of a grant that counts uses. The connection is linked to the grant first, because a use cannot be
+ * refunded if that step fails. */
+static lapse_result spend_use(struct agent_decider *decider, const struct agent_check_request *check,
+                              struct agent_response *response, struct lapse_error *error)
+{
+    struct lapse_guard_query query = agent_query_of(check);
+    struct lapse_guard_decision *decision = &response->decision;
+    char bound_grant[sizeof decision->grant] = "";
+    struct lapse_guard_query ahead = query;
+    ahead.dry_run = true;
+    if (decider->connections != NULL && !lapse_guard_check(decider->guard, &ahead, decision) &&
+        strcmp(decision->verdict, "USE_REQUIRED") == 0) {
+        memcpy(bound_grant, decision->grant, sizeof bound_grant);
+        if (!admit_request(decider, check, &query, true, response))
+            return lapse_ok();
+    }
+    lapse_result result = lapse_guard_use(decider->guard, &query, LIMIT_AGENT_WAIT_MS, decision, error);
+    if (lapse_is_ok(result) && decision->permit && strcmp(bound_grant, decision->grant) != 0)
+        decision->permit = admit_request(decider, check, &query, *bound_grant != '\0', response);
+    return result;
+}
+
+void agent_decide_waiting(struct agent_decider *decider, const struct agent_check_request *check,
+                          struct agent_response *response)
+{
+    struct lapse_error error;
+    if (check->revision > 0 &&
+        !lapse_is_ok(lapse_guard_wait_revision(decider->guard, check->revision, LIMIT_AGENT_WAIT_MS, &error))) {
+        deny_request(decider, check, response, "BEHIND", &error);
+        return;
+    }
+    if (lapse_is_ok(spend_use(decider, check, response, &error)))
+        finalize_response(decider, check, response, response->decision.permit, response->decision.verdict);
+    else
+        deny_request(decider, check, response, "CLUSTER_TIMEOUT", &error);
+}
+
+void agent_decide_busy(struct agent_decider *decider, const struct agent_check_request *check,
+                       struct agent_response *response)
+{
+    finalize_response(decider, check, response, false, "BUSY");
+}
+
+void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *cause,
+                          struct agent_response *response)
+{
+    const struct agent_check_request none = {.revision = 0};
+    init_response(response);
+    deny_request(decider, &none, response, "FOREIGN_CALLER", cause);
+}

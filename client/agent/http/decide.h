@@ -1,0 +1,66 @@
+/* Makes decisions for all listeners: request --> map --> guard --> response. Decisions are counted and timed, and
+ * denials are logged.
+ *
+ *   agent_decide --------------------------------------------------------------> response
+ *        \-- response->waits (use, revision) --> agent_decide_waiting, on a worker --^
+ *
+ * Thread-safe, and the maps may be replaced at any time. It fails closed: a request is permitted only if the guard
+ * permits exactly this query, or if a map declares it public. */
+#ifndef LAPSE_CLIENT_AGENT_HTTP_DECIDE_H
+#define LAPSE_CLIENT_AGENT_HTTP_DECIDE_H
+
+#include "client/agent/connections/connections.h"
+#include "client/agent/programs/programs.h"
+#include "client/point/counters.h"
+#include "proto/grant/reasons.h"
+
+struct agent_response {
+    bool permit;
+    bool waits;            /* The decision is not final yet. Call agent_decide_waiting. */
+    unsigned status;       /* HTTP: 200, 401, 403 */
+    const char *challenge; /* Static value of WWW-Authenticate for status 401. */
+    const char *reason;    /* the guard's verdict, or the agent's own: "NO_MAP", "NO_SUBJECT", "BUSY", ...; static */
+    char detail[AGENT_DETAIL_SIZE]; /* Human-readable detail, or "". */
+    /* Reason and next step for the denied user, without `detail`. "" for a permit. */
+    char message[REASON_MESSAGE_SIZE];
+    struct lapse_guard_decision decision; /* `subject` is filled, whether it came from the request or from a token. */
+    int64_t began_us;
+};
+
+struct agent_decider;
+
+/* Converts `check` to a guard query, which points into it. */
+struct lapse_guard_query agent_query_of(const struct agent_check_request *check);
+
+/* Borrows `guard` and `counters`, and takes ownership of the maps. */
+struct agent_decider *agent_decider_new(struct lapse_guard *guard, struct counters *counters, struct agent_maps *maps);
+void agent_decider_free(struct agent_decider *decider);                              /* accepts NULL */
+void agent_decider_set_maps(struct agent_decider *decider, struct agent_maps *maps); /* Takes ownership of the maps. */
+/* Binds all later permits to TCP connections. Borrows `connections`. Call it before the first request. */
+void agent_decider_set_connections(struct agent_decider *decider, struct connections *connections);
+/* Restricts all later permits to connections of these programs. Borrows `programs`. Call it before the first
+ * request. */
+void agent_decider_set_programs(struct agent_decider *decider, struct programs *programs);
+/* Returns the value that agent_decider_set_programs has set, or NULL. */
+struct programs *agent_decider_programs(const struct agent_decider *decider);
+struct lapse_guard *agent_decider_guard(const struct agent_decider *decider);
+
+/* Maps and decides a request without blocking. Fills `check` for agent_decide_waiting. */
+void agent_decide(struct agent_decider *decider, const struct agent_request *request, struct agent_check_request *check,
+                  struct agent_response *response);
+/* Like agent_decide, for a program that supplies the query directly. */
+void agent_decide_check(struct agent_decider *decider, const struct agent_check_request *check,
+                        struct agent_response *response);
+/* Completes a decision that must wait for the cluster. Blocks for at most LIMIT_AGENT_WAIT_MS until the cache has the
+ * required revision, and for at most the same time to spend a use of the grant. */
+void agent_decide_waiting(struct agent_decider *decider, const struct agent_check_request *check,
+                          struct agent_response *response);
+/* Denies a request because too many checks are already waiting. */
+void agent_decide_busy(struct agent_decider *decider, const struct agent_check_request *check,
+                       struct agent_response *response);
+
+/* Denies a request with FOREIGN_CALLER, without examining it. */
+void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *cause,
+                          struct agent_response *response);
+
+#endif

@@ -1,0 +1,235 @@
+/* See ext_authz.h.
+ *
+ *   call --> decoded --> decided ------------------------------------> response
+ *                           \-- worker --> done list --> loop (async) ---'
+ *
+ * If a waiting call is closed before its worker finishes, the worker's result is discarded. */
+#include "client/agent/http/ext_authz.h"
+
+#include <stdlib.h>
+#include <sys/queue.h>
+
+#include "base/check.h"
+#include "client/limits.h"
+#include "net/listen.h"
+#include "net/grpc/grpc_server.h"
+#include "net/peer_user.h"
+#include "net/tcp_stream.h"
+
+#define GRACE_MS 2000
+#define RESPONSE_MAX 4096
+
+struct connection {
+    struct grpc_connection *grpc;
+    struct ext_authz *owner;
+    LIST_ENTRY(connection) entry;
+};
+
+struct waiting {
+    struct worker_job job;
+    struct ext_authz *owner;
+    struct grpc_call *call; /* NULL if the call has been closed. */
+    struct agent_check_request check;
+    struct agent_response response;
+    struct waiting *next; /* The next entry in the list of completed decisions. */
+};
+
+struct ext_authz {
+    const struct agent_callers *callers;
+    struct agent_decider *decider;
+    struct worker_pool *pool;
+    struct grpc_method method;
+    struct tcp_listener *listener;
+    LIST_HEAD(, connection) connections;
+    uint32_t n_connections;
+    uv_async_t done;
+    uv_mutex_t lock; /* Protects done_first. */
+    struct waiting *done_first;
+};
+
+/* ---- Calls */
+
+static void send_response(struct grpc_call *call, const struct agent_response *response)
+{
+    struct buf out;
+    buf_init(&out, RESPONSE_MAX);
+    if (lapse_is_ok(ext_authz_encode(response, &out)))
+        grpc_call_reply(call, buf_slice(&out));
+    else
+        grpc_call_finish(call, LAPSE_INTERNAL, "the response is too long");
+    buf_free(&out);
+}
+
+/* Runs on a worker. */
+static void run_waiting(struct worker_job *job)
+{
+    struct waiting *waiting = CONTAINER_OF(job, struct waiting, job);
+    struct ext_authz *owner = waiting->owner;
+    agent_decide_waiting(owner->decider, &waiting->check, &waiting->response);
+    uv_mutex_lock(&owner->lock);
+    waiting->next = owner->done_first;
+    owner->done_first = waiting;
+    uv_mutex_unlock(&owner->lock);
+    CHECK(uv_async_send(&owner->done) == 0);
+}
+
+static void on_done(uv_async_t *async)
+{
+    struct ext_authz *owner = async->data;
+    uv_mutex_lock(&owner->lock);
+    struct waiting *waiting = owner->done_first;
+    owner->done_first = NULL;
+    uv_mutex_unlock(&owner->lock);
+    while (waiting != NULL) {
+        struct waiting *next = waiting->next;
+        if (waiting->call != NULL) {
+            grpc_call_set_data(waiting->call, NULL);
+            send_response(waiting->call, &waiting->response);
+        }
+        free(waiting);
+        waiting = next;
+    }
+}
+
+static void on_message(struct grpc_call *call, struct slice message)
+{
+    struct ext_authz *owner = grpc_call_method(call)->data;
+    struct agent_request request;
+    struct agent_check_request check;
+    struct agent_response response;
+    if (!ext_authz_decode(message, &request)) {
+        grpc_call_finish(call, LAPSE_INVALID_ARGUMENT, "the message is not a valid CheckRequest");
+        return;
+    }
+    agent_decide(owner->decider, &request, &check, &response);
+    if (response.waits) {
+        struct waiting *waiting = mem_calloc(1, sizeof *waiting);
+        *waiting = (struct waiting){
+            .job = {.run = run_waiting}, .owner = owner, .call = call, .check = check, .response = response};
+        /* The worker accesses neither the call nor its data. */
+        grpc_call_set_data(call, waiting);
+        if (!worker_pool_submit(owner->pool, &waiting->job)) {
+            grpc_call_set_data(call, NULL);
+            free(waiting);
+            agent_decide_busy(owner->decider, &check, &response);
+            send_response(call, &response);
+        }
+    } else {
+        send_response(call, &response);
+    }
+}
+
+static void on_call_closed(struct grpc_call *call)
+{
+    struct waiting *waiting = grpc_call_data(call);
+    if (waiting != NULL)
+        waiting->call = NULL;
+}
+
+/* ---- Connections */
+
+static void on_connection_closed(struct grpc_connection *grpc, const struct lapse_error *cause)
+{
+    struct connection *connection = grpc_connection_owner(grpc);
+    (void)cause;
+    LIST_REMOVE(connection, entry);
+    connection->owner->n_connections--;
+    free(connection);
+}
+
+static const struct grpc_server_handler handler = {.on_close = on_connection_closed};
+/* The limits are high because clients are local, and a proxy sends all its requests over a few connections. */
+static const struct grpc_server_limits limits = {.streams_max = 1024, .frames_per_second = 100000};
+
+/* Returns true if the caller is allowed. A rejected caller gets no response, but the rejection is logged. */
+static bool is_caller_allowed(struct ext_authz *owner, const struct stream *stream)
+{
+    struct lapse_error error;
+    struct agent_response refused;
+    uid_t uid;
+    if (ext_authz_port(owner) == 0 ||
+        lapse_is_ok(
+            agent_callers_check(owner->callers, peer_user_find(tcp_stream_socket(stream), &uid) ? &uid : NULL, &error)))
+        return true;
+    agent_decide_foreign(owner->decider, &error, &refused);
+    return false;
+}
+
+static bool on_accept(void *arg, struct stream *stream)
+{
+    struct ext_authz *owner = arg;
+    if (owner->n_connections == LIMIT_AGENT_CONNECTIONS || !is_caller_allowed(owner, stream))
+        return false;
+    struct connection *connection = mem_calloc(1, sizeof *connection);
+    connection->owner = owner;
+    LIST_INSERT_HEAD(&owner->connections, connection, entry);
+    owner->n_connections++;
+    connection->grpc = grpc_serve(owner->done.loop, stream, &owner->method, 1, &limits, &handler, connection);
+    return true;
+}
+
+/* ---- Starting and stopping */
+
+static void on_async_closed(uv_handle_t *handle)
+{
+    struct ext_authz *owner = handle->data;
+    uv_mutex_destroy(&owner->lock);
+    free(owner);
+}
+
+lapse_result ext_authz_start(uv_loop_t *loop, const char *address, const struct agent_callers *callers,
+                             struct agent_decider *decider, struct worker_pool *pool, struct ext_authz **made,
+                             struct lapse_error *error)
+{
+    lapse_result result = listen_clear(address, error);
+    if (!lapse_is_ok(result))
+        return result;
+    struct ext_authz *owner = mem_calloc(1, sizeof *owner);
+    owner->callers = callers;
+    owner->decider = decider;
+    owner->pool = pool;
+    owner->method = (struct grpc_method){.path = "/envoy.service.auth.v3.Authorization/Check",
+                                         .on_message = on_message,
+                                         .on_close = on_call_closed,
+                                         .data = owner};
+    CHECK(uv_mutex_init(&owner->lock) == 0);
+    CHECK(uv_async_init(loop, &owner->done, on_done) == 0);
+    owner->done.data = owner;
+    result = tcp_listen(loop, address, NULL, on_accept, owner, &owner->listener, error);
+    if (lapse_is_ok(result))
+        *made = owner;
+    else
+        ext_authz_free(owner);
+    return result;
+}
+
+uint16_t ext_authz_port(const struct ext_authz *ext_authz)
+{
+    return tcp_listener_port(ext_authz->listener);
+}
+
+void ext_authz_shutdown(struct ext_authz *ext_authz)
+{
+    if (ext_authz == NULL || ext_authz->listener == NULL)
+        return;
+    tcp_listener_close(ext_authz->listener);
+    ext_authz->listener = NULL;
+    struct connection *connection;
+    LIST_FOREACH (connection, &ext_authz->connections, entry)
+        grpc_connection_shutdown(connection->grpc, GRACE_MS);
+}
+
+bool ext_authz_is_idle(const struct ext_authz *ext_authz)
+{
+    return ext_authz->n_connections == 0;
+}
+
+void ext_authz_free(struct ext_authz *ext_authz)
+{
+    if (ext_authz == NULL)
+        return;
+    CHECK(ext_authz->n_connections == 0);
+    /* Collect the decisions that the workers have completed but the loop has not processed. */
+    on_done(&ext_authz->done);
+    uv_close((uv_handle_t *)&ext_authz->done, on_async_closed);
+}

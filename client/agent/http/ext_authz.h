@@ -1,0 +1,36 @@
+/* Serves Envoy's external authorization API, version 3: the gRPC method envoy.service.auth.v3.Authorization/Check,
+ * without TLS, on a loopback port or a Unix socket. Use it only on the loop's thread. */
+#ifndef LAPSE_CLIENT_AGENT_HTTP_EXT_AUTHZ_H
+#define LAPSE_CLIENT_AGENT_HTTP_EXT_AUTHZ_H
+
+#include <uv.h>
+
+#include "client/agent/http/decide.h"
+#include "client/agent/config/callers.h"
+#include "base/worker_pool.h"
+
+struct ext_authz;
+
+/* Starts listening, and borrows all arguments. `callers` lists the users that may connect over TCP. Fails with
+ * UNAVAILABLE. */
+lapse_result ext_authz_start(uv_loop_t *loop, const char *address, const struct agent_callers *callers,
+                             struct agent_decider *decider, struct worker_pool *pool, struct ext_authz **made,
+                             struct lapse_error *error) LAPSE_MUST_USE;
+uint16_t ext_authz_port(const struct ext_authz *ext_authz);
+/* Stops accepting connections, and closes open connections when their calls are complete. Accepts NULL. */
+void ext_authz_shutdown(struct ext_authz *ext_authz);
+/* Returns true if all connections are closed. */
+bool ext_authz_is_idle(const struct ext_authz *ext_authz);
+/* Call it after the shutdown, once the pool has stopped and all connections are closed. The loop must run once more
+ * afterwards. Accepts NULL. */
+void ext_authz_free(struct ext_authz *ext_authz);
+
+/* ---- Messages: ext_authz_message.c. Field numbers as published in envoy/service/auth/v3 and envoy/config/core/v3. */
+
+/* Fills `request` from a CheckRequest, and borrows from `message`. Skips unknown fields. Returns false if it is
+ * malformed. */
+bool ext_authz_decode(struct slice message, struct agent_request *request);
+/* Appends a CheckResponse. */
+lapse_result ext_authz_encode(const struct agent_response *response, struct buf *out) LAPSE_MUST_USE;
+
+#endif

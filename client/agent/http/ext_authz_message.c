@@ -1,0 +1,221 @@
+#include "client/agent/http/ext_authz.h"
+
+#include <stdio.h>
+
+#include "base/check.h"
+#include "base/wire.h"
+
+/* ---- CheckRequest */
+
+/* Calls `take` for each field that is a message, a string or bytes. */
+static bool each_field(struct slice message,
+                       void (*take)(const struct wire_field *field, struct agent_request *request, bool *ok),
+                       struct agent_request *request)
+{
+    struct wire_reader reader = wire_reader(message);
+    struct wire_field field;
+    bool ok = true;
+    while (ok && wire_next(&reader, &field))
+        if (field.type == WIRE_BYTES)
+            take(&field, request, &ok);
+    return ok && !reader.failed;
+}
+
+/* map<string, string> entry: key = 1, value = 2. HeaderValue: key = 1, value = 2, raw_value = 3. */
+static bool parse_header(struct slice message, struct agent_request *request)
+{
+    struct wire_reader reader = wire_reader(message);
+    struct wire_field field;
+    struct slice name = {NULL, 0}, value = {NULL, 0};
+    while (wire_next(&reader, &field)) {
+        if (field.type == WIRE_BYTES && field.number == 1)
+            name = field.bytes;
+        else if (field.type == WIRE_BYTES && (field.number == 2 || field.number == 3) && field.bytes.len > 0)
+            value = field.bytes;
+    }
+    agent_request_add(request, name, value);
+    return !reader.failed;
+}
+
+/* HeaderMap: headers = 1. */
+static void on_header_map(const struct wire_field *field, struct agent_request *request, bool *ok)
+{
+    if (field->number == 1)
+        *ok = parse_header(field->bytes, request);
+}
+
+/* AttributeContext.HttpRequest: method = 2, headers = 3, path = 4, host = 5, protocol = 10, header_map = 13. */
+static void on_http(const struct wire_field *field, struct agent_request *request, bool *ok)
+{
+    if (field->number == 2)
+        request->method = field->bytes;
+    else if (field->number == 3)
+        *ok = parse_header(field->bytes, request);
+    else if (field->number == 4)
+        request->target = field->bytes;
+    else if (field->number == 5)
+        request->host = field->bytes;
+    else if (field->number == 10)
+        request->connection.protocol = field->bytes;
+    else if (field->number == 13)
+        *ok = each_field(field->bytes, on_header_map, request);
+}
+
+/* AttributeContext.Request: http = 2. */
+static void on_request(const struct wire_field *field, struct agent_request *request, bool *ok)
+{
+    if (field->number == 2)
+        *ok = each_field(field->bytes, on_http, request);
+}
+
+/* SocketAddress: address = 2, port_value = 3. */
+static bool parse_socket_address(struct slice message, struct agent_reported_endpoint *end)
+{
+    struct wire_reader reader = wire_reader(message);
+    struct wire_field field;
+    while (wire_next(&reader, &field)) {
+        if (field.type == WIRE_BYTES && field.number == 2)
+            end->address = field.bytes;
+        else if (field.type == WIRE_VARINT && field.number == 3)
+            end->port = field.value > UINT16_MAX ? 0 : (uint32_t)field.value;
+    }
+    return !reader.failed;
+}
+
+/* Address: socket_address = 1. */
+static bool parse_address(struct slice message, struct agent_reported_endpoint *end)
+{
+    struct wire_reader reader = wire_reader(message);
+    struct wire_field field;
+    bool ok = true;
+    while (ok && wire_next(&reader, &field))
+        if (field.type == WIRE_BYTES && field.number == 1)
+            ok = parse_socket_address(field.bytes, end);
+    return ok && !reader.failed;
+}
+
+/* AttributeContext.Peer: address = 1, principal = 4, certificate = 5. */
+static void on_source(const struct wire_field *field, struct agent_request *request, bool *ok)
+{
+    if (field->number == 1)
+        *ok = parse_address(field->bytes, &request->connection.client);
+    else if (field->number == 4)
+        request->principal = field->bytes;
+    else if (field->number == 5)
+        request->certificate = field->bytes;
+}
+
+static void on_destination(const struct wire_field *field, struct agent_request *request, bool *ok)
+{
+    if (field->number == 1)
+        *ok = parse_address(field->bytes, &request->connection.server);
+}
+
+/* AttributeContext: source = 1, destination = 2, request = 4. */
+static void on_attributes(const struct wire_field *field, struct agent_request *request, bool *ok)
+{
+    if (field->number == 1)
+        *ok = each_field(field->bytes, on_source, request);
+    else if (field->number == 2)
+        *ok = each_field(field->bytes, on_destination, request);
+    else if (field->number == 4)
+        *ok = each_field(field->bytes, on_request, request);
+}
+
+/* CheckRequest: attributes = 1. */
+static void on_check(const struct wire_field *field, struct agent_request *request, bool *ok)
+{
+    if (field->number == 1)
+        *ok = each_field(field->bytes, on_attributes, request);
+}
+
+bool ext_authz_decode(struct slice message, struct agent_request *request)
+{
+    const struct slice none = {NULL, 0};
+    request->fault = NULL;
+    request->n_headers = 0;
+    request->method = request->target = request->host = none;
+    request->principal = request->certificate = none;
+    request->connection = (struct agent_reported_connection){.client.port = 0};
+    bool ok = each_field(message, on_check, request);
+    request->address = request->connection.client.address;
+    return ok;
+}
+
+/* ---- CheckResponse */
+
+/* google.rpc.Code. */
+enum { RPC_PERMISSION_DENIED = 7, RPC_UNAUTHENTICATED = 16 };
+/* HeaderValueOption.HeaderAppendAction that replaces an existing header, so that a client cannot supply its own
+ * value. */
+#define OVERWRITE_IF_EXISTS_OR_ADD 2
+
+/* HeaderValueOption: header = 1 {key = 1, value = 2}, append_action = 3. Older versions of Envoy overwrite an existing
+ * header by default. */
+static void put_header(struct wire_writer *writer, uint32_t field, const char *name, const char *value)
+{
+    size_t option = wire_begin(writer, field);
+    size_t header = wire_begin(writer, 1);
+    wire_put_bytes(writer, 1, slice_str(name));
+    wire_put_bytes(writer, 2, slice_str(value));
+    wire_end(writer, header);
+    wire_put_uint(writer, 3, OVERWRITE_IF_EXISTS_OR_ADD);
+    wire_end(writer, option);
+}
+
+static void put_number(struct wire_writer *writer, uint32_t field, const char *name, long long number)
+{
+    char text[24];
+    (void)snprintf(text, sizeof text, "%lld", number);
+    put_header(writer, field, name, text);
+}
+
+static void put_decision(struct wire_writer *writer, uint32_t field, const struct agent_response *response)
+{
+    put_header(writer, field, "x-lapse-decision", response->permit ? "permit" : "deny");
+    put_header(writer, field, "x-lapse-reason", response->reason);
+    if (response->decision.grant[0] != '\0')
+        put_header(writer, field, "x-lapse-grant", response->decision.grant);
+    if (response->permit) {
+        put_header(writer, field, "x-lapse-subject", response->decision.subject);
+        put_number(writer, field, "x-lapse-valid-for-ms", response->decision.valid_for_ms);
+    }
+    put_number(writer, field, "x-lapse-revision", (long long)response->decision.revision);
+}
+
+/* Some applications serve the path in these headers instead of the path that was checked. */
+static const char *const other_paths[] = {"x-original-url", "x-rewrite-url"};
+
+/* CheckResponse: status = 1 {code = 1, message = 2}, denied_response = 2, ok_response = 3. */
+lapse_result ext_authz_encode(const struct agent_response *response, struct buf *out)
+{
+    struct wire_writer writer = wire_writer(out);
+    size_t status = wire_begin(&writer, 1);
+    if (!response->permit) {
+        wire_put_uint(&writer, 1, response->status == 401 ? RPC_UNAUTHENTICATED : RPC_PERMISSION_DENIED);
+        wire_put_bytes(&writer, 2, slice_str(response->reason));
+    }
+    wire_end(&writer, status);
+    if (response->permit) {
+        /* OkHttpResponse: headers = 2, for the application behind the proxy; headers_to_remove = 5. */
+        size_t permitted = wire_begin(&writer, 3);
+        put_decision(&writer, 2, response);
+        for (size_t i = 0; i < ARRAY_LEN(other_paths); i++)
+            wire_put_bytes(&writer, 5, slice_str(other_paths[i]));
+        wire_end(&writer, permitted);
+    } else {
+        /* DeniedHttpResponse: status = 1 {code = 1}, headers = 2, body = 3. */
+        size_t denied = wire_begin(&writer, 2);
+        size_t http_status = wire_begin(&writer, 1);
+        wire_put_uint(&writer, 1, response->status);
+        wire_end(&writer, http_status);
+        put_decision(&writer, 2, response);
+        if (response->challenge != NULL)
+            put_header(&writer, 2, "www-authenticate", response->challenge);
+        put_header(&writer, 2, "content-type", "text/plain; charset=utf-8");
+        put_header(&writer, 2, "x-content-type-options", "nosniff");
+        wire_put_bytes(&writer, 3, slice_str(response->message));
+        wire_end(&writer, denied);
+    }
+    return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
+}

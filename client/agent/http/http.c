@@ -1,0 +1,336 @@
+/* See http.h. This file routes requests, and http_response.c writes the responses.
+ *
+ *   headers read --> [body read] --> decided --------------------------> response
+ *                                       \-- suspended --> worker --> resumed --'
+ *
+ * A request without a body allocates no memory unless it has to wait. */
+#include "client/agent/http/http.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/liveness.h"
+#include "client/agent/http/denial_page.h"
+#include "client/agent/http/http_response.h"
+#include "client/agent/http/program_events.h"
+#include "client/agent/limits.h"
+#include "client/limits.h"
+#include "net/http1/http1_server.h"
+#include "net/listen.h"
+#include "proto/api/authzen.h"
+
+struct agent_http {
+    struct http1_server http;
+    struct agent_http_options options;
+    char address[AGENT_PATH_SIZE];
+    uint16_t port;
+    bool on_unix;
+    int quiesced; /* The listening socket that MHD_quiesce_daemon returned, or -1. */
+};
+
+/* The state of a request that has a body or waits for the cluster. */
+struct exchange {
+    struct worker_job job;
+    struct agent_http *http;
+    struct MHD_Connection *connection;
+    struct agent_check_request check;
+    struct agent_response response;
+    struct buf body;
+    enum request_kind { REQUEST_KIND_AUTH, REQUEST_KIND_CHECK, REQUEST_KIND_EVALUATION, REQUEST_KIND_ENDED } kind;
+    bool oversize;
+    bool waited;
+};
+
+/* The address of this variable marks a request whose headers have arrived and that needs no struct exchange. */
+static char seen;
+
+/* --- Callers ------------------------------------------------------------------------------------------------------ */
+
+/* Returns true if the caller is a program of an allowed user (callers.h) and not a web page (local_http.h). Otherwise
+ * it queues a denial and stores the result in `*sent`.
+ *
+ * Proxies may forward the client's Origin header to /auth. That is safe, because /auth takes its query from headers
+ * that a web page cannot set. */
+static bool is_caller_allowed(struct agent_http *http, struct MHD_Connection *connection, bool by_proxy,
+                              enum MHD_Result *sent)
+{
+    struct lapse_error error;
+    struct agent_response refused;
+    uid_t uid;
+    const struct local_http_caller caller = {
+        .host = http1_header(connection, MHD_HTTP_HEADER_HOST),
+        .origin = by_proxy ? NULL : http1_header(connection, MHD_HTTP_HEADER_ORIGIN),
+        .fetch_site = by_proxy ? NULL : http1_header(connection, "Sec-Fetch-Site")};
+    const struct agent_config *config = http->options.config;
+    if (http->on_unix ||
+        (lapse_is_ok(local_http_check(&caller, config->hosts, &error)) &&
+         lapse_is_ok(agent_callers_check(
+             &config->http_callers,
+             limited_connection_find_user(http1_limited_connection(connection), &uid) ? &uid : NULL, &error))))
+        return true;
+    agent_decide_foreign(http->options.decider, &error, &refused);
+    *sent = http_respond_refused_caller(connection, &refused);
+    return false;
+}
+
+/* ---- Deciding */
+
+static enum MHD_Result add_header(void *arg, enum MHD_ValueKind kind, const char *name, size_t name_len,
+                                  const char *value, size_t value_len)
+{
+    (void)kind;
+    agent_request_add(arg, slice_of(name, name_len), slice_of(value, value_len));
+    return MHD_YES;
+}
+
+static enum MHD_Result respond(const struct exchange *exchange)
+{
+    switch (exchange->kind) {
+    case REQUEST_KIND_CHECK:
+        return http_respond_json(exchange->connection, &exchange->response);
+    case REQUEST_KIND_EVALUATION:
+        return http_respond_evaluation(exchange->connection, &exchange->response);
+    default:
+        return http_respond_auth(exchange->connection, exchange->http->options.config, &exchange->check,
+                                 &exchange->response);
+    }
+}
+
+/* Runs on a worker. The last line returns the connection and the exchange to the HTTP thread. */
+static void run_waiting(struct worker_job *job)
+{
+    struct exchange *exchange = CONTAINER_OF(job, struct exchange, job);
+    agent_decide_waiting(exchange->http->options.decider, &exchange->check, &exchange->response);
+    exchange->waited = true;
+    MHD_resume_connection(exchange->connection);
+}
+
+static enum MHD_Result wait_or_respond(struct exchange *exchange)
+{
+    if (!exchange->response.waits)
+        return respond(exchange);
+    /* Suspend first, because the worker may finish before the submission returns. */
+    MHD_suspend_connection(exchange->connection);
+    if (worker_pool_submit(exchange->http->options.pool, &exchange->job))
+        return MHD_YES;
+    agent_decide_busy(exchange->http->options.decider, &exchange->check, &exchange->response);
+    exchange->waited = true;
+    MHD_resume_connection(exchange->connection);
+    return MHD_YES;
+}
+
+static struct exchange *exchange_new(struct agent_http *http, struct MHD_Connection *connection)
+{
+    struct exchange *exchange = mem_calloc(1, sizeof *exchange);
+    exchange->job.run = run_waiting;
+    exchange->http = http;
+    exchange->connection = connection;
+    buf_init(&exchange->body, LIMIT_AGENT_BODY);
+    return exchange;
+}
+
+static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection *connection, void **state)
+{
+    struct agent_request request;
+    struct agent_check_request check;
+    struct agent_response decided;
+    enum MHD_Result refused = MHD_NO;
+    if (!is_caller_allowed(http, connection, true, &refused))
+        return refused;
+    request.n_headers = 0;
+    request.fault = NULL;
+    (void)MHD_get_connection_values_n(connection, MHD_HEADER_KIND, add_header, &request);
+    agent_proxy_read_request(&http->options.config->proxy, &request);
+    agent_decide(http->options.decider, &request, &check, &decided);
+    if (!decided.waits)
+        return http_respond_auth(connection, http->options.config, &check, &decided);
+    struct exchange *exchange = exchange_new(http, connection);
+    exchange->check = check;
+    exchange->response = decided;
+    *state = exchange;
+    return wait_or_respond(exchange);
+}
+
+/* Serves a request whose query is in the body. */
+static enum MHD_Result serve_body(struct exchange *exchange)
+{
+    struct lapse_error error;
+    struct slice body = buf_slice(&exchange->body);
+    bool evaluates = exchange->kind == REQUEST_KIND_EVALUATION;
+    enum MHD_Result refused = MHD_NO;
+    if (!is_caller_allowed(exchange->http, exchange->connection, false, &refused))
+        return refused;
+    if (exchange->oversize)
+        return http_respond_text(exchange->connection, MHD_HTTP_CONTENT_TOO_LARGE, "the request body is too long");
+    if (!authzen_is_json(http1_header(exchange->connection, MHD_HTTP_HEADER_CONTENT_TYPE)))
+        return http_respond_text(exchange->connection, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE,
+                                 "the Content-Type must be application/json");
+    if (exchange->kind == REQUEST_KIND_ENDED)
+        return program_events_update(exchange->connection, agent_decider_programs(exchange->http->options.decider),
+                                     body);
+    if (!lapse_is_ok(evaluates ? evaluation_parse(body, &exchange->check, &error)
+                               : http_check_parse(body, &exchange->check, &error)))
+        return http_respond_text(exchange->connection, MHD_HTTP_BAD_REQUEST, error.message);
+    agent_decide_check(exchange->http->options.decider, &exchange->check, &exchange->response);
+    return wait_or_respond(exchange);
+}
+
+/* ---- Routes */
+
+static enum MHD_Result serve_health(struct MHD_Connection *connection)
+{
+    char line[LIVENESS_LINE_SIZE];
+    bool is_healthy = liveness_check(clock_boot_ms(), line);
+    return http_respond_text(connection, is_healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, line);
+}
+
+static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connection *connection, const char *path,
+                                    const char *method, void **state)
+{
+    if (strcmp(path, "/auth") == 0)
+        return serve_auth(http, connection, state);
+    if (strcmp(path, "/v1/check") == 0 || strcmp(path, AUTHZEN_PATH) == 0)
+        return http_respond_wrong_method(connection, "POST");
+    if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
+        return http_respond_wrong_method(connection, "GET, HEAD");
+    if (strcmp(path, PROGRAM_EVENTS_PATH) == 0 && strcmp(method, MHD_HTTP_METHOD_GET) == 0) {
+        enum MHD_Result refused = MHD_NO;
+        if (!is_caller_allowed(http, connection, false, &refused))
+            return refused;
+        return program_events_serve(connection, agent_decider_programs(http->options.decider), &http->http.limiter,
+                                    http1_limited_connection(connection));
+    }
+    if (strcmp(path, DENIAL_PAGE_PATH) == 0) {
+        enum MHD_Result refused = MHD_NO;
+        if (!is_caller_allowed(http, connection, false, &refused))
+            return refused;
+        return denial_page_serve(connection, http->options.config->console_url);
+    }
+    if (strcmp(path, "/healthz") == 0)
+        return serve_health(connection);
+    if (strcmp(path, "/readyz") == 0)
+        return http_respond_readiness(connection, agent_decider_guard(http->options.decider));
+    return http_respond_text(connection, MHD_HTTP_NOT_FOUND,
+                             "not found; the available paths are /auth, " DENIAL_PAGE_PATH
+                             ", /v1/check, " PROGRAM_EVENTS_PATH ", " AUTHZEN_PATH ", /healthz and /readyz");
+}
+
+/* Returns the kind of query in the body, or REQUEST_KIND_AUTH if the route has no body. */
+static enum request_kind kind_of_body(const char *path, const char *method)
+{
+    if (strcmp(method, MHD_HTTP_METHOD_POST) != 0)
+        return REQUEST_KIND_AUTH;
+    if (strcmp(path, AUTHZEN_PATH) == 0)
+        return REQUEST_KIND_EVALUATION;
+    if (strcmp(path, PROGRAM_EVENTS_PATH) == 0)
+        return REQUEST_KIND_ENDED;
+    return strcmp(path, "/v1/check") == 0 ? REQUEST_KIND_CHECK : REQUEST_KIND_AUTH;
+}
+
+/* Appends the next part of a body. An oversized body is read to its end, because no response can be sent earlier. */
+static enum MHD_Result append_body(struct exchange *exchange, const char *bytes, size_t *len)
+{
+    exchange->oversize = exchange->oversize || !lapse_is_ok(buf_append(&exchange->body, bytes, *len));
+    *len = 0;
+    return MHD_YES;
+}
+
+/* Called when the headers have arrived, for each part of a body, when the request is complete, and after a
+ * resumption. */
+static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
+                                  const char *version, const char *upload, size_t *upload_size, void **state)
+{
+    struct agent_http *http = arg;
+    (void)version;
+    if (*state == NULL)
+        connection_limiter_record_activity(&http->http.limiter, http1_limited_connection(connection));
+    enum request_kind kind = kind_of_body(url, method);
+    if (*state == NULL && kind != REQUEST_KIND_AUTH) {
+        struct exchange *exchange = exchange_new(http, connection);
+        exchange->kind = kind;
+        *state = exchange;
+        return MHD_YES;
+    }
+    /* Responding in the first call makes libmicrohttpd close the connection. Do that only if a body will not be
+     * read. */
+    if (*state == NULL && !http1_announces_body(connection)) {
+        *state = &seen;
+        return MHD_YES;
+    }
+    if (*state == NULL || *state == &seen)
+        return serve_simple(http, connection, url, method, state);
+    struct exchange *exchange = *state;
+    if (exchange->waited)
+        return respond(exchange);
+    return *upload_size > 0 ? append_body(exchange, upload, upload_size) : serve_body(exchange);
+}
+
+static void on_completed(void *arg, struct MHD_Connection *connection, void **state,
+                         enum MHD_RequestTerminationCode code)
+{
+    struct exchange *exchange = *state;
+    (void)arg, (void)connection, (void)code;
+    if (*state == NULL || *state == &seen)
+        return;
+    buf_free(&exchange->body);
+    free(exchange);
+    *state = NULL;
+}
+
+/* ---- Starting and stopping */
+
+lapse_result agent_http_start(const struct agent_http_options *options, struct agent_http **http,
+                              struct lapse_error *error)
+{
+    int fd = -1;
+    lapse_result result = listen_open(options->address, &fd, error);
+    if (!lapse_is_ok(result))
+        return result;
+    struct agent_http *made = mem_calloc(1, sizeof *made);
+    made->options = *options;
+    made->quiesced = -1;
+    made->port = listen_port(fd);
+    made->on_unix = made->port == 0;
+    CHECK(slice_to_cstr(slice_str(options->address), made->address, sizeof made->address));
+    const struct http1_options server = {.thread = "http",
+                                         .on_request = on_request,
+                                         .on_completed = on_completed,
+                                         .arg = made,
+                                         .connections = LIMIT_AGENT_CONNECTIONS,
+                                         .idle_s = LIMIT_AGENT_IDLE_S,
+                                         .connection_bytes = LIMIT_AGENT_CONNECTION_BYTES};
+    result = http1_start(&made->http, fd, &server, error);
+    if (!lapse_is_ok(result)) {
+        listen_remove(options->address);
+        free(made);
+        return result;
+    }
+    *http = made;
+    return lapse_ok();
+}
+
+uint16_t agent_http_port(const struct agent_http *http)
+{
+    return http->port;
+}
+
+void agent_http_quiesce(struct agent_http *http)
+{
+    if (http == NULL || http->quiesced >= 0)
+        return;
+    listen_remove(http->address);
+    http->quiesced = MHD_quiesce_daemon(http->http.daemon);
+}
+
+void agent_http_stop(struct agent_http *http)
+{
+    if (http == NULL)
+        return;
+    agent_http_quiesce(http);
+    MHD_stop_daemon(http->http.daemon);
+    if (http->quiesced >= 0)
+        (void)close(http->quiesced);
+    free(http);
+}

@@ -1,0 +1,37 @@
+/* The agent's HTTP/1.1 listener, which runs on one libmicrohttpd thread:
+ *
+ *   any /auth        a reverse proxy, whose headers (proxy.h) describe the original request; 200, 401 or 403
+ *   GET /denial      the page for a denied browser: denial_page.h
+ *   POST /v1/check   a check request and its response, in JSON
+ *   POST /access/v1/evaluation   the same in the format of the OpenID Authorization API (AuthZEN)
+ *   /v1/connections  for programs that hold connections: program_events.h
+ *   GET /healthz /readyz
+ *
+ * /readyz returns 503 unless the guard is deciding. The header X-Lapse-Reason holds the reason for a denial. */
+#ifndef LAPSE_CLIENT_AGENT_HTTP_HTTP_H
+#define LAPSE_CLIENT_AGENT_HTTP_HTTP_H
+
+#include "client/agent/http/decide.h"
+#include "client/agent/config/config.h"
+#include "base/worker_pool.h"
+
+struct agent_http;
+
+struct agent_http_options {
+    const char *address;               /* The listen address, in the format of listen.h. */
+    const struct agent_config *config; /* Header names, allowed hosts and allowed callers. */
+    struct agent_decider *decider;
+    struct worker_pool *pool;
+};
+
+/* Starts listening, and borrows everything in `options`. Fails with UNAVAILABLE. */
+lapse_result agent_http_start(const struct agent_http_options *options, struct agent_http **http,
+                              struct lapse_error *error) LAPSE_MUST_USE;
+uint16_t agent_http_port(const struct agent_http *http);
+/* Stops accepting connections. Accepts NULL. */
+void agent_http_quiesce(struct agent_http *http);
+/* Closes all connections, joins the thread and frees `http`. Stop the pool first, so that no request is waiting.
+ * Accepts NULL. */
+void agent_http_stop(struct agent_http *http);
+
+#endif

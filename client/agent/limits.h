@@ -1,0 +1,65 @@
+/* Limits that only client/agent/ uses. docs/reference/limits.md lists all limits. */
+#ifndef LAPSE_CLIENT_AGENT_LIMITS_H
+#define LAPSE_CLIENT_AGENT_LIMITS_H
+
+/* Maximum number of headers in a request to the agent. */
+#define LIMIT_AGENT_HEADERS 128u
+/* Maximum size of the body of a request to the agent. */
+#define LIMIT_AGENT_BODY (16u * 1024)
+/* Maximum number of parsed client certificates that the agent caches (about 400 bytes each). */
+#define LIMIT_AGENT_CERTIFICATES 4096u
+/* Maximum number of mappings in the agent's configuration. A mapping determines the grant that a request requires. */
+#define LIMIT_AGENT_MAPS 256u
+/* Maximum number of variables and literal strings in one template of the agent's request mappings. */
+#define LIMIT_AGENT_PIECES 16u
+/* Maximum number of HTTP methods, and separately of actions, in one of the agent's request mappings. */
+#define LIMIT_AGENT_ACTIONS 16u
+/* Maximum length of a template in the agent's request mappings. A template of this length fits on one configuration
+ * line. */
+#define LIMIT_AGENT_TEMPLATE 512u
+/* Maximum length of the decoded URL path of a request that the agent checks. It exceeds the maximum length of a
+ * resource, because the agent must still match a path that is too long to become a resource. */
+#define LIMIT_AGENT_PATH 4096u
+/* Timeout of an access check for which the agent must wait for the cluster. */
+#define LIMIT_AGENT_WAIT_MS 5000u
+/* Number of the agent's threads for checks that wait for the cluster. */
+#define LIMIT_AGENT_WORKERS 8u
+/* Maximum number of clients of the agent's local socket. PAM disconnects after each check, so few are connected at
+ * once. */
+#define LIMIT_LOCAL_CLIENTS 256u
+/* Idle timeout of a client of the agent's local socket. */
+#define LIMIT_LOCAL_IDLE_MS 10000u
+/* Maximum number of sessions that local programs, such as the PAM module, have reported to the agent. The agent
+ * searches these sessions linearly. */
+#define LIMIT_LOCAL_SESSIONS 4096u
+/* Maximum number of one subject's sessions at one agent. A closed session counts while any of its processes still runs,
+ * so without this limit one user could exhaust LIMIT_LOCAL_SESSIONS. */
+#define LIMIT_LOCAL_SESSIONS_PER_SUBJECT 512u
+/* Maximum number of user ids that may be configured as callers of the agent. */
+#define LIMIT_LOCAL_UIDS 8u
+/* Maximum number of ports on which the agent may close connections. These are the listening ports of one web proxy. */
+#define LIMIT_AGENT_PORTS 16u
+/* Maximum number of different requests that the agent tracks individually on one HTTP/2 connection. It tracks further
+ * requests by their grant, so a lock on any resource of that grant closes the connection. */
+#define LIMIT_AGENT_EXACT_BINDINGS_PER_CONNECTION 1024u
+/* Maximum number of requests that the agent tracks individually on all connections (about 700 bytes each). One subject
+ * gets at most half. The first request on a connection is always tracked individually. */
+#define LIMIT_AGENT_EXACT_BINDINGS 131072u
+/* Maximum number of requests and grants that the agent tracks on one HTTP/2 connection. It denies a request under a
+ * further grant with BUSY. */
+#define LIMIT_AGENT_BINDINGS 2048u
+/* Maximum number of subflows of a Multipath TCP connection that one attempt closes. The next attempt closes the
+ * rest. */
+#define LIMIT_AGENT_SUBFLOWS 16u
+/* Maximum number of programs on one machine that report their connections to the agent. */
+#define LIMIT_AGENT_PROGRAMS 64u
+/* Highest value for the agent's setting `http.record-after-ms`. A session that is not recorded yet is not listed, and
+ * cannot be terminated individually. */
+#define LIMIT_PROGRAM_RECORD_AFTER_MS 60000u
+/* Maximum number of connections in one termination event of the agent. */
+#define LIMIT_PROGRAM_EVENT_CONNECTIONS 200u
+/* Maximum length of the name under which a program reports a connection to the agent. Receipts and audit records show
+ * this name after the program's name. */
+#define LIMIT_PROGRAM_CONNECTION_NAME 128
+
+#endif

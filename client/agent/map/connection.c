@@ -1,0 +1,70 @@
+#include "client/agent/map/connection.h"
+
+#include <sys/socket.h>
+
+#include "proto/grant/network.h"
+
+/* --- Splitting ---------------------------------------------------------------------------------------------------- */
+
+static struct slice next_word(struct slice *text)
+{
+    const uint8_t *blank = text->len == 0 ? NULL : memchr(text->data, ' ', text->len);
+    struct slice word = blank == NULL ? *text : slice_of(text->data, (size_t)(blank - text->data));
+    *text = blank == NULL ? slice_of(NULL, 0) : slice_of(blank + 1, text->len - word.len - 1);
+    return word;
+}
+
+static uint32_t parse_port(struct slice text)
+{
+    uint32_t port = 0;
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.data[i] < '0' || text.data[i] > '9' || port > UINT16_MAX)
+            return 0;
+        port = port * 10 + (text.data[i] - '0');
+    }
+    return port;
+}
+
+static struct agent_reported_endpoint next_end(struct slice *text)
+{
+    struct slice address = next_word(text);
+    return (struct agent_reported_endpoint){address, parse_port(next_word(text))};
+}
+
+void agent_connection_split(struct slice text, struct agent_reported_connection *reported)
+{
+    reported->client = next_end(&text);
+    reported->server = next_end(&text);
+    reported->protocol = text;
+}
+
+/* --- Validation --------------------------------------------------------------------------------------------------- */
+
+static bool begins_with(struct slice text, const char *begin)
+{
+    size_t len = strlen(begin);
+    return text.len >= len && memcmp(text.data, begin, len) == 0;
+}
+
+bool agent_connection_parse(const struct agent_reported_connection *reported, struct agent_connection *connection)
+{
+    struct network client, server;
+    *connection = (struct agent_connection){0};
+    if (reported->client.address.len == 0 || reported->server.address.len == 0 ||
+        begins_with(reported->client.address, "unix:") || begins_with(reported->protocol, "HTTP/3"))
+        return true;
+    if (!address_parse(reported->client.address, &client) || !address_parse(reported->server.address, &server) ||
+        client.family != server.family || reported->client.port - 1 >= UINT16_MAX ||
+        reported->server.port - 1 >= UINT16_MAX)
+        return false;
+    /* The kernel can look up a link-local address only with its interface, which proxies do not report. */
+    if (client.family == AF_INET6 && client.bytes[0] == 0xFE && (client.bytes[1] & 0xC0) == 0x80)
+        return true;
+    connection->family = client.family;
+    memcpy(connection->client, client.bytes, sizeof client.bytes);
+    memcpy(connection->server, server.bytes, sizeof server.bytes);
+    connection->client_port = (uint16_t)reported->client.port;
+    connection->server_port = (uint16_t)reported->server.port;
+    connection->is_sequential = begins_with(reported->protocol, "HTTP/1");
+    return true;
+}

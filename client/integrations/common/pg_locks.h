@@ -1,0 +1,18 @@
+/* SQL statements that reserve the locks needed to terminate sessions. A user can exhaust PostgreSQL's lock table, after
+ * which logins fail and no statement can look up a role. A process that must terminate sessions therefore holds the
+ * locks on the catalogs of roles and databases in a transaction that stays open. */
+#ifndef LAPSE_CLIENT_INTEGRATIONS_COMMON_PG_LOCKS_H
+#define LAPSE_CLIENT_INTEGRATIONS_COMMON_PG_LOCKS_H
+
+/* Disables the transaction timeouts. Run it before the transaction. */
+extern const char pg_locks_no_timeout[];
+/* Acquires the locks inside the transaction. The transaction holds nothing else, unless its last statement used the
+ * extended protocol. That statement's snapshot remains until the next statement. */
+extern const char pg_locks_acquire[];
+/* Returns a row if another session waits for the transaction. VACUUM FULL and REINDEX need exclusive locks on these
+ * catalogs, and logins would queue behind them. CREATE INDEX CONCURRENTLY waits for every transaction that it has seen
+ * running a statement. Run this every PG_LOCKS_YIELD_MS, and start a new transaction if it returns a row. */
+extern const char pg_locks_find_waiter[];
+#define PG_LOCKS_YIELD_MS 1000
+
+#endif

@@ -1,0 +1,62 @@
+#include "client/integrations/console/exchange.h"
+
+#include "base/check.h"
+#include "base/limits.h"
+#include "proto/api/json_call.h"
+
+const char *exchange_header(const struct console_exchange *exchange, const char *name)
+{
+    return MHD_lookup_connection_value(exchange->connection, MHD_HEADER_KIND, name);
+}
+
+const char *exchange_argument(const struct console_exchange *exchange, const char *name)
+{
+    return MHD_lookup_connection_value(exchange->connection, MHD_GET_ARGUMENT_KIND, name);
+}
+
+void exchange_wait(struct console_exchange *exchange)
+{
+    exchange->waits = true;
+    MHD_suspend_connection(exchange->connection);
+}
+
+void exchange_resume(struct console_exchange *exchange)
+{
+    MHD_resume_connection(exchange->connection);
+}
+
+void exchange_respond_with(struct console_exchange *exchange, unsigned status, struct MHD_Response *response)
+{
+    CHECK(exchange->response == NULL && response != NULL);
+    exchange->status = status;
+    exchange->response = response;
+}
+
+void exchange_add_header(struct console_exchange *exchange, const char *name, const char *value)
+{
+    (void)MHD_add_response_header(exchange->response, name, value);
+}
+
+void exchange_respond(struct console_exchange *exchange, unsigned status, const char *type, struct slice body)
+{
+    /* libmicrohttpd copies the body, although its parameter is not const. */
+    exchange_respond_with(
+        exchange, status,
+        MHD_create_response_from_buffer(body.len, (void *)(uintptr_t)body.data, MHD_RESPMEM_MUST_COPY));
+    exchange_add_header(exchange, MHD_HTTP_HEADER_CONTENT_TYPE, type);
+    exchange_add_header(exchange, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+}
+
+void exchange_refuse(struct console_exchange *exchange, unsigned status, enum lapse_code code, const char *message)
+{
+    struct buf text;
+    buf_init(&text, LIMIT_JSON_OUT);
+    CHECK(lapse_is_ok(json_call_status(code, message, &text)));
+    exchange_respond(exchange, status, EXCHANGE_JSON, buf_slice(&text));
+    buf_free(&text);
+}
+
+void exchange_fail(struct console_exchange *exchange, enum lapse_code code, const char *message)
+{
+    exchange_refuse(exchange, json_call_http_status(code), code, message);
+}

@@ -1,0 +1,101 @@
+/* The guard sessions of completed calls. See mcp_retained in access.h.
+ *
+ * A call's sessions are not closed and started again, so no revocation can be missed in between. Only their records in
+ * the cluster are completed. */
+#include "base/check.h"
+#include "base/minmax.h"
+#include "client/integrations/mcp/access_internal.h"
+#include "client/lib/guard/deferred_sessions.h"
+
+/* Returns true if a retained authorization has the same credentials, target and grant, and thus loses access when
+ * `authz` does. */
+static bool is_represented(const struct mcp_retained *retained, const struct mcp_authz *authz)
+{
+    const struct mcp_authz *other = retained->authorizations;
+    while (other != NULL &&
+           (strcmp(other->grant.id, authz->grant.id) != 0 ||
+            strcmp(other->target.resource, authz->target.resource) != 0 ||
+            strcmp(other->target.action, authz->target.action) != 0 ||
+            !mcp_agent_is_same(&other->agent, &authz->agent) || !lapse_guard_session_is_valid(other->session)))
+        other = other->next;
+    return other != NULL;
+}
+
+void mcp_retained_add(struct mcp_retained *retained, struct mcp_authz *authz, enum lapse_tool_call_outcome outcome,
+                      const char *advisory)
+{
+    for (struct mcp_authz *next; authz != NULL; authz = next) {
+        next = authz->next;
+        authz->first = authz;
+        authz->next = NULL;
+        if (is_represented(retained, authz) && mcp_authz_may_pass(authz)) {
+            mcp_authz_close_sessions(authz, outcome, advisory);
+            mcp_authz_free(authz);
+            continue;
+        }
+        const struct lapse_guard_session_result result = {
+            .tool_call_outcome = outcome, .advisory = advisory, .companion = authz->token_session};
+        guard_session_finish_record(authz->session, &result);
+        authz->next = retained->authorizations;
+        retained->authorizations = authz;
+        retained->n++;
+    }
+}
+
+/* Updates `total` with one session, which may be NULL. */
+static void add_status(struct mcp_retained_status *total, struct lapse_guard_session *session)
+{
+    struct lapse_guard_session_status status;
+    if (session == NULL)
+        return;
+    lapse_guard_session_get_status(session, &status);
+    const char *reason = status.end_reason;
+    if (reason == NULL)
+        total->left_ms = min_i64(total->left_ms, status.left_ms);
+    else if (strcmp(reason, "EXPIRED") == 0 || strcmp(reason, "EXHAUSTED") == 0 || strcmp(reason, "COMPLETED") == 0)
+        total->has_expired = true;
+    else
+        total->has_revoked = true;
+}
+
+struct mcp_retained_status mcp_retained_get_status(const struct mcp_retained *retained)
+{
+    struct mcp_retained_status total = {.left_ms = INT64_MAX};
+    for (const struct mcp_authz *authz = retained->authorizations; authz != NULL; authz = authz->next) {
+        add_status(&total, authz->session);
+        add_status(&total, authz->token_session);
+    }
+    return total;
+}
+
+void mcp_retained_expose(struct mcp_retained *retained, const char *reason)
+{
+    for (struct mcp_authz *authz = retained->authorizations; authz != NULL; authz = authz->next) {
+        struct lapse_guard_session *const sessions[] = {authz->session, authz->token_session};
+        for (size_t i = 0; i < ARRAY_LEN(sessions); i++)
+            if (sessions[i] != NULL && !lapse_guard_session_is_valid(sessions[i])) {
+                lapse_guard_session_failed(sessions[i], reason);
+                authz->is_exposed = true;
+            }
+    }
+}
+
+static void close_retained(struct mcp_authz *authz, const char *failure)
+{
+    const struct lapse_guard_session_result result = {.failure = failure, .companion = authz->token_session};
+    if (authz->session != NULL)
+        lapse_guard_session_close(authz->session, &result);
+    authz->session = authz->token_session = NULL;
+}
+
+void mcp_retained_close(struct mcp_retained *retained, const char *failure)
+{
+    /* Resolve the exposures first, because the guard confirms a revocation as soon as the other sessions are closed. */
+    for (struct mcp_authz *authz = retained->authorizations; authz != NULL; authz = authz->next)
+        if (authz->is_exposed)
+            close_retained(authz, failure);
+    for (struct mcp_authz *authz = retained->authorizations; authz != NULL; authz = authz->next)
+        close_retained(authz, failure);
+    mcp_authz_free(retained->authorizations);
+    *retained = (struct mcp_retained){0};
+}

@@ -1,0 +1,35 @@
+/* Limits that only client/integrations/proxy/ uses. docs/reference/limits.md lists all limits. */
+#ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_LIMITS_H
+#define LAPSE_CLIENT_INTEGRATIONS_PROXY_LIMITS_H
+
+/* Maximum length of the value of a PostgreSQL setting in the proxy's configuration. */
+#define LIMIT_DATABASE_SETTING 255
+/* Maximum number of PostgreSQL settings that can be configured for one database of the proxy. */
+#define LIMIT_PROXY_SETTINGS 32u
+/* Highest connection limit that can be configured for the proxy. */
+#define LIMIT_PROXY_CONNECTIONS 20000u
+/* Default limit of the proxy's connections. */
+#define LIMIT_PROXY_CONNECTIONS_DEFAULT 2000u
+/* Default limit of one person's connections to one database. */
+#define LIMIT_PROXY_PERSON_CONNECTIONS_DEFAULT 20u
+/* Maximum number of concurrent logins of the proxy at one server. */
+#define LIMIT_PROXY_LOGINS 8u
+/* Highest default for the free space below which the proxy refuses statements. It leaves PostgreSQL four times its
+ * default `max_wal_size`. The default is a tenth of a smaller file system. */
+#define LIMIT_STATEMENTS_FLOOR_BYTES (4ull * 1024 * 1024 * 1024)
+/* Highest default for the size at which a statement log is rotated. The default is a fiftieth of a smaller file
+ * system. */
+#define LIMIT_STATEMENTS_FILE_BYTES (1024u * 1024 * 1024)
+/* Disk space that a statement log keeps allocated for running statements: about 700 short lines. */
+#define LIMIT_STATEMENTS_ALLOCATED_BYTES (256 * 1024)
+/* Maximum size of the lines that wait in memory while a statement log cannot be written. Further lines are counted as
+ * lost. */
+#define LIMIT_STATEMENTS_BACKLOG_BYTES (64u * 1024 * 1024)
+/* Time after which the bytes that a user has added to the statement logs count half, when the proxy chooses the users
+ * to refuse first. */
+#define LIMIT_STATEMENTS_DECAY_MS (3600 * 1000)
+/* Maximum number of refused statements that can cause an error in the server's log after a session's last admitted
+ * statement. The proxy terminates a session that would exceed it. */
+#define LIMIT_STATEMENTS_SUBSTITUTES 16u
+
+#endif

@@ -1,0 +1,345 @@
+#include "client/integrations/proxy/pg_servers.h"
+
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/minmax.h"
+#include "client/integrations/common/pg_residual_access.h"
+#include "client/integrations/common/pg_locks.h"
+
+/* Timeout of an attempt to reconnect to a lost server. */
+#define RECONNECT_TIMEOUT_MS 5000
+/* Delay after an attempt has failed. */
+#define RECONNECT_DELAY_MS 500
+
+static void drop_connection(struct pg_server *pg_server)
+{
+    if (pg_server->connection != NULL)
+        pg_server->lost_ms = clock_boot_ms();
+    PQfinish(pg_server->connection);
+    pg_server->connection = NULL;
+}
+
+/* Reserves the locks, as explained in client/integrations/common/pg_locks.h. */
+static bool keep_locks(struct pg_server *pg_server, struct lapse_error *error)
+{
+    static const char *const steps[] = {pg_locks_no_timeout, "begin", pg_locks_acquire};
+    pg_server->keeps_locks = true;
+    for (size_t i = 0; i < ARRAY_LEN(steps) && pg_server->keeps_locks; i++)
+        pg_server->keeps_locks =
+            lapse_is_ok(server_query_value(pg_server->connection, steps[i], NULL, 0, NULL, 0, error));
+    return pg_server->keeps_locks;
+}
+
+/* If the lock table is full, the connection keeps working without the locks while the roles remain in its catalog
+ * cache. */
+static void renew_locks(struct pg_server *pg_server)
+{
+    struct lapse_error ignored;
+    lapse_result result = server_query_value(pg_server->connection, "rollback", NULL, 0, NULL, 0, &ignored);
+    if (lapse_is_ok(result) && !keep_locks(pg_server, &ignored))
+        result = server_query_value(pg_server->connection, "rollback", NULL, 0, NULL, 0, &ignored);
+    if (!lapse_is_ok(result))
+        drop_connection(pg_server);
+}
+
+bool pg_server_query(struct pg_server *pg_server, const char *sql, const char *const *parameters, int n, char *value,
+                     size_t size, struct lapse_error *error)
+{
+    if (pg_server->connection == NULL)
+        return false;
+    const int64_t sent_ms = clock_boot_ms();
+    lapse_result result = lapse_ok();
+    /* Discard the cached statistics, because the open transaction would otherwise keep seeing an old list of
+     * sessions. */
+    if (pg_server->keeps_locks)
+        result = server_query_value(pg_server->connection, "select pg_stat_clear_snapshot()", NULL, 0, NULL, 0, error);
+    if (lapse_is_ok(result))
+        result = server_query_value(pg_server->connection, sql, parameters, n, value, size, error);
+    if (lapse_is_ok(result)) {
+        pg_server->running_ms = sent_ms;
+        return true;
+    }
+    if (result.code != LAPSE_RESOURCE_EXHAUSTED)
+        /* Keep the connection if the server is out of memory, because the server would reject a new connection. */
+        drop_connection(pg_server);
+    else if (pg_server->keeps_locks)
+        renew_locks(pg_server);
+    return false;
+}
+
+/* Uses the simple protocol, which leaves no snapshot behind. */
+static bool run_script(PGconn *connection, const char *sql)
+{
+    PGresult *result = PQexec(connection, sql);
+    const bool has_succeeded = PQresultStatus(result) == PGRES_COMMAND_OK;
+    PQclear(result);
+    return has_succeeded;
+}
+
+bool pg_server_try(struct pg_server *pg_server, const char *sql)
+{
+    char *script;
+    if (pg_server->connection == NULL || !pg_server->keeps_locks)
+        return false;
+    CHECK(asprintf(&script, "savepoint attempt; %s; release attempt", sql) >= 0);
+    const bool has_succeeded = run_script(pg_server->connection, script);
+    free(script);
+    if (!has_succeeded && !run_script(pg_server->connection, "rollback to attempt; release attempt"))
+        drop_connection(pg_server);
+    return has_succeeded;
+}
+
+void pg_servers_yield_locks(struct pg_servers *pg_servers)
+{
+    char pid[16];
+    struct lapse_error error;
+    if (clock_boot_ms() < pg_servers->yield_ms)
+        return;
+    pg_servers->yield_ms = clock_boot_ms() + PG_LOCKS_YIELD_MS;
+    for (int i = 0; i < PG_SERVERS_MAX; i++) {
+        struct pg_server *pg_server = &pg_servers->items[i];
+        if (pg_server_query(pg_server, pg_locks_find_waiter, NULL, 0, pid, sizeof pid, &error) &&
+            (pid[0] != '\0' || !pg_server->keeps_locks))
+            renew_locks(pg_server);
+        if (pg_server->connection != NULL)
+            PQclear(
+                PQexec(pg_server->connection, "select")); /* Use the simple protocol, which releases the snapshot. */
+    }
+}
+
+/* Returns false if the server has closed the connection. An idle connection detects that only when it is polled. */
+static bool is_connected(struct pg_server *pg_server)
+{
+    if (pg_server->connection != NULL && PQconsumeInput(pg_server->connection) &&
+        PQstatus(pg_server->connection) == CONNECTION_OK)
+        return true;
+    drop_connection(pg_server);
+    return false;
+}
+
+/* --- Inspecting a server ------------------------------------------------------------------------------------------ */
+
+static bool find_problem(struct pg_server *pg_server, const struct proxy_database *database, struct lapse_error *error)
+{
+    static const char over_network[] = "select 'the Unix socket is forwarded over the network to ' || "
+                                       "inet_server_addr() || '; set `server` to HOST:PORT'"
+                                       " where inet_client_addr() is not null";
+    char pid[16], fault[LAPSE_ERROR_MESSAGE_SIZE];
+    const char *const parameters[] = {pid};
+    (void)snprintf(pid, sizeof pid, "%d", PQbackendPID(pg_server->connection));
+    if (!pg_server_query(pg_server, pg_pooler, parameters, 1, fault, sizeof fault, error))
+        return true;
+    if (fault[0] != '\0') {
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s. Set `server` to the address of the database server itself",
+                         fault);
+        return true;
+    }
+    if (!proxy_database_is_local(database))
+        return false;
+    if (pg_server_query(pg_server, over_network, NULL, 0, fault, sizeof fault, error) && fault[0] != '\0')
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s", fault);
+    return pg_server->connection == NULL || fault[0] != '\0';
+}
+
+static bool identify_server(struct pg_server *pg_server, struct lapse_error *error)
+{
+    struct server_fingerprint *fingerprint = &pg_server->fingerprint;
+    char max[16], facts[SERVER_FINGERPRINT_SIZE];
+    if (!pg_server_query(pg_server, pg_server_identity, NULL, 0, pg_server->identity, sizeof pg_server->identity,
+                         error) ||
+        !pg_server_query(pg_server, pg_fingerprint, NULL, 0, facts, sizeof facts, error) ||
+        !pg_server_query(pg_server, pg_prepared_max, NULL, 0, max, sizeof max, error))
+        return false;
+    if (!server_fingerprint_parse(facts, fingerprint))
+        return lapse_is_ok(lapse_fail(error, LAPSE_UNAVAILABLE, "cannot identify the server from \"%s\"", facts));
+    pg_server->started_ms = clock_boot_ms() - (fingerprint->seen_us - fingerprint->started_us) / 1000;
+    pg_server->prepares = max[0] != '\0';
+    return true;
+}
+
+/* Validates and identifies the server. Takes ownership of the connection. */
+static lapse_result inspect_server(const struct pg_servers *pg_servers, PGconn *connection, struct pg_server *pg_server,
+                                   struct lapse_error *error)
+{
+    struct lapse_error fault;
+    *pg_server = (struct pg_server){.connection = connection};
+    const char *host = PQhost(connection);
+    if (strchr(pg_servers->database->server, ',') != NULL)
+        (void)snprintf(pg_server->at, sizeof pg_server->at, strchr(host, ':') != NULL ? "[%s]:%s" : "%s:%s", host,
+                       PQport(connection));
+    if (!find_problem(pg_server, pg_servers->database, &fault) && identify_server(pg_server, &fault) &&
+        keep_locks(pg_server, &fault))
+        return lapse_ok();
+    PQfinish(pg_server->connection);
+    return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", fault.message);
+}
+
+/* Connects to the server that new sessions would reach. */
+static lapse_result connect_current(const struct pg_servers *pg_servers, struct pg_server *pg_server,
+                                    struct lapse_error *error)
+{
+    const struct server_login login = {.role = pg_servers->database->control, .application = pg_servers->application};
+    PGconn *connection = NULL;
+    lapse_result result = server_connect(pg_servers->database, &login, &connection, error);
+    return lapse_is_ok(result) ? inspect_server(pg_servers, connection, pg_server, error) : result;
+}
+
+/* --- Matching servers to slots ------------------------------------------------------------------------------------ */
+
+static bool is_alive(struct pg_server *pg_server)
+{
+    char value[2];
+    struct lapse_error error;
+    return pg_server_query(pg_server, "select 1", NULL, 0, value, sizeof value, &error) ||
+           pg_server->connection != NULL;
+}
+
+bool pg_server_has_same_origin(const struct pg_server *a, const struct pg_server *b)
+{
+    return strncmp(a->identity, b->identity, strcspn(a->identity, " ") + 1) == 0;
+}
+
+bool pg_server_was_standby(const struct pg_server *pg_server)
+{
+    return !server_fingerprint_has_timeline(&pg_server->fingerprint);
+}
+
+/* Returns true if `fresh` is the same server after a restart, which has rolled back its transactions and closed all
+ * sessions. It must have started after `old` last responded. */
+static bool has_restarted(struct pg_server *old, const struct pg_server *fresh)
+{
+    const bool is_listed = old->at[0] != '\0' && strcmp(old->at, fresh->at) == 0;
+    return server_fingerprint_is_restart(&old->fingerprint, &fresh->fingerprint, is_listed) &&
+           fresh->started_ms >= old->running_ms && !is_alive(old);
+}
+
+static struct pg_server *find_slot(struct pg_servers *pg_servers, const struct pg_server *fresh)
+{
+    struct pg_server *unused = NULL;
+    for (int i = 0; i < PG_SERVERS_MAX; i++)
+        if (strcmp(pg_servers->items[i].identity, fresh->identity) == 0)
+            return &pg_servers->items[i];
+    for (int i = PG_SERVERS_MAX - 1; i >= 0; i--) {
+        struct pg_server *pg_server = &pg_servers->items[i];
+        if (pg_server->identity[0] == '\0')
+            unused = pg_server;
+        else if (has_restarted(pg_server, fresh))
+            return pg_server;
+    }
+    return unused;
+}
+
+/* Stores the server and takes ownership of its connection. Returns its slot, or -1 if none is free. */
+static int store_server(struct pg_servers *pg_servers, struct pg_server *fresh)
+{
+    struct pg_server *pg_server = find_slot(pg_servers, fresh);
+    if (pg_server == NULL || (pg_server->connection != NULL && strcmp(pg_server->identity, fresh->identity) == 0)) {
+        PQfinish(fresh->connection);
+        return pg_server == NULL ? -1 : (int)(pg_server - pg_servers->items);
+    }
+    PQfinish(pg_server->connection);
+    PQfinish(pg_server->reconnecting);
+    fresh->n = pg_server->n;
+    fresh->restarted = strcmp(pg_server->identity, fresh->identity) != 0;
+    *pg_server = *fresh;
+    return (int)(pg_server - pg_servers->items);
+}
+
+/* --- The current server ------------------------------------------------------------------------------------------- */
+
+lapse_result pg_servers_connect(struct pg_servers *pg_servers, struct lapse_error *error)
+{
+    struct pg_server fresh;
+    if (is_connected(&pg_servers->items[pg_servers->current]))
+        return lapse_ok();
+    lapse_result result = connect_current(pg_servers, &fresh, error);
+    int slot = lapse_is_ok(result) ? store_server(pg_servers, &fresh) : -1;
+    if (slot >= 0)
+        pg_servers->current = slot;
+    else if (lapse_is_ok(result))
+        result = lapse_fail(error, LAPSE_UNAVAILABLE,
+                            "the address has pointed to more than %d different servers, and the proxy cannot terminate "
+                            "sessions on all of them",
+                            PG_SERVERS_MAX);
+    return result;
+}
+
+void pg_servers_refresh_current(struct pg_servers *pg_servers)
+{
+    struct pg_server fresh;
+    struct lapse_error error;
+    int slot = lapse_is_ok(connect_current(pg_servers, &fresh, &error)) ? store_server(pg_servers, &fresh) : -1;
+    if (slot >= 0)
+        pg_servers->current = slot;
+}
+
+void pg_servers_rename(struct pg_servers *pg_servers)
+{
+    char value[2];
+    struct lapse_error error;
+    for (int i = 0; i < PG_SERVERS_MAX; i++)
+        if (pg_servers->items[i].connection != NULL)
+            (void)pg_server_query(&pg_servers->items[i], "set application_name = 'lapse proxy: left alone'", NULL, 0,
+                                  value, sizeof value, &error);
+}
+
+/* --- Lost servers ------------------------------------------------------------------------------------------------- */
+
+static void poll_reconnect(struct pg_servers *pg_servers, struct pg_server *pg_server)
+{
+    struct pollfd file = {.fd = PQsocket(pg_server->reconnecting),
+                          .events = pg_server->step == PGRES_POLLING_READING ? POLLIN : POLLOUT};
+    struct lapse_error error;
+    struct pg_server fresh;
+    if (poll(&file, 1, 0) <= 0)
+        return;
+    pg_server->step = PQconnectPoll(pg_server->reconnecting);
+    if (pg_server->step != PGRES_POLLING_OK)
+        return;
+    PGconn *made = pg_server->reconnecting;
+    pg_server->reconnecting = NULL;
+    if (lapse_is_ok(inspect_server(pg_servers, made, &fresh, &error)))
+        pg_server->is_replaced = store_server(pg_servers, &fresh) != pg_server - pg_servers->items;
+}
+
+/* Advances the reconnection. Returns true if it must be called again soon. */
+static bool step_reconnect(struct pg_servers *pg_servers, struct pg_server *pg_server)
+{
+    if (clock_boot_ms() >= pg_server->again_ms) {
+        const struct server_login login = {
+            .role = pg_servers->database->control, .application = pg_servers->application, .at = pg_server->at};
+        PQfinish(pg_server->reconnecting);
+        pg_server->reconnecting = server_begin(pg_servers->database, &login);
+        pg_server->step = PGRES_POLLING_WRITING;
+        pg_server->again_ms = clock_boot_ms() + RECONNECT_TIMEOUT_MS;
+    } else if (pg_server->reconnecting != NULL && PQstatus(pg_server->reconnecting) != CONNECTION_BAD) {
+        poll_reconnect(pg_servers, pg_server);
+    }
+    if (pg_server->reconnecting == NULL || PQstatus(pg_server->reconnecting) != CONNECTION_BAD)
+        return pg_server->reconnecting != NULL;
+    pg_server->again_ms = min_i64(pg_server->again_ms, clock_boot_ms() + RECONNECT_DELAY_MS);
+    return false;
+}
+
+bool pg_servers_reconnect(struct pg_servers *pg_servers)
+{
+    bool more = false;
+    for (int i = 0; i < PG_SERVERS_MAX; i++) {
+        struct pg_server *pg_server = &pg_servers->items[i];
+        if (pg_server->identity[0] == '\0' || i == pg_servers->current)
+            continue;
+        if (pg_server->n > 0) {
+            more = (!is_connected(pg_server) && step_reconnect(pg_servers, pg_server)) || more;
+            continue;
+        }
+        PQfinish(pg_server->connection);
+        PQfinish(pg_server->reconnecting);
+        *pg_server = (struct pg_server){.n = 0};
+    }
+    return more;
+}

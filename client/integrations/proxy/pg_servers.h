@@ -1,0 +1,69 @@
+/* The watchdog's view of the servers on which a database's sessions run, with one connection to each.
+ *
+ * Usually there is one server. After a failover the address leads to another one, while sessions may continue on the
+ * old one. The old server is tracked until none of its sessions is left. A server is identified by what it reports
+ * about itself, not by its address. All functions may block for a few seconds. */
+#ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_PG_SERVERS_H
+#define LAPSE_CLIENT_INTEGRATIONS_PROXY_PG_SERVERS_H
+
+#include "client/integrations/common/server_fingerprint.h"
+#include "client/integrations/proxy/server.h"
+
+#define PG_SERVERS_MAX 8
+
+struct pg_server {
+    PGconn *connection;                    /* NULL if the connection is lost or was never opened. */
+    char identity[96];                     /* Result of pg_server_identity, or "" if this slot is unused. */
+    char at[300];                          /* HOST:PORT, if several servers are configured. */
+    struct server_fingerprint fingerprint; /* As of when the connection was opened. */
+    int64_t started_ms;                    /* The server started no later than this time. */
+    int64_t running_ms;                    /* The server was still running at or after this time. */
+    bool is_replaced;                      /* `at` now leads to a different server. */
+    uint32_t n_publications; /* Number of times that this connection has published its claims (claims.h). */
+    bool prepares;           /* Prepared transactions, which outlive their session, are enabled. */
+    bool keeps_locks; /* The connection holds the locks that a termination needs (pg_locks.h) in an open transaction. */
+    bool restarted;   /* Set when a restart is detected. The caller clears it. */
+    uint32_t n;       /* Number of sessions on this server, which the caller maintains. */
+    PGconn *reconnecting; /* Reconnection attempt in progress, or NULL. */
+    PostgresPollingStatusType step;
+    int64_t lost_ms, again_ms; /* When the connection was lost, and when `reconnecting` times out. */
+};
+
+struct pg_servers {
+    const struct proxy_database *database;
+    const char *application; /* The application_name of the connections to the servers. */
+    struct pg_server items[PG_SERVERS_MAX];
+    int current; /* Index of the server on which new sessions are expected. */
+    int64_t yield_ms;
+};
+
+/* Connects to the current server if necessary. Returns UNAVAILABLE with the cause, also if a pooler is in between. */
+lapse_result pg_servers_connect(struct pg_servers *pg_servers, struct lapse_error *error) LAPSE_MUST_USE;
+/* Opens a new connection, and makes the server that it reaches the current one. */
+void pg_servers_refresh_current(struct pg_servers *pg_servers);
+/* Advances the reconnection to lost servers. It does not wait, because a dead machine would delay terminations on other
+ * servers. Servers without sessions are dropped. Returns true if it must be called again soon. */
+bool pg_servers_reconnect(struct pg_servers *pg_servers);
+
+/* Releases and reacquires the reserved locks (pg_locks.h) if another session is waiting for them. Call it
+ * periodically. */
+void pg_servers_yield_locks(struct pg_servers *pg_servers);
+
+/* Renames the connections after the proxy has exited, so that the next proxy does not mistake this watchdog for one
+ * that supervises sessions. */
+void pg_servers_rename(struct pg_servers *pg_servers);
+
+/* Runs one statement and copies the first value of its result. On failure, returns false and sets `error`. The
+ * connection is then dropped, unless the server has only run out of a resource. */
+bool pg_server_query(struct pg_server *pg_server, const char *sql, const char *const *parameters, int n, char *value,
+                     size_t size, struct lapse_error *error);
+
+/* Runs statements without parameters in the open transaction. A failure does not abort that transaction, so it keeps
+ * its locks. Returns false on failure. */
+bool pg_server_try(struct pg_server *pg_server, const char *sql);
+/* Returns true if both servers have the same system identifier, as a primary and its standbys do. */
+bool pg_server_has_same_origin(const struct pg_server *a, const struct pg_server *b);
+/* Returns true if the server was a standby when the connection was opened. */
+bool pg_server_was_standby(const struct pg_server *pg_server);
+
+#endif

@@ -1,0 +1,672 @@
+#include "client/integrations/proxy/pg_trace.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+
+/* PostgreSQL truncates the names of statements and portals, so names that differ only beyond this length are equal. */
+#define NAME_MAX_BYTES 63u
+/* Bytes kept of a statement that was already reported when it was sent. They suffice to recognize it. */
+#define TEXT_STUB_BYTES 64u
+
+/* A statement's SQL, shared by the step that carries it and the names that refer to it. */
+struct text {
+    uint32_t refs;
+    uint32_t len; /* Length before truncation. */
+    uint32_t stored;
+    bool is_reported;
+    char bytes[];
+};
+
+/* The values bound to a portal, or the arguments of a function call. */
+struct values {
+    uint32_t n;
+    struct text *text; /* NULL if the values are not stored. */
+};
+
+/* "" names the unnamed statement or portal, which each Parse or Bind replaces. */
+struct named {
+    char name[NAME_MAX_BYTES + 1];
+    struct text *text;
+    struct values values; /* The bound values. Only a portal has them. */
+};
+
+struct names {
+    struct named *items;
+    uint32_t n, capacity;
+};
+
+enum step_kind {
+    STEP_QUERY, /* Can have several results, and completes with ReadyForQuery. */
+    STEP_PARSE,
+    STEP_BIND,
+    STEP_DESCRIBE,
+    STEP_EXECUTE,
+    STEP_CLOSE,
+    STEP_SYNC,
+    STEP_COPY_END, /* The end of COPY data, to which the server sends no separate response. */
+};
+
+/* A client message to which the server has not responded yet. */
+struct step {
+    enum step_kind kind;
+    struct text *text; /* QUERY, PARSE */
+    /* The name of the statement or portal, for PARSE, BIND and EXECUTE. For CLOSE, it has the prefix "S" or "P". */
+    char *name;
+    char *of;             /* BIND: the statement's name */
+    struct values values; /* BIND, and QUERY for a function call */
+    int64_t sent_us;
+    bool is_substitute; /* See pg_trace_substitute. */
+};
+
+struct pg_trace {
+    int64_t now_us; /* Timestamp of the current call. */
+    /* The time at which the last statement completed. The next pipelined statement starts at the same time. */
+    int64_t last_ended_us;
+    struct names statements, portals;
+    struct step *steps; /* The pending steps, oldest first, starting at index `first`. */
+    uint32_t first, n, capacity;
+    size_t stored;   /* Total bytes of all stored strings. */
+    bool skips;      /* After an error, the server skips all messages up to the next Sync. */
+    bool broken;     /* The client has sent a message that cannot be traced. */
+    bool copies;     /* COPY ... FROM STDIN is in progress, during which the server ignores Sync. */
+    bool data;       /* COPY data has started to arrive. */
+    uint64_t copied; /* Bytes of COPY data for the current statement. */
+    struct buf copy; /* The first bytes of the COPY data. */
+    bool keeps_values;
+    char idle_status; /* See pg_trace_idle_status. */
+    uint64_t unseen;
+    struct {
+        char text[64];
+        size_t len;
+        bool failed;
+    } result; /* The current Query's last result, or its error. */
+    pg_statement_cb each;
+    void *arg;
+};
+
+/* --- Statement strings -------------------------------------------------------------------------------------------- */
+
+static void report_statement(struct pg_trace *trace, struct text *text, const struct values *values, int64_t sent_us,
+                             struct slice result, bool failed)
+{
+    int64_t began_us = sent_us > trace->last_ended_us ? sent_us : trace->last_ended_us;
+    const struct pg_statement statement = {
+        .text = slice_of(text == NULL ? "" : text->bytes, text == NULL ? 0 : text->stored),
+        .len = text == NULL ? 0 : text->len,
+        .began_us = began_us,
+        .took_us = trace->now_us - began_us,
+        .failed = failed,
+        .result = result,
+        .n_values = values == NULL ? 0 : values->n,
+        .values = values == NULL || values->text == NULL ? slice_of(NULL, 0)
+                                                         : slice_of(values->text->bytes, values->text->stored),
+        .copied = trace->copied,
+        .data = buf_slice(&trace->copy)};
+    trace->each(trace->arg, &statement);
+    if (text != NULL)
+        text->is_reported = true;
+    trace->copied = 0;
+    buf_free(&trace->copy);
+    trace->last_ended_us = trace->now_us;
+}
+
+static struct text *text_copy(struct slice front, uint32_t len)
+{
+    size_t stored = front.len < PG_TRACE_TEXT_MAX ? front.len : PG_TRACE_TEXT_MAX;
+    struct text *text = mem_alloc(sizeof *text + stored);
+    *text = (struct text){.refs = 1, .len = len, .stored = (uint32_t)stored};
+    if (stored > 0)
+        memcpy(text->bytes, front.data, stored);
+    return text;
+}
+
+static struct text *text_new(struct pg_trace *trace, struct slice front, uint32_t len)
+{
+    struct text *text = text_copy(front, len);
+    uint32_t stored = text->stored;
+    if (trace->stored + stored > PG_TRACE_STORED_MAX) {
+        report_statement(trace, text, NULL, trace->now_us, slice_str("(sent)"), false);
+        text->stored = stored < TEXT_STUB_BYTES ? stored : TEXT_STUB_BYTES;
+        text = mem_realloc(text, sizeof *text + text->stored);
+    }
+    trace->stored += text->stored;
+    return text;
+}
+
+static struct text *text_ref(struct text *text)
+{
+    if (text != NULL)
+        text->refs++;
+    return text;
+}
+
+static void text_unref(struct pg_trace *trace, struct text *text)
+{
+    if (text == NULL || --text->refs > 0)
+        return;
+    trace->stored -= text->stored;
+    free(text);
+}
+
+/* ---- Values */
+
+/* `list` holds the formats, the count and the values. If the count is truncated, at least one value is assumed. */
+static struct values read_values(struct pg_trace *trace, struct slice list, uint32_t len)
+{
+    struct values values = {.n = 1};
+    size_t at = list.len < 2 ? list.len : 2 + 2 * ((size_t)list.data[0] << 8 | list.data[1]);
+    if (at + 2 <= list.len)
+        values.n = (uint32_t)list.data[at] << 8 | list.data[at + 1];
+    if (values.n > 0 && trace->keeps_values && trace->stored + PG_TRACE_TEXT_MAX <= PG_TRACE_STORED_MAX) {
+        values.text = text_copy(list, len);
+        trace->stored += values.text->stored;
+    }
+    return values;
+}
+
+/* Moves `*values` to `*there`. */
+static void set_values(struct pg_trace *trace, struct values *there, struct values *values)
+{
+    text_unref(trace, there->text);
+    *there = *values;
+    *values = (struct values){.n = 0};
+}
+
+/* ---- Names */
+
+static struct named *find_named(const struct names *names, const char *name)
+{
+    for (uint32_t i = 0; i < names->n; i++)
+        if (strncmp(names->items[i].name, name, NAME_MAX_BYTES) == 0)
+            return &names->items[i];
+    return NULL;
+}
+
+/* Consumes one reference to `text`. Returns false if the limit of names is reached. */
+static bool set_name(struct pg_trace *trace, struct names *names, const char *name, struct text *text)
+{
+    struct named *there = find_named(names, name);
+    if (there == NULL && names->n == PG_TRACE_NAMES_MAX) {
+        text_unref(trace, text);
+        return false;
+    }
+    if (there == NULL) {
+        ARRAY_GROW(names->items, names->n, names->capacity);
+        there = &names->items[names->n++];
+        *there = (struct named){.text = NULL};
+        memcpy(there->name, name, strnlen(name, NAME_MAX_BYTES));
+    }
+    text_unref(trace, there->text);
+    there->text = text;
+    return true;
+}
+
+static void remove_named(struct pg_trace *trace, struct names *names, struct named *item)
+{
+    if (item == NULL)
+        return;
+    if (names == &trace->statements && *item->name != '\0' && !item->text->is_reported)
+        report_statement(trace, item->text, NULL, trace->now_us, slice_str("(prepared)"), false);
+    text_unref(trace, item->text);
+    text_unref(trace, item->values.text);
+    *item = names->items[--names->n];
+}
+
+static void free_names(struct pg_trace *trace, struct names *names)
+{
+    while (names->n > 0)
+        remove_named(trace, names, &names->items[0]);
+    free(names->items);
+    *names = (struct names){.n = 0};
+}
+
+static struct text *text_of(const struct names *names, const char *name)
+{
+    const struct named *item = find_named(names, name);
+    return item == NULL ? NULL : item->text;
+}
+
+/* --- Pending steps ------------------------------------------------------------------------------------------------ */
+
+static struct step *add_step(struct pg_trace *trace, enum step_kind kind)
+{
+    if (trace->first > 0 && trace->first + trace->n == trace->capacity) {
+        memmove(trace->steps, trace->steps + trace->first, trace->n * sizeof *trace->steps);
+        trace->first = 0;
+    }
+    uint32_t end = trace->first + trace->n;
+    ARRAY_GROW(trace->steps, end, trace->capacity);
+    trace->steps[end] = (struct step){.kind = kind, .sent_us = trace->now_us};
+    trace->n++;
+    trace->idle_status = '\0';
+    return &trace->steps[end];
+}
+
+static void drop_oldest(struct pg_trace *trace)
+{
+    struct step *step = &trace->steps[trace->first];
+    text_unref(trace, step->text);
+    text_unref(trace, step->values.text);
+    free(step->name);
+    free(step->of);
+    trace->first++;
+    trace->n--;
+    if (trace->n == 0)
+        trace->first = 0;
+}
+
+static bool is_at(const struct pg_trace *trace, enum step_kind kind)
+{
+    return trace->n > 0 && trace->steps[trace->first].kind == kind;
+}
+
+/* Returns the step that the next response belongs to, or NULL. */
+static struct step *oldest_step(struct pg_trace *trace)
+{
+    while (is_at(trace, STEP_COPY_END))
+        drop_oldest(trace);
+    return trace->n == 0 ? NULL : &trace->steps[trace->first];
+}
+
+/* ---- The client's messages */
+
+/* Reads the string at the start of `rest`, which may be truncated. `len` is the remaining length of the full body. */
+static struct text *read_text(struct pg_trace *trace, struct slice rest, uint32_t len)
+{
+    const uint8_t *end = rest.len == 0 ? NULL : memchr(rest.data, '\0', rest.len);
+    size_t seen = end == NULL ? rest.len : (size_t)(end - rest.data);
+    return text_new(trace, slice_of(rest.data, seen), end == NULL ? len : (uint32_t)seen);
+}
+
+/* Returns a copy of the next name, which the caller frees. Returns NULL if it is malformed or exceeds
+ * PG_TRACE_NAME_MAX. */
+static char *read_name(struct slice *rest)
+{
+    const uint8_t *end = rest->len == 0 ? NULL : memchr(rest->data, '\0', rest->len);
+    if (end == NULL || end - rest->data > PG_TRACE_NAME_MAX)
+        return NULL;
+    char *name = mem_strdup((const char *)rest->data);
+    size_t len = (size_t)(end - rest->data) + 1;
+    *rest = slice_of(rest->data + len, rest->len - len);
+    return name;
+}
+
+static void on_query(struct pg_trace *trace, struct text *text)
+{
+    add_step(trace, STEP_QUERY)->text = text;
+}
+
+static void on_function_call(struct pg_trace *trace, struct slice front, uint32_t len)
+{
+    char text[64];
+    uint32_t oid = front.len < 4 ? 0 : pg_number(front.data);
+    int text_len = snprintf(text, sizeof text, "(a call of the function with OID %u)", oid);
+    on_query(trace, text_new(trace, slice_str(text), (uint32_t)text_len));
+    if (front.len > 4)
+        trace->steps[trace->first + trace->n - 1].values =
+            read_values(trace, slice_of(front.data + 4, front.len - 4), len - 4);
+}
+
+/* Returns true for a well-formed Close. */
+static bool is_valid_close(const char *name, uint32_t len)
+{
+    return (*name == 'S' || *name == 'P') && strlen(name) + 1 == len;
+}
+
+static void on_named(struct pg_trace *trace, enum step_kind kind, struct slice front, uint32_t len)
+{
+    struct slice rest = front;
+    char *name = read_name(&rest), *of = name == NULL || kind != STEP_BIND ? NULL : read_name(&rest);
+    if (name == NULL || (kind == STEP_BIND && of == NULL) || (kind == STEP_CLOSE && !is_valid_close(name, len))) {
+        trace->broken = true;
+        free(name);
+        return;
+    }
+    uint32_t rest_len = len - (uint32_t)(front.len - rest.len);
+    struct text *text = kind == STEP_PARSE ? read_text(trace, rest, rest_len) : NULL;
+    struct step *step = add_step(trace, kind);
+    step->name = name;
+    step->of = of;
+    step->text = text;
+    if (kind == STEP_BIND)
+        step->values = read_values(trace, rest, rest_len);
+}
+
+static void on_copy_data(struct pg_trace *trace, struct slice front, uint32_t len)
+{
+    size_t available = trace->keeps_values ? trace->copy.max - trace->copy.len : 0;
+    trace->data = trace->copies || trace->n > 0;
+    if (!trace->data)
+        return;
+    trace->copied += len;
+    CHECK(lapse_is_ok(buf_append(&trace->copy, front.data, front.len < available ? front.len : available)));
+}
+
+/* Returns false for a message that does not belong in a COPY that is in progress. If the COPY failed, the trace could
+ * not determine which of these messages the server has consumed. No real client sends them. */
+static bool fits_copy(const struct pg_trace *trace, char type)
+{
+    if (strchr("dcfHX", type) != NULL)
+        return true;
+    return !trace->data && (!trace->copies || type == 'S');
+}
+
+void pg_trace_client(struct pg_trace *trace, char type, struct slice front, uint32_t len, int64_t now_us)
+{
+    trace->now_us = now_us;
+    if (trace->broken || (trace->skips && type != 'S'))
+        return;
+    if (!fits_copy(trace, type)) {
+        trace->broken = true;
+    } else if (type == 'd') {
+        on_copy_data(trace, front, len);
+    } else if (type == 'Q') {
+        on_query(trace, read_text(trace, front, len));
+    } else if (type == 'F') {
+        on_function_call(trace, front, len);
+    } else if (type == 'P') {
+        on_named(trace, STEP_PARSE, front, len);
+    } else if (type == 'B') {
+        on_named(trace, STEP_BIND, front, len);
+    } else if (type == 'E') {
+        on_named(trace, STEP_EXECUTE, front, len);
+    } else if (type == 'C') {
+        on_named(trace, STEP_CLOSE, front, len);
+    } else if (type == 'D') {
+        (void)add_step(trace, STEP_DESCRIBE);
+    } else if (type == 'S') {
+        trace->skips = false;
+        if (!trace->copies)
+            (void)add_step(trace, STEP_SYNC);
+    } else if (type == 'c' || type == 'f') {
+        if (!trace->copies && trace->n > 0)
+            (void)add_step(trace, STEP_COPY_END);
+        trace->copies = trace->data = false;
+    }
+}
+
+void pg_trace_substitute(struct pg_trace *trace, char type, int64_t now_us)
+{
+    trace->now_us = now_us;
+    if (trace->broken || trace->skips)
+        return;
+    if (!fits_copy(trace, type))
+        trace->broken = true;
+    else /* Like a Describe, a Parse that fails defines no name. */
+        add_step(trace, type == 'Q' ? STEP_QUERY : STEP_DESCRIBE)->is_substitute = true;
+}
+
+/* --- The server's messages ---------------------------------------------------------------------------------------- */
+
+static void keep_result(struct pg_trace *trace, struct slice result, bool failed)
+{
+    if (trace->result.failed)
+        return;
+    size_t len = result.len < sizeof trace->result.text ? result.len : sizeof trace->result.text;
+    if (len > 0)
+        memcpy(trace->result.text, result.data, len);
+    trace->result.len = len;
+    trace->result.failed = failed;
+}
+
+/* SQL commands also create statements and cursors, which may have replaced a tracked name. */
+static void forget_replaced(struct pg_trace *trace, struct slice result)
+{
+    if (slice_equal(result, slice_str("PREPARE")))
+        free_names(trace, &trace->statements);
+    else if (slice_equal(result, slice_str("DECLARE CURSOR")))
+        free_names(trace, &trace->portals);
+}
+
+static void on_result(struct pg_trace *trace, struct slice result)
+{
+    const struct step *step = oldest_step(trace);
+    trace->copies = trace->data = false;
+    if (step == NULL || (step->kind != STEP_QUERY && step->kind != STEP_EXECUTE))
+        return;
+    if (step->kind == STEP_QUERY) {
+        keep_result(trace, result, false);
+        forget_replaced(trace, result);
+        return;
+    }
+    const struct named *portal = find_named(&trace->portals, step->name);
+    struct text *text = portal == NULL ? NULL : portal->text;
+    trace->unseen += text == NULL;
+    report_statement(trace, text, portal == NULL ? NULL : &portal->values, step->sent_us, result, false);
+    forget_replaced(trace, result);
+    drop_oldest(trace);
+}
+
+/* Reports a step that has failed or whose completion was not observed. */
+static void report_step(struct pg_trace *trace, const struct step *step, struct slice result)
+{
+    if (step->is_substitute)
+        return;
+    const struct named *portal = step->kind == STEP_EXECUTE ? find_named(&trace->portals, step->name) : NULL;
+    struct text *text = step->kind == STEP_BIND ? text_of(&trace->statements, step->of)
+                        : portal != NULL        ? portal->text
+                                                : step->text;
+    report_statement(trace, text, portal != NULL ? &portal->values : &step->values, step->sent_us, result, true);
+}
+
+/* After an error, the server skips pipelined steps up to the next Sync. */
+static void on_error(struct pg_trace *trace, struct slice sqlstate)
+{
+    const struct step *step = oldest_step(trace);
+    trace->copies = trace->data = false;
+    if (step == NULL || step->kind == STEP_SYNC)
+        return;
+    if (step->kind == STEP_QUERY) {
+        keep_result(trace, sqlstate, true);
+        return;
+    }
+    report_step(trace, step, sqlstate);
+    while (trace->n > 0 && !is_at(trace, STEP_SYNC))
+        drop_oldest(trace);
+    trace->skips = trace->n == 0;
+}
+
+static void on_parsed(struct pg_trace *trace)
+{
+    const struct step *step = oldest_step(trace);
+    if (step == NULL || step->kind != STEP_PARSE)
+        return;
+    if (!set_name(trace, &trace->statements, step->name, text_ref(step->text)))
+        report_statement(trace, step->text, NULL, step->sent_us, slice_str("(sent)"), false);
+    drop_oldest(trace);
+}
+
+static void on_bound(struct pg_trace *trace)
+{
+    struct step *step = oldest_step(trace);
+    if (step == NULL || step->kind != STEP_BIND)
+        return;
+    struct text *text = text_of(&trace->statements, step->of);
+    if (set_name(trace, &trace->portals, step->name, text_ref(text)))
+        set_values(trace, &find_named(&trace->portals, step->name)->values, &step->values);
+    else
+        report_statement(trace, text, &step->values, step->sent_us, slice_str("(sent)"), false);
+    drop_oldest(trace);
+}
+
+static void on_closed(struct pg_trace *trace)
+{
+    const struct step *step = oldest_step(trace);
+    if (step == NULL || step->kind != STEP_CLOSE)
+        return;
+    struct names *names = *step->name == 'S' ? &trace->statements : &trace->portals;
+    if (*step->name != '\0')
+        remove_named(trace, names, find_named(names, step->name + 1));
+    drop_oldest(trace);
+}
+
+/* COPY consumes and ignores any Sync before the end of the data. */
+static void on_copy_in(struct pg_trace *trace)
+{
+    if (oldest_step(trace) == NULL)
+        return;
+    for (; trace->n > 1 && trace->steps[trace->first + 1].kind == STEP_SYNC; trace->n--) {
+        trace->steps[trace->first + 1] = trace->steps[trace->first];
+        trace->first++;
+    }
+    trace->copies = trace->n == 1;
+    trace->broken = trace->n > 1 && trace->steps[trace->first + 1].kind != STEP_COPY_END;
+}
+
+/* Handles the server's last response to a Describe. The server also sends this message for a Query. */
+static void on_described(struct pg_trace *trace)
+{
+    if (oldest_step(trace) != NULL && is_at(trace, STEP_DESCRIBE))
+        drop_oldest(trace);
+}
+
+static void on_ready(struct pg_trace *trace, struct slice status)
+{
+    trace->skips = trace->data = false;
+    /* The server has skipped these steps without a response, so it is now unknown which statements their names refer
+     * to. */
+    for (; oldest_step(trace) != NULL && !is_at(trace, STEP_QUERY) && !is_at(trace, STEP_SYNC); drop_oldest(trace)) {
+        const struct step *step = oldest_step(trace);
+        if (step->kind == STEP_PARSE)
+            remove_named(trace, &trace->statements, find_named(&trace->statements, step->name));
+        else if (step->kind == STEP_BIND)
+            remove_named(trace, &trace->portals, find_named(&trace->portals, step->name));
+    }
+    const struct step *step = oldest_step(trace);
+    if (step != NULL && step->kind == STEP_QUERY && !step->is_substitute)
+        report_statement(trace, step->text, &step->values, step->sent_us,
+                         slice_of(trace->result.text, trace->result.len), trace->result.failed);
+    if (step != NULL && (step->kind == STEP_QUERY || step->kind == STEP_SYNC))
+        drop_oldest(trace);
+    trace->result.len = 0;
+    trace->result.failed = false;
+    if (oldest_step(trace) == NULL && status.len > 0)
+        trace->idle_status = (char)status.data[0];
+}
+
+void pg_trace_server(struct pg_trace *trace, char type, struct slice front, int64_t now_us)
+{
+    trace->now_us = now_us;
+    if (trace->broken)
+        return; /* pg_trace_free reports the pending steps. */
+    switch (type) {
+    case 'C':
+        on_result(trace, slice_of(front.data, front.len == 0 ? 0 : strnlen((const char *)front.data, front.len)));
+        break;
+    case 'I':
+        on_result(trace, slice_str("(empty)"));
+        break;
+    case 's':
+        on_result(trace, slice_str("(more rows)"));
+        break;
+    case 'E':
+        on_error(trace, pg_error_field(front, 'C'));
+        break;
+    case '1':
+        on_parsed(trace);
+        break;
+    case '2':
+        on_bound(trace);
+        break;
+    case '3':
+        on_closed(trace);
+        break;
+    case 'T':
+    case 'n':
+        on_described(trace);
+        break;
+    case 'G':
+        on_copy_in(trace);
+        break;
+    case 'Z':
+        on_ready(trace, front);
+        break;
+    default:
+        break;
+    }
+}
+
+/* --- Creation and destruction ------------------------------------------------------------------------------------- */
+
+struct pg_trace *pg_trace_new(pg_statement_cb each, void *arg)
+{
+    struct pg_trace *trace = mem_calloc(1, sizeof *trace);
+    buf_init(&trace->copy, PG_TRACE_TEXT_MAX);
+    trace->idle_status = 'I';
+    trace->each = each;
+    trace->arg = arg;
+    return trace;
+}
+
+void pg_trace_keep_values(struct pg_trace *trace)
+{
+    trace->keeps_values = true;
+}
+
+void pg_trace_free(struct pg_trace *trace, int64_t now_us)
+{
+    if (trace == NULL)
+        return;
+    trace->now_us = now_us;
+    while (oldest_step(trace) != NULL) {
+        /* The server may be executing this step. Assume that the preceding steps succeeded. */
+        const struct step *step = oldest_step(trace);
+        if (step->kind == STEP_PARSE) {
+            on_parsed(trace);
+        } else if (step->kind == STEP_BIND) {
+            on_bound(trace);
+        } else {
+            if (step->kind == STEP_QUERY || step->kind == STEP_EXECUTE)
+                report_step(trace, step, slice_of(NULL, 0));
+            drop_oldest(trace);
+        }
+    }
+    free_names(trace, &trace->statements);
+    free_names(trace, &trace->portals);
+    CHECK(trace->stored == 0);
+    buf_free(&trace->copy);
+    free(trace->steps);
+    free(trace);
+}
+
+bool pg_trace_can_follow(const struct pg_trace *trace)
+{
+    return !trace->broken;
+}
+
+bool pg_trace_is_full(const struct pg_trace *trace)
+{
+    return trace->n >= PG_TRACE_AHEAD_MAX;
+}
+
+uint64_t pg_trace_unseen(const struct pg_trace *trace)
+{
+    return trace->unseen;
+}
+
+bool pg_trace_can_report(char type)
+{
+    return type != '\0' && strchr("QFPBDE", type) != NULL;
+}
+
+uint32_t pg_trace_pending(const struct pg_trace *trace)
+{
+    uint32_t n = trace->n;
+    for (uint32_t i = 0; i < trace->statements.n; i++)
+        n += !trace->statements.items[i].text->is_reported;
+    return n;
+}
+
+char pg_trace_idle_status(const struct pg_trace *trace)
+{
+    return trace->idle_status;
+}
+
+bool pg_trace_is_at_substitute(struct pg_trace *trace)
+{
+    const struct step *step = oldest_step(trace);
+    return step != NULL && step->is_substitute;
+}

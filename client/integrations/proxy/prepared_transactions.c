@@ -1,0 +1,100 @@
+#include "client/integrations/proxy/prepared_transactions.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "client/limits.h"
+#include "client/integrations/common/pg_residual_access.h"
+
+/* Logs in as the role, because only its owner may roll a prepared transaction back. */
+bool prepared_transactions_roll_back_role(const struct proxy_database *database, const struct pg_server *pg_server,
+                                          const char *role, const char *since, const char *until,
+                                          struct lapse_error *error)
+{
+    static const char next[] =
+        "select format('rollback prepared %L', gid) from pg_prepared_xacts where owner = current_user"
+        " and prepared between to_timestamp($1::float8) and to_timestamp($2::float8)"
+        " and database = current_database() limit 1";
+    const char *const times[] = {since, until};
+    char sql[512], identity[sizeof pg_server->identity];
+    struct pg_server own = {.n = 0};
+    const struct server_login login = {.role = role, .application = "lapse proxy: rollback", .at = pg_server->at};
+    if (!lapse_is_ok(server_connect(database, &login, &own.connection, error)))
+        return false;
+    bool done = pg_server_query(&own, pg_server_identity, NULL, 0, identity, sizeof identity, error);
+    if (done && strcmp(identity, pg_server->identity) != 0) {
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "the address now points to a different server");
+        done = false;
+    }
+    while (done && (done = pg_server_query(&own, next, times, 2, sql, sizeof sql, error)) && sql[0] != '\0')
+        done = pg_server_query(&own, sql, NULL, 0, identity, sizeof identity, error);
+    PQfinish(own.connection);
+    return done;
+}
+
+/* Adds the names of the remaining transactions to `error`, which holds the reason why they remain. */
+static void name_transactions(struct pg_server *pg_server, const char *role, struct lapse_error *error)
+{
+    char roles[SERVER_NAMES_SIZE(1)] = "", what[200] = "", reason[80];
+    const char *const parameters[] = {roles};
+    struct lapse_error ignored;
+    (void)snprintf(reason, sizeof reason, "%.79s", error->message);
+    (void)server_add_name(roles, sizeof roles, slice_str(role));
+    (void)pg_server_query(pg_server, pg_prepared_transactions, parameters, 1, what, sizeof what, &ignored);
+    (void)lapse_fail(error, LAPSE_UNAVAILABLE, "a prepared transaction may still be open: %s (%s)", what, reason);
+}
+
+/* A session that can switch to another role may have prepared transactions as that role, and these cannot be attributed
+ * to a session. */
+static bool is_left_as_another(struct pg_server *pg_server, const char *const whose[2], struct lapse_error *error)
+{
+    static const char others[] =
+        "select p.owner from pg_prepared_xacts p join pg_roles r on r.oid = $1::oid where p.owner <> r.rolname"
+        " and pg_has_role(r.oid, p.owner, 'member') and p.prepared >= to_timestamp($2::float8)"
+        " and p.database = current_database() limit 1";
+    char owner[LIMIT_DATABASE_NAME + 1];
+    if (!pg_server_query(pg_server, others, whose, 2, owner, sizeof owner, error))
+        return true;
+    if (owner[0] == '\0')
+        return false;
+    (void)lapse_fail(error, LAPSE_UNAVAILABLE, "the session's role can switch to the role that owns the transaction");
+    name_transactions(pg_server, owner, error);
+    return true;
+}
+
+bool prepared_transactions_roll_back(const struct proxy_database *database, struct pg_server *pg_server,
+                                     const struct prepared_transactions *transactions, struct lapse_error *error)
+{
+    static const char left[] = "select r.rolname from pg_prepared_xacts p join pg_roles r on r.rolname = p.owner"
+                               " where r.oid = $1::oid and p.prepared >= to_timestamp($2::float8)"
+                               " and p.database = current_database() limit 1";
+    /* The server does not record which session prepared a transaction. Any backend of the role may still commit it,
+     * including those of other proxies. */
+    static const char find_newest_if_idle[] =
+        "select extract(epoch from coalesce((select max(prepared) from pg_prepared_xacts), now()))"
+        " where not exists (select from pg_stat_activity"
+        " where usesysid = $1::oid and datname = current_database() and pid <> all($2::int[]))";
+    char role[LIMIT_DATABASE_NAME + 1], number[16], newest[PREPARED_TIME_SIZE], until[PREPARED_TIME_SIZE];
+    const char *const others[] = {number, transactions->harmless_pids};
+    const char *const whose[] = {number, transactions->since};
+    (void)snprintf(number, sizeof number, "%u", transactions->role);
+    if (!pg_server_query(pg_server, left, whose, 2, role, sizeof role, error))
+        return false;
+    if (role[0] == '\0')
+        return !is_left_as_another(pg_server, whose, error);
+    memcpy(until, transactions->found_until, sizeof until);
+    transactions->found_until[0] = '\0';
+    if (!pg_server_query(pg_server, find_newest_if_idle, others, 2, newest, sizeof newest, error))
+        return false;
+    if (newest[0] == '\0') {
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "another session that may have prepared it is open");
+    } else if (until[0] == '\0') {
+        memcpy(transactions->found_until, newest, sizeof newest);
+        (void)lapse_fail(error, LAPSE_UNAVAILABLE, "a prepared transaction has not been rolled back yet");
+        return false;
+    } else if (prepared_transactions_roll_back_role(database, pg_server, role, transactions->since, until, error)) {
+        return prepared_transactions_roll_back(database, pg_server, transactions, error); /* Verifies the result. */
+    }
+    name_transactions(pg_server, role, error);
+    return false;
+}

@@ -1,0 +1,257 @@
+#include "client/integrations/proxy/server.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+#include "base/check.h"
+#include "client/limits.h"
+#include "client/lib/postgres/pg_message.h"
+#include "net/resolver.h"
+
+#define CONNECT_TIMEOUT_S "5"
+/* A dead server or network is detected within TCP_TIMEOUT_MS. On an idle connection, that time starts after
+ * TCP_SILENCE_S. A session's connection has these timeouts only during its login. */
+#define TCP_TIMEOUT_MS "10000"
+#define TCP_SILENCE_S "10"
+/* Time to wait for the proxy's own DNS lookup. After it, libpq resolves the name instead. */
+#define RESOLVE_TIMEOUT_MS 250
+/* Upper bound for the list of all addresses of a database's servers. */
+#define LIST_BYTES_MAX (AGENT_PATH_SIZE * LIMIT_RESOLVER_ADDRESSES * RESOLVER_ADDRESS_SIZE)
+
+struct parameters {
+    const char *names[24], *values[24];
+    size_t n;
+};
+
+static void add_parameter(struct parameters *parameters, const char *name, const char *value)
+{
+    CHECK(parameters->n < ARRAY_LEN(parameters->names) - 1);
+    if (*value == '\0')
+        return;
+    parameters->names[parameters->n] = name;
+    parameters->values[parameters->n++] = value;
+}
+
+/* --- Addresses ---------------------------------------------------------------------------------------------------- */
+
+/* The values of libpq's parameters host, hostaddr and port: comma-separated lists of equal length. */
+struct address {
+    struct buf hosts, numeric_hosts, ports;
+};
+
+static void append_item(struct buf *list, bool is_first, struct slice item)
+{
+    CHECK(lapse_is_ok(buf_printf(list, "%s%.*s", is_first ? "" : ",", (int)item.len, (const char *)item.data)));
+}
+
+/* Appends one item for each address of the host, because libpq would block for a DNS lookup at every connection. If no
+ * address is known, hostaddr is empty and libpq resolves the name. */
+static void append_host(struct address *address, struct slice host, struct slice port)
+{
+    char name[AGENT_PATH_SIZE];
+    struct resolver_addresses found;
+    if (!slice_to_cstr(host, name, sizeof name) ||
+        !lapse_is_ok(resolver_resolve(name, RESOLVER_VERIFIED, RESOLVE_TIMEOUT_MS, &found, NULL)))
+        found = (struct resolver_addresses){.count = 1};
+    for (unsigned i = 0; i < found.count; i++) {
+        const bool is_first = address->hosts.len == 0;
+        append_item(&address->hosts, is_first, host);
+        append_item(&address->numeric_hosts, is_first, slice_str(found.items[i]));
+        append_item(&address->ports, is_first, port);
+    }
+}
+
+/* Converts "a:1,[::1]:2" to libpq's format, "a,::1" and "1,2". */
+static void split_hosts(const char *server, struct address *address)
+{
+    while (*server != '\0') {
+        size_t len = strcspn(server, ",");
+        const char *colon = server + len;
+        while (colon > server && *colon != ':')
+            colon--;
+        bool bracketed = *server == '[' && colon[-1] == ']';
+        append_host(address, slice_of(server + bracketed, (size_t)(colon - server - 2 * bracketed)),
+                    slice_of(colon + 1, (size_t)(server + len - colon - 1)));
+        server += len + (server[len] == ',');
+    }
+}
+
+static void split_socket(const char *server, struct address *address)
+{
+    const char *path = server + strlen("unix:"), *name = strstr(path, "/.s.PGSQL.");
+    CHECK(name != NULL); /* config.c has validated the address. */
+    append_item(&address->hosts, true, slice_of(path, (size_t)(name - path)));
+    append_item(&address->ports, true, slice_str(name + strlen("/.s.PGSQL.")));
+}
+
+static void add_list(struct parameters *parameters, const char *name, struct buf *list)
+{
+    CHECK(lapse_is_ok(buf_append(list, "", 1)));
+    add_parameter(parameters, name, (const char *)list->data);
+}
+
+static void add_address(struct parameters *parameters, const struct proxy_database *database, const char *at,
+                        struct address *address)
+{
+    bool beside = proxy_database_is_local(database);
+    const char *server = at == NULL || *at == '\0' ? database->server : at;
+    (beside ? split_socket : split_hosts)(server, address);
+    add_list(parameters, "host", &address->hosts);
+    add_list(parameters, "hostaddr", &address->numeric_hosts);
+    add_list(parameters, "port", &address->ports);
+    add_parameter(parameters, "passfile", database->passwords);
+    if (beside)
+        return;
+    add_parameter(parameters, "sslmode", "verify-full");
+    add_parameter(parameters, "sslrootcert", database->ca_file);
+    add_parameter(parameters, "sslcert", database->certificate);
+    add_parameter(parameters, "sslkey", database->key);
+    add_parameter(parameters, "tcp_user_timeout", TCP_TIMEOUT_MS);
+    add_parameter(parameters, "keepalives_idle", TCP_SILENCE_S);
+    add_parameter(parameters, "keepalives_interval", "2");
+    if (strchr(server, ',') != NULL)
+        add_parameter(parameters, "target_session_attrs", "read-write");
+}
+
+/* --- Connecting --------------------------------------------------------------------------------------------------- */
+
+/* Settings for the proxy's own connections. They override those of the database and the role, which are meant for
+ * users. A serializable transaction may wait for other transactions before a SELECT starts, and a COMMIT may wait for a
+ * standby that is down. The TCP timeouts make the server drop the watchdog of a dead host, which scans would wait
+ * for. */
+static const struct proxy_setting own_settings[] = {{"search_path", "pg_catalog"},
+                                                    {"statement_timeout", "0"},
+                                                    {"lock_timeout", "0"},
+                                                    {"idle_session_timeout", "0"},
+                                                    {"idle_in_transaction_session_timeout", "0"},
+                                                    {"default_transaction_isolation", "read committed"},
+                                                    {"synchronous_commit", "local"},
+                                                    {"local_preload_libraries", ""},
+                                                    {"tcp_keepalives_idle", TCP_SILENCE_S},
+                                                    {"tcp_keepalives_interval", "2"},
+                                                    {"tcp_user_timeout", "20000"}};
+
+/* Appends "-c NAME=VALUE". Escapes whitespace and backslashes, so that a client cannot inject another option through a
+ * value. */
+static void write_option(struct buf *out, const char *name, const char *value)
+{
+    lapse_result result = buf_printf(out, "%s-c %s=", out->len == 0 ? "" : " ", name);
+    for (; *value != '\0' && lapse_is_ok(result); value++) {
+        if (*value == '\\' || isspace((unsigned char)*value))
+            result = buf_append(out, "\\", 1);
+        if (lapse_is_ok(result))
+            result = buf_append(out, value, 1);
+    }
+    CHECK(lapse_is_ok(result)); /* Every option has a size limit. */
+}
+
+static lapse_result convert_error(const char *message, struct lapse_error *error)
+{
+    char line[LAPSE_ERROR_MESSAGE_SIZE];
+    pg_one_line(message, line, sizeof line);
+    return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", line);
+}
+
+typedef PGconn *(*connect_cb)(const char *const *names, const char *const *values, int expand);
+
+static PGconn *open_connection(const struct proxy_database *database, const struct server_login *login,
+                               connect_cb connect)
+{
+    struct parameters parameters = {.n = 0};
+    struct address address;
+    struct buf options;
+    buf_init(&address.hosts, LIST_BYTES_MAX);
+    buf_init(&address.numeric_hosts, LIST_BYTES_MAX);
+    buf_init(&address.ports, LIST_BYTES_MAX);
+    buf_init(&options, 256 * 1024);
+    /* PostgreSQL uses the last of several values, so the client's settings follow those of the file. */
+    const char *setting = login->startup_settings == NULL ? "" : login->startup_settings;
+    for (uint32_t i = 0; i < database->n_settings && login->for_people; i++)
+        write_option(&options, database->settings[i].name, database->settings[i].value);
+    for (; *setting != '\0'; setting += strlen(setting) + 1) {
+        const char *value = strchr(setting, '=');
+        char name[LIMIT_DATABASE_NAME + 1];
+        if (slice_to_cstr(slice_of(setting, (size_t)(value - setting)), name, sizeof name))
+            write_option(&options, name, value + 1);
+    }
+    for (size_t i = 0; i < ARRAY_LEN(own_settings) && !login->for_people; i++)
+        write_option(&options, own_settings[i].name, own_settings[i].value);
+    CHECK(lapse_is_ok(buf_append(&options, "", 1)));
+    add_address(&parameters, database, login->at, &address);
+    add_parameter(&parameters, "user", login->role);
+    add_parameter(&parameters, "dbname", database->database);
+    add_parameter(&parameters, "application_name", login->application);
+    add_parameter(&parameters, "options", (const char *)options.data);
+    add_parameter(&parameters, "connect_timeout", CONNECT_TIMEOUT_S);
+    add_parameter(&parameters, "gssencmode", "disable");
+    PGconn *made = connect(parameters.names, parameters.values, 0);
+    buf_free(&options);
+    buf_free(&address.hosts);
+    buf_free(&address.numeric_hosts);
+    buf_free(&address.ports);
+    return made;
+}
+
+lapse_result server_connect(const struct proxy_database *database, const struct server_login *login,
+                            PGconn **connection, struct lapse_error *error)
+{
+    PGconn *made = open_connection(database, login, PQconnectdbParams);
+    if (PQstatus(made) == CONNECTION_OK) {
+        *connection = made;
+        return lapse_ok();
+    }
+    lapse_result result = convert_error(made == NULL ? "out of memory" : PQerrorMessage(made), error);
+    PQfinish(made);
+    return result;
+}
+
+PGconn *server_begin(const struct proxy_database *database, const struct server_login *login)
+{
+    return open_connection(database, login, PQconnectStartParams);
+}
+
+lapse_result server_query_value(PGconn *connection, const char *sql, const char *const *parameters, int n, char *value,
+                                size_t size, struct lapse_error *error)
+{
+    PGresult *pg_result = PQexecParams(connection, sql, n, NULL, parameters, NULL, NULL, 0);
+    ExecStatusType status = PQresultStatus(pg_result);
+    bool ok = status == PGRES_TUPLES_OK || status == PGRES_COMMAND_OK;
+    const char *sqlstate = PQresultErrorField(pg_result, PG_DIAG_SQLSTATE);
+    bool has_run_out = sqlstate != NULL && strncmp(sqlstate, "53", 2) == 0;
+    lapse_result result = ok ? lapse_ok() : convert_error(PQerrorMessage(connection), error);
+    if (!ok && has_run_out)
+        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the database server has insufficient resources: %s",
+                            PQresultErrorField(pg_result, PG_DIAG_MESSAGE_PRIMARY));
+    if (ok && size > 0)
+        (void)snprintf(value, size, "%s", PQntuples(pg_result) > 0 ? PQgetvalue(pg_result, 0, 0) : "");
+    PQclear(pg_result);
+    return result;
+}
+
+bool server_add_name(char *array, size_t size, struct slice name)
+{
+    size_t len = strlen(array);
+    if (len + 2 * name.len + 5 > size)
+        return false;
+    len = len == 0 ? 0 : len - 1; /* Overwrite the closing brace. */
+    len += (size_t)snprintf(array + len, size - len, "%s\"", len == 0 ? "{" : ",");
+    for (size_t i = 0; i < name.len; i++) {
+        if (name.data[i] == '"' || name.data[i] == '\\')
+            array[len++] = '\\';
+        array[len++] = (char)name.data[i];
+    }
+    (void)snprintf(array + len, size - len, "\"}");
+    return true;
+}
+
+void server_add_list(char *array, size_t size, const char *list)
+{
+    (void)server_add_name(array, size, slice_str(""));
+    while (*(list += strspn(list, ", ")) != '\0') {
+        size_t len = strcspn(list, ", ");
+        (void)server_add_name(array, size, slice_of(list, len));
+        list += len;
+    }
+}

@@ -1,0 +1,74 @@
+#include "client/point/catalog.h"
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "client/limits.h"
+#include "client/point/point.h"
+
+#define RETRY_MS 2000
+/* Retry interval after a refusal that only an operator can fix. */
+#define SLOW_RETRY_MS 60000
+
+_Static_assert(LIMIT_PROXY_DATABASES <= LIMIT_CATALOG_ENTRIES && LIMIT_PROVISIONER_DATABASES <= LIMIT_CATALOG_ENTRIES &&
+                   LIMIT_DATABASE_ROLES <= LIMIT_CATALOG_ACTIONS,
+               "a catalog must have capacity for all databases and roles of a point");
+
+void point_catalog_add(struct point_catalog *catalog, const char *resource, const struct database_role *roles,
+                       uint32_t n_roles)
+{
+    const size_t n = catalog->catalog.n_entries;
+    if (n_roles == 0)
+        return;
+    for (uint32_t i = 0; i < n_roles; i++)
+        catalog->actions[n][i] = roles[i].action;
+    catalog->entries[n] = (struct lapse_catalog_entry){resource, catalog->actions[n], n_roles};
+    catalog->catalog.entries = catalog->entries;
+    catalog->catalog.n_entries++;
+}
+
+static void on_response(void *arg, const struct lapse_roles_change *result, const struct lapse_error *error)
+{
+    struct catalog_sender *sender = arg;
+    (void)result;
+    sender->outcome = *error;
+    atomic_store(&sender->responded, true);
+}
+
+static void handle_outcome(struct catalog_sender *sender)
+{
+    const enum lapse_code code = sender->outcome.code;
+    const bool is_transient = code == LAPSE_UNAVAILABLE || code == LAPSE_UNKNOWN || code == LAPSE_DEADLINE_EXCEEDED;
+    lapse_client_free(sender->client);
+    sender->client = NULL;
+    if (code != LAPSE_OK && code != sender->logged)
+        log_warn("cannot publish this enforcement point's list of resources to the cluster",
+                 LOG_STR("error", sender->outcome.message));
+    sender->logged = code;
+    if (code == LAPSE_OK)
+        return;
+    sender->is_sent = false;
+    sender->again_ms = clock_boot_ms() + (is_transient ? RETRY_MS : SLOW_RETRY_MS);
+}
+
+void catalog_sender_tick(struct enforcement_point *point, bool deciding)
+{
+    struct catalog_sender *sender = &point->catalog;
+    if (atomic_exchange(&sender->responded, false))
+        handle_outcome(sender);
+    /* Send the catalog again after an outage, because the cluster may have been restored from an older backup. */
+    sender->is_sent = sender->is_sent && deciding;
+    if (sender->is_sent || !deciding || sender->client != NULL || clock_boot_ms() < sender->again_ms)
+        return;
+    const struct lapse_client_options options = point_client_options(point->config);
+    struct point_catalog served = {.catalog.point = point->config->id};
+    struct lapse_error error;
+    point->callbacks.catalog(point, &served);
+    sender->is_sent = true;
+    lapse_result result = lapse_client_new(&options, &sender->client, &error);
+    if (lapse_is_ok(result))
+        result = lapse_set_catalog_async(sender->client, &(struct lapse_set_catalog_args){.catalog = served.catalog}, 0,
+                                         on_response, sender, NULL, &error);
+    if (!lapse_is_ok(result))
+        on_response(sender, NULL, &error);
+}

@@ -1,0 +1,7 @@
+# The code that all enforcement points share. It excludes the guard, so that tests can link their own.
+point_deps = [text_dep, proto_dep, http1_dep, jansson_dep, notify_dep, threads_dep]
+point_dep = declare_dependency(dependencies: point_deps, link_with: static_library('lapse-point',
+  files(
+    'catalog.c', 'cgroup.c', 'config.c', 'counters.c', 'databases.c', 'history_file.c', 'location.c', 'metrics.c',
+    'metrics_allowlist.c', 'metrics_port.c', 'point.c', 'private_directory.c'),
+  implicit_include_directories: false, dependencies: point_deps))

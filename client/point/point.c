@@ -1,0 +1,291 @@
+#include "client/point/point.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/liveness.h"
+#include "base/log_queue.h"
+#include "base/notify.h"
+#include "client/lib/guard/guard_thread.h"
+#include "net/resolver.h"
+#include "net/tls/revocations.h"
+
+/* Buffer limit for the names of all settings and databases. */
+#define NAMES_MAX (16u * 1024)
+#define STARTING_LOG_INTERVAL_MS 10000
+/* How often host names are looked up again, so that a failover finds recent addresses in the DNS cache. */
+#define DNS_REFRESH_MS 30000
+
+/* ---- The guard's thread */
+
+static void on_state(void *arg, enum lapse_guard_state state, const char *message)
+{
+    const struct enforcement_point *point = arg;
+    const char *name = lapse_guard_state_name(state);
+    message = message == NULL ? "" : message;
+    notify_status("%s%s%s", name, *message == '\0' ? "" : ": ", message);
+    if (state == LAPSE_GUARD_DECIDING)
+        log_info("deciding", LOG_STR("state", name), LOG_STR("message", message));
+    else
+        log_warn("denying all access", LOG_STR("state", name), LOG_STR("message", message));
+    if (point->callbacks.guard.on_state != NULL)
+        point->callbacks.guard.on_state(arg, state, message);
+}
+
+/* Logs each grant that was active and has become terminal, with the revision of that change. */
+static void on_grant(void *arg, const struct lapse_grant *grant)
+{
+    const struct enforcement_point *point = arg;
+    if (lapse_grant_state_is_terminal(grant->state) && grant->activated_ms != 0)
+        log_info_batched("grant ended", LOG_STR("grant", grant->id), LOG_STR("subject", grant->subject),
+                         LOG_STR("resource", grant->resource), LOG_STR("state", lapse_grant_state_name(grant->state)),
+                         LOG_U64("revision", grant->ended_revision));
+    if (point->callbacks.guard.on_grant != NULL)
+        point->callbacks.guard.on_grant(arg, grant);
+}
+
+static void on_head(void *arg, struct lapse_bytes head)
+{
+    const struct enforcement_point *point = arg;
+    history_file_save_head(point->history, head);
+}
+
+static void on_history(void *arg, const struct lapse_guard_history *history)
+{
+    const struct enforcement_point *point = arg;
+    history_file_save_known(point->history, history);
+}
+
+static void record_guard_progress(struct client_deferred *deferred)
+{
+    (void)deferred;
+    liveness_record("guard", clock_boot_ms());
+}
+
+static const char *path_or_null(const char *path)
+{
+    return path[0] == '\0' ? NULL : path;
+}
+
+struct lapse_client_options point_client_options(const struct point_config *config)
+{
+    return (struct lapse_client_options){.endpoints = config->endpoints,
+                                         .certificate = config->certificate,
+                                         .key = config->key,
+                                         .ca_file = config->ca_file,
+                                         .fixed_endpoints = !config->discover_endpoints,
+                                         .membership_file = path_or_null(config->client_membership_file)};
+}
+
+static lapse_result open_guard(struct enforcement_point *point, struct lapse_guard_options options, bool is_confined,
+                               struct lapse_error *error)
+{
+    const struct point_config *config = point->config;
+    struct lapse_guard_callbacks callbacks = point->callbacks.guard;
+    callbacks.on_state = on_state;
+    callbacks.on_grant = on_grant;
+    callbacks.on_head = on_head;
+    callbacks.on_history = on_history;
+    options.client = point_client_options(config);
+    options.client.membership_file = path_or_null(config->guard_membership_file);
+    options.id = config->id;
+    options.lease_ms = config->lease_ms;
+    options.pause_ms = config->pause_ms;
+    if (config->max_work_ms != 0)
+        options.max_work_ms = config->max_work_ms;
+    options.terminate_when_stale = config->end_when_stale == END_WHEN_STALE_YES;
+    options.max_stale_ms = config->max_stale_ms;
+    options.grants_max = config->grants_max;
+    options.head = history_file_head(point->history);
+    options.history = history_file_known(point->history);
+    return (is_confined ? guard_open_confined : lapse_guard_open)(&options, &callbacks, point, &point->guard, error);
+}
+
+/* ---- The loop */
+
+static struct tls_files get_certificate_files(const struct point_config *config)
+{
+    return (struct tls_files){.certificate = config->certificate, .key = config->key, .ca_file = config->ca_file};
+}
+
+/* Renews point->identity. Without an earlier identity, it leaves errors to the guard, which reads the same files. */
+static lapse_result renew_identity(struct enforcement_point *point, struct lapse_error *error)
+{
+    const struct tls_files files = get_certificate_files(point->config);
+    lapse_result result = tls_identity_renew(&files, point->certificate_use, &point->identity, error);
+    if (point->identity == NULL)
+        return lapse_ok();
+    point->certificate_expiry_s = tls_identity_validity(point->identity).until_s;
+    return result;
+}
+
+static bool read_certificate(void *arg, bool again)
+{
+    struct enforcement_point *point = arg;
+    struct lapse_error error;
+    bool usable = lapse_is_ok(renew_identity(point, &error));
+    if (!usable && again)
+        return false; /* The first attempt has applied the usable parts of these files. */
+    usable = lapse_is_ok(lapse_guard_reload(point->guard, usable ? &error : NULL)) && usable;
+    if (point->callbacks.renewed != NULL && point->identity != NULL)
+        point->callbacks.renewed(point);
+    point->is_certificate_rejected = !usable;
+    if (usable)
+        log_info("certificate reloaded");
+    else if (!again)
+        log_error("cannot reload the certificate; the current one remains in use", LOG_STR("error", error.message));
+    return usable;
+}
+
+static void on_signal(uv_signal_t *handle, int signal)
+{
+    struct enforcement_point *point = handle->data;
+    if (signal == SIGHUP) {
+        struct buf changed, held;
+        struct lapse_error error;
+        buf_init(&changed, NAMES_MAX);
+        buf_init(&held, NAMES_MAX);
+        notify_reloading();
+        if (lapse_is_ok(point->callbacks.reload(point, &changed, &held, &error)))
+            log_info("configuration reloaded",
+                     LOG_SLICE("changed", changed.len > 0 ? buf_slice(&changed) : slice_str("nothing")));
+        else
+            log_error("cannot reload the configuration; the previous settings remain in effect",
+                      LOG_STR("error", error.message));
+        if (held.len > 0)
+            log_warn("some changed settings take effect only after a restart", LOG_SLICE("settings", buf_slice(&held)));
+        notify_ready();
+        buf_free(&changed);
+        buf_free(&held);
+        point->catalog.is_sent = false;
+        point->catalog.again_ms = 0;
+        (void)read_certificate(point, false);
+        return;
+    }
+    notify_stopping();
+    point->callbacks.stop(point, signal);
+}
+
+static void log_dns_cache_error(const char *message)
+{
+    log_warn("cannot save the DNS cache", LOG_STR("error", message));
+}
+
+static void load_dns_cache(const char *directory)
+{
+    struct lapse_error error;
+    if (directory[0] != '\0' && !lapse_is_ok(resolver_use_directory(directory, log_dns_cache_error, &error)))
+        log_warn("ignoring the DNS cache", LOG_STR("error", error.message));
+}
+
+/* Records the progress of the main loop, and makes the guard's loop record its own. */
+static void record_progress(struct enforcement_point *point)
+{
+    liveness_record("main", clock_boot_ms());
+    guard_defer(point->guard, &point->guard_progress);
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct enforcement_point *point = timer->data;
+    struct lapse_guard_status status;
+    int64_t paused_ms = clock_unreported_pause_ms();
+    if (paused_ms > 0)
+        log_warn("detected that this machine and its clock were paused", LOG_I64("ms", paused_ms));
+    /* Notify systemd's watchdog, which must detect a hung process, because a hung process terminates no sessions. */
+    notify_watchdog();
+    record_progress(point);
+    lapse_guard_get_status(point->guard, &status);
+    if (status.state == LAPSE_GUARD_STARTING && status.message[0] != '\0' &&
+        clock_boot_ms() >= point->starting_log_ms) {
+        point->starting_log_ms = clock_boot_ms() + STARTING_LOG_INTERVAL_MS;
+        log_warn("cannot start yet", LOG_STR("error", status.message));
+    }
+    point->is_fenced = status.state == LAPSE_GUARD_FENCED;
+    if (point->callbacks.catalog != NULL)
+        catalog_sender_tick(point, status.state == LAPSE_GUARD_DECIDING);
+    resolver_refresh(DNS_REFRESH_MS);
+    point->callbacks.tick(point);
+}
+
+/* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
+
+lapse_result point_begin(struct enforcement_point *point, const struct point_options *options,
+                         struct lapse_error *error)
+{
+    static const int signals[] = {SIGTERM, SIGINT, SIGHUP};
+    const struct point_config *config = options->config;
+    const struct tls_files files = get_certificate_files(config);
+    *point = (struct enforcement_point){.config = config,
+                                        .callbacks = options->callbacks,
+                                        .certificate_use = options->serves_tls ? TLS_USE_SERVER : TLS_USE_FIXED_CLIENT,
+                                        .guard_progress.run = record_guard_progress};
+    CHECK(uv_loop_init(&point->loop) == 0);
+    /* Handle signals first, so that a point that is stopped during startup also deregisters. */
+    for (size_t i = 0; i < ARRAY_LEN(signals); i++) {
+        CHECK(uv_signal_init(&point->loop, &point->signals[i]) == 0);
+        CHECK(uv_signal_start(&point->signals[i], on_signal, signals[i]) == 0);
+        point->signals[i].data = point;
+    }
+    CHECK(uv_timer_init(&point->loop, &point->timer) == 0);
+    CHECK(uv_timer_start(&point->timer, on_timer, point->callbacks.tick_ms, point->callbacks.tick_ms) == 0);
+    point->timer.data = point;
+    revocations_set_observer(revocations_log);
+    tls_watch_start(&point->certificate, &point->loop, &files, read_certificate, point);
+    load_dns_cache(config->state_directory);
+    lapse_result result = notify_check_support(error);
+    if (lapse_is_ok(result))
+        result = history_file_open(config->state_directory, options->accept_new_history, &point->history, error);
+    if (lapse_is_ok(result) && options->accept_new_history) {
+        (void)unlink(config->guard_membership_file);
+        (void)unlink(config->client_membership_file);
+    }
+    if (lapse_is_ok(result))
+        result = renew_identity(point, error);
+    if (lapse_is_ok(result))
+        result = open_guard(point, options->guard, options->is_confined, error);
+    if (lapse_is_ok(result)) {
+        record_progress(point);
+        result = point_metrics_start(point, error);
+    }
+    if (!lapse_is_ok(result))
+        point_end(point);
+    return result;
+}
+
+lapse_result point_serve(struct enforcement_point *point, struct lapse_error *error)
+{
+    const char *id = point->config->id;
+    struct lapse_guard_status status;
+    notify_ready();
+    (void)uv_run(&point->loop, UV_RUN_DEFAULT);
+    if (!point->is_fenced)
+        return lapse_ok();
+    lapse_guard_get_status(point->guard, &status);
+    if (status.is_locked)
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "an operator has locked the point \"%s\". Run \"lapse unlock point:%s\" before you start it again", id, id);
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                      "another process has registered with the point ID \"%s\", so this process can no longer allow "
+                      "access; give each process its own point.id, for example %.20s-${hostname} in a shared file",
+                      id, id);
+}
+
+void point_end(struct enforcement_point *point)
+{
+    lapse_client_free(point->catalog.client);
+    metrics_port_stop(&point->metrics);
+    tls_watch_stop(&point->certificate);
+    for (size_t i = 0; i < ARRAY_LEN(point->signals); i++)
+        uv_close((uv_handle_t *)&point->signals[i], NULL);
+    uv_close((uv_handle_t *)&point->timer, NULL);
+    CHECK(uv_run(&point->loop, UV_RUN_DEFAULT) == 0);
+    CHECK(uv_loop_close(&point->loop) == 0);
+    lapse_guard_close(point->guard);
+    history_file_free(point->history);
+    tls_identity_unref(point->identity);
+}

@@ -1,0 +1,101 @@
+/* The life cycle of an enforcement point, shared by the agent, the proxy and the provisioner.
+ *
+ *   point_begin          the program starts    point_serve       the program stops    point_end
+ *   signals, history, -> its own parts:     -> runs the loop  -> its own parts     -> the guard deregisters
+ *   guard, metrics       ports, databases      until uv_stop                          from the cluster
+ *
+ * The main thread runs the loop. The guard has its own thread, which invokes callbacks from point_begin until point_end
+ * returns. */
+#ifndef LAPSE_CLIENT_POINT_POINT_H
+#define LAPSE_CLIENT_POINT_POINT_H
+
+#include <uv.h>
+
+#include "client/lib/client_thread.h"
+#include "client/lib/include/lapse_guard.h"
+#include "client/point/catalog.h"
+#include "client/point/config.h"
+#include "client/point/counters.h"
+#include "client/point/history_file.h"
+#include "client/point/metrics_port.h"
+#include "net/tls/tls_watch.h"
+
+struct enforcement_point;
+
+/* Program-specific behavior. */
+struct point_callbacks {
+    /* The guard's callbacks, which receive the point as `arg`. The point itself logs state changes and grants that have
+     * reached a final state, and saves the history. */
+    struct lapse_guard_callbacks guard;
+    /* Reloads the configuration on SIGHUP. Appends the names of changed settings to `changed`, and of settings that
+     * require a restart to `held`. On failure, nothing has changed. */
+    lapse_result (*reload)(struct enforcement_point *point, struct buf *changed, struct buf *held,
+                           struct lapse_error *error);
+    /* Called after the certificate files have changed, so that their other users can reconnect or switch to the
+     * point's `identity`. May be NULL. */
+    void (*renewed)(struct enforcement_point *point);
+    /* Called on every SIGTERM or SIGINT. */
+    void (*stop)(struct enforcement_point *point, int signal);
+    void (*tick)(struct enforcement_point *point);
+    uint32_t tick_ms;
+    /* Adds all resources that the program serves under its current settings. NULL if the program has no catalog. */
+    void (*catalog)(struct enforcement_point *point, struct point_catalog *catalog);
+    /* Writes program-specific metrics, on the metrics thread. May be NULL. */
+    void (*metrics)(void *point, struct exposition *page);
+};
+
+struct point_options {
+    const struct point_config *config; /* Borrowed until point_end. */
+    /* Rename the saved history files and accept the cluster's current history (history_file.h). */
+    bool accept_new_history;
+    bool serves_tls;  /* The program presents its certificate to clients, so a renewed one must be valid for servers. */
+    bool is_confined; /* The point's work cannot outlive its container (lapse.v1.Registration.confined). */
+    /* The guard's scope, address, locations and session options. Its `max_work_ms` applies if the configuration does
+     * not set point.max-work-ms. The other options come from `config`. */
+    struct lapse_guard_options guard;
+    struct point_callbacks callbacks;
+};
+
+/* Embed this in the program's own struct. */
+struct enforcement_point {
+    const struct point_config *config;
+    struct point_callbacks callbacks;
+    struct lapse_guard *guard;
+    struct history_file *history; /* NULL if there is no state directory. */
+    struct counters counters;     /* Decision counters, which the program updates. */
+    struct metrics_port metrics;
+    struct catalog_sender catalog;
+    struct tls_watch certificate;
+    enum tls_use certificate_use;
+    struct tls_identity *identity; /* The last usable certificate and the newest CRLs; NULL if none was readable. */
+    /* The state of `identity`, for the metrics thread. */
+    _Atomic(int64_t) certificate_expiry_s;
+    _Atomic(bool) is_certificate_rejected;
+    uv_loop_t loop;
+    uv_signal_t signals[3];
+    uv_timer_t timer;
+    struct client_deferred guard_progress; /* Runs on the guard's thread after each tick, for /healthz. */
+    int64_t starting_log_ms;               /* Boot time at which to log why the guard is still starting. */
+    bool is_fenced; /* The guard is fenced (its ID was taken over or locked) and denies all access permanently. */
+};
+
+/* Starts the point. This starts threads, so the program must fork and call log_queue_start beforehand. Do not call
+ * point_end after a failure. */
+lapse_result point_begin(struct enforcement_point *point, const struct point_options *options,
+                         struct lapse_error *error) LAPSE_MUST_USE;
+/* Runs the loop until a callback calls uv_stop. Returns FAILED_PRECONDITION if `is_fenced` is set. */
+lapse_result point_serve(struct enforcement_point *point, struct lapse_error *error) LAPSE_MUST_USE;
+/* Shuts the point down. Call uv_close on the program's own handles first. Free the data that the guard's callbacks use
+ * only afterwards. */
+void point_end(struct enforcement_point *point);
+
+/* Returns true if the guard is deciding. Writes the response for /readyz to `line`, with the reason if it is not. */
+bool point_is_ready(struct lapse_guard *guard, char line[METRICS_READINESS_SIZE]);
+
+/* Starts the metrics port, which reports readiness while the guard is deciding. point_begin calls this. */
+lapse_result point_metrics_start(struct enforcement_point *point, struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Returns the options for connecting to the cluster. They point into `config`. */
+struct lapse_client_options point_client_options(const struct point_config *config);
+
+#endif

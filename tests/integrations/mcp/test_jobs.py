@@ -1,0 +1,323 @@
+"""Tests work that outlives its tool call or its gateway: background jobs, and the servers and remote calls of a
+container that is killed. The process table and the server's journal show whether the work has stopped."""
+
+import contextlib
+import http.client
+import itertools
+import json
+import os
+import pathlib
+import shutil
+import signal
+import ssl
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+
+import pytest
+
+from tests.integrations.mcp.gateway import Gateway, Raw
+from tests.integrations.mcp.peers import HERE, Server, is_alive, text_of
+from tests.support.harness import DOMAIN, LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, kill_at_once
+
+AGENTS = f"spiffe://{DOMAIN}/agent/*"
+RULE = {"requesters": [AGENTS], "approval": {"automatic": True}}
+POLICY = {
+    "policy": "jobs",
+    "rules": [
+        RULE | {"name": "begin", "resources": ["mcp/*"], "actions": ["connect"], "budget": {"time": "1h"}},
+        RULE | {"name": "once", "resources": ["mcp/once/job"], "actions": ["call"], "max_uses": 1},
+        RULE | {"name": "tools", "resources": ["mcp/*"], "actions": ["call"]},
+    ],
+}
+numbers = itertools.count()
+
+
+@pytest.fixture(scope="module", autouse=True)
+def servers(module_stack):
+    global cluster
+    cluster = module_stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES))
+    (cluster.dir / "jobs.yaml").write_text(json.dumps(POLICY))
+    cluster.lapse("operator", "cluster", "roles", "set", AGENTS, "requester", "--yes")
+    cluster.lapse("operator", "policy", "apply", cluster.dir / "jobs.yaml")
+
+
+def parent_of(pid):
+    return int(pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()[1])
+
+
+def stop_access(*command, code=0):
+    return cluster.lapse("operator", *command, "--reason", "enough", code=code)
+
+
+class Agent:
+    """An AI agent with its own task. It presents its certificate to a gateway with TLS, and otherwise a token."""
+
+    def __init__(self, gateway):
+        self.gateway, self.user = gateway, f"a{next(numbers)}"
+        self.subject = f"spiffe://{DOMAIN}/agent/{self.user}"
+        cluster.pki.issue(self.user, f"agent/{self.user}")
+        self.task = self.request("*", "connect").id
+        self.token = cluster.lapse(self.user, "token", self.task).stdout.strip()
+        gateway.catch_up(self.task, self.user)
+
+    def request(self, tool, action="call", duration_ms=3_000_000):
+        resource = f"mcp/{self.gateway.name}/{tool}"
+        return cluster.grants(
+            self.user, "Request", resource=resource, actions=[action], justification="work", duration_ms=duration_ms
+        ).grant
+
+    def grant(self, tool):
+        """Returns the AI agent's only grant for the tool."""
+        selected = {"subject": self.subject, "resource": f"mcp/{self.gateway.name}/{tool}"}
+        (grant,) = cluster.grants("operator", "List", filter=selected).grants
+        return grant.id
+
+    def begin(self, tool, **arguments):
+        raw = Raw(self.gateway, self.token)
+        message = raw.message("tools/call", name=tool, arguments=arguments)
+        if self.gateway.url.startswith("http:"):
+            return raw.begin(message)
+        certificate, key, ca = cluster.pki.files(self.user)
+        context = ssl.create_default_context(cafile=ca)
+        context.load_cert_chain(certificate, key)
+        connection = http.client.HTTPSConnection("127.0.0.1", raw.port, timeout=WAIT_TIMEOUT_S, context=context)
+        connection.request("POST", "/mcp", json.dumps(message), {"Content-Type": "application/json"})
+        return connection
+
+    def call(self, tool, **arguments):
+        return text_of(Raw.finish(self.begin(tool, **arguments)).result)
+
+    def start_job(self):
+        return int(self.call("job", tag=f"{self.user}-job"))
+
+
+class WithServer(unittest.TestCase):
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(dir=cluster.dir)))
+        self.command = [sys.executable, HERE / "plain_server.py", self.directory]
+
+    def begin_waiting(self, agent):
+        connection = self.enterContext(contextlib.closing(agent.begin("wait", tag=agent.user)))
+        eventually("the tool runs", (self.directory / f"{agent.user}.running").exists)
+        return connection
+
+    def finish_waiting(self, agent, connection):
+        (self.directory / f"{agent.user}.done").touch()
+        self.assertEqual(text_of(Raw.finish(connection).result), '"done"')
+
+
+class Jobs(WithServer):
+    def start(self, name, **options):
+        return self.enterContext(Gateway(cluster, name, self.command, **options))
+
+    def test_G5_a_detached_job_has_exited_when_a_revocation_a_lock_or_an_offboarding_returns(self):
+        commands = {
+            "task": lambda agent: ("revoke", agent.task),
+            "grant": lambda agent: ("revoke", agent.grant("job")),
+            "subject": lambda agent: ("lock", "subject", agent.subject),
+            "offboard": lambda agent: ("offboard", agent.subject),
+            "resource": lambda agent: ("lock", "resource", f"mcp/{agent.gateway.name}/job"),
+        }
+        for name, tls in ("token", False), ("certificate", True):
+            gateway = self.start(name, tls=tls)
+            bystander = Agent(gateway)
+            server, waiting = bystander.call("pid"), self.begin_waiting(bystander)
+            for kind, command in commands.items():
+                with self.subTest(name=name, kind=kind):
+                    agent = Agent(gateway)
+                    job, own_server = agent.start_job(), agent.call("pid")
+                    self.assertTrue(is_alive(job))
+                    stop_access(*command(agent))
+                    self.assertEqual([is_alive(job), is_alive(own_server)], [False, False])
+            self.finish_waiting(bystander, waiting)
+            self.assertEqual(bystander.call("pid"), server)
+            self.assertEqual(cluster.exposures(f"mcp-{name}"), [])
+
+    def test_G5_the_job_of_a_last_use_can_be_revoked_and_the_ai_agent_cannot_undo_that(self):
+        agent = Agent(self.start("once"))
+        job, server = agent.start_job(), agent.call("pid")
+        self.assertEqual(agent.call("pid"), server)
+        stop_access("revoke", "--subject", agent.subject, "--resource", "mcp/once/job")
+        self.assertFalse(is_alive(job))
+        again = agent.request("job")
+        self.assertEqual(again.manual_approval_reason, "the same access was denied or revoked before")
+
+    def test_G5_the_job_of_an_expired_grant_is_an_exposure_until_the_valid_calls_of_its_server_have_finished(self):
+        agent = Agent(self.start("expiry", tls=True))
+        waiting = self.begin_waiting(agent)
+        grant = agent.request("job")
+        agent.gateway.catch_up(grant.id, agent.user)
+        job = agent.start_job()
+        cluster.lapse(agent.user, "drop", grant.id, code=None)
+        eventually("the gateway reports the job", lambda: cluster.exposures("mcp-expiry"))
+        stop_access("lock", "resource", "mcp/expiry/job", code=5)
+        self.assertTrue(is_alive(job))
+        self.finish_waiting(agent, waiting)
+        eventually("the gateway resolves the exposure", lambda: not cluster.exposures("mcp-expiry"))
+        self.assertFalse(is_alive(job))
+
+    def test_a_revocation_succeeds_although_the_job_of_an_expired_grant_is_an_exposure(self):
+        agent = Agent(self.start("exposed", tls=True))
+        self.begin_waiting(agent)
+        grant = agent.request("job")
+        agent.gateway.catch_up(grant.id, agent.user)
+        job = agent.start_job()
+        cluster.lapse(agent.user, "drop", grant.id, code=None)
+        eventually("the gateway reports the job", lambda: cluster.exposures("mcp-exposed"))
+        stop_access("revoke", agent.task)
+        self.assertFalse(is_alive(job))
+
+    def test_a_server_is_restarted_above_the_limit_of_retained_sessions_after_its_valid_calls_have_finished(self):
+        agent = Agent(self.start("many", tls=True, more="[tool move]\nresource-suffix = ${names[]}\n"))
+        agent.gateway.catch_up(agent.request("move/*").id, agent.user)
+        server, names = agent.call("pid"), [str(number) for number in range(512)]
+        for batch in names[:256], names[256:511], names[:256]:
+            self.assertEqual(agent.call("move", names=batch), '"done"')
+        self.assertEqual(agent.call("pid"), server, "512 sessions, including that of this tool, are within the limit")
+        waiting = self.begin_waiting(agent)
+        self.assertEqual(agent.call("move", names=names[511:]), '"done"')
+        self.assertEqual(agent.call("pid"), server)
+        self.finish_waiting(agent, waiting)
+        self.assertNotEqual(agent.call("pid"), server)
+        self.assertEqual((is_alive(int(server)), cluster.exposures("mcp-many")), (False, []))
+
+    def test_G3_a_job_does_not_outlive_its_grant_even_if_the_gateway_is_frozen(self):
+        agent = Agent(self.start("frozen", more="[access]\nrequests = no\n"))
+        durations_ms = itertools.chain((3000, 10_000), itertools.repeat(30_000))
+
+        def start_job():  # On a busy machine, the grant can expire before the call.
+            agent.gateway.catch_up(agent.request("job", duration_ms=next(durations_ms)).id, agent.user)
+            result = agent.call("job", tag="frozen")
+            return result.isdigit() and int(result)
+
+        job = eventually("the job starts", start_job)
+        time.sleep(1)  # The gateway replaces the deadline that it gave the supervisor for the running call.
+        agent.gateway.process.send_signal(signal.SIGSTOP)
+        self.addCleanup(agent.gateway.process.send_signal, signal.SIGCONT)
+        eventually("the supervisor has terminated the job", lambda: not is_alive(job))
+
+    def test_G5_a_job_that_has_survived_its_supervisors_is_an_exposure(self):
+        gateway = self.start("orphan")
+
+        def orphan_job():  # Retries, because one supervisor terminates the job if it outlives the other for too long.
+            agent = Agent(gateway)
+            job, inner = agent.start_job(), parent_of(int(agent.call("pid")))
+            supervisors = parent_of(inner), inner
+            for pid in supervisors:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+            eventually("the supervisors have exited", lambda: not any(map(is_alive, supervisors)))
+            return is_alive(job) and (agent, job)
+
+        agent, job = eventually("a job survives", orphan_job)
+        self.assertIn("mcp-orphan", stop_access("revoke", agent.task, code=5).stderr)
+        self.assertTrue(is_alive(job))
+
+
+@unittest.skipUnless(os.geteuid() == 0, "only root can create namespaces")
+class Containers(WithServer):
+    def start(self, name, host, to=None, state="state"):
+        """Starts a gateway with its own host name and PID namespace. Lapse is process 1."""
+        more = f"[point]\nstate-directory = {self.directory / state}\nterminate-when-stale = no\n"
+        gateway = Gateway(cluster, name, to or self.command, more=more, lease_ms=3000)
+        gateway.file.write_text(gateway.file.read_text().replace(f"id = mcp-{name}", "id = ${hostname}"))
+        gateway.log_path = self.directory / f"{host}.log"
+        script = f'echo {host} >/proc/sys/kernel/hostname && exec "$@"'
+        with open(gateway.log_path, "w") as log:
+            gateway.process = subprocess.Popen(
+                ["unshare", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-c", script, "-"]
+                + [LAPSE, "mcp", "--config", gateway.file, *gateway.command],
+                stdin=subprocess.DEVNULL,
+                stderr=log,
+            )
+        self.addCleanup(self.kill, gateway)
+        eventually("the gateway is ready", lambda: "listening for AI agents" in gateway.log() and gateway.is_ready())
+        return gateway
+
+    def kill(self, gateway):
+        """Kills process 1, as a container runtime does. `unshare` exits when all processes of the namespace have."""
+        if gateway.process.poll() is None:
+            os.kill(self.children_of(gateway.process.pid)[0], signal.SIGKILL)
+        gateway.process.wait()
+
+    @staticmethod
+    def children_of(pid):
+        return [int(each) for each in pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+
+    @staticmethod
+    def run_tool(agent, tool, **arguments):
+        """Retries, because on a busy machine the short lease can expire."""
+
+        def attempt():
+            result = Raw.finish(agent.begin(tool, **arguments)).result
+            return result and not result.get("isError")
+
+        eventually("the call succeeds", attempt, pause_s=0.2)
+
+    def start_job(self, gateway):
+        agent = Agent(gateway)
+        self.run_tool(agent, "job", tag="container")
+        return agent
+
+    def assert_resolved(self, host, agent):
+        cluster.lapse("operator", "revoke", agent.task, "--reason", "enough", code=None)
+        eventually("the successor resolves the exposure", lambda: not cluster.exposures(host))
+        cluster.lapse("operator", "barrier", agent.task)
+
+    def test_G5_a_recreated_container_verifies_the_exit_of_the_old_one_but_not_from_a_copy_of_its_state(self):
+        old = self.start("recreated", "first")
+        shutil.copytree(self.directory / "state", self.directory / "copy")
+        agent = self.start_job(old)
+        self.kill(old)
+        self.start("recreated", "copied", state="copy")
+        self.assertIn("NOT ENDED: first", stop_access("revoke", agent.task, code=7).stderr)
+        self.start("recreated", "second")
+        self.assert_resolved("first", agent)
+
+    def test_G5_a_container_that_still_exists_is_no_evidence(self):
+        old = self.start("alive", "third")
+        agent = self.start_job(old)
+        (init,) = self.children_of(old.process.pid)
+        (gateway,) = self.children_of(init)
+        (outer,) = self.children_of(gateway)
+        (inner,) = self.children_of(outer)
+        os.kill(init, signal.SIGSTOP)
+        kill_at_once(gateway, outer, inner)
+        new = self.start("alive", "fourth")
+        stop_access("revoke", agent.task, code=7)
+        eventually("the successor reports the record", lambda: "did not confirm the termination" in new.log())
+        self.assertTrue(cluster.exposures("third"))
+        self.kill(old)
+        self.assert_resolved("third", agent)
+
+    def test_G5_a_recreated_container_verifies_only_that_no_remote_call_was_running(self):
+        server = self.enterContext(Server(self.directory))
+        idle = self.start("remote", "idle", server.url("plain"))
+        agent = Agent(idle)
+        self.run_tool(agent, "echo", tag="finished")
+        eventually("the call has finished", lambda: idle.metric("lapse_mcp_calls") == 0)
+        self.kill(idle)
+        busy = self.start("remote", "busy", server.url("plain"))
+        self.assert_resolved("idle", agent)
+
+        agent = Agent(busy)
+        self.addCleanup(server.release, "remote")
+
+        def runs():
+            self.addCleanup(agent.begin("stubborn", tag="remote").close)
+            return server.events("began", tag="remote")
+
+        eventually("the call runs", runs, pause_s=0.5)
+        self.kill(busy)
+        last = self.start("remote", "last", server.url("plain"))
+        self.assertIn("calls of an earlier gateway may still be running", last.log())
+        self.assertIn("NOT ENDED: busy", stop_access("revoke", agent.task, code=7).stderr)
+        self.kill(last)
+        bystander = Agent(self.start("remote", "latest", server.url("plain")))
+        cluster.lapse("operator", "revoke", bystander.task, "--reason", "enough", code=None)
+        eventually("the next successor resolves the idle gateway", lambda: not cluster.exposures("last"))
+        self.assertTrue(cluster.exposures("busy"))
+        self.assertEqual(server.events("ended", tag="remote"), [])

@@ -1,0 +1,141 @@
+"""`lapse probe` reports only what it has observed: a route is closed after an explicit rejection, and a violation lasts
+until the target closes."""
+
+import http.server
+import os
+import socket
+import ssl
+import threading
+import unittest
+
+from tests.integrations.probe.probe_targets import LyingPoint, WebPoint
+from tests.support.harness import LONG_LEASES, Cluster, free_ports
+from tests.integrations.probe.prober import FAULT, NOT_KNOWN, RIGHT, Prober
+
+ENFORCED = 1
+
+
+class CachingPoint(WebPoint):
+    """Allows a fixed number of requests after the cluster has confirmed the revocation. They take longer than the
+    prober's minimum observation."""
+
+    n_stale, is_confirmed = 100, False
+
+    def __init__(self, cluster, *args):
+        self.barrier_of = lambda grant: cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant).barrier
+        super().__init__(cluster, *args)
+
+    def allows_access(self):
+        if self.seen_grants and not self.grants:
+            self.is_confirmed = self.is_confirmed or self.barrier_of(max(self.seen_grants)).outcome == ENFORCED
+            self.n_stale -= self.is_confirmed
+            return self.n_stale >= 0
+        return bool(self.grants)
+
+
+class StatusHandler(http.server.BaseHTTPRequestHandler):
+    """Responds to /NNN with the status NNN."""
+
+    def do_GET(self):
+        self.send_response(int(self.path[1:]))
+        self.send_header("Location", "/200")
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+class Evidence(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(nodes=1, settings=LONG_LEASES))
+
+    def target(self, point_type, name, **settings):
+        self.point = self.enterContext(point_type(self.cluster, name, [f"{name}/*"]))
+        return {
+            "kind": "http",
+            "resource": f"{name}/probe",
+            "action": "read",
+            "url": f"http://127.0.0.1:{self.point.server.server_port}/",
+            "access-ms": 600000,
+            "timeout-ms": 30000,
+            "bound": "no",
+            **settings,
+        }
+
+    def serve(self, scheme="http"):
+        """Starts a web server, and returns its URL. The prober does not trust its certificate."""
+        server = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), StatusHandler))
+        if scheme == "https":
+            certificate, key, _ = self.cluster.pki.files("proxy1")
+            context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+            context.load_cert_chain(certificate, key)
+            server.socket = context.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.shutdown)
+        return f"{scheme}://127.0.0.1:{server.server_port}"
+
+    def test_a_route_that_rejects_the_prober_is_closed(self):
+        plain = self.serve()
+        routes = {
+            "bypass.port": f"http://127.0.0.1:{free_ports(1)[0]}/",
+            "bypass.login": f"{plain}/401",
+            "bypass.forbidden": f"{plain}/403",
+        }
+        code, output = Prober(self.cluster, {"closed": self.target(WebPoint, "closed", **routes)}).once()
+        self.assertEqual(code, RIGHT, output)
+
+    def test_a_route_without_an_explicit_rejection_is_inconclusive(self):
+        plain, silent = self.serve(), self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        routes = {
+            "untrusted": f"{self.serve('https')}/200",
+            "redirect": f"{plain}/302",
+            "path": f"{plain}/404",
+            "overloaded": f"{plain}/503",
+            "scheme": plain.replace("http", "htpp"),
+            "silent": f"http://127.0.0.1:{silent.getsockname()[1]}/",
+        }
+        targets = {name: self.target(WebPoint, name, **{"bypass.other": url}) for name, url in routes.items()}
+        targets["silent"]["timeout-ms"] = 500
+        code, output = Prober(self.cluster, targets).once()
+        self.assertEqual(code, NOT_KNOWN, output)
+        for name in routes:
+            self.assertIn(f"{name}: INCONCLUSIVE: cannot verify that the route other is closed", output)
+
+    def test_a_mistyped_database_route_is_inconclusive(self):
+        """Both client libraries connect elsewhere, and the port that they use by default is closed."""
+        port, options = free_ports(1)[0], self.cluster.dir / "routes.cnf"
+        options.write_text(f"[lapse]\nhost = localhost\nport = {port}\nsocket = {self.cluster.dir}/mistyped.sock\n")
+        routes = {"postgresql": ("db1.example.org:5432", f"host=127.0.0.1 port={port}"), "mariadb": (options, options)}
+        targets = {
+            kind: {
+                "kind": kind,
+                "resource": f"db/{kind}",
+                "action": "read",
+                "server": server,
+                "bypass.direct": route,
+                "bound": "no",
+                "timeout-ms": 500,
+            }
+            for kind, (route, server) in routes.items()
+        }
+        _, output = Prober(self.cluster, targets).once(env=os.environ | {"PGHOST": "127.0.0.1", "PGPORT": str(port)})
+        for kind in routes:
+            with self.subTest(kind):
+                self.assertIn(f"{kind}: INCONCLUSIVE: cannot verify that the route direct is closed", output)
+
+    def test_a_violation_is_measured_until_the_target_closes(self):
+        code, output = Prober(
+            self.cluster, {"cache": self.target(CachingPoint, "cache", **{"max-watch-ms": 600000, "pause-ms": 40})}
+        ).once()
+        self.assertEqual(code, FAULT, output)
+        self.assertLess(self.point.n_stale, 0, "the prober stopped while the cache was still open")
+        self.assertRegex(output, r"the last \d+ ms after the cluster confirmed enforcement\. ")
+
+    def test_a_target_that_does_not_close_is_reported_as_still_open(self):
+        code, output = Prober(self.cluster, {"open": self.target(LyingPoint, "open", **{"max-watch-ms": 2000})}).once()
+        self.assertEqual(code, FAULT, output)
+        self.assertRegex(
+            output,
+            r"for at least \d+ ms after the cluster confirmed enforcement, and was still open when the test stopped",
+        )

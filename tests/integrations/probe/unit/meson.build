@@ -1,0 +1,1 @@
+unit_programs += {'probe': [files('test_config.c', 'test_target.c'), probe_dep]}

@@ -1,0 +1,1 @@
+unit_programs += {'provisioner': [files('test_config.c'), provisioner_dep]}
