@@ -6,7 +6,7 @@ machine-pauses (tests/pauses/) records when the machine was not running. If exac
 clusters, and the machine paused during it, then that test is retried alone. These failures are never retried:
 
   - a unit, simulator or fuzz test, because these do not depend on real time, and any test of the suite "quick"
-  - a test of a guarantee: it is named after one (test_G5_...), is listed in docs/guarantees.md, or prints "G5: ..."
+  - a test of a guarantee: it is named after one (test_G5_...), is listed in tests/guarantees.md, or prints "G5: ..."
     or "G5 broken: ..."
   - a crash or a sanitizer finding
 
@@ -33,7 +33,7 @@ import subprocess
 import sys
 import time
 
-GUARANTEES = pathlib.Path(__file__).resolve().parents[1] / "docs/guarantees.md"
+GUARANTEES = pathlib.Path(__file__).resolve().with_name("guarantees.md")
 RETRYABLE_SUITES = {"e2e", "fault", "house", "peers"}
 # Matches the output of a failed check of a guarantee, a failed CHECK (base/check.h), a sanitizer, or
 # tests/support/harness.py when a process died of a signal other than SIGKILL and SIGTERM.

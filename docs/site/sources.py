@@ -63,6 +63,7 @@ class Sources:
         self.markdown_files = [
             *root.glob("*.md"),
             *root.glob("docs/**/*.md"),
+            root / "tests/guarantees.md",
             *(root / name / "README.md" for name in self.directories),
             *root.glob("client/*/README.md"),  # The session packages.
         ]

@@ -8,8 +8,8 @@ import sys
 
 ROOT = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else __file__).resolve()
 ROOT = ROOT if ROOT.is_dir() else ROOT.parents[2]
-README_DIRECTORIES = ("base", "bench", "client", "dist", "net", "node", "proto", "raft", "scripts", "store", "tests")
-PAGES = ("*.md", "docs/**/*.md", *(f"{directory}/README.md" for directory in README_DIRECTORIES))
+README_DIRECTORIES = ("base", "bench", "client", "dist", "net", "node", "proto", "raft", "scripts", "store")
+PAGES = ("*.md", "docs/**/*.md", "tests/*.md", *(f"{name}/README.md" for name in README_DIRECTORIES))
 SOURCE_DIRECTORIES = ("base", "bench", "client", "docs", "net", "node", "proto", "raft", "store", "tests")
 SOURCE_SUFFIXES = (".c", ".h", ".proto", ".py", ".pml", ".build")
 

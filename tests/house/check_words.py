@@ -3,6 +3,7 @@
 
 Checks that documents, comments, messages and identifiers use standard technical terms instead of retired words.
 Further words are retired only in the names of the product's C files and in their identifiers.
+Also checks that documents, examples and help mark each mention of Envoy as untested.
 Without arguments, it checks every tracked file. With arguments, it checks those files and directories."""
 
 import pathlib
@@ -91,6 +92,8 @@ ALLOWED_NAMES = re.compile(
 PRODUCT = re.compile(r"(base|client(?!/lib/include/)|net|node|proto|raft|store)/.*\.[ch]")
 # Group 1 is an identifier. The other alternatives skip comments, literals and members of nanopb's oneofs.
 C_TOKEN = re.compile(r"""/\*.*?\*/|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\bkind\.\w+|(\w+)""", re.S)
+# Files that users read. The help of a setting can be in any C file.
+USER_FACING = re.compile(r"(debian|dist|docs|client/cli/commands)/.*|.*\.md")
 # These files list retired words.
 WORD_LISTS = ["tests/house/check_names.py", "tests/house/check_words.py"]
 PATTERNS = {re.compile(rf"\b(?:{words})(?!\w)", re.I): replacement for words, replacement in RETIRED.items()}
@@ -130,6 +133,15 @@ def find_retired_names(name):
                 yield f'{name}:{line}: "{word}" in {identifier} is retired; use instead: {NAME_REPLACEMENTS[word]}'
 
 
+def find_unmarked_envoy(name):
+    """Yields an error for each line that mentions Envoy to users and does not mark it as untested."""
+    if not (ROOT / name).is_file():
+        return
+    for number, line in enumerate((ROOT / name).read_bytes().lower().splitlines(), 1):
+        if b"envoy" in line and b"untested" not in line and (USER_FACING.fullmatch(name) or b".help = " in line):
+            yield f'{name}:{number}: Envoy is mentioned without "untested" (docs/reference/compatibility.md#maturity)'
+
+
 def list_files(*pathspecs):
     listing = subprocess.run(
         ["git", "ls-files", "-z", "--", *pathspecs], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True
@@ -142,7 +154,8 @@ def main():
         print(f"skipped: {ROOT} is not a git checkout")
         sys.exit(77)
     names = list_files(*sys.argv[1:])
-    errors = [error for name in names for error in (*find_matches(name), *find_retired_names(name))]
+    checks = find_matches, find_retired_names, find_unmarked_envoy
+    errors = [error for name in names for check in checks for error in check(name)]
     if not names:
         errors.append("no tracked file matches; specify paths relative to the repository's root")
     if errors:

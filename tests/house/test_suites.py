@@ -76,7 +76,7 @@ class Arguments(unittest.TestCase):
 class Project(unittest.TestCase):
     def setUp(self):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="lapse-suites-")))
-        for path in "scripts/test", "scripts/lib.sh", ".ci/run", "tests/run.py", "docs/guarantees.md", "pyproject.toml":
+        for path in "scripts/test scripts/lib.sh .ci/run tests/run.py tests/guarantees.md pyproject.toml".split():
             (self.root / path).parent.mkdir(exist_ok=True)
             shutil.copy(ROOT / path, self.root / path)
         for path, body in SCRIPTS.items():
