@@ -1,7 +1,11 @@
 # The targets that scripts/test builds: `quick` for the suite of that name, and `checked` with sanitizers.
 quick = [lapsed, lapse_exe]
 checked = []
-unit_programs = {} # See unit/meson.build.
+# The integrations add their programs to these tables, which unit/meson.build and fuzz/meson.build build.
+unit_programs = {}
+fuzz_targets = {}
+fuzz_directories = {} # The directory of each target that is not in fuzz/.
+seed_writer = files('fuzz/seeds/seed_writer.c')
 has_all_features = true
 foreach name, is_enabled : features
   has_all_features = has_all_features and is_enabled

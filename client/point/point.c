@@ -160,8 +160,6 @@ static void on_signal(uv_signal_t *handle, int signal)
         notify_ready();
         buf_free(&changed);
         buf_free(&held);
-        point->catalog.is_sent = false;
-        point->catalog.again_ms = 0;
         (void)read_certificate(point, false);
         return;
     }
@@ -205,8 +203,6 @@ static void on_timer(uv_timer_t *timer)
         log_warn("cannot start yet", LOG_STR("error", status.message));
     }
     point->is_fenced = status.state == LAPSE_GUARD_FENCED;
-    if (point->callbacks.catalog != NULL)
-        catalog_sender_tick(point, status.state == LAPSE_GUARD_DECIDING);
     resolver_refresh(DNS_REFRESH_MS);
     point->callbacks.tick(point);
 }
@@ -277,7 +273,6 @@ lapse_result point_serve(struct enforcement_point *point, struct lapse_error *er
 
 void point_end(struct enforcement_point *point)
 {
-    lapse_client_free(point->catalog.client);
     metrics_port_stop(&point->metrics);
     tls_watch_stop(&point->certificate);
     for (size_t i = 0; i < ARRAY_LEN(point->signals); i++)

@@ -13,7 +13,6 @@
 
 #include "client/lib/client_thread.h"
 #include "client/lib/include/lapse_guard.h"
-#include "client/point/catalog.h"
 #include "client/point/config.h"
 #include "client/point/counters.h"
 #include "client/point/history_file.h"
@@ -38,8 +37,6 @@ struct point_callbacks {
     void (*stop)(struct enforcement_point *point, int signal);
     void (*tick)(struct enforcement_point *point);
     uint32_t tick_ms;
-    /* Adds all resources that the program serves under its current settings. NULL if the program has no catalog. */
-    void (*catalog)(struct enforcement_point *point, struct point_catalog *catalog);
     /* Writes program-specific metrics, on the metrics thread. May be NULL. */
     void (*metrics)(void *point, struct exposition *page);
 };
@@ -64,7 +61,6 @@ struct enforcement_point {
     struct history_file *history; /* NULL if there is no state directory. */
     struct counters counters;     /* Decision counters, which the program updates. */
     struct metrics_port metrics;
-    struct catalog_sender catalog;
     struct tls_watch certificate;
     enum tls_use certificate_use;
     struct tls_identity *identity; /* The last usable certificate and the newest CRLs; NULL if none was readable. */

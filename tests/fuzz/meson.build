@@ -1,5 +1,5 @@
 # Fuzz targets for all code that parses external input. Each runs on a corpus and its mutations (README.md).
-fuzz_targets = {
+fuzz_targets += {
   'command': [store_dep],
   'snapshot': [store_dep],
   'log': [replica_dep, files('../sim/virtual_disk.c')],
@@ -14,9 +14,6 @@ fuzz_targets = {
   'h2_client': [proto_dep],
   'agent': [agent_dep, files('../unit/client/fake_guard.c')],
   'policy_yaml': [cli_dep],
-  'mcp': [mcp_dep],
-  'mcp_http': [mcp_dep],
-  'postgres': [proxy_dep],
   'audit_line': [audit_dep],
   'scim': [node_dep],
   'audit_frame': [node_dep],
@@ -27,24 +24,21 @@ fuzz_slow = ['mcp', 'mcp_http', 'scim', 'snapshot', 'log', 'peer_frame', 'h2_ser
 fuzz_driver = get_option('fuzzer') ? [] : files('driver.c')
 fuzz_args = get_option('fuzzer') ? ['-fsanitize=fuzzer'] : []
 foreach name, what : fuzz_targets
-  source = 'fuzz_@0@.c'.format(name)
-  if not fs.exists(source)
-    continue
-  endif
-  exe = executable('fuzz-' + name, source, fuzz_driver, what.length() > 1 ? what[1] : [],
+  directory = fuzz_directories.get(name, meson.current_source_dir())
+  exe = executable('fuzz-' + name, directory / 'fuzz_@0@.c'.format(name), fuzz_driver, what.length() > 1 ? what[1] : [],
     implicit_include_directories: false, link_args: fuzz_args, dependencies: what[0])
   checked += exe
   if not get_option('fuzzer')
     test('fuzz ' + name, exe, suite: 'fuzz', timeout: 600,
-      args: [meson.current_source_dir() / 'corpus' / name, name in fuzz_slow ? '10000' : '50000'])
+      args: [directory / 'corpus' / name, name in fuzz_slow ? '10000' : '50000'])
   endif
 endforeach
 
 # Regenerates the seed corpus: make-corpus tests/fuzz/corpus.
 make_corpus = executable('make-corpus',
-  'seeds/make_corpus.c', 'seeds/make_corpus_agent.c', 'seeds/make_corpus_scim.c', 'seeds/make_corpus_events.c', 'seeds/make_corpus_h2.c', 'seeds/make_corpus_issuer.c', 'seeds/make_corpus_lease.c', 'seeds/make_corpus_mcp.c', 'seeds/make_corpus_messages.c', 'seeds/make_corpus_peers.c', 'seeds/make_corpus_policy.c', 'seeds/make_corpus_postgres.c', 'seeds/make_corpus_store.c',
-  lease_frame_sources, files('../e2e/grpc_echo/echo_service.c', '../sim/virtual_disk.c', '../unit/store/governed_fixture.c', '../unit/raft/log/log_fixture.c', '../unit/store/store_fixture.c'),
-  implicit_include_directories: false, build_by_default: false, dependencies: [json_dep, postgres_dep, replica_dep])
+  'seeds/make_corpus.c', 'seeds/make_corpus_agent.c', 'seeds/make_corpus_scim.c', 'seeds/make_corpus_events.c', 'seeds/make_corpus_h2.c', 'seeds/make_corpus_issuer.c', 'seeds/make_corpus_lease.c', 'seeds/make_corpus_messages.c', 'seeds/make_corpus_peers.c', 'seeds/make_corpus_policy.c', 'seeds/make_corpus_store.c',
+  seed_writer, lease_frame_sources, files('../e2e/grpc_echo/echo_service.c', '../sim/virtual_disk.c', '../unit/store/governed_fixture.c', '../unit/raft/log/log_fixture.c', '../unit/store/store_fixture.c'),
+  implicit_include_directories: false, build_by_default: false, dependencies: [json_dep, replica_dep])
 alias_target('make-corpus', make_corpus)
 
 # tests/unit/proto/test_schemas.py decodes the same seeds with generated code.

@@ -1,3 +1,3 @@
 foreach name : ['console', 'proxy', 'provisioner', 'mcp', 'probe'] + (features['pam'] ? ['pam'] : [])
-  subdir(name / 'unit')
+  subdir(name)
 endforeach

@@ -20,6 +20,7 @@
 #include "client/integrations/mcp/access.h"
 #include "client/integrations/mcp/limits.h"
 #include "base/worker_pool.h"
+#include "client/rpc.h"
 #include "proto/grant/grant.h"
 
 /* The arguments that the gateway adds to each tool, and removes from each call. */

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "client/point/databases.h"
+#include "client/integrations/common/databases.h"
 #include "client/integrations/probe/limits.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"

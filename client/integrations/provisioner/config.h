@@ -5,7 +5,7 @@
 #define LAPSE_CLIENT_INTEGRATIONS_PROVISIONER_CONFIG_H
 
 #include "client/limits.h"
-#include "client/point/databases.h"
+#include "client/integrations/common/databases.h"
 #include "client/integrations/provisioner/limits.h"
 #include "client/integrations/provisioner/scanner/findings.h"
 

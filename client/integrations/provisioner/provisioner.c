@@ -11,6 +11,7 @@
 #include "base/log_queue.h"
 #include "base/minmax.h"
 #include "base/thread.h"
+#include "client/integrations/common/catalog.h"
 #include "client/limits.h"
 #include "client/point/point.h"
 #include "client/integrations/provisioner/database.h"
@@ -24,6 +25,7 @@
 
 struct provisioner {
     struct enforcement_point point;
+    struct catalog_sender catalog;
     const char *file;
     struct provisioner_config *config;
     struct active_grants grants;
@@ -83,8 +85,9 @@ static void on_grant_removed(void *point, const char *grant)
 static lapse_result reload_config(struct enforcement_point *point, struct buf *changed, struct buf *held,
                                   struct lapse_error *error)
 {
-    const struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
+    struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
     struct provisioner_config *fresh = mem_calloc(1, sizeof *fresh);
+    catalog_sender_reset(&provisioner->catalog);
     lapse_result result = provisioner_config_load(provisioner->file, fresh, error);
     if (lapse_is_ok(result))
         result = point_config_check(&fresh->point, error);
@@ -107,10 +110,19 @@ static void on_stop(struct enforcement_point *point, int signal)
 
 /* If the point is locked, no other process will take over its roles, so the provisioner exits only after it has removed
  * them. */
+static void add_catalog(struct enforcement_point *point, struct point_catalog *served)
+{
+    const struct provisioner_config *config = CONTAINER_OF(point, struct provisioner, point)->config;
+    for (uint32_t i = 0; i < config->n_databases; i++)
+        point_catalog_add(served, config->databases[i].resource, config->databases[i].roles,
+                          config->databases[i].n_roles);
+}
+
 static void on_tick(struct enforcement_point *point)
 {
-    const struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
+    struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
     struct lapse_guard_status status;
+    catalog_sender_tick(&provisioner->catalog, point, add_catalog);
     if (!point->is_fenced)
         return;
     lapse_guard_get_status(point->guard, &status);
@@ -118,14 +130,6 @@ static void on_tick(struct enforcement_point *point)
         if (!database_is_cleared(provisioner->databases[i]))
             return;
     uv_stop(&point->loop);
-}
-
-static void add_catalog(struct enforcement_point *point, struct point_catalog *served)
-{
-    const struct provisioner_config *config = CONTAINER_OF(point, struct provisioner, point)->config;
-    for (uint32_t i = 0; i < config->n_databases; i++)
-        point_catalog_add(served, config->databases[i].resource, config->databases[i].roles,
-                          config->databases[i].n_roles);
 }
 
 static void write_metrics(void *point, struct exposition *page)
@@ -199,7 +203,6 @@ static lapse_result start_point(struct provisioner *provisioner, bool accept_new
                       .stop = on_stop,
                       .tick = on_tick,
                       .tick_ms = 500,
-                      .catalog = add_catalog,
                       .metrics = write_metrics}};
     lapse_result result = point_begin(&provisioner->point, &options, error);
     server_locations_free(&locations);
@@ -249,6 +252,7 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
         result = point_serve(&provisioner.point, error);
         for (uint32_t i = 0; i < config->n_databases; i++)
             database_stop(provisioner.databases[i]);
+        catalog_sender_close(&provisioner.catalog);
         point_end(&provisioner.point);
         for (uint32_t i = 0; i < config->n_databases; i++)
             database_free(provisioner.databases[i]);

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/log_queue.h"
 #include "base/random.h"
+#include "client/integrations/common/catalog.h"
 #include "client/limits.h"
 #include "client/integrations/proxy/limits.h"
 #include "client/integrations/proxy/scan.h"
@@ -31,6 +32,7 @@
 
 struct proxy {
     struct enforcement_point point;
+    struct catalog_sender catalog;
     const char *file;
     const struct proxy_config *registered; /* The configuration at startup. */
     struct session_host host;
@@ -237,6 +239,7 @@ static lapse_result reload_config(struct enforcement_point *point, struct buf *c
     struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
     struct proxy_settings *old = proxy->host.settings, *fresh;
     struct proxy_config *loaded = mem_calloc(1, sizeof *loaded);
+    catalog_sender_reset(&proxy->catalog);
     lapse_result result = proxy_config_load(proxy->file, loaded, error);
     if (lapse_is_ok(result))
         result = point_config_check(&loaded->point, error);
@@ -265,10 +268,20 @@ static void on_stop(struct enforcement_point *point, int signal)
         session_end_all(&proxy->host, "the proxy is restarting; please reconnect");
 }
 
+static void add_catalog(struct enforcement_point *point, struct point_catalog *served)
+{
+    const struct proxy_config *config = config_of(CONTAINER_OF(point, struct proxy, point));
+    served->catalog.connectable = config->address[0] != '\0';
+    for (const struct proxy_database *each = config->databases;
+         each < ARRAY_END(config->databases, config->n_databases); each++)
+        point_catalog_add(served, each->resource, each->roles, each->n_roles);
+}
+
 static void on_tick(struct enforcement_point *point)
 {
     struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
     struct lapse_guard_status status;
+    catalog_sender_tick(&proxy->catalog, point, add_catalog);
     lapse_guard_get_status(point->guard, &status);
     for (uint32_t i = 0; i < proxy->n_watchdogs; i++) {
         session_host_renew_watchdog(&proxy->host, proxy->host.upstreams[i].watchdog);
@@ -284,15 +297,6 @@ static void on_tick(struct enforcement_point *point)
         stop_listening(proxy);
         session_end_all(&proxy->host, "the proxy is restarting; please reconnect");
     }
-}
-
-static void add_catalog(struct enforcement_point *point, struct point_catalog *served)
-{
-    const struct proxy_config *config = config_of(CONTAINER_OF(point, struct proxy, point));
-    served->catalog.connectable = config->address[0] != '\0';
-    for (const struct proxy_database *each = config->databases;
-         each < ARRAY_END(config->databases, config->n_databases); each++)
-        point_catalog_add(served, each->resource, each->roles, each->n_roles);
 }
 
 static void write_metrics(void *point, struct exposition *page)
@@ -342,7 +346,6 @@ static lapse_result start_point(struct proxy *proxy, const struct proxy_config *
                       .stop = on_stop,
                       .tick = on_tick,
                       .tick_ms = 100,
-                      .catalog = add_catalog,
                       .metrics = write_metrics}};
     lapse_result result = point_begin(&proxy->point, &options, error);
     server_locations_free(&locations);
@@ -377,6 +380,7 @@ static lapse_result serve_clients(struct proxy *proxy, struct lapse_error *error
         uv_close((uv_handle_t *)&proxy->watchdogs[i], NULL);
     uv_close((uv_handle_t *)&proxy->before_poll, NULL);
     session_host_close(&proxy->host);
+    catalog_sender_close(&proxy->catalog);
     point_end(&proxy->point);
     session_host_free(&proxy->host);
     if (proxy->watchdog_died)

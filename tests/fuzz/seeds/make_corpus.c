@@ -5,44 +5,7 @@
  */
 #include "tests/fuzz/seeds/make_corpus.h"
 
-#include <errno.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <sys/stat.h>
-
 #include "base/check.h"
-
-static const char *corpus;
-
-static void exit_with_error(const char *path)
-{
-    (void)fprintf(stderr, "make-corpus: %s: %s\n", path, strerror(errno));
-    exit(1);
-}
-
-static void make_directory(const char *path)
-{
-    if (mkdir(path, 0777) != 0 && errno != EEXIST)
-        exit_with_error(path);
-}
-
-void seed_write(const char *target, const char *name, int first, struct slice bytes)
-{
-    char path[1024];
-    (void)snprintf(path, sizeof path, "%s/%s", corpus, target);
-    make_directory(path);
-    (void)snprintf(path, sizeof path, "%s/%s/%s", corpus, target, name);
-    CHECK(bytes.len < SEED_BYTES_MAX);
-    FILE *file = fopen(path, "wb");
-    if (file == NULL)
-        exit_with_error(path);
-    if (first != SEED_NO_PREFIX)
-        (void)fputc(first, file);
-    (void)fwrite(bytes.data, 1, bytes.len, file);
-    bool written = !ferror(file);
-    if (fclose(file) != 0 || !written)
-        exit_with_error(path);
-}
 
 struct grant sample_terms(void)
 {
@@ -127,14 +90,8 @@ static void seed_spiffe(void)
     seed_write("spiffe", "bad-too-long", SEED_NO_PREFIX, slice_of(path, LIMIT_PRINCIPAL + 1));
 }
 
-int main(int argc, char **argv)
+void seed_all(void)
 {
-    if (argc != 2) {
-        (void)fprintf(stderr, "usage: make-corpus DIRECTORY\n");
-        return 2;
-    }
-    corpus = argv[1];
-    make_directory(corpus);
     seed_policies();
     seed_issuers();
     seed_commands();
@@ -146,9 +103,6 @@ int main(int argc, char **argv)
     seed_lease();
     seed_messages();
     seed_h2();
-    seed_postgres();
-    seed_mcp();
     seed_agent();
     seed_scim();
-    return 0;
 }

@@ -3,13 +3,7 @@
 #define LAPSE_TESTS_FUZZ_SEEDS_MAKE_CORPUS_H
 
 #include "proto/command/command.h"
-
-/* Limit on a seed's size, because mutating long inputs finds few defects. */
-#define SEED_BYTES_MAX (16u * 1024)
-#define SEED_NO_PREFIX (-1)
-
-/* Writes corpus/TARGET/NAME with the byte `first` (unless it is SEED_NO_PREFIX), followed by `bytes`. */
-void seed_write(const char *target, const char *name, int first, struct slice bytes);
+#include "tests/fuzz/seeds/seed_writer.h"
 
 /* Returns grant parameters with a small value in every field. */
 struct grant sample_terms(void);
@@ -31,7 +25,5 @@ void seed_scim(void);     /* make_corpus_scim.c: scim */
 void seed_policies(void); /* make_corpus_policy.c: policy */
 void seed_issuers(void);  /* make_corpus_issuer.c: issuer */
 void seed_h2(void);       /* make_corpus_h2.c: h2_server, h2_client */
-void seed_postgres(void); /* make_corpus_postgres.c: postgres */
-void seed_mcp(void);      /* make_corpus_mcp.c: mcp, mcp_http */
 
 #endif

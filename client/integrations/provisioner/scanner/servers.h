@@ -6,7 +6,7 @@
 #ifndef LAPSE_CLIENT_INTEGRATIONS_PROVISIONER_SCANNER_SERVERS_H
 #define LAPSE_CLIENT_INTEGRATIONS_PROVISIONER_SCANNER_SERVERS_H
 
-#include "client/point/databases.h"
+#include "client/integrations/common/databases.h"
 #include "client/integrations/provisioner/scanner/findings.h"
 
 /* Describes what belongs to Lapse on the server, in addition to the connection's own account. */

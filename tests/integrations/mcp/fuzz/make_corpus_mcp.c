@@ -1,6 +1,6 @@
 /* Seeds of fuzz_mcp: a message of each kind, and a stream. Seeds of fuzz_mcp_http: valid and invalid HTTP. */
 #include "base/check.h"
-#include "tests/fuzz/seeds/make_corpus.h"
+#include "tests/fuzz/seeds/seed_writer.h"
 
 #define REQUEST(method, params) "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"" method "\",\"params\":{" params "}}"
 #define GET(path) "GET " path " HTTP/1.1\r\nHost: a\r\n\r\n"
@@ -45,7 +45,7 @@ static void seed_mcp_http(void)
         seed_write("mcp_http", seeds[i][0], 0, slice_str(seeds[i][1]));
 }
 
-void seed_mcp(void)
+void seed_all(void)
 {
     static const char *const seeds[][2] = {
         {"call", REQUEST("tools/call", "\"name\":\"drop_db\",\"arguments\":{\"a\":[1,0.1,null,\"\\u0000\"]}")},

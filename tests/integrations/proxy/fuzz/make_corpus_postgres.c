@@ -1,7 +1,7 @@
 /* Seeds of fuzz_postgres: first packets, and short conversations. */
 #include "base/check.h"
 #include "client/lib/postgres/pg_message.h"
-#include "tests/fuzz/seeds/make_corpus.h"
+#include "tests/fuzz/seeds/seed_writer.h"
 
 /* One message: its sender ('c' or 's'), its type, and its body with "|" for NUL. */
 struct line {
@@ -48,7 +48,7 @@ static void seed_openings(void)
     buf_free(&out);
 }
 
-void seed_postgres(void)
+void seed_all(void)
 {
     static const struct line query[] = {{'c', 'Q', "begin; update t set a = 1|"},
                                         {'s', 'C', "BEGIN|"},

@@ -1,7 +1,7 @@
 /* Parses the [database NAME] sections that the proxy's and the provisioner's files both have. Each section names a
  * resource and maps each action to a role on the server. Error messages state the accepted values. */
-#ifndef LAPSE_CLIENT_POINT_DATABASES_H
-#define LAPSE_CLIENT_POINT_DATABASES_H
+#ifndef LAPSE_CLIENT_INTEGRATIONS_COMMON_DATABASES_H
+#define LAPSE_CLIENT_INTEGRATIONS_COMMON_DATABASES_H
 
 #include "client/limits.h"
 #include "client/point/config.h"

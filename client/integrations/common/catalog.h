@@ -5,12 +5,13 @@
  *    ^------rejected, then a delay---'
  *
  * All functions run on the point's loop. */
-#ifndef LAPSE_CLIENT_POINT_CATALOG_H
-#define LAPSE_CLIENT_POINT_CATALOG_H
+#ifndef LAPSE_CLIENT_INTEGRATIONS_COMMON_CATALOG_H
+#define LAPSE_CLIENT_INTEGRATIONS_COMMON_CATALOG_H
 
 #include <stdatomic.h>
 
-#include "client/point/databases.h"
+#include "client/integrations/common/databases.h"
+#include "client/point/point.h"
 #include "client/rpc.h"
 
 /* A catalog under construction. It borrows all strings and must not be copied. */
@@ -24,8 +25,8 @@ void point_catalog_add(struct point_catalog *catalog, const char *resource, cons
 
 /* Zero-initialize it. */
 struct catalog_sender {
-    bool is_sent;     /* The catalog has been or is being sent. Clear this when the catalog may have changed. */
-    int64_t again_ms; /* Boot time before which no retry starts. */
+    bool is_sent;                /* The catalog has been or is being sent. */
+    int64_t again_ms;            /* Boot time before which no retry starts. */
     struct lapse_client *client; /* Set while a request is in flight. */
     /* The cluster has responded. The client's thread sets this member after it has written `outcome`. */
     atomic_bool responded;
@@ -33,8 +34,13 @@ struct catalog_sender {
     enum lapse_code logged; /* The last result, so that a recurring failure is logged once. */
 };
 
-struct enforcement_point;
-/* Sends the catalog if it is due. Call it a few times per second. */
-void catalog_sender_tick(struct enforcement_point *point, bool deciding);
+/* Sends the catalog if it is due. `fill` adds all resources that the program serves under its current settings. Call it
+ * a few times per second. */
+void catalog_sender_tick(struct catalog_sender *sender, struct enforcement_point *point,
+                         void (*fill)(struct enforcement_point *point, struct point_catalog *catalog));
+/* Makes the catalog due. Call it when the settings may have changed. */
+void catalog_sender_reset(struct catalog_sender *sender);
+/* Cancels a request that is in flight. */
+void catalog_sender_close(struct catalog_sender *sender);
 
 #endif

@@ -1,10 +1,9 @@
-#include "client/point/catalog.h"
+#include "client/integrations/common/catalog.h"
 
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "client/limits.h"
-#include "client/point/point.h"
 
 #define RETRY_MS 2000
 /* Retry interval after a refusal that only an operator can fix. */
@@ -51,9 +50,12 @@ static void handle_outcome(struct catalog_sender *sender)
     sender->again_ms = clock_boot_ms() + (is_transient ? RETRY_MS : SLOW_RETRY_MS);
 }
 
-void catalog_sender_tick(struct enforcement_point *point, bool deciding)
+void catalog_sender_tick(struct catalog_sender *sender, struct enforcement_point *point,
+                         void (*fill)(struct enforcement_point *point, struct point_catalog *catalog))
 {
-    struct catalog_sender *sender = &point->catalog;
+    struct lapse_guard_status status;
+    lapse_guard_get_status(point->guard, &status);
+    const bool deciding = status.state == LAPSE_GUARD_DECIDING;
     if (atomic_exchange(&sender->responded, false))
         handle_outcome(sender);
     /* Send the catalog again after an outage, because the cluster may have been restored from an older backup. */
@@ -63,7 +65,7 @@ void catalog_sender_tick(struct enforcement_point *point, bool deciding)
     const struct lapse_client_options options = point_client_options(point->config);
     struct point_catalog served = {.catalog.point = point->config->id};
     struct lapse_error error;
-    point->callbacks.catalog(point, &served);
+    fill(point, &served);
     sender->is_sent = true;
     lapse_result result = lapse_client_new(&options, &sender->client, &error);
     if (lapse_is_ok(result))
@@ -71,4 +73,15 @@ void catalog_sender_tick(struct enforcement_point *point, bool deciding)
                                          on_response, sender, NULL, &error);
     if (!lapse_is_ok(result))
         on_response(sender, NULL, &error);
+}
+
+void catalog_sender_reset(struct catalog_sender *sender)
+{
+    sender->is_sent = false;
+    sender->again_ms = 0;
+}
+
+void catalog_sender_close(struct catalog_sender *sender)
+{
+    lapse_client_free(sender->client);
 }

@@ -1,4 +1,4 @@
-#include "client/point/databases.h"
+#include "client/integrations/common/databases.h"
 
 #include <stdio.h>
 

@@ -1,2 +1,0 @@
-# The parts of the PAM module that can be tested without PAM.
-unit_programs += {'pam': [files('test_arguments.c') + pam_sources, [pam_deps, model_dep]]}

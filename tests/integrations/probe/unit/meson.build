@@ -1,1 +1,0 @@
-unit_programs += {'probe': [files('test_config.c', 'test_target.c'), probe_dep]}

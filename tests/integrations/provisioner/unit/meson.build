@@ -1,1 +1,0 @@
-unit_programs += {'provisioner': [files('test_config.c'), provisioner_dep]}
