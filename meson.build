@@ -35,14 +35,12 @@ cc.has_header('uthash.h', required: true)
 utf8proc_dep = dependency('libutf8proc')
 urcu_dep = dependency('liburcu-bp')
 mhd_dep = dependency('libmicrohttpd')
-http_parser_dep = cc.find_library('http_parser', has_headers: 'http_parser.h')
 gnutls_dep = dependency('gnutls') # libmicrohttpd uses GnuTLS for TLS.
 jansson_dep = dependency('jansson')
 yaml_dep = dependency('yaml-0.1')
 inih_dep = dependency('inih')
 seccomp_dep = dependency('libseccomp')
 curl_dep = dependency('libcurl', version: '>= 7.87')
-pq_dep = dependency('libpq')
 threads_dep = dependency('threads')
 criterion_dep = dependency('criterion', required: get_option('tests'))
 # Debian 13 has nanopb's headers in a directory of their own, without a pkg-config file that names it.
@@ -66,17 +64,11 @@ if get_option('server')
     dependencies: dependency('jemalloc', version: '>= 5.2'), compile_args: '-DLAPSE_JEMALLOC')
 endif
 
-# Optional features (meson_options.txt). Most tests of real clusters are defined only if all of them are enabled.
-pam_dep = cc.find_library('pam', has_headers: 'security/pam_modules.h', required: get_option('pam'))
+# Optional features (meson_options.txt). client/integrations/meson.build adds those of the integrations.
 systemd_dep = dependency('libsystemd', required: get_option('systemd'))
-mariadb_dep = dependency('libmariadb', required: get_option('mariadb'))
-if mariadb_dep.found()
-  mariadb_dep = declare_dependency(dependencies: mariadb_dep, compile_args: '-DLAPSE_MARIADB')
-endif
 bench = get_option('bench').require(get_option('server'), error_message: 'the benchmarks require -Dserver=true')
-features = {'pam': pam_dep.found(), 'mariadb': mariadb_dep.found(), 'systemd': systemd_dep.found(), 'bench': bench.allowed()}
+features = {'systemd': systemd_dep.found(), 'bench': bench.allowed()}
 tests = get_option('tests').require(criterion_dep.found()).require(get_option('server'), error_message: 'the tests require -Dserver=true')
-summary(features + {'server': get_option('server'), 'tests': tests.allowed()}, section: 'Features', bool_yn: true)
 
 # The directories, in the order in which they may include one another (docs/ARCHITECTURE.md).
 fs = import('fs')
@@ -89,3 +81,4 @@ endif
 if tests.allowed()
   subdir('tests')
 endif
+summary(features + {'server': get_option('server'), 'tests': tests.allowed()}, section: 'Features', bool_yn: true)

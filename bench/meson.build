@@ -7,7 +7,7 @@ many_points_bench = executable('many-points-bench', 'micro/many_points_bench.c',
 executable('guard-bench', 'micro/guard_bench.c', 'micro/guard_checks.c', dependencies: client_dep)
 
 # The end-to-end benchmark: real nodes, real clients, Lapse and its peers (lapse-bench --help).
-bench_deps = [audit_dep, client_dep, cc.find_library('m'), jansson_dep, pq_dep, uv_dep, ssl_dep, nghttp2_dep, threads_dep]
+bench_deps = [audit_dep, client_dep, cc.find_library('m'), jansson_dep, uv_dep, ssl_dep, nghttp2_dep, threads_dep]
 harness_sources = files('harness/grpc_frames.c', 'harness/grpc_link.c', 'harness/loop.c', 'harness/pacer.c',
   'harness/process.c', 'harness/progress.c', 'harness/socket.c', 'harness/stall.c', 'harness/system.c',
   'harness/watcher_times.c', 'harness/writer_pool.c')
@@ -16,14 +16,22 @@ report_sources = files('report/page.c', 'report/page_plot.c', 'report/plot.c', '
 lapse_sources = files('lapse/cluster.c', 'lapse/cluster_items.c', 'lapse/cluster_metrics.c', 'lapse/cluster_nodes.c',
   'lapse/cluster_setup.c', 'lapse/cluster_watchers.c', 'lapse/cluster_writer.c', 'lapse/credentials.c', 'lapse/fleet.c',
   'lapse/parts.c', 'lapse/points.c', 'lapse/points_host.c', 'lapse/relay.c', 'lapse/slow_disk.c')
-scenario_sources = files('scenarios/agent.c', 'scenarios/check.c', 'scenarios/database.c', 'scenarios/database_end.c',
+scenario_sources = files('scenarios/agent.c', 'scenarios/check.c',
   'scenarios/downloads.c', 'scenarios/expiry.c', 'scenarios/fanout.c', 'scenarios/floor.c', 'scenarios/floor_fanout.c',
   'scenarios/http_load.c', 'scenarios/memory.c', 'scenarios/overrun.c', 'scenarios/points.c', 'scenarios/propagation.c',
   'scenarios/restart.c', 'scenarios/revocation.c', 'scenarios/scenario.c', 'scenarios/setup.c', 'scenarios/steady.c',
   'scenarios/throughput.c', 'micro/guard_checks.c')
 profile_sources = files('profiles/commands.c', 'profiles/faults.c', 'profiles/row.c', 'profiles/verdict.c',
   'profiles/workload_lapse.c', 'profiles/workload_peer.c')
-database_sources = files('databases/connections.c', 'databases/databases.c', 'databases/pgbench.c', 'databases/postgres.c')
+
+# Without the proxy, lapse-bench still lists the scenario `database`, as not built.
+if features['proxy']
+  database_sources = files('databases/connections.c', 'databases/databases.c', 'databases/pgbench.c', 'databases/postgres.c',
+    'scenarios/database.c', 'scenarios/database_end.c')
+  bench_deps += pq_dep
+else
+  database_sources = files('scenarios/database_missing.c')
+endif
 
 # If a peer's C library is not installed, lapse-bench still lists that peer, as not installed.
 peer_sources = files('peers/etcd/etcd.c', 'peers/etcd/etcd_clients.c', 'peers/etcd/etcd_messages.c', 'peers/nats.c', 'peers/nats_link.c',

@@ -14,6 +14,15 @@ subdir('point')
 subdir('agent')
 subdir('audit')
 subdir('cli')
+
+# The commands that have their own executables (cli/executable.h): name -> [main file, its library, the command's framework].
+# The integrations add their programs and their systemd units. All programs are built in this directory, where `lapse` finds them.
+programs = {'agent': [files('agent/main.c'), agent_dep, arguments_dep], 'login': [files('cli/login_main.c'), login_dep, cli_dep]}
+dist = meson.project_source_root() / 'dist'
+manuals = meson.project_source_root() / 'docs/man'
+units = files(
+  dist / 'lapse-agent.service', dist / 'lapse-archive.service', dist / 'lapse-archive.timer', dist / 'lapse-audit-backup.service',
+  dist / 'lapse-audit-backup.timer', dist / 'lapse-backup.service', dist / 'lapse-backup.timer')
 subdir('integrations')
 
 # The installed libraries. The shared one exports only the symbols in lapse.map. The static one includes the internal libraries that it uses.
@@ -40,28 +49,9 @@ import('pkgconfig').generate(
   unescaped_uninstalled_variables: {'library_dir': '${prefix}/client',
     'header_flags': '-I${srcdir}/client/lib/include -iquote${srcdir} -iquote${prefix}/client'})
 
-# The PAM module is built without sanitizers, because the programs that load it lack their runtime. Unit tests check its parts with sanitizers.
-if features['pam']
-  pam_lapse = shared_module('pam_lapse', pam_sources, grant_attributes, 'integrations/pam/pam_lapse.c',
-    files('../base/bytes.c', '../base/check.c', '../base/result.c', '../base/settings.c', '../base/suggest.c', '../base/text.c', '../proto/grant/grant.c', '../proto/grant/identifiers.c',
-      '../proto/grant/network.c', '../proto/grant/reasons.c'),
-    name_prefix: '', link_args: '-Wl,-z,defs', # Otherwise an undefined symbol would be noticed only when a login fails.
-    gnu_symbol_visibility: 'hidden', implicit_include_directories: false, override_options: 'b_sanitize=none',
-    dependencies: pam_deps, install: true, install_dir: get_option('libdir') / 'security')
-  install_man('../docs/man/pam_lapse.8')
-endif
-
-# The commands that have their own executables (cli/executable.h). With --as-needed, each loads only the libraries that it calls.
+# With --as-needed, each program loads only the libraries that it calls.
 command_executables = []
-foreach name, program : {
-    'agent': ['agent/main.c', agent_dep, arguments_dep],
-    'console': ['integrations/console/main.c', console_dep, cli_dep],
-    'login': ['cli/login_main.c', login_dep, cli_dep],
-    'mcp': ['integrations/mcp/main.c', mcp_dep, arguments_dep],
-    'probe': ['integrations/probe/main.c', probe_dep, arguments_dep],
-    'provisioner': ['integrations/provisioner/main.c', provisioner_dep, arguments_dep],
-    'proxy': ['integrations/proxy/main.c', proxy_dep, arguments_dep],
-}
+foreach name, program : programs
   command_executables += executable('lapse-' + name, program[0], crash_sources, implicit_include_directories: false,
     dependencies: [program[2], program[1]], install: true)
 endforeach
@@ -71,13 +61,13 @@ lapse_exe = executable('lapse', 'cli/main.c', 'cli/curl_loader.c', crash_sources
 
 custom_target('manual page', output: 'lapse.1', capture: true, command: [lapse_exe, 'help', '--man'],
   install: true, install_dir: get_option('mandir') / 'man1')
-install_man('../docs/man/lapse-agent.5', '../docs/man/lapse-audit.5', '../docs/man/lapse-mcp.5', '../docs/man/lapse-policy.5', '../docs/man/lapse-probe.5', '../docs/man/lapse-provisioner.5', '../docs/man/lapse-proxy.5')
+install_man(manuals / 'lapse-agent.5', manuals / 'lapse-audit.5', manuals / 'lapse-policy.5')
 if features['systemd']
-  install_data('../dist/lapse-agent.service', '../dist/lapse-archive.service', '../dist/lapse-archive.timer', '../dist/lapse-audit-backup.service', '../dist/lapse-audit-backup.timer', '../dist/lapse-backup.service', '../dist/lapse-backup.timer', '../dist/lapse-console.service', '../dist/lapse-mcp@.service', '../dist/lapse-mcp-stdio@.service', '../dist/lapse-pam-agent.service', '../dist/lapse-probe.service', '../dist/lapse-provisioner.service', '../dist/lapse-proxy.service', install_dir: 'lib/systemd/system')
+  install_data(units, install_dir: 'lib/systemd/system')
 endif
 install_data('../dist/haproxy/lapse.lua', install_dir: get_option('datadir') / 'lapse/haproxy')
-install_data('../dist/nginx/lapse.conf', '../dist/nginx/console.conf', '../dist/haproxy/lapse.cfg', install_dir: get_option('datadir') / 'doc/lapse/examples',
-  rename: ['nginx.conf', 'nginx-console.conf', 'haproxy.cfg'])
+install_data('../dist/nginx/lapse.conf', '../dist/haproxy/lapse.cfg', install_dir: get_option('datadir') / 'doc/lapse/examples',
+  rename: ['nginx.conf', 'haproxy.cfg'])
 install_data('../dist/caddy/Caddyfile', install_dir: get_option('datadir') / 'doc/lapse/examples')
 install_data('../dist/oauth2-proxy/Caddyfile', '../dist/oauth2-proxy/nginx.conf', '../dist/oauth2-proxy/oauth2-proxy.cfg',
   install_dir: get_option('datadir') / 'doc/lapse/examples/oauth2-proxy')

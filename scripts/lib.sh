@@ -13,23 +13,26 @@ libraft_sha256=7e45b6f24f3671c9bfd5b146814493f87cb2e560712bd469c1f5969a4b94291a
 libraft_prefix=$root/build/libraft
 
 # The optional features of meson_options.txt. configure_minimal disables them in build/, so other builds enable them explicitly.
-all_features=(-Dpam=enabled -Dmariadb=enabled -Dsystemd=enabled -Dbench=enabled)
+no_integrations=(-D{console,proxy,provisioner,mcp,pam,probe}"=disabled")
+all_features=(-D{console,proxy,provisioner,mcp,pam,probe,postgresql,mariadb,systemd,bench}"=enabled")
 sanitizer_options=(-Dwerror=true -Dtests=enabled "${all_features[@]}" '-Db_sanitize=address,undefined' -Db_lundef=false -Doptimization=0)
 # These four checks take a fifth of the build time, and the address sanitizer finds most of the same faults. The build with clang includes them.
 gcc_sanitizer_args='-Dc_args=-g1 -fno-sanitize=alignment,null,object-size,pointer-overflow'
 
-# The packages that scripts/quickstart needs: lapsed and lapse without optional features. scripts/setup adds libraft-dev.
-minimal_packages=(
+# The packages that the core needs, without optional features. scripts/setup adds libraft-dev.
+core_packages=(
   meson ninja-build pkg-config gcc libc6-dev protobuf-compiler python3-protobuf nanopb curl iproute2
-  libcjose-dev libcurl4-openssl-dev libgnutls28-dev libhttp-parser-dev libinih-dev libjansson-dev libjemalloc-dev libmicrohttpd-dev
-  libnanopb-dev libnghttp2-dev libpq-dev libseccomp-dev libsqlite3-dev libssl-dev liburcu-dev libutf8proc-dev libuv1-dev libxxhash-dev
+  libcjose-dev libcurl4-openssl-dev libgnutls28-dev libinih-dev libjansson-dev libjemalloc-dev libmicrohttpd-dev
+  libnanopb-dev libnghttp2-dev libseccomp-dev libsqlite3-dev libssl-dev liburcu-dev libutf8proc-dev libuv1-dev libxxhash-dev
   libyaml-dev uthash-dev zlib1g-dev
 )
+# The packages that scripts/quickstart needs: it also builds the console and the PostgreSQL proxy.
+minimal_packages=("${core_packages[@]}" libpq-dev)
 # The packages that scripts/test needs without arguments.
-quick_test_packages=("${minimal_packages[@]}" bc libcriterion-dev python3-grpcio python3-grpc-tools python3-pytest
+quick_test_packages=("${core_packages[@]}" bc libcriterion-dev python3-grpcio python3-grpc-tools python3-pytest
   python3-pytest-subtests sqlite3)
 # The packages that a complete build needs.
-packages=("${quick_test_packages[@]}" libmariadb-dev libpam0g-dev libsystemd-dev clang libclang-rt-dev git)
+packages=("${quick_test_packages[@]}" libhttp-parser-dev libmariadb-dev libpam0g-dev libpq-dev libsystemd-dev clang libclang-rt-dev git)
 # The packages that scripts/build-libraft needs.
 libraft_packages=(autoconf automake ca-certificates libtool make)
 # The packages that scripts/test --full needs. install_quietly prevents the servers in these packages from starting.

@@ -54,6 +54,7 @@ struct cli_command {
     const struct cli_flag *flags;
     const struct cli_example *examples;
     int (*run)(struct cli *cli); /* NULL if the command has its own executable (executable.h). */
+    const char *install_hint;    /* With its own executable: the instructions for a user who lacks that file. */
     bool remote;                 /* The command connects to the cluster. */
     const char *offline;         /* Flag that makes the command run offline, or NULL. */
     bool reads;                  /* The command accepts --stale. */

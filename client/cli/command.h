@@ -12,6 +12,9 @@
 #define NO_EXAMPLES {.what = NULL}
 /* Used as the `run` function of a command that has its own executable (executable.h). */
 #define OWN_EXECUTABLE NULL
+/* The `install_hint` of a program of the core, and that of an integration. */
+#define INSTALL_PACKAGE(package) "Install the Debian package " package
+#define INSTALL_INTEGRATION(name) INSTALL_PACKAGE("lapse-" name) ", or build with the Meson option -D" name "=enabled"
 
 #define GRANT_ID "GRANT-ID"
 #define STATES "PENDING APPROVED ACTIVE EXPIRED REVOKED COMPLETED EXHAUSTED DENIED CANCELLED TIMED_OUT"

@@ -8,9 +8,11 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "client/cli/command.h"
 #include "client/lib/program/init.h"
 
 #define NAME_SIZE 32
+#define SAME_DIRECTORY "All executables of Lapse must be in the same directory"
 
 void cli_executable_path(const char *name, char path[PATH_MAX])
 {
@@ -23,13 +25,12 @@ void cli_executable_path(const char *name, char path[PATH_MAX])
     (void)snprintf(path, PATH_MAX, "%.*s/%s", slash == NULL ? 0 : (int)(slash - self), self, name);
 }
 
-static int execute_program(const char *name, char *const *argv)
+static int execute_program(const char *name, const char *install_hint, char *const *argv)
 {
     char path[PATH_MAX];
     cli_executable_path(name, path);
     execv(path, argv);
-    fprintf(stderr, "lapse: cannot execute %s: %s. Install lapse and all lapse-* executables in the same directory\n",
-            path, strerror(errno));
+    fprintf(stderr, "lapse: cannot execute %s: %s. %s. " SAME_DIRECTORY "\n", path, strerror(errno), install_hint);
     return CLI_ERROR;
 }
 
@@ -42,7 +43,17 @@ static const char *format_executable_name(const struct cli_command *command, cha
 int cli_execute_command(const struct cli_command *command, char *const *argv)
 {
     char name[NAME_SIZE];
-    return execute_program(format_executable_name(command, name), argv);
+    return execute_program(format_executable_name(command, name), command->install_hint, argv);
+}
+
+void cli_print_missing_executable(FILE *out, const struct cli_command *command)
+{
+    char name[NAME_SIZE], path[PATH_MAX];
+    if (command->run != NULL)
+        return;
+    cli_executable_path(format_executable_name(command, name), path);
+    if (access(path, F_OK) != 0)
+        fprintf(out, "\nThis command requires %s, which is not installed.\n%s.\n", path, command->install_hint);
 }
 
 /* Returns the arguments of `lapse-NAME ...` as those of `lapse NAME ...`. The caller frees the array. */
@@ -63,7 +74,7 @@ static int parse_and_run(int argc, char **argv, int (*run)(struct cli *cli))
     if (!lapse_is_ok(cli_parse(&cli, argc, argv, &error)))
         return cli_usage_error(&cli, "%s", error.message);
     if (cli.help)
-        return execute_program("lapse", argv);
+        return execute_program("lapse", INSTALL_PACKAGE("lapse-client"), argv);
     cli.out = stdout;
     return cli_flush(stdout, run(&cli));
 }

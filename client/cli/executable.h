@@ -17,6 +17,8 @@
 void cli_executable_path(const char *name, char path[PATH_MAX]);
 /* Replaces the process with the executable of `command`. On failure, prints an error and returns an exit code. */
 int cli_execute_command(const struct cli_command *command, char *const *argv);
+/* Prints how to install the executable of `command`, if it has its own and that file is missing. */
+void cli_print_missing_executable(FILE *out, const struct cli_command *command);
 /* The main function of an executable, which accepts both `lapse proxy ARGUMENTS` and `lapse-proxy ARGUMENTS`.
  * `lapse-proxy --version` prints the version. Returns the exit code. */
 int cli_executable_main(int argc, char **argv, int (*run)(struct cli *cli));

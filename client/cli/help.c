@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "client/cli/executable.h"
+
 #define NAME_WIDTH 21
 
 static void print_exits(FILE *out)
@@ -87,6 +89,7 @@ void cli_print_command(FILE *out, const struct cli_command *command)
         fprintf(out, "\nExamples:\n");
     for (; example != NULL && example->what != NULL; example++)
         fprintf(out, "  # %s\n  %s\n", example->what, example->text);
+    cli_print_missing_executable(out, command);
 }
 
 /* Prints a line for each example: principal, state of $GRANT, exit code and command. "-" means none, or any exit

@@ -21,6 +21,6 @@ if [ ! -d "$sources" ]; then
   git -C "$root" archive "$commit" | tar -C "$sources.new" -x
   mv "$sources.new" "$sources"
 fi
-root=$sources configure "$sources/build" gcc -Dtests=disabled "${all_features[@]}"
+root=$sources configure "$sources/build" gcc -Dtests=disabled -Dauto_features=enabled
 run_step "$sources/build.log" 'Building the previous release' ninja -C "$sources/build"
 PYTHONPATH=$root exec /usr/bin/python3 -m tests.chaos.upgrade "$sources/build" "$@"

@@ -82,6 +82,7 @@ const struct cli_command command_console = {
     .flags = console_flags,
     .examples = console_examples,
     .run = OWN_EXECUTABLE,
+    .install_hint = INSTALL_INTEGRATION("console"),
     .remote = true,
     .offline = "public",
 };

@@ -225,6 +225,7 @@ const struct cli_command command_login = {
     .flags = login_flags,
     .examples = login_examples,
     .run = OWN_EXECUTABLE,
+    .install_hint = INSTALL_PACKAGE("lapse-client"),
 };
 
 static const struct cli_flag logout_flags[] = {

@@ -101,5 +101,6 @@ const struct cli_command command_mcp = {
     .flags = mcp_flags,
     .examples = mcp_examples,
     .run = OWN_EXECUTABLE,
+    .install_hint = INSTALL_INTEGRATION("mcp"),
     .program = true,
 };

@@ -34,6 +34,7 @@ const struct cli_command command_agent = {
     .flags = agent_flags,
     .examples = agent_examples,
     .run = OWN_EXECUTABLE,
+    .install_hint = INSTALL_PACKAGE("lapse-agent"),
 };
 
 static const struct cli_flag database_point_flags[] = {
@@ -74,6 +75,7 @@ const struct cli_command command_provisioner = {
     .flags = database_point_flags,
     .examples = provisioner_examples,
     .run = OWN_EXECUTABLE,
+    .install_hint = INSTALL_INTEGRATION("provisioner"),
 };
 
 EXAMPLES(proxy_examples) = {
@@ -92,4 +94,5 @@ const struct cli_command command_proxy = {
     .flags = database_point_flags,
     .examples = proxy_examples,
     .run = OWN_EXECUTABLE,
+    .install_hint = INSTALL_INTEGRATION("proxy"),
 };

@@ -30,4 +30,5 @@ const struct cli_command command_probe = {
     .flags = probe_flags,
     .examples = probe_examples,
     .run = OWN_EXECUTABLE,
+    .install_hint = INSTALL_INTEGRATION("probe"),
 };

@@ -8,3 +8,7 @@ console_dep = declare_dependency(dependencies: console_deps, link_with: static_l
   'feed.c', 'http.c', 'info.c', 'logout.c', 'methods.c', 'nodes.c', 'user_client.c', 'routes.c', 'sessions.c', 'watches.c'),
   console_page_table,
   implicit_include_directories: false, dependencies: console_deps))
+
+programs += {'console': [files('main.c'), console_dep, cli_dep]}
+units += files(dist / 'lapse-console.service')
+install_data(dist / 'nginx/console.conf', install_dir: get_option('datadir') / 'doc/lapse/examples', rename: 'nginx-console.conf')

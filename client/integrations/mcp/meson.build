@@ -7,3 +7,7 @@ mcp_dep = declare_dependency(dependencies: mcp_deps, link_with: static_library('
     'offered.c', 'retained.c', 'server_records.c', 'server_supervisor.c', 'server_user.c', 'stdio_front.c',
     'stdio_server.c'),
   implicit_include_directories: false, dependencies: mcp_deps))
+
+programs += {'mcp': [files('main.c'), mcp_dep, arguments_dep]}
+units += files(dist / 'lapse-mcp@.service', dist / 'lapse-mcp-stdio@.service')
+install_man(manuals / 'lapse-mcp.5')

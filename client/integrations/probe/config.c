@@ -112,6 +112,11 @@ static const char *missing_in(const struct probe_target *target)
         "server must be set to the connection details of the database server",
         "command must be set to a program that echoes its input through the protected service",
         "server must be set to the user and host for the ssh login"};
+#ifndef LAPSE_POSTGRESQL
+    if (target->kind == PROBE_POSTGRESQL)
+        return "cannot use kind = postgresql: this program was built without PostgreSQL support. Rebuild it with "
+               "scripts/build (-Dpostgresql=enabled)";
+#endif
 #ifndef LAPSE_MARIADB
     if (target->kind == PROBE_MARIADB)
         return "cannot use kind = mariadb: this program was built without MariaDB support. Rebuild it with "

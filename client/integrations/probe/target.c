@@ -6,11 +6,15 @@
 const struct probe_driver *probe_driver_of(enum probe_kind kind)
 {
     static const struct probe_driver *const kinds[] = {
-        [PROBE_HTTP] = &probe_driver_http,       [PROBE_POSTGRESQL] = &probe_driver_postgresql,
+        [PROBE_HTTP] = &probe_driver_http,
+#ifdef LAPSE_POSTGRESQL
+        [PROBE_POSTGRESQL] = &probe_driver_postgresql,
+#endif
 #ifdef LAPSE_MARIADB
         [PROBE_MARIADB] = &probe_driver_mariadb,
 #endif
-        [PROBE_EXEC] = &probe_driver_exec,       [PROBE_SSH] = &probe_driver_exec,
+        [PROBE_EXEC] = &probe_driver_exec,
+        [PROBE_SSH] = &probe_driver_exec,
         [PROBE_SUDO] = &probe_driver_exec,
     };
     return kinds[kind];

@@ -5,3 +5,7 @@ provisioner_dep = declare_dependency(dependencies: provisioner_deps, link_with: 
     'origin.c', 'postgresql.c', 'provisioner.c', 'server.c', 'servers.c', 'standing.c'),
   features['mariadb'] ? files('mariadb.c') : [],
   implicit_include_directories: false, dependencies: provisioner_deps))
+
+programs += {'provisioner': [files('main.c'), provisioner_dep, arguments_dep]}
+units += files(dist / 'lapse-provisioner.service')
+install_man(manuals / 'lapse-provisioner.5')

@@ -7,3 +7,7 @@ proxy_dep = declare_dependency(dependencies: proxy_deps, link_with: static_libra
     'shared_role.c', 'standing.c', 'statement_file.c', 'statement_log.c', 'statement_space.c', 'watchdog.c',
     'watchdog_process.c'),
   implicit_include_directories: false, dependencies: proxy_deps))
+
+programs += {'proxy': [files('main.c'), proxy_dep, arguments_dep]}
+units += files(dist / 'lapse-proxy.service')
+install_man(manuals / 'lapse-proxy.5')

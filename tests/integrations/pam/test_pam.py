@@ -45,7 +45,7 @@ def private_mounts():
 
 pytestmark = [pytest.mark.isolated(by=private_mounts), pytest.mark.slow]
 
-MODULE = BUILD / "client" / "pam_lapse.so"
+MODULE = BUILD / "client/integrations/pam/pam_lapse.so"
 RECEIVED_WAIT, ENFORCED_WAIT = 1, 2
 ENFORCED, FAILED, LEASE_EXPIRED = 1, 2, 3
 TOOL, TOOL_RUNS_ON = "lapse-test-tool", "lapse-test-runs-on"
