@@ -2,14 +2,15 @@
 """Usage: check_includes.py [ROOT]
 
 Checks every #include against the dependency tables in docs/ARCHITECTURE.md and in the README.md of each top-level
-directory. Also checks that the tables list exactly the directories that contain C files, and that docs/ARCHITECTURE.md
-stays short."""
+directory and of the integrations. Also checks that the tables list exactly the directories that contain C files, and
+that docs/ARCHITECTURE.md stays short."""
 
 import pathlib
 import re
 import sys
 
 ARCHITECTURE = "docs/ARCHITECTURE.md"
+INTEGRATIONS = "client/integrations"
 ARCHITECTURE_LINES_MAX = 200
 # The C files of these directories are generated, and may exist only in the build directory.
 GENERATED_DIRECTORIES = {
@@ -41,7 +42,7 @@ def top_of(directory):
 
 def readme_of(directory):
     """Returns the path of the README.md that lists `directory`."""
-    return f"{top_of(directory)}/README.md"
+    return f"{INTEGRATIONS if is_within(directory, INTEGRATIONS) else top_of(directory)}/README.md"
 
 
 class Rules:
@@ -56,7 +57,11 @@ class Rules:
             self.directories |= {
                 row[0][0]: row[-1] for row in read_table(root / readme_of(top), "Directory", has_subdirectories)
             }
-        self.library_users = {row[0][0]: row[1] for row in read_table(overview, "Library header")}
+        integrations = root / readme_of(INTEGRATIONS)
+        self.directories |= {row[0][0]: row[-1] for row in read_table(integrations, "Directory")}
+        self.library_users = {
+            row[0][0]: row[1] for page in (overview, integrations) for row in read_table(page, "Library header")
+        }
         self.forbidden_headers = {path: row[1] for row in read_table(overview, "Code without I/O") for path in row[0]}
 
     def allows(self, directory, target, header):

@@ -189,7 +189,7 @@ class Reports(unittest.TestCase):
 
 class OtherHandlers(unittest.TestCase):
     def test_the_libraries_cannot_install_a_handler(self):
-        for name in "liblapse.so", "pam_lapse.so":
+        for name in "liblapse.so", "integrations/pam/pam_lapse.so":
             symbols = run("nm", BUILD / "client" / name).stdout
             self.assertIn("check_failed", symbols)
             self.assertEqual(re.findall(r"\bU (?:sigaction|signal|sigaltstack)\b|[Tt] pthread_create\b", symbols), [])

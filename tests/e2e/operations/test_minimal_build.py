@@ -34,6 +34,8 @@ class MinimalBuildTest(unittest.TestCase):
                 build,
                 ROOT,
                 "-Dauto_features=disabled",
+                "-Dprovisioner=enabled",
+                "-Dprobe=enabled",
                 "-Dbuildtype=debug",
                 "-Dc_args=-g0",
                 "-Dwerror=true",
