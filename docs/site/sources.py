@@ -65,7 +65,8 @@ class Sources:
             *root.glob("docs/**/*.md"),
             root / "tests/guarantees.md",
             *(root / name / "README.md" for name in self.directories),
-            *root.glob("client/*/README.md"),  # The session packages.
+            *root.glob("client/*/README.md"),  # The session packages, and the overview of the integrations.
+            *root.glob("client/integrations/*/README.md"),
         ]
 
     def write(self, name, text):

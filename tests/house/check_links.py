@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Checks that each link in the Markdown files points to an existing file and heading, using GitHub's rules for anchors.
-Also checks the references to design pages in source files."""
+Also checks the references to documents in source files."""
 
 import pathlib
 import re
@@ -8,8 +8,8 @@ import sys
 
 ROOT = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else __file__).resolve()
 ROOT = ROOT if ROOT.is_dir() else ROOT.parents[2]
-README_DIRECTORIES = ("base", "bench", "client", "dist", "net", "node", "proto", "raft", "scripts", "store")
-PAGES = ("*.md", "docs/**/*.md", "tests/*.md", *(f"{name}/README.md" for name in README_DIRECTORIES))
+README_DIRECTORIES = ("base", "bench", "dist", "net", "node", "proto", "raft", "scripts", "store")
+PAGES = ("*.md", "docs/**/*.md", "client/**/README.md", "tests/*.md", *(f"{d}/README.md" for d in README_DIRECTORIES))
 SOURCE_DIRECTORIES = ("base", "bench", "client", "docs", "net", "node", "proto", "raft", "store", "tests")
 SOURCE_SUFFIXES = (".c", ".h", ".proto", ".py", ".pml", ".build")
 
@@ -41,7 +41,7 @@ def faults(page):
 
 def source_faults(source):
     for name, anchor in re.findall(
-        r"(docs/design/[\w-]+\.md)(?:#([\w-]+))?", source.read_text(encoding="utf-8", errors="replace")
+        r"((?:docs/\w+|client)/[\w/-]+\.md)(?:#([\w-]+))?", source.read_text(encoding="utf-8", errors="replace")
     ):
         if not (ROOT / name).exists():
             yield f"{source.relative_to(ROOT)}: {name}: file not found"

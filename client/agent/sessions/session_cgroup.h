@@ -5,7 +5,7 @@
  *
  * The cgroup is created below the previous cgroup of the process that opens the session (its client). A login's limits
  * thus also apply to its sudo commands, and systemd terminates both with the login. See
- * docs/design/enforcement.md#shell-sessions. */
+ * client/integrations/pam/README.md#design. */
 #ifndef LAPSE_CLIENT_AGENT_SESSIONS_SESSION_CGROUP_H
 #define LAPSE_CLIENT_AGENT_SESSIONS_SESSION_CGROUP_H
 

@@ -1,5 +1,5 @@
 /* Describes tool calls in reports. A tool call is a session whose record has an outcome
- * (docs/design/ai-agents.md#stopping-a-call). Each `session` is a lapse.v1.Session as JSON
+ * (client/integrations/mcp/README.md#stopping-a-call). Each `session` is a lapse.v1.Session as JSON
  * (client/audit/auditor/audit_event.h). */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_CALLS_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_CALLS_H

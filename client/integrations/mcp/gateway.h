@@ -4,7 +4,7 @@
  *   AI agent --stdin--> stdio_front.c -'   |   '--> stdio_server.c --pipes--> COMMAND
  *                        access.h: checks access --> the guard, the cluster
  *
- * It runs on one loop, in addition to the guard's thread. See docs/design/ai-agents.md#the-mcp-gateway. */
+ * It runs on one loop, in addition to the guard's thread. See client/integrations/mcp/README.md#design. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_MCP_GATEWAY_H
 #define LAPSE_CLIENT_INTEGRATIONS_MCP_GATEWAY_H
 

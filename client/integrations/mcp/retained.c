@@ -3,7 +3,7 @@
  * A tool can leave a background job, in another process or in the server itself. The only evidence that the job has
  * stopped is that all processes of the server have exited. The core therefore retains the guard sessions of a completed
  * call until then, and terminates the server when one of them loses access.
- * See docs/design/ai-agents.md#background-jobs. */
+ * See client/integrations/mcp/README.md#background-jobs. */
 #include "base/clock.h"
 #include "client/integrations/mcp/core_internal.h"
 #include "client/integrations/mcp/limits.h"

@@ -13,7 +13,7 @@ ROOT = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else __file__).resolve()
 ROOT = ROOT if ROOT.is_dir() else ROOT.parents[3]
 PAGES = ROOT / "client/integrations/console/pages"
 # preact.js is an exact copy of preact/standalone.module.js from htm 3.1.1. See
-# docs/design/tooling.md#pages-without-a-build-step.
+# client/integrations/console/README.md#pages-without-a-build-step.
 PREACT = "72284e8e9079c87817145df1110f74e8a2aa040b2fc384922e18dfcb46fc1fd7"
 # Parse all modules in one process, because starting Node.js takes longer than parsing them.
 PARSE = """for (const [name, text] of Object.entries(JSON.parse(require('fs').readFileSync(0, 'utf8'))))
