@@ -64,6 +64,7 @@ struct object {
 #define CLUSTER_EPOCH "epoch"               /* lapse.v1.EpochStart (proto/command/epoch.h) */
 #define CLUSTER_RECOVERY_KEY "recovery-key" /* An Ed25519 public key of 32 bytes. */
 #define CLUSTER_TIME "clock"                /* lapse.v1.ClusterTime (proto/command/cluster_time.h) */
+#define CLUSTER_CLOCK_OFFSET "clock-offset" /* A struct u48 (store_clock_offset_ms). */
 #define CLUSTER_DISTANT_NODES "far-nodes"   /* Empty; only its presence matters (store_has_distant_nodes). */
 #define CLUSTER_LIFECYCLE "lifecycle"       /* lapse.v1.LifecycleSettings */
 #define CLUSTER_PREFERENCE "preference"     /* lapse.v1.LeaderPreference (proto/command/preference.h) */

@@ -75,7 +75,8 @@ static lapse_result apply_item(struct replica *replica, uint64_t index, const st
     store_apply(replica->store, &command, time_ms, replica->observer.on_event, replica->arg, &outcome);
     if (replica->observer.on_applied != NULL)
         replica->observer.on_applied(replica->arg, index, &command, &outcome);
-    if (command.type == COMMAND_SET_TIME || command.type == COMMAND_MARK_TIME_UNVERIFIED)
+    if (command.type == COMMAND_SET_TIME || command.type == COMMAND_MARK_TIME_UNVERIFIED ||
+        command.type == COMMAND_RECORD_CLOCK_OFFSET)
         replica_clock_set(replica, command.principal.len == 0);
     if (item->node == replica->options.node_id) {
         replica_write_applied(replica, item->sequence, &outcome);

@@ -33,7 +33,8 @@ static bool is_internal_command(enum command_type type)
 {
     return type == COMMAND_ADVANCE || type == COMMAND_INIT || type == COMMAND_RECORD_RECEIPTS ||
            type == COMMAND_DEREGISTER_POINT || type == COMMAND_BEGIN_EPOCH || type == COMMAND_MARK_TIME_UNVERIFIED ||
-           type == COMMAND_SET_WEBHOOK_CURSOR || type == COMMAND_ALLOW_DISTANT_NODES;
+           type == COMMAND_SET_WEBHOOK_CURSOR || type == COMMAND_ALLOW_DISTANT_NODES ||
+           type == COMMAND_RECORD_CLOCK_OFFSET;
 }
 
 /* Repeats all checks that the forwarding node has made, so that no node can bypass them. */

@@ -124,6 +124,7 @@ static enum command_needs classify_command(const struct store *store, const stru
     case COMMAND_SET_FEATURE_LEVEL:
     case COMMAND_SET_TIME:
     case COMMAND_MARK_TIME_UNVERIFIED:
+    case COMMAND_RECORD_CLOCK_OFFSET:
     case COMMAND_ALLOW_DISTANT_NODES:
     case COMMAND_REGISTER_POINT:
     case COMMAND_ACTIVATE_POINT:

@@ -11,10 +11,14 @@
  * While cluster time is unverified, it continues from the last entry. Revocations, locks and all other writes still
  * work, but no grant allows access, because its deadline may have passed. The store records this state, so that it
  * survives a change of leader. The unverified time is never advertised to other nodes as reliable, so that no later
- * leader can adopt it as verified. See docs/design/time.md#cold-start. */
+ * leader can adopt it as verified.
+ *
+ * The wall clocks show the length of an outage only if their offset from cluster time is known, so the leader records
+ * that offset in the store (RECORD_CLOCK_OFFSET). See docs/design/time.md#cold-start. */
 #include <raft.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "raft/replica/replica_internal.h"
 
 /* Uptime after which a machine has either set its clock or never will. */
@@ -27,6 +31,12 @@
  * before the latest time that a frame can carry. */
 #define TIME_MS_MAX 3471292800000ll
 #define AHEAD_MS_MAX (366ll * 24 * 3600 * 1000)
+/* The offset from the wall clocks is recorded again once it has changed by more than this. Network delays make a
+ * smaller change impossible to measure. */
+#define OFFSET_TOLERANCE_US 250000
+/* Minimum interval before a smaller offset is recorded. The offset shrinks continuously while cluster time runs at half
+ * speed, and a recorded offset that is too large only makes grants expire early. */
+#define OFFSET_DECREASE_INTERVAL_US (10ll * 1000000)
 
 void replica_clock_read(struct replica *replica)
 {
@@ -104,7 +114,24 @@ static struct clock_voters voters_of(const struct replica *replica, uint64_t ids
     return (struct clock_voters){.self = replica->options.node_id,
                                  .ids = ids,
                                  .n = members_voters(consensus_members(replica->core), ids),
-                                 .wall_us = replica_wall_ms(replica) * 1000};
+                                 .wall_us = replica_wall_ms(replica) * 1000,
+                                 .ahead_us = store_clock_offset_ms(replica->store) * 1000,
+                                 .slow_until_us = store_cluster_time(replica->store)->slow_until_ms * 1000};
+}
+
+static void record_offset(struct replica *replica, const struct clock_voters *voters)
+{
+    int64_t ahead_us;
+    if (store_level(replica->store) < LEVEL_THIRD ||
+        !cluster_clock_measure_ahead(&replica->clock, voters, replica->now.boot_us, &ahead_us))
+        return;
+    const int64_t change_us = ahead_us - voters->ahead_us;
+    const bool may_decrease = replica->now.boot_us - replica->batch.offset_recorded_us >= OFFSET_DECREASE_INTERVAL_US;
+    if (change_us <= OFFSET_TOLERANCE_US && (change_us >= -OFFSET_TOLERANCE_US || !may_decrease))
+        return;
+    replica->batch.offset_recorded_us = replica->now.boot_us;
+    propose_time_command(replica, &(struct command){.type = COMMAND_RECORD_CLOCK_OFFSET,
+                                                    .record_clock_offset.ahead_ms = (uint32_t)(ahead_us / 1000)});
 }
 
 lapse_result replica_clock_admits(const struct replica *replica, int64_t time_ms, struct lapse_error *error)
@@ -136,17 +163,16 @@ void replica_clock_check(struct replica *replica)
     if (replica->term_entry == 0 || replica->applied < replica->term_entry || replica->batch.setting_time ||
         !consensus_can_submit(replica->core))
         return;
-    bool is_unverified = store_cluster_time(replica->store)->unverified;
-    if (replica_knows_time(replica) && !is_unverified)
-        return;
     struct clock_voters voters = voters_of(replica, ids);
-    if (is_unverified) {
+    if (store_cluster_time(replica->store)->unverified) {
         cluster_clock_continue_unverified(&replica->clock, &voters, replica->now.boot_us);
         try_verify_time(replica, &voters);
     } else if (cluster_clock_establish(&replica->clock, &voters, replica->now.boot_us,
-                                       replica->options.election_timeout_ms * 1000ll) &&
-               replica->clock.is_unverified) {
-        propose_time_command(replica, &(struct command){.type = COMMAND_MARK_TIME_UNVERIFIED});
+                                       replica->options.election_timeout_ms * 1000ll)) {
+        if (replica->clock.is_unverified)
+            propose_time_command(replica, &(struct command){.type = COMMAND_MARK_TIME_UNVERIFIED});
+        else
+            record_offset(replica, &voters);
     }
 }
 

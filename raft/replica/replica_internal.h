@@ -154,8 +154,9 @@ struct replica_batch {
     struct forwarded_list lanes[LANES];
     /* An ADVANCE (the command that processes expired deadlines) of this term is in the log and not applied yet. */
     bool advancing;
-    bool setting_time;    /* An unapplied SET_TIME or MARK_TIME_UNVERIFIED is in the log. */
+    bool setting_time;    /* An unapplied SET_TIME, MARK_TIME_UNVERIFIED or RECORD_CLOCK_OFFSET is in the log. */
     int64_t right_offset; /* The offset from the boot clock to cluster time that the pending SET_TIME establishes. */
+    int64_t offset_recorded_us; /* The time at which this node last proposed RECORD_CLOCK_OFFSET. */
 };
 
 /* A node's last report of a memory shortage. `until_us` is when the report expires, or 0 if the node has enough memory
@@ -390,7 +391,7 @@ bool replica_knows_time(const struct replica *replica);
 /* Establishes the leader's time, and keeps checking the wall clocks while it is unverified. It is called in every flush
  * of a leader. */
 void replica_clock_check(struct replica *replica);
-/* Handles an applied SET_TIME or MARK_TIME_UNVERIFIED. `by_us` means that the cluster itself issued it. */
+/* Handles an applied command about cluster time. `by_us` means that the cluster itself issued it. */
 void replica_clock_set(struct replica *replica, bool by_us);
 int64_t replica_clock_due_us(const struct replica *replica);
 /* Checks that a caller may set the time to `time_ms`. This node must be the leader, and the time must be within a day

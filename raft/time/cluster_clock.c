@@ -295,6 +295,27 @@ bool cluster_clock_median_wall(const struct cluster_clock *clock, const struct c
     return count > 0;
 }
 
+bool cluster_clock_measure_ahead(const struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us,
+                                 int64_t *ahead_us)
+{
+    int64_t sorted[LIMIT_PEERS];
+    CHECK(clock->leading && clock->offset != CLOCK_NONE);
+    uint32_t count = wall_offsets(clock, voters, boot_us, sorted);
+    if (2 * count <= voters->n || clock->offset - sorted[count / 2] > CLOCK_GAP_US_MAX)
+        return false;
+    *ahead_us = max_i64(0, clock->offset - sorted[count / 2]);
+    return true;
+}
+
+/* Returns the cluster time that corresponds to a wall clock after an outage. A correction at half speed has continued
+ * during the outage, which reduces the recorded offset. */
+static int64_t convert_wall_time(const struct cluster_clock *clock, const struct clock_voters *voters, int64_t wall_us)
+{
+    const int64_t time_us = wall_us + voters->ahead_us, outage_us = max_i64(0, time_us - clock->floor_us);
+    const int64_t remaining_us = max_i64(0, voters->slow_until_us - clock->floor_us);
+    return max_i64(wall_us, time_us - min_i64(outage_us / 2, remaining_us));
+}
+
 enum clock_walls cluster_clock_compare_walls(const struct cluster_clock *clock, const struct clock_voters *voters,
                                              int64_t boot_us, int64_t *time_us)
 {
@@ -302,7 +323,7 @@ enum clock_walls cluster_clock_compare_walls(const struct cluster_clock *clock, 
     uint32_t count = wall_offsets(clock, voters, boot_us, sorted);
     if (2 * count <= voters->n)
         return CLOCK_WALLS_UNKNOWN;
-    *time_us = boot_us + sorted[count / 2];
+    *time_us = convert_wall_time(clock, voters, boot_us + sorted[count / 2]);
     if (from_us <= UNSTAMPED_US)
         return CLOCK_WALLS_RIGHT;
     if (*time_us < from_us - WALL_LAG_US_MAX)

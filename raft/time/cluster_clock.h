@@ -50,8 +50,8 @@
  * the wall clocks used. A voter reports its wall clock once that clock may be synchronized
  * (raft/replica/replica_clock.c). Cluster time becomes the median of all voters' wall clocks, or of a majority's after
  * the grace period. With an even number, the later of the middle two is used. A single wrong clock can therefore
- * neither extend a grant nor, among three voters, expire all grants. The result is never before the greatest time that
- * was applied.
+ * neither extend a grant nor, among three voters, expire all grants. If cluster time was ahead of the wall clocks
+ * before the outage, that recorded offset is added. The result is never before the greatest time that was applied.
  *
  * Unverified time. If that median is implausible or too few voters report one, time continues from the greatest applied
  * time and is *unverified* (`is_unverified`), which replica_clock.c handles. Such a time is sent and stored without an
@@ -156,10 +156,13 @@ struct clock_voters {
     const uint64_t *ids; /* Includes this node if it is a voter. */
     uint32_t n;
     int64_t wall_us; /* The local wall clock, or 0 if it may not be set yet. */
+    /* From the store: the amount by which cluster time was ahead of the wall clocks, and the cluster time until which it
+     * runs at half speed. Each is 0 if there is none. */
+    int64_t ahead_us, slow_until_us;
 };
-/* cluster_clock_compare_walls writes the median of a majority's wall clocks to `time_us`, unless it returns UNKNOWN.
- * That time is implausible if it is more than 10 s before the latest known cluster time, or more than CLOCK_GAP_US_MAX
- * after it. */
+/* cluster_clock_compare_walls writes the cluster time that follows from a majority's wall clocks to `time_us`, unless it
+ * returns UNKNOWN. That time is implausible if it is more than 10 s before the latest known cluster time, or more than
+ * CLOCK_GAP_US_MAX after it. */
 #define CLOCK_GAP_US_MAX (24ll * 3600 * 1000000)
 enum clock_walls {
     CLOCK_WALLS_UNKNOWN, /* Too few voters report a wall clock. */
@@ -172,6 +175,11 @@ bool cluster_clock_median_wall(const struct cluster_clock *clock, const struct c
                                int64_t *wall_us);
 enum clock_walls cluster_clock_compare_walls(const struct cluster_clock *clock, const struct clock_voters *voters,
                                              int64_t boot_us, int64_t *time_us);
+/* Gets the amount by which the leader's established time is ahead of the median of a majority's wall clocks, which is 0
+ * if it is behind. Returns false if too few voters report a wall clock, or if the amount exceeds CLOCK_GAP_US_MAX, which
+ * means that the wall clocks are wrong. */
+bool cluster_clock_measure_ahead(const struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us,
+                                 int64_t *ahead_us);
 /* Tries to establish the leader's time, and returns true once it is established. Call it only after everything that was
  * committed before the term has been applied. Before resorting to the wall clocks of only a majority, it waits
  * `grace_us` for the other voters. */

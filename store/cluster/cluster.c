@@ -37,6 +37,7 @@ static const struct {
     {CLUSTER_EPOCH, epoch_check},
     {CLUSTER_RECOVERY_KEY, .len = RECOVERY_KEY_BYTES, .len_error = "invalid recovery key"},
     {CLUSTER_TIME, cluster_time_check},
+    {CLUSTER_CLOCK_OFFSET, .len = sizeof(struct u48), .len_error = "invalid offset of cluster time"},
     {CLUSTER_DISTANT_NODES, .len = 0, .len_error = "invalid setting for distant nodes"},
     {CLUSTER_LIFECYCLE, lifecycle_check},
     {CLUSTER_PREFERENCE, preference_check},

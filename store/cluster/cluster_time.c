@@ -14,6 +14,7 @@
 
 #include <stdlib.h>
 
+#include "base/minmax.h"
 #include "proto/model.h"
 #include "store/changes/objects.h"
 #include "store/grants/bulk_revocations.h"
@@ -118,10 +119,21 @@ static lapse_result check_grants(struct apply *apply, int64_t ahead_ms)
                       (long long)(ahead_ms / 1000));
 }
 
+/* Returns the cluster time that SET_TIME asks for. An operator who verifies the time after an outage gives the real
+ * time. Cluster time then keeps its recorded offset from the real time, so that the whole outage counts against the
+ * deadlines. The leader's own command already includes the offset. */
+static int64_t find_target_time(const struct apply *apply)
+{
+    const int64_t time_ms = apply->command->set_time.time_ms;
+    const int64_t with_offset_ms = min_i64(time_ms + store_clock_offset_ms(apply->store), CLUSTER_TIME_MS_MAX);
+    const bool ends_outage = apply->store->cluster_time.unverified && apply->command->principal.len > 0;
+    return ends_outage && with_offset_ms > apply->now_ms ? with_offset_ms : time_ms;
+}
+
 static lapse_result correct_time(struct apply *apply)
 {
     struct store *store = apply->store;
-    int64_t time_ms = apply->command->set_time.time_ms, ahead_ms = apply->now_ms - time_ms;
+    int64_t time_ms = find_target_time(apply), ahead_ms = apply->now_ms - time_ms;
     lapse_result result = store->cluster_time.unverified ? lapse_ok() : check_running(apply, ahead_ms);
     if (lapse_is_ok(result))
         result = check_grants(apply, ahead_ms);
@@ -142,4 +154,14 @@ static lapse_result correct_time(struct apply *apply)
 lapse_result cluster_time_apply(struct apply *apply)
 {
     return apply->command->type == COMMAND_MARK_TIME_UNVERIFIED ? mark_unverified(apply) : correct_time(apply);
+}
+
+lapse_result cluster_time_record_offset(struct apply *apply)
+{
+    const struct u48 ahead_ms = u48_of(apply->command->record_clock_offset.ahead_ms);
+    if (apply_acts(apply, lapse_ok()))
+        objects_write(apply->store, &(struct object){.kind = OBJECT_CLUSTER,
+                                                     .name = slice_str(CLUSTER_CLOCK_OFFSET),
+                                                     .value = slice_of(&ahead_ms, sizeof ahead_ms)});
+    return lapse_ok();
 }

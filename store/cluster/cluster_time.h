@@ -14,5 +14,7 @@ const char *cluster_time_check(const struct store *store, struct slice value);
 lapse_result cluster_time_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 /* Applies a command that corrects cluster time or marks it as unverified. */
 lapse_result cluster_time_apply(struct apply *apply) LAPSE_MUST_USE;
+/* Applies RECORD_CLOCK_OFFSET, which emits no event. */
+lapse_result cluster_time_record_offset(struct apply *apply) LAPSE_MUST_USE;
 
 #endif

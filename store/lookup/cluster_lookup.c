@@ -35,6 +35,12 @@ const struct cluster_time *store_cluster_time(const struct store *store)
     return &store->cluster_time;
 }
 
+int64_t store_clock_offset_ms(const struct store *store)
+{
+    const struct object *object = object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_CLOCK_OFFSET));
+    return object == NULL ? 0 : (int64_t)u48_get(*(const struct u48 *)object->value.data);
+}
+
 int64_t cluster_time_after(const struct store *store, int64_t from_ms, int64_t duration_ms)
 {
     int64_t slow_ms = store->cluster_time.slow_until_ms - from_ms;

@@ -222,7 +222,7 @@ static bool is_keyless(const struct command *command)
     enum command_type type = command->type;
     return type == COMMAND_ADVANCE || type == COMMAND_RECORD_RECEIPTS || type == COMMAND_DEREGISTER_POINT ||
            type == COMMAND_REPORT_EXPOSURES || type == COMMAND_SET_WEBHOOK_CURSOR || type == COMMAND_BEGIN_EPOCH ||
-           type == COMMAND_ALLOW_DISTANT_NODES ||
+           type == COMMAND_ALLOW_DISTANT_NODES || type == COMMAND_RECORD_CLOCK_OFFSET ||
            ((type == COMMAND_SET_TIME || type == COMMAND_MARK_TIME_UNVERIFIED) && command->principal.len == 0);
 }
 
@@ -233,7 +233,8 @@ static bool is_internal(enum command_type type)
            type == COMMAND_SET_WEBHOOK_CURSOR || type == COMMAND_BEGIN_EPOCH || type == COMMAND_LOG_IN ||
            type == COMMAND_RENEW_LOGIN || type == COMMAND_RECORD_USE || type == COMMAND_LOG_OUT ||
            type == COMMAND_PUT_SCIM_RESOURCE || type == COMMAND_DELETE_SCIM_RESOURCE ||
-           type == COMMAND_UPDATE_SCIM_MEMBERS || type == COMMAND_ALLOW_DISTANT_NODES;
+           type == COMMAND_UPDATE_SCIM_MEMBERS || type == COMMAND_ALLOW_DISTANT_NODES ||
+           type == COMMAND_RECORD_CLOCK_OFFSET;
 }
 
 static bool requires_grant(enum command_type type)

@@ -71,6 +71,7 @@ static const struct {
     [COMMAND_DELETE_SCIM_RESOURCE] = {scim_resources_validate, scim_resources_apply},
     [COMMAND_UPDATE_SCIM_MEMBERS] = {scim_resources_validate, scim_resources_apply},
     [COMMAND_ENABLE_ACCOUNT] = {leavers_validate, leavers_apply},
+    [COMMAND_RECORD_CLOCK_OFFSET] = {NULL, cluster_time_record_offset},
     [COMMAND_ALLOW_DISTANT_NODES] = {NULL, distant_nodes_apply},
     [COMMAND_REPORT_PROBE_RESULT] = {probe_results_validate, probe_results_apply},
     [COMMAND_SET_CATALOG] = {catalogs_validate, catalogs_apply},

@@ -70,6 +70,20 @@ class WrongClocks(unittest.TestCase):
             self.assertAlmostEqual(cluster.slow_s(), HOUR_S, delta=10)
             cluster.assert_one_history()
 
+    def test_G3_never_late_an_outage_counts_in_full_if_cluster_time_was_ahead(self):
+        with Machines() as cluster:
+            cluster.reboot("+2h")
+            cluster.clock.write_text("+0\n")
+            short = cluster.request_active(duration_ms=HOUR_S * 1000, resource="db/prod/short")
+            long = cluster.request_active(duration_ms=4 * HOUR_S * 1000)
+            # The machines are down for 2.5 hours, of which their clocks alone show only the last half hour.
+            cluster.reboot("+150m")
+            self.assertEqual(cluster.check().grant.id, long.id)
+            self.assertAlmostEqual(cluster.ahead_s(), 4.5 * HOUR_S, delta=10)
+            check = dict(subject=principal("dev1"), resource=short.resource, action="read")
+            self.assertFalse(cluster.grants("proxy1", "Check", **check).allowed)
+            cluster.assert_one_history()
+
     def test_G3_never_late_a_time_that_contradicts_the_clocks_is_refused_and_a_mistake_can_be_corrected(self):
         with Machines(nodes=1) as cluster:
             cluster.request_active()

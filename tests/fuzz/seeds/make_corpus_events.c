@@ -289,6 +289,8 @@ static void seed_webhook(struct scenario *scenario)
 
 static void far_nodes(struct scenario *scenario)
 {
+    apply_and_seed(scenario, "record-clock-offset",
+                   (struct command){.type = COMMAND_RECORD_CLOCK_OFFSET, .record_clock_offset.ahead_ms = 1000});
     apply_and_seed(scenario, "allow-far-nodes", (struct command){.type = COMMAND_ALLOW_DISTANT_NODES});
     struct command prefer = by_ops(COMMAND_PREFER_LEADER, "", "");
     prefer.prefer_leader.preference = slice_str("\n\2\10\2\n\2\10\1"); /* Node 2, then node 1. */

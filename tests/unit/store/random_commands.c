@@ -676,6 +676,9 @@ static void fill_command(struct random_commands *world, struct command *command)
     case COMMAND_RESOLVE_EXPOSURE:
         attest_exposure(world, command);
         break;
+    case COMMAND_RECORD_CLOCK_OFFSET:
+        command->record_clock_offset.ahead_ms = random_pick(world, 5000);
+        break;
     case COMMAND_ALLOW_DISTANT_NODES:
         break;
     case COMMAND_SET_CATALOG:
@@ -754,6 +757,7 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_DISMISS_HOLD, 8},
         {COMMAND_MARK_TIME_UNVERIFIED, 1},
         {COMMAND_ALLOW_DISTANT_NODES, 1},
+        {COMMAND_RECORD_CLOCK_OFFSET, 1},
         {COMMAND_PREFER_LEADER, 4},
         {COMMAND_RECORD_USE, 20},
         {COMMAND_REPORT_PROBE_RESULT, 20},
@@ -793,7 +797,7 @@ static bool takes_a_key(enum command_type type)
            type != COMMAND_SET_WEBHOOK_CURSOR && type != COMMAND_REPORT_SESSION_START &&
            type != COMMAND_REPORT_SESSION_END && type != COMMAND_REGISTER_POINT && type != COMMAND_BEGIN_EPOCH &&
            type != COMMAND_MARK_TIME_UNVERIFIED && type != COMMAND_ALLOW_DISTANT_NODES &&
-           type != COMMAND_REPORT_EXPOSURES;
+           type != COMMAND_REPORT_EXPOSURES && type != COMMAND_RECORD_CLOCK_OFFSET;
 }
 
 /* --- public functions --------------------------------------------------------------------------------------------- */

@@ -38,6 +38,19 @@ Test(store_cluster_time, no_access_is_granted_while_time_is_unverified)
     store_free(store);
 }
 
+Test(store_cluster_time, G3_a_time_that_an_operator_verifies_keeps_the_offset_from_before_the_outage)
+{
+    const struct command record = {.type = COMMAND_RECORD_CLOCK_OFFSET, .record_clock_offset.ahead_ms = 7000};
+    for (int by_operator = 0; by_operator < 2; by_operator++) {
+        struct store *store = is_unverified();
+        fixture_must(store, record, T0);
+        fixture_must(store, set_time_command(T0 + 3600000, by_operator ? "user:ops" : ""), T0);
+        expect_eq(store_time_ms(store), T0 + 3600000 + (by_operator ? 7000 : 0));
+        expect_eq(store_cluster_time(store)->slow_until_ms, 0);
+        store_free(store);
+    }
+}
+
 Test(store_cluster_time, a_clock_that_is_ahead_runs_slower_and_durations_stay_correct)
 {
     struct store *store = fixture_store(NULL);
