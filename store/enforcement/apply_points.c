@@ -364,21 +364,14 @@ lapse_result apply_end_point(struct apply *apply)
 
 /* REPORT_SESSION_START, REPORT_SESSION_END */
 
-/* Returns true, from feature level 3, if a grant that the store lacks is old enough to have been removed. A point that
- * was disconnected for longer than the retention reports the sessions of such grants, and the audit log needs them
- * (G9). */
-static bool may_have_been_removed(const struct apply *apply, struct grant_id grant)
-{
-    const struct store *store = apply->store;
-    return store->level >= LEVEL_THIRD &&
-           (grant_id_time_ms(grant) <= apply->now_ms - store->retention_ms / 2 || store_may_have_trimmed(store));
-}
-
 static lapse_result check_session_grant(struct apply *apply, uint32_t point)
 {
     const struct store *store = apply->store;
     uint32_t slot = slot_find(store, command_get_grant(apply->command));
-    if (slot == 0 && may_have_been_removed(apply, command_get_grant(apply->command)))
+    /* A point that was disconnected for longer than the retention reports sessions of removed grants, and the audit log
+     * needs them (G9). The store cannot distinguish such a grant from one that never existed, because the time in a
+     * grant's ID is only an upper bound of the time of its request. */
+    if (slot == 0 && store->level >= LEVEL_THIRD)
         return lapse_ok();
     if (slot == 0)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,

@@ -383,7 +383,7 @@ Test(store_points, G9_a_session_is_recorded_after_the_store_has_removed_its_gran
                   n_events);
         start.report_session_start.session = fixture_random_id(7);
         start.report_session_start.grant = grant_id_make(T0 + 2000, (const uint8_t[10]){1});
-        expect_eq(fixture_apply(store, start, T0 + 2000).error.code, LAPSE_NOT_FOUND, "a new grant cannot be removed");
+        expect_eq(fixture_apply(store, start, T0 + 2000).n_events, n_events, "the time in a grant's ID may be ahead");
         points_finish(store);
     }
 }
