@@ -218,7 +218,8 @@ bool store_serves(const struct store *store, struct slice principal);
 /* Returns the state of cluster time. While the time is unverified, checks return LOCKED and no enforcement point's
  * lease is renewed. */
 const struct cluster_time *store_cluster_time(const struct store *store);
-/* Returns the amount by which cluster time was ahead of the voters' wall clocks when a leader last recorded it, or 0. */
+/* Returns the amount by which cluster time was ahead of the voters' wall clocks when a leader last recorded it, or
+ * 0. */
 int64_t store_clock_offset_ms(const struct store *store);
 /* Returns true if leases may be based on an older confirmation of the leader by a quorum, as nodes with long round-trip
  * times require (node/leases/lease.h). The setting is permanent. */

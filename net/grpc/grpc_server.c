@@ -268,6 +268,7 @@ static void set_limits(struct grpc_server_limits *limits, const struct grpc_serv
     apply_default(&limits->frames_per_second, LIMIT_CONTROL_FRAMES_PER_SECOND);
     apply_default(&limits->resets_per_second, LIMIT_RESETS_PER_SECOND);
     apply_default(&limits->idle_timeout_ms, LIMIT_CONNECTION_IDLE_MS);
+    apply_default(&limits->pause_timeout_ms, LIMIT_CONNECTION_PAUSE_MS);
     apply_default(&limits->request_timeout_ms, LIMIT_REQUEST_MS);
     apply_default(&limits->call_queue_max, LIMIT_CALL_QUEUE);
 }
@@ -291,6 +292,7 @@ struct grpc_connection *grpc_serve(uv_loop_t *loop, struct stream *stream, const
         .header_bytes_max = connection->limits.header_bytes_max,
         .frames_per_second = connection->limits.frames_per_second,
         .resets_per_second = connection->limits.resets_per_second,
+        .pause_timeout_ms = connection->limits.pause_timeout_ms,
     };
     h2_init(&connection->h2, loop, stream, &server_role, &config);
     return connection;

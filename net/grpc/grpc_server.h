@@ -46,6 +46,8 @@ struct grpc_server_limits {
     uint32_t resets_per_second;
     /* Time without streams and frames after which the connection is closed. 0 selects LIMIT_CONNECTION_IDLE_MS. */
     uint32_t idle_timeout_ms;
+    /* Pause of this process after which the connection is closed unread. 0 selects LIMIT_CONNECTION_PAUSE_MS. */
+    uint32_t pause_timeout_ms;
     /* Timeout for receiving a request, from the start of its headers. With a streaming client, it applies to the first
      * message and to each later message once it has begun. 0 selects LIMIT_REQUEST_MS. */
     uint32_t request_timeout_ms;

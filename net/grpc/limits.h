@@ -21,6 +21,10 @@
 #define LIMIT_STREAM_SILENCE_MS 15000u
 /* Timeout of a connection that has no calls and receives no frames. */
 #define LIMIT_CONNECTION_IDLE_MS 300000u
+/* Time for which a server's process or machine may be paused before the server closes its connections without reading
+ * them. Their clients have retried the waiting requests elsewhere, and duplicates are detected only for a limited
+ * time. */
+#define LIMIT_CONNECTION_PAUSE_MS 180000u
 /* Time within which a request, or a connection's first frame, must arrive completely. */
 #define LIMIT_REQUEST_MS 10000u
 

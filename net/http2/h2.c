@@ -15,6 +15,7 @@
 #include <sys/mman.h>
 
 #include "base/check.h"
+#include "base/clock.h"
 
 /* Output is collected on the stack and passed to the stream in pieces of this size, so an idle connection has no output
  * buffer. */
@@ -291,10 +292,25 @@ void h2_wake(struct h2 *h2)
 
 /* --- Timer -------------------------------------------------------------------------------------------------------- */
 
+/* Closes the connection if the event loop has not run for longer than `pause_timeout_ms`, because the waiting input may
+ * be that old. The timer runs often enough to distinguish a pause from an idle connection. Only the boot clock includes
+ * a pause of the machine. */
+static void close_after_pause(struct h2 *h2)
+{
+    if (h2->pause_timeout_ms == 0 || h2->state != H2_OPEN)
+        return;
+    const int64_t now_ms = clock_boot_ms();
+    if (h2->running_ms != 0 && now_ms - h2->running_ms > h2->pause_timeout_ms)
+        h2_end(h2, NGHTTP2_NO_ERROR, LAPSE_OK, "closed after a long pause of the server");
+    h2->running_ms = now_ms;
+    h2_timer_at(h2, h2_now(h2) + h2->pause_timeout_ms / 3);
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct h2 *h2 = CONTAINER_OF(timer, struct h2, timer);
     h2->timer_at_ms = INT64_MAX;
+    close_after_pause(h2);
     int64_t due_ms = h2->role->on_timer(h2, h2_now(h2));
     h2_timer_at(h2, due_ms);
 }
@@ -326,6 +342,7 @@ static void on_stream_open(struct stream *stream, const struct stream_peer *peer
     h2->state = H2_OPEN;
     h2->peer = *peer;
     h2->last_input_ms = h2->last_frame_ms = h2_now(h2);
+    close_after_pause(h2);
     h2_wake(h2);
     h2->role->on_open(h2);
 }
@@ -333,6 +350,7 @@ static void on_stream_open(struct stream *stream, const struct stream_peer *peer
 static void on_stream_data(struct stream *stream, struct slice bytes)
 {
     struct h2 *h2 = stream->owner;
+    close_after_pause(h2);
     if (h2->state != H2_OPEN)
         return;
     h2->last_input_ms = h2_now(h2);
@@ -493,6 +511,7 @@ void h2_init(struct h2 *h2, uv_loop_t *loop, struct stream *stream, const struct
         .server = config->server,
         .skip = config->server ? NGHTTP2_CLIENT_MAGIC_LEN : 0,
         .header_bytes_max = config->header_bytes_max,
+        .pause_timeout_ms = config->pause_timeout_ms,
         .last_input_ms = -1,
         .timer_at_ms = INT64_MAX,
     };

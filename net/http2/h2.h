@@ -53,6 +53,9 @@ struct h2_config {
     uint32_t stream_window, connection_window; /* Flow control windows for receiving, in bytes. */
     uint32_t header_bytes_max;
     uint32_t frames_per_second, resets_per_second;
+    /* If not 0, the connection is closed unread once the event loop has not run for this long. A pause of two thirds of
+     * this time may also close it. */
+    uint32_t pause_timeout_ms;
 };
 
 /* A connection. Its owner embeds it as the first member. */
@@ -78,6 +81,8 @@ struct h2 {
     int64_t last_input_ms;    /* Time at which bytes last arrived. */
     int64_t last_frame_ms;    /* Time at which a frame last began. */
     int64_t timer_at_ms;
+    uint32_t pause_timeout_ms;
+    int64_t running_ms; /* Boot time at which the event loop last served this connection, if pauses are limited. */
     uv_idle_t deferred;
     uv_timer_t timer;
     struct lapse_error close_reason; /* The first reason for closing. */

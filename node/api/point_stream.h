@@ -25,6 +25,7 @@ struct point_write {
     TAILQ_ENTRY(point_write) link;
     struct point_stream *stream;
     enum point_write_kind kind;
+    int64_t received_us;
     bool repeats;                          /* REGISTER: the instance is already registered. */
     bool is_urgent;                        /* The write is submitted before the stream's queued writes. */
     struct buf command;                    /* The encoded command. */

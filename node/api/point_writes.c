@@ -50,6 +50,7 @@ struct point_write *point_write_new(struct point_stream *stream, enum point_writ
     struct point_write *write = mem_calloc(1, sizeof *write);
     write->stream = stream;
     write->kind = kind;
+    write->received_us = clock_boot_us();
     buf_init(&write->command, LIMIT_COMMAND_BYTES);
     return write;
 }
@@ -170,7 +171,7 @@ static void submit_write(struct point_stream *stream, struct point_write *write)
     call->command = write->command;
     buf_init(&write->command, LIMIT_COMMAND_BYTES);
     call->method = stream->subscription.core_request->method;
-    call->requested_us = clock_boot_us();
+    call->requested_us = write->received_us;
     const char *id = write->request_id[0] != '\0' ? write->request_id : stream->subscription.core_request->request_id;
     (void)snprintf(call->request_id, sizeof call->request_id, "%s", id);
     call->owner = write;

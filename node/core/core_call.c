@@ -299,7 +299,8 @@ static void begin_write(struct core_call *call)
 {
     metric_add(METRIC_WRITES, 1);
     call->write_begun_us = clock_boot_us();
-    call->write = (struct replica_write){.done = on_written, .owner = call, .repeat_only = call->repeat_only};
+    call->write = (struct replica_write){
+        .done = on_written, .owner = call, .repeat_only = call->repeat_only, .received_us = call->requested_us};
     replica_write_encoded(call->core->replica, &call->write, buf_slice(&call->command), call->timeout_ms);
 }
 
@@ -308,7 +309,7 @@ void core_call_write_as(struct core_call *call, struct slice principal)
     struct command command;
     CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), &command)));
     command.principal = principal;
-    call->write = (struct replica_write){.done = on_written, .owner = call};
+    call->write = (struct replica_write){.done = on_written, .owner = call, .received_us = call->requested_us};
     replica_write(call->core->replica, &call->write, &command, call->timeout_ms);
 }
 

@@ -159,7 +159,7 @@ struct core_call {
     enum core_op op;
     const char *method;                    /* Static string with the gRPC method's path, or NULL. */
     char request_id[LIMIT_REQUEST_ID + 1]; /* Identifies the call to its caller and in the log. */
-    int64_t requested_us;                  /* Boot time at which the call was submitted. */
+    int64_t requested_us;                  /* Boot time at which the node received the call. */
     char principal[LIMIT_PRINCIPAL + 1];   /* In canonical form (proto/grant/principal.h). */
     uint8_t login[LOGIN_KEY_BYTES];        /* The key of the caller's login, if `by_login` is set. */
     bool by_login;

@@ -6,6 +6,9 @@
  * tries another node. The node resends commands meanwhile, so this limit is far below LIMIT_REQUEST_ID_WINDOW_MS, the
  * time for which duplicates are detected. */
 #define LIMIT_MAJORITY_MS 60000
+/* Time after its arrival for which a node still accepts a command. Only a pause of the node delays a command for that
+ * long, and the cluster may then have forgotten the request key of the client's retry. */
+#define LIMIT_COMMAND_AGE_MS 180000
 /* Maximum size of a new Raft log entry. An entry cannot be split, and delays the heartbeats that follow it by up to 66
  * ms on a link of 16 Mbit/s. Entries of 0.5.0 have up to 1 MiB. */
 #define LIMIT_ENTRY_BYTES (128u * 1024)

@@ -516,6 +516,7 @@ void replica_flush(struct replica *replica)
         return;
     replica_clock_read(replica);
     if (!replica->stopped) {
+        replica_writes_expire(replica); /* After a pause, the flush can precede the next tick. */
         replica_disk_check(replica);
         replica_space_check(replica);
         replica_prefer_check(replica);

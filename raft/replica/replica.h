@@ -174,6 +174,9 @@ struct replica_write {
     /* If the caller sets this, the write never enters the log. It succeeds only if a quorum read shows that the store
      * already has its result. The command must have a request key. */
     bool repeat_only;
+    /* The boot time at which the node received the command from a client, or 0. The write fails with UNAVAILABLE if
+     * that was more than LIMIT_COMMAND_AGE_MS ago. */
+    int64_t received_us;
     /* The remaining members are private. */
     uint64_t sequence;
     int64_t deadline_us;

@@ -92,8 +92,10 @@ void replica_batch_forwarded(struct replica *replica, uint64_t from, const struc
     while (message_command_next(&commands, &command)) {
         if (lapse_is_ok(check_forwarded(replica, command.command, &lane, &error))) {
             struct forwarded_command *item = mem_alloc(sizeof *item + command.command.len);
-            *item = (struct forwarded_command){
-                .node = from, .sequence = command.sequence, .len = (uint32_t)command.command.len};
+            *item = (struct forwarded_command){.node = from,
+                                               .sequence = command.sequence,
+                                               .received_us = replica->now.boot_us,
+                                               .len = (uint32_t)command.command.len};
             memcpy(item->bytes, command.command.data, command.command.len);
             struct forwarded_list *list = &replica->batch.lanes[lane];
             STAILQ_INSERT_TAIL(&list->commands, item, link);
@@ -198,7 +200,9 @@ static void fill_from_lane(struct replica *replica, enum write_lane lane, struct
     while (list->n > 0) {
         const struct forwarded_command *first = STAILQ_FIRST(&list->commands);
         struct entry_item item = {first->node, first->sequence, slice_of(first->bytes, first->len)};
-        if (!add_within_share(writer, lane, item))
+        /* After a pause, the sender has given up, and the store may have forgotten the key of another attempt. */
+        const bool has_expired = replica->now.boot_us - first->received_us > LIMIT_MAJORITY_MS * 1000ll;
+        if (!has_expired && !add_within_share(writer, lane, item))
             return;
         pop_forwarded(list);
     }

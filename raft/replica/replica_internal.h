@@ -140,6 +140,7 @@ struct replica_reads {
 struct forwarded_command {
     STAILQ_ENTRY(forwarded_command) link;
     uint64_t node, sequence;
+    int64_t received_us;
     uint32_t len;
     uint8_t bytes[];
 };

@@ -173,6 +173,8 @@ static lapse_result admit_write(struct replica *replica, struct replica_write *w
     }
     if (replica->stopped)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "this node has stopped: %.200s", replica->stop_reason.message);
+    if (write->received_us != 0 && replica->now.boot_us - write->received_us > LIMIT_COMMAND_AGE_MS * 1000ll)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "this node was paused while the call waited; nothing was changed");
     if (write->leader_only && replica->state != REPLICA_LEADER)
         return lapse_fail(error, LAPSE_ABORTED, "this node is not the leader");
     /* The leader's own writes are few and record evidence of revocations, so a flood of client writes must not block

@@ -156,13 +156,13 @@ struct clock_voters {
     const uint64_t *ids; /* Includes this node if it is a voter. */
     uint32_t n;
     int64_t wall_us; /* The local wall clock, or 0 if it may not be set yet. */
-    /* From the store: the amount by which cluster time was ahead of the wall clocks, and the cluster time until which it
-     * runs at half speed. Each is 0 if there is none. */
+    /* From the store: the amount by which cluster time was ahead of the wall clocks, and the cluster time until which
+     * it runs at half speed. Each is 0 if there is none. */
     int64_t ahead_us, slow_until_us;
 };
-/* cluster_clock_compare_walls writes the cluster time that follows from a majority's wall clocks to `time_us`, unless it
- * returns UNKNOWN. That time is implausible if it is more than 10 s before the latest known cluster time, or more than
- * CLOCK_GAP_US_MAX after it. */
+/* cluster_clock_compare_walls writes the cluster time that follows from a majority's wall clocks to `time_us`, unless
+ * it returns UNKNOWN. That time is implausible if it is more than 10 s before the latest known cluster time, or more
+ * than CLOCK_GAP_US_MAX after it. */
 #define CLOCK_GAP_US_MAX (24ll * 3600 * 1000000)
 enum clock_walls {
     CLOCK_WALLS_UNKNOWN, /* Too few voters report a wall clock. */
@@ -176,8 +176,8 @@ bool cluster_clock_median_wall(const struct cluster_clock *clock, const struct c
 enum clock_walls cluster_clock_compare_walls(const struct cluster_clock *clock, const struct clock_voters *voters,
                                              int64_t boot_us, int64_t *time_us);
 /* Gets the amount by which the leader's established time is ahead of the median of a majority's wall clocks, which is 0
- * if it is behind. Returns false if too few voters report a wall clock, or if the amount exceeds CLOCK_GAP_US_MAX, which
- * means that the wall clocks are wrong. */
+ * if it is behind. Returns false if too few voters report a wall clock, or if the amount exceeds CLOCK_GAP_US_MAX,
+ * which means that the wall clocks are wrong. */
 bool cluster_clock_measure_ahead(const struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us,
                                  int64_t *ahead_us);
 /* Tries to establish the leader's time, and returns true once it is established. Call it only after everything that was

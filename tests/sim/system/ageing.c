@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/minmax.h"
+#include "net/grpc/limits.h"
 #include "node/core/core_internal.h"
 #include "node/limits.h"
 #include "proto/command/exposure.h"
@@ -40,6 +41,7 @@ static const struct time_constant {
 } constants[] = {
     CONSTANT(AVAILABILITY_PERIOD_MS, 2),
     CONSTANT(LIMIT_POINT_ABSENT_MS, 6),              /* The leader deregisters a point without a stream. */
+    CONSTANT(LIMIT_CONNECTION_PAUSE_MS, 2),          /* The nodes close their client connections. */
     CONSTANT(LIMIT_REQUEST_ID_WINDOW_MS, 6),         /* The store forgets request keys. */
     CONSTANT(LIMIT_USE_SAVED_MS, 1),                 /* A point's allowance for usage records is full. */
     CONSTANT(LIMIT_ENDED_RETENTION_MS, 12),          /* The store removes ended grants, receipts and instances. */

@@ -355,13 +355,6 @@ static bool may_be_unrecorded(const struct known_session *session)
     return min_i64(sim_now_us() - 5 * SECOND, session->instance->ended_us) - session->started_us < delay_us;
 }
 
-/* Returns whether a paused node may have held a copy of the session's report until its request key had expired (see the
- * known defects in docs/guarantees.md). */
-static bool may_be_repeated(const struct known_session *session)
-{
-    return ageing_may_have_passed(LIMIT_REQUEST_ID_WINDOW_MS, session->started_us);
-}
-
 void oracle_check_audit(struct lapse_client *auditor)
 {
     static const enum lapse_event_type types[] = {LAPSE_EVENT_SESSION_STARTED, LAPSE_EVENT_SESSION_ENDED};
@@ -374,8 +367,6 @@ void oracle_check_audit(struct lapse_client *auditor)
             struct lapse_event event;
             CHECK(lapse_is_ok(codec_decode(&schema_event, slice_of(bytes.data, bytes.len), &event, NULL)));
             struct known_session *session = points_find_session(slice_str(event.session.description));
-            if (session->has_end_record && event.type == LAPSE_EVENT_SESSION_STARTED && may_be_repeated(session))
-                continue;
             session->has_start_record |= event.type == LAPSE_EVENT_SESSION_STARTED;
             /* Ignore an end record that names another grant, because a session that moves to another grant is recorded
              * as an end and a start. */

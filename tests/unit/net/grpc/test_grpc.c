@@ -546,6 +546,17 @@ Test(grpc, a_quiet_connection_without_calls_is_closed)
     teardown();
 }
 
+Test(grpc, a_request_that_waited_during_a_pause_of_the_server_is_not_executed)
+{
+    setup(0, &(struct grpc_server_limits){.pause_timeout_ms = 2400});
+    for (const uint64_t until_ms = uv_now(&loop) + 2500; uv_now(&loop) < until_ms;)
+        (void)uv_run(&loop, UV_RUN_ONCE);
+    expect_eq(call_unary("x").code, LAPSE_OK, "an idle connection is not a pause");
+    uv_sleep(2500);
+    expect_eq(call_unary("x").code, LAPSE_UNAVAILABLE);
+    teardown();
+}
+
 static bool refuse_open(struct grpc_connection *opened, const struct stream_peer *peer)
 {
     (void)opened, (void)peer;

@@ -211,6 +211,31 @@ Test(replica, a_write_is_not_sent_again_when_its_key_may_be_forgotten)
     fixture_free(fixture);
 }
 
+Test(replica, a_command_that_waited_during_a_long_pause_never_enters_the_log)
+{
+    struct fixture *fixture = three();
+    struct fixture_node *leader = fixture_leader(fixture);
+    const struct command command = {.type = COMMAND_SET_ROLES,
+                                    .principal = slice_str("user:operator"),
+                                    .set_roles = {.member = slice_str("user:dev2"), .roles = ROLE_REQUESTER}};
+    struct fixture_write unsent, late;
+    fixture_run(fixture, 50);
+    const int64_t received_us = fixture->now_us;
+    fixture_write(leader, &unsent, 1, 77, LIMIT_CALL_MS);
+    fixture->now_us += LIMIT_REQUEST_ID_WINDOW_MS * 1000;
+    replica_flush(leader->replica);
+    late = (struct fixture_write){.write = {.done = unsent.write.done, .owner = &late, .received_us = received_us},
+                                  .node = leader};
+    replica_write(leader->replica, &late.write, &command, LIMIT_CALL_MS);
+    fixture_run(fixture, 2000);
+    const struct store *store = replica_store(fixture_leader(fixture)->replica);
+    expect_eq(unsent.outcome.error.code, LAPSE_UNAVAILABLE);
+    expect_eq(late.outcome.error.code, LAPSE_UNAVAILABLE);
+    expect_eq(store_roles_of(store, slice_str("user:dev1")), 0);
+    expect_eq(store_roles_of(store, slice_str("user:dev2")), 0);
+    fixture_free(fixture);
+}
+
 Test(replica, a_refusal_by_the_store_reaches_the_caller_on_a_follower)
 {
     struct fixture *fixture = three();
