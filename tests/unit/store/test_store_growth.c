@@ -447,6 +447,7 @@ static void query_cluster(struct run *run)
     QUERY(store_is_closed(store));
     QUERY(store_cluster_time(store));
     QUERY(store_has_distant_nodes(store));
+    QUERY(store_clock_offset_ms(store));
     QUERY(store_lifecycle(store));
     QUERY(store_is_evaluating_movers(store));
     QUERY(store_preference(store));
