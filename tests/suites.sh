@@ -36,10 +36,10 @@ suite peers      --all   'bench build' 'The benchmark against NATS'
 suite proxies    --all   'root build'  'Conformance of the current Caddy and Traefik on PATH' tests/e2e/agent/test_conformance_current.py
 suite upgrade    --all   'root build npm' 'A rolling upgrade from the previous release, and a rollback' tests/releases/upgrade.sh
 suite threads    --all   'build'       'Real nodes under ThreadSanitizer' tests/e2e/cluster/test_threads.sh
-suite monitoring --all   'build'       'Alerts and dashboard queries in a real Prometheus' tests/e2e/operations/test_monitoring.py
+suite monitoring --all   'build'       'Alerts and dashboard queries in a real Prometheus' tests/integrations/common/test_monitoring.py
 suite console    --all   'build npm'   'The console in Chromium' tests/integrations/console/pages/run.sh
-suite login      --all   'build npm'   'Logins with Chromium and two OpenID providers' tests/e2e/login/providers/run.sh
-suite gateway    --all   'root build npm' 'Single sign-on to Prometheus, with oauth2-proxy and Caddy on PATH' tests/e2e/gateway/run.sh
+suite login      --all   'build npm'   'Logins with Chromium and two OpenID providers' tests/integrations/proxy/login_providers/run.sh
+suite gateway    --all   'root build npm' 'Single sign-on to Prometheus, with oauth2-proxy and Caddy on PATH' tests/integrations/console/gateway/run.sh
 suite postgres18 --all   'build'       'The database tests on PostgreSQL 18, whose programs must be in PATH' tests/integrations/common/run_postgres18.sh
 suite vault      --all   'build'       'Unattended renewal of certificates by Vault, which must be in PATH' tests/e2e/operations/test_vault.py
 suite containers --all   'root build'  'The images, Compose and the quickstart under Podman' tests/containers/run.sh

@@ -10,7 +10,7 @@ import threading
 
 from tests.chaos.clients import ACCESS_BY_KIND
 from tests.e2e.scim.senders import Okta, Person
-from tests.fault.matrix_deployment import RECEIVER_NAME, Machine
+from tests.integrations.common.matrix_deployment import RECEIVER_NAME, Machine
 from tests.integrations.console.console import Console
 from tests.support.harness import LAPSE, WAIT_TIMEOUT_S, eventually
 from tests.integrations.probe.prober import Prober

@@ -12,12 +12,17 @@ import types
 
 import pytest
 
-from tests.fault.matrix_clients import in_background, start_clients
-from tests.fault.matrix_deployment import MatrixDeployment
+from tests.integrations.common.matrix_clients import in_background, start_clients
+from tests.integrations.common.matrix_deployment import MatrixDeployment
 from tests.support import sandbox
 from tests.support.harness import eventually, grpc, messages
 
-pytestmark = [pytest.mark.isolated(by=sandbox.create), pytest.mark.no_sanitizer, pytest.mark.slow]
+pytestmark = [
+    pytest.mark.suite("fault"),
+    pytest.mark.isolated(by=sandbox.create),
+    pytest.mark.no_sanitizer,
+    pytest.mark.slow,
+]
 
 
 # The time after which a client counts as hung. The slowest cell takes about 22 s by design, because the SCIM port waits

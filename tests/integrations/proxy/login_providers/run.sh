@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: tests/e2e/login/providers/run.sh [PYTEST-ARGUMENT...]
+# Usage: tests/integrations/proxy/login_providers/run.sh [PYTEST-ARGUMENT...]
 #
 # Users log in with Chromium through Debian's glewlwyd and npm's oidc-provider. They work on a database until the provider or an operator ends their
 # access. The script uses the output of scripts/build, installs missing dependencies from the network, and takes several minutes. `-k glewlwyd`
@@ -21,4 +21,4 @@ install_missing "${wanted[@]}"
 # The version below is the latest that runs on Debian 12's Node.js.
 provider=$build/oidc-provider
 npm_fetch "$build" oidc-provider oidc-provider@8
-LAPSE_BUILD=$build LAPSE_OIDC_PROVIDER=$provider run_pytest "$root/tests/e2e/login/providers/test_providers.py" "$@"
+LAPSE_BUILD=$build LAPSE_OIDC_PROVIDER=$provider run_pytest "$root/tests/integrations/proxy/login_providers/test_providers.py" "$@"

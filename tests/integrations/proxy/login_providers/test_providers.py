@@ -1,7 +1,7 @@
 """Tests logins through real identity providers with a real browser. A user's access ends when the provider withdraws
 it.
 
-tests/e2e/login/providers/run.sh installs the dependencies and runs this file."""
+tests/integrations/proxy/login_providers/run.sh installs the dependencies and runs this file."""
 
 import json
 import pathlib
@@ -11,9 +11,9 @@ import unittest
 
 import pytest
 
-from tests.e2e.login.providers.workstation import Workstation
-from tests.e2e.login.providers.glewlwyd import Glewlwyd
-from tests.e2e.login.providers.oidc_provider import OidcProvider
+from tests.integrations.proxy.login_providers.workstation import Workstation
+from tests.integrations.proxy.login_providers.glewlwyd import Glewlwyd
+from tests.integrations.proxy.login_providers.oidc_provider import OidcProvider
 from tests.support.harness import LAPSE, eventually, free_ports
 from tests.support.login_cluster import LoginCluster
 from tests.integrations.common.postgres import Postgres, Session

@@ -15,9 +15,9 @@ from selenium.common.exceptions import WebDriverException
 
 from tests.e2e.agent import conformance
 from tests.e2e.agent.conformance import CREDENTIALS, require_proxies
-from tests.e2e.gateway import gateways
-from tests.e2e.gateway.gateways import GUIDE, HOST
-from tests.e2e.login.providers.oidc_provider import OidcProvider
+from tests.integrations.console.gateway import gateways
+from tests.integrations.console.gateway.gateways import GUIDE, HOST
+from tests.integrations.proxy.login_providers.oidc_provider import OidcProvider
 from tests.integrations.console.pages.case import Accessible
 from tests.integrations.console.pages.visitor import Visitor
 from tests.support import documents
