@@ -31,17 +31,21 @@ minimal_packages=("${core_packages[@]}" libpq-dev)
 # The packages that scripts/test needs without arguments.
 quick_test_packages=("${core_packages[@]}" bc libcriterion-dev python3-grpcio python3-grpc-tools python3-pytest
   python3-pytest-subtests sqlite3)
+# The packages that a build of the core with all its features needs.
+core_build_packages=("${quick_test_packages[@]}" libsystemd-dev clang libclang-rt-dev git)
 # The packages that a complete build needs.
-packages=("${quick_test_packages[@]}" libhttp-parser-dev libmariadb-dev libpam0g-dev libpq-dev libsystemd-dev clang libclang-rt-dev git)
+packages=("${core_build_packages[@]}" libhttp-parser-dev libmariadb-dev libpam0g-dev libpq-dev)
 # The packages that scripts/build-libraft needs.
 libraft_packages=(autoconf automake ca-certificates libtool make)
-# The packages that scripts/test --full needs. install_quietly prevents the servers in these packages from starting.
-test_packages=(abigail-tools nginx haproxy caddy pamtester sudo openssh-client openssh-server etcd-server redis-server libhiredis-dev gnuplot-nox faketime
+# The packages that the tests of the core need. install_quietly prevents the servers in these packages from starting.
+core_test_packages=(abigail-tools nginx haproxy caddy sudo openssh-client etcd-server redis-server libhiredis-dev gnuplot-nox faketime
   black clang-format-19 pyflakes3
-  default-jdk-headless libpostgresql-jdbc-java python3-psycopg
   golang-github-gin-gonic-gin-dev golang-github-go-chi-chi-dev golang-github-gorilla-websocket-dev
   golang-github-golang-protobuf-1-5-dev golang-google-grpc-dev protoc-gen-go protoc-gen-go-grpc
-  postgresql postgresql-client pgbouncer python3-psycopg2 mariadb-server golang-go nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-requests shellcheck spin zsh fish)
+  golang-go nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-requests shellcheck spin zsh fish)
+# The packages that scripts/test --full needs.
+test_packages=("${core_test_packages[@]}" default-jdk-headless libpostgresql-jdbc-java mariadb-server openssh-server pamtester pgbouncer
+  postgresql postgresql-client python3-psycopg python3-psycopg2)
 # The packages that scripts/site needs.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)
 # The packages that only lapse-bench needs: the peer systems and gnuplot. Without hiredis, lapse-bench is built without Redis support.

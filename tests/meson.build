@@ -1,27 +1,35 @@
 # The targets that scripts/test builds: `quick` for the suite of that name, and `checked` with sanitizers.
-quick = [lapsed, lapse_exe]
+quick = [lapsed, lapse_exe, liblapse]
 checked = []
 # The integrations add their programs to these tables, which unit/meson.build and fuzz/meson.build build.
 unit_programs = {}
 fuzz_targets = {}
 fuzz_directories = {} # The directory of each target that is not in fuzz/.
 seed_writer = files('fuzz/seeds/seed_writer.c')
+# Most tests of real clusters need the optional features of the core. Those of the integrations need all features, because they
+# use several integrations together.
+has_core_features = features['systemd'] and features['bench']
 has_all_features = true
 foreach name, is_enabled : features
   has_all_features = has_all_features and is_enabled
 endforeach
 
-foreach directory : ['integrations', 'pauses', 'next', 'unit', 'fuzz', 'sim'] + (has_all_features ? ['e2e', 'house', 'releases', 'fault', 'chaos'] : [])
+directories = ['integrations', 'pauses', 'next', 'unit', 'fuzz', 'sim']
+directories += has_core_features ? ['e2e', 'house', 'releases', 'fault'] : []
+directories += has_all_features ? ['chaos'] : []
+foreach directory : directories
   subdir(directory)
 endforeach
 alias_target('quick', quick)
 alias_target('checked', checked)
+test('the core links no integration', python, args: [files('house/check_core_links.py'), meson.project_build_root()],
+  suite: ['quick', 'house'], timeout: 900, depends: [lapsed, lapse_exe, liblapse])
 
 # Each Python test file is one Meson test, which runs in its own pytest process. Its directory and its markers determine
 # its suites. The list is refreshed whenever the build is configured, which scripts/build and scripts/test always do.
 programs_of_suite = {'quick': [lapsed, lapse_exe]}
-if has_all_features
-  e2e_programs += [lapsed, lapse_exe, liblapse, pam_lapse, lapse_bench, lapsed_next, openapi, descriptor_set]
+if has_core_features
+  e2e_programs += [lapsed, lapse_exe, liblapse, lapse_bench, lapsed_next, openapi, descriptor_set] + (features['pam'] ? [pam_lapse] : [])
   programs_of_suite += {
     'unit': [json_probe, make_corpus, planted_faults],
     'house': [machine_pauses],
@@ -39,7 +47,7 @@ foreach line : run_command(python, files('support/discover.py'), check: true).st
   suites = fields[1].split(',')
   selection = fields[2] == '' ? [] : ['-m', fields[2]]
   is_slow = fields[3] == 'slow'
-  if has_all_features or suites == ['quick']
+  if path.split('/')[0] in ['integrations', 'chaos'] ? has_all_features : has_core_features or suites == ['quick']
     test(path, python, args: [pytest, selection, files(path)], suite: suites,
       timeout: is_slow ? 3600 : 1800, priority: is_slow ? 1 : 0,
       env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: programs_of_suite.get(suites[0], []))

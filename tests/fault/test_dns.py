@@ -1,24 +1,15 @@
 """Nodes, enforcement points and commands while DNS is slow or silent, with the C library's own resolver
 (docs/operations/dns.md)."""
 
-import http.server
-import json
 import math
-import os
-import pathlib
-import shutil
 import signal
-import ssl
-import threading
 import unittest
 
 import pytest
 
-from tests.integrations.mcp.gateway import Gateway, Raw
+from tests.fault.named_server import SERVER, HttpServer
 from tests.support import namespaces, slow_dns
-from tests.integrations.proxy.database_proxy import RESOURCE, SCHEMA, Proxy
-from tests.support.harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, postgres_programs, run
-from tests.integrations.common.postgres import Postgres, Session, unprivileged
+from tests.support.harness import LAPSE, Cluster, eventually, free_ports, run
 from tests.support.proxies import Process, fetch
 
 pytestmark = [pytest.mark.isolated(by=namespaces.network_and_mounts), pytest.mark.no_sanitizer]
@@ -28,8 +19,6 @@ pytestmark = [pytest.mark.isolated(by=namespaces.network_and_mounts), pytest.mar
 SLOW_S = 3
 # Shorter than a lookup at a silent server, so a program that waits for the lookup fails the test.
 EXIT_TIMEOUT_S = 90
-SERVER = "server.example.org"
-RESULT = {"content": [{"type": "text", "text": "done"}]}
 
 
 def name_of(node):
@@ -156,35 +145,6 @@ class Members(unittest.TestCase):
             self.wait_cached(node, moved)
 
 
-class HttpServer(http.server.ThreadingHTTPServer):
-    """Records the JSON body of each POST, and responds with a JSON-RPC result."""
-
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-            self.server.requests.append(request)
-            body = json.dumps({"jsonrpc": "2.0", "id": request.get("id"), "result": RESULT}).encode()
-            self.send_response(200)
-            self.send_header("Content-Type", "application/json")
-            self.send_header("Content-Length", str(len(body)))
-            self.end_headers()
-            self.wfile.write(body)
-
-        def log_message(self, *_):
-            pass
-
-    def __init__(self, test, certificate=None, key=None):
-        super().__init__(("127.0.0.1", 0), self.Handler)
-        self.requests = []
-        if certificate:
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            context.load_cert_chain(certificate, key)
-            self.socket = context.wrap_socket(self.socket, server_side=True)
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-        test.addCleanup(self.server_close)
-        test.addCleanup(self.shutdown)
-
-
 class OtherServers(unittest.TestCase):
     def setUp(self):
         self.dns = self.enterContext(slow_dns.NameServer({SERVER: ["::1", "127.0.0.1"]}))
@@ -221,42 +181,3 @@ class OtherServers(unittest.TestCase):
             eventually(
                 "the event is delivered", lambda: any(event["subject"] == grant.id for event in receiver.requests)
             )
-
-    def test_a_tool_call_succeeds_although_a_lookup_exceeds_the_connect_timeout(self):
-        server = HttpServer(self)
-        self.dns.delay_s = 6
-        with Cluster(nodes=1, settings=LONG_LEASES) as cluster, Gateway(
-            cluster, "tools", f"http://{SERVER}:{server.server_port}/mcp"
-        ) as gateway:
-            agent = Raw(gateway, gateway.token()[1])
-            eventually(
-                "the server's result arrives",
-                lambda: agent.new("tools/call", name="echo", arguments={}).result == RESULT,
-            )
-
-    @unittest.skipUnless(postgres_programs(), "there is no PostgreSQL server: install postgresql")
-    @unittest.skipIf(
-        pathlib.Path("/proc/self/uid_map").read_text().split()[2] == "1",
-        "PostgreSQL needs a second user: run the test as root",
-    )
-    def test_the_proxy_opens_and_terminates_sessions_while_dns_is_silent(self):
-        self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
-        self.server = self.enterContext(Postgres())
-        self.server.sql(SCHEMA)
-        self.cluster.pki.issue("postgres", "workload/postgres", [SERVER])
-        certificate, key, ca = self.cluster.pki.files("postgres")
-        for path in (certificate, key):
-            os.chown(shutil.copy(path, self.server.data), unprivileged()["user"], unprivileged()["group"])
-        self.server.configure({"ssl": "on", "ssl_cert_file": certificate.name, "ssl_key_file": key.name})
-        self.server.reload()
-        proxy = Proxy(self, lease_ms=60000, server=f"{SERVER}:{self.server.port}", ca_file=ca).start()
-        self.addCleanup(proxy.stop, signal.SIGINT)
-        grant = self.cluster.request_active(resource=RESOURCE, actions=("read",))
-        eventually("the proxy admits the user", lambda: proxy.psql("read", "select 1").returncode == 0)
-
-        self.dns.delay_s = math.inf
-        self.server.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'lapse_proxy'")
-        eventually("the watchdog has reconnected", lambda: proxy.psql("read", "select 1").returncode == 0)
-        session = self.enterContext(Session(proxy, "read", "orders"))
-        self.cluster.lapse("oncall", "revoke", grant.id, "--reason", "no longer needed")
-        self.assertNotIn(session.pid, self.server.backends("orders_read"))

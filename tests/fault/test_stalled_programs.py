@@ -11,8 +11,17 @@ import unittest
 
 import pytest
 
-from tests.support.harness import LAPSE, LAPSED, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, free_ports, principal
-from tests.integrations.probe.prober import Prober
+from tests.support.harness import (
+    LAPSE,
+    LAPSED,
+    LONG_LEASES,
+    WAIT_TIMEOUT_S,
+    Cluster,
+    eventually,
+    free_ports,
+    is_built,
+    principal,
+)
 from tests.support.proxies import fetch
 
 pytestmark = pytest.mark.no_sanitizer
@@ -26,6 +35,15 @@ POINTS = {
     "proxy": "[proxy]\nlisten = 127.0.0.1:{port}\n[database shop]\nresource = sql/shop\nserver = "
     "unix:/nonexistent/.s.PGSQL.5432\ndatabase = shop\nrole.read = reader\n",
 }
+PROBE_SETTINGS = (
+    "[log]\nlevel = debug\n[target web]\nkind = http\nresource = web/probe\naction = read\n"
+    "url = http://127.0.0.1:1/\nbound = no\naccess-ms = 2000\n"
+)
+PROBE_POLICY = """
+policy: probe
+rules:
+  - {name: probe, requesters: [user:probe], resources: [web/probe], max_duration: 10m, approval: {automatic: true}}
+"""
 
 
 class StalledPrograms(unittest.TestCase):
@@ -48,19 +66,41 @@ class StalledPrograms(unittest.TestCase):
         self.addCleanup(process.kill)
         return process
 
-    def start_point(self, cluster, kind, output):
-        """Returns the process, its port and its metrics port once it has a lease."""
-        certificate, key, ca = cluster.pki.files("proxy1")
-        port, metrics_port = free_ports(2)
+    def write_config(self, cluster, kind, identity, metrics_port, settings):
+        certificate, key, ca = cluster.pki.files(identity)
         path = cluster.dir / f"{kind}.conf"
         path.write_text(
             f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\n"
-            f"ca-file = {ca}\n[metrics]\nlisten = 127.0.0.1:{metrics_port}\n[point]\nid = {kind}\nlease-ms = 60000\n"
-            + POINTS[kind].format(port=port)
+            f"ca-file = {ca}\n[metrics]\nlisten = 127.0.0.1:{metrics_port}\n{settings}"
         )
+        return path
+
+    def start_point(self, cluster, kind, output):
+        """Returns the process, its port and its metrics port once it has a lease."""
+        port, metrics_port = free_ports(2)
+        settings = f"[point]\nid = {kind}\nlease-ms = 60000\n" + POINTS[kind].format(port=port)
+        path = self.write_config(cluster, kind, "proxy1", metrics_port, settings)
         process = self.start(output, LAPSE, kind, "--config", path)
         eventually(f"the {kind} is ready", lambda: fetch(metrics_port, "/readyz")[0] == 200)
         return process, port, metrics_port
+
+    def start_console(self, cluster, output):
+        (port,) = free_ports(1)
+        command = LAPSE, "console", "--listen", f"127.0.0.1:{port}", "--no-browser"
+        process = self.start(output, *command, env=cluster.environment("dev1"))
+        eventually("the console listens", lambda: fetch(port, "/")[0])
+        return process
+
+    def start_prober(self, cluster, output):
+        cluster.pki.issue("probe", "user/probe")
+        cluster.lapse("operator", "cluster", "roles", "set", "user:probe", "requester", "prober")
+        (cluster.dir / "probe.yaml").write_text(PROBE_POLICY)
+        cluster.lapse("operator", "policy", "apply", cluster.dir / "probe.yaml")
+        (metrics_port,) = free_ports(1)
+        path = self.write_config(cluster, "probe", "probe", metrics_port, PROBE_SETTINGS)
+        process = self.start(output, LAPSE, "probe", "--config", path)
+        eventually("the prober listens", lambda: fetch(metrics_port, "/")[0])
+        return process
 
     def restart_node(self, node, output):
         node.kill()
@@ -74,7 +114,10 @@ class StalledPrograms(unittest.TestCase):
         _, pipe = self.stalled_output(os.pipe())
         self.restart_node(node, journal)
         agent, port, _ = self.start_point(cluster, "agent", pipe)
-        programs = [agent, *(self.start_point(cluster, kind, pipe)[0] for kind in POINTS if kind != "agent")]
+        programs = [
+            agent,
+            *(self.start_point(cluster, kind, pipe)[0] for kind in POINTS if kind != "agent" and is_built(kind)),
+        ]
 
         def is_permitted(user):
             query = f'{{"subject": "{principal(user)}", "resource": "db/prod/orders", "action": "read"}}'
@@ -87,22 +130,10 @@ class StalledPrograms(unittest.TestCase):
         cluster.lapse("operator", "revoke", revoked.id, "--reason", "test", "--until", "received")
         self.assertEqual([is_permitted(user) for user in ("dev1", "dev2")], [False, True])
 
-        (console_port,) = free_ports(1)
-        console = LAPSE, "console", "--listen", f"127.0.0.1:{console_port}", "--no-browser"
-        programs.append(self.start(pipe, *console, env=cluster.environment("dev1")))
-        target = {
-            "kind": "http",
-            "resource": "web/probe",
-            "action": "read",
-            "url": "http://127.0.0.1:1/",
-            "bound": "no",
-        }
-        prober = Prober(cluster, {"web": target}, interval_s=60)
-        programs.append(self.start(pipe, *prober.args))
-        eventually(
-            "the console and the prober listen",
-            lambda: all(fetch(p, "/")[0] for p in (console_port, prober.metrics_port)),
-        )
+        if is_built("console"):
+            programs.append(self.start_console(cluster, pipe))
+        if is_built("probe"):
+            programs.append(self.start_prober(cluster, pipe))
 
         for program in programs:
             program.send_signal(signal.SIGINT)
@@ -141,14 +172,15 @@ class StalledPrograms(unittest.TestCase):
     def test_healthz_fails_for_a_stalled_event_loop_but_not_without_a_quorum(self):
         cluster = self.enterContext(Cluster(settings=LONG_LEASES))
         agent, port, _ = self.start_point(cluster, "agent", subprocess.DEVNULL)
-        gateway, _, metrics_port = self.start_point(cluster, "mcp", subprocess.DEVNULL)
         first, second, alone = cluster.nodes
         loops = [
             (first.process, "core", first.http_port, "core"),
             (second.process, "edge-1", second.http_port, "edge"),
             (agent, "lapse-client", port, "guard"),
-            (gateway, "lapse-mcp", metrics_port, "main"),
         ]
+        if is_built("mcp"):
+            gateway, _, metrics_port = self.start_point(cluster, "mcp", subprocess.DEVNULL)
+            loops.append((gateway, "lapse-mcp", metrics_port, "main"))
         with contextlib.ExitStack() as stopped:
             for process, thread, _, _ in loops:
                 stopped.enter_context(self.stopped_thread(process, thread))

@@ -3,7 +3,8 @@
 
 Checks every #include against the dependency tables in docs/ARCHITECTURE.md and in the README.md of each top-level
 directory and of the integrations. Also checks that the tables list exactly the directories that contain C files, and
-that docs/ARCHITECTURE.md stays short."""
+that docs/ARCHITECTURE.md stays short. Whatever the tables allow, the core and its tests may neither include nor import
+an integration."""
 
 import pathlib
 import re
@@ -17,6 +18,12 @@ GENERATED_DIRECTORIES = {
     "proto",
     "proto/lapse/v1",
 }
+# The integrations, their tests, and the suites that test a complete installation. Everything else is the core.
+OUTSIDE_CORE = (
+    INTEGRATIONS,
+    *(f"tests/{name}" for name in ("integrations", "chaos", "archive", "containers", "kubernetes", "machines")),
+)
+IMPORT = re.compile(r"^\s*(?:from ([\w.]+) )?import \(?\s*([\w., ]+)", re.M)
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', re.M)
 
 
@@ -119,6 +126,30 @@ def check_sources(rules):
         yield f"{readme_of(directory)} lists {directory}/, which has no C files"
 
 
+def find_dependencies(path):
+    """Yields the path of each header that a C file includes, or of each module that a Python file imports."""
+    source = path.read_text(encoding="utf-8")
+    if path.suffix != ".py":
+        yield from (header for _, header in INCLUDE.findall(source))
+        return
+    for package, names in IMPORT.findall(source):
+        yield from (f"{package}.{name}".strip(".").replace(".", "/") for name in re.findall(r"[\w.]+", names))
+
+
+def is_core(name):
+    return not any(is_within(name, directory) for directory in OUTSIDE_CORE)
+
+
+def check_core(rules):
+    for top in *rules.top_directories, "tests":
+        for path in sorted((rules.root / top).rglob("*")):
+            name = path.relative_to(rules.root).as_posix()
+            if path.suffix in (".c", ".h", ".py") and is_core(name):
+                for dependency in find_dependencies(path):
+                    if not is_core(dependency):
+                        yield f"{name} uses {dependency}: the core and its tests may not depend on an integration"
+
+
 def check_length(root):
     count = len((root / ARCHITECTURE).read_text(encoding="utf-8").splitlines())
     if count > ARCHITECTURE_LINES_MAX:
@@ -131,7 +162,7 @@ def check_length(root):
 def main():
     root = pathlib.Path(sys.argv[1]).resolve() if len(sys.argv) > 1 else pathlib.Path(__file__).resolve().parents[2]
     rules = Rules(root)
-    errors = [*check_order(rules), *check_sources(rules), *check_length(root)]
+    errors = [*check_order(rules), *check_sources(rules), *check_core(rules), *check_length(root)]
     if errors:
         sys.exit("\n".join(errors))
     print("all includes follow the layering")

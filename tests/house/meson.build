@@ -11,4 +11,3 @@ test('rewritten files contain no retired word', python, args: [files('check_word
 test('each rule of the leases is needed', python, args: files('check_model.py', '../../docs/model/leases.pml'), suite: 'house', timeout: 900)
 test('each rule about lag is needed', python, args: files('check_model.py', '../../docs/model/lag.pml'), suite: 'house', timeout: 900)
 test('each rule of the exposures is needed', python, args: files('check_model.py', '../../docs/model/exposures.pml'), suite: 'house', timeout: 900)
-test('the console\'s pages are complete', python, args: [files('../integrations/console/check_pages.py'), meson.project_source_root()], suite: 'house', timeout: 900)

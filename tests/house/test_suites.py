@@ -59,6 +59,7 @@ class Arguments(unittest.TestCase):
             "--suite": "--suite requires a name",
             "--suite --full": "--suite requires a name",
             "--all --full": "--all cannot be combined",
+            "--full --core": "--core cannot be combined",
             "--suite unit --all": "--all cannot be combined",
             "--suite unit --full": "--full cannot be combined",
             "--except quick": "--except leaves no suite",
@@ -206,6 +207,7 @@ class MesonSuites(Project):
             "scripts/test --full": quick + rest,
             ".ci/run": quick + rest,
             "scripts/test --all": quick + release,
+            "scripts/test --core": [f"build-core {name}" for name in ("unit", "sim G1", "e2e", "plain")],
         }.items():
             with self.subTest(command):
                 log.write_text("")

@@ -85,6 +85,12 @@ def is_sanitized():
     return any(option["name"] == "b_sanitize" and "address" in option["value"] for option in options)
 
 
+def is_built(command):
+    """Returns whether the build has the executable of a command, such as "proxy". A build of the core lacks those of
+    the integrations."""
+    return LAPSE.with_name(f"lapse-{command}").exists()
+
+
 def postgres_programs():
     """Returns $LAPSE_POSTGRES_BIN, or else the directory of Debian's newest server, or None if there is no server."""
     if "LAPSE_POSTGRES_BIN" in os.environ:

@@ -5,12 +5,21 @@ It deselects these cases instead of skipping them, because a skip reports a miss
 import re
 
 from tests.support.discover import read_file_markers
-from tests.support.harness import IS_LONG, is_sanitized
+from tests.support.harness import IS_LONG, LAPSE, ROOT, is_built, is_sanitized
+
+INTEGRATION_TESTS = ROOT / "tests/integrations", ROOT / "tests/chaos"
+
+
+def lacks_an_integration():
+    """Returns whether there is a build, and it lacks the program of an integration."""
+    return LAPSE.exists() and not all(map(is_built, ("console", "mcp", "probe", "provisioner", "proxy")))
 
 
 def pytest_ignore_collect(collection_path):
-    """Omits the files of external suites, whose imports may be missing. pytest does not call this hook for a file that
-    the command line names."""
+    """Omits the files of external suites, whose imports may be missing, and the tests of integrations that are not
+    built. pytest does not call this hook for a file that the command line names."""
+    if any(map(collection_path.is_relative_to, INTEGRATION_TESTS)) and lacks_an_integration():
+        return True
     if collection_path.match("test_*.py") and "external" in read_file_markers(collection_path.read_text("utf-8")):
         return True
     return None

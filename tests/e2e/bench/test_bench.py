@@ -20,7 +20,7 @@ import unittest
 import pytest
 
 from tests.support import documents
-from tests.support.harness import BUILD, ROOT, Cluster, eventually, messages, postgres_programs, rounds, run
+from tests.support.harness import BUILD, ROOT, Cluster, eventually, is_built, messages, postgres_programs, rounds, run
 
 pytestmark = [pytest.mark.no_sanitizer, pytest.mark.slow]
 
@@ -160,6 +160,9 @@ class BenchTest(unittest.TestCase):
 
     def check_scenario(self, scenario):
         self.assertIn(scenario, known_scenarios())
+        if scenario == "database" and not is_built("proxy"):
+            self.assertIn("-Dproxy=enabled", self.bench(scenario, code=USAGE).stderr)
+            return
         if scenario == "database" and not (
             postgres_programs() and shutil.which("pgbouncer", path=f"{os.environ['PATH']}:/usr/sbin")
         ):

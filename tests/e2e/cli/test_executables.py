@@ -9,11 +9,12 @@ import unittest
 
 import pytest
 
-from tests.support.harness import LAPSE
+from tests.support.harness import LAPSE, is_built
 
 pytestmark = pytest.mark.no_sanitizer
 
-COMMANDS = "agent", "console", "login", "mcp", "probe", "provisioner", "proxy"
+INTEGRATIONS = "console", "mcp", "probe", "provisioner", "proxy"
+COMMANDS = "agent", "login", *filter(is_built, INTEGRATIONS)
 
 
 def execute(*command):
@@ -32,7 +33,8 @@ class Executables(unittest.TestCase):
             loaded_libraries("lapse") & large, set(), "a libcurl function may be missing in client/cli/curl_loader.c"
         )
         self.assertEqual(loaded_libraries("lapse-agent") & large, {"microhttpd", "systemd"})
-        self.assertEqual(loaded_libraries("lapse-proxy") & large, {"microhttpd", "pq", "systemd"})
+        if is_built("proxy"):
+            self.assertEqual(loaded_libraries("lapse-proxy") & large, {"microhttpd", "pq", "systemd"})
 
     def test_the_agent_contains_no_code_of_other_programs(self):
         """The agent for PAM runs as root, so it must contain no unneeded code. To validate each symbol prefix, the test
@@ -47,7 +49,8 @@ class Executables(unittest.TestCase):
             "provisioner_run": "lapse-provisioner",
             "cmd_revoke": "lapse",
         }.items():
-            self.assertRegex(symbols(owner), f"(?m)^{prefix}")
+            if LAPSE.with_name(owner).exists():
+                self.assertRegex(symbols(owner), f"(?m)^{prefix}")
             self.assertEqual(re.findall(f"(?m)^{prefix}.*", symbols("lapse-agent")), [])
 
     def test_an_executable_behaves_like_its_command(self):
@@ -61,7 +64,7 @@ class Executables(unittest.TestCase):
                         (direct.returncode, direct.stdout, direct.stderr),
                         (code, through_lapse.stdout, through_lapse.stderr),
                     )
-        self.assertIn("[proxy]", execute(LAPSE.with_name("lapse-proxy"), "--example").stdout)
+        self.assertIn("[point]", execute(LAPSE.with_name("lapse-agent"), "--example").stdout)
 
     def test_each_executable_prints_its_version(self):
         version = execute(LAPSE, "version").stdout.removeprefix("lapse ")
@@ -72,7 +75,18 @@ class Executables(unittest.TestCase):
     def test_the_executable_is_found_through_a_link_and_is_named_when_it_is_missing(self):
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
         (directory / "link").symlink_to(LAPSE.resolve())
-        self.assertIn("[proxy]", execute(directory / "link", "proxy", "--example").stdout)
-        result = execute(shutil.copy(LAPSE, directory), "proxy", "--example")
-        self.assertEqual(result.returncode, 1)
-        self.assertIn(f"cannot execute {directory}/lapse-proxy: No such file or directory", result.stderr)
+        self.assertIn("[point]", execute(directory / "link", "agent", "--example").stdout)
+        self.assertNotIn("not installed", execute(LAPSE, "agent", "--help").stdout)
+        alone = shutil.copy(LAPSE, directory)
+        hints = {name: f"lapse-{name}, or build with the Meson option -D{name}=enabled." for name in INTEGRATIONS}
+        for command, hint in (hints | {"agent": "lapse-agent.", "login": "lapse-client."}).items():
+            with self.subTest(command):
+                result = execute(alone, command)
+                self.assertEqual(result.returncode, 1)
+                self.assertIn(f"cannot execute {directory}/lapse-{command}: No such file or directory", result.stderr)
+                for output in (
+                    result.stderr,
+                    execute(alone, command, "--help").stdout,
+                    execute(alone, "help", command).stdout,
+                ):
+                    self.assertIn(f"Install the Debian package {hint}", output)

@@ -9,70 +9,11 @@ import unittest
 
 import pytest
 
-from tests.integrations.proxy.database_proxy import SCHEMA, Proxy
-from tests.support.harness import DOMAIN, LAPSE, Pki, eventually, postgres_programs, run
-from tests.support.login_cluster import Issuer, LoginCluster, Person
-from tests.integrations.common.postgres import Postgres
+from tests.e2e.login.intermediate_ca import IntermediateCluster
+from tests.support.harness import LAPSE, run
+from tests.support.login_cluster import Issuer, Person
 
 pytestmark = pytest.mark.no_sanitizer
-
-CA_EXTENSIONS = (
-    f"basicConstraints=critical,CA:TRUE\nkeyUsage=keyCertSign,cRLSign\nsubjectAltName=URI:spiffe://{DOMAIN}\n"
-)
-
-
-class IntermediateCluster(LoginCluster):
-    """The CAs in pki/ and sibling/ are intermediates of the CA in root/."""
-
-    def create_ca(self, name, issuer=None):
-        directory = self.dir / name
-        directory.mkdir()
-        signer = ["-CA", issuer / "ca.pem", "-CAkey", issuer / "ca.key"] if issuer else ["-key", directory / "ca.key"]
-        (directory / "extensions").write_text(CA_EXTENSIONS)
-        run(
-            "openssl",
-            "genpkey",
-            "-algorithm",
-            "EC",
-            "-pkeyopt",
-            "ec_paramgen_curve:P-256",
-            "-out",
-            directory / "ca.key",
-        )
-        request = run("openssl", "req", "-new", "-key", directory / "ca.key", "-subj", f"/CN={name}").stdout
-        run(
-            "openssl",
-            "x509",
-            "-req",
-            *signer,
-            "-days",
-            800,
-            "-extfile",
-            directory / "extensions",
-            "-out",
-            directory / "ca.pem",
-            input=request,
-        )
-        return directory
-
-    def issued(self):
-        self.root = self.create_ca("root")
-        self.sibling = self.create_ca("sibling", self.root)
-        pki = object.__new__(Pki)
-        pki.dir = self.create_ca("ours", self.root)
-        for node in self.nodes:
-            pki.issue(f"node{node.id}", f"lapse/node/{node.id}", [node.host])
-        for name, path in ("operator", "user/operator"), ("proxy1", "workload/proxy1"):
-            pki.issue(name, path)
-        return pki
-
-    def issue_from(self, ca, name, path):
-        """Writes pki/NAME.pem with its whole chain, and pki/NAME.key."""
-        run(LAPSE, "pki", "issue", path, "--dir", ca, "--name", name, "--host", "127.0.0.1")
-        shutil.copy(ca / f"{name}.key", self.pki.dir)
-        (self.pki.dir / f"{name}.pem").write_text(
-            "".join(file.read_text() for file in (ca / f"{name}.pem", ca / "ca.pem", self.root / "ca.pem"))
-        )
 
 
 class IntermediateCa(unittest.TestCase):
@@ -140,30 +81,3 @@ class IntermediateCa(unittest.TestCase):
         self.assertEqual(requests, [])
         log_in("default")  # Without --trust, the system's CA certificates apply.
         self.assertNotEqual(requests, [])
-
-    @unittest.skipUnless(postgres_programs(), "PostgreSQL is not installed: install postgresql")
-    def test_psql_and_the_proxy_authenticate_each_other(self):
-        self.server = self.enterContext(Postgres())
-        self.server.sql(SCHEMA)
-        self.cluster.output(
-            "operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/workload/proxy1", "enforcer", "--yes"
-        )
-        proxy = Proxy(self).start()
-        self.addCleanup(proxy.stop)
-        # Create libpq's CA file as docs/operations/intermediate-ca.md describes.
-        trusted = self.cluster.dir / "libpq-ca.pem"
-        run("openssl", "x509", "-in", self.cluster.pki.dir / "ca.pem", "-addtrust", "serverAuth", "-out", trusted)
-
-        def psql(name):
-            return run(
-                "psql",
-                "-X",
-                f"{proxy.conninfo('read', person=name)} sslrootcert={trusted}",
-                "-c",
-                "select 1",
-                check=False,
-            ).stderr
-
-        eventually("the proxy has identified the operator, who has no grant", lambda: "no access" in psql("operator"))
-        # The proxy ignores the certificate and requests a token.
-        self.assertRegex(psql("from-sibling"), "no password supplied")

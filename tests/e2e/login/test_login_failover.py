@@ -14,7 +14,7 @@ import unittest
 
 import grpc
 
-from tests.support.harness import DOMAIN, LAPSE, WAIT_TIMEOUT_S, eventually, free_ports
+from tests.support.harness import DOMAIN, LAPSE, WAIT_TIMEOUT_S, eventually, free_ports, is_built
 from tests.support.login_cluster import Issuer, LoginCluster, Person
 from tests.support.proxies import Process
 
@@ -132,6 +132,43 @@ class Failover(unittest.TestCase):
         eventually("the watch ends", lambda: not is_delivering(watch))
         self.assertEqual(watch.code(), grpc.StatusCode.UNAVAILABLE)
 
+    def start_console(self):
+        """Starts a shared console that knows only the first node, and returns its port."""
+        port = free_ports(1)[0]
+        console = Process(
+            "console",
+            self.cluster.dir,
+            "env",
+            f"RUNTIME_DIRECTORY={self.dev.home}",
+            LAPSE,
+            "console",
+            "--listen",
+            f"127.0.0.1:{port}",
+            "--public",
+            "https://console.example.org",
+            "--login",
+            self.addresses[0],
+            "--trust",
+            self.cluster.pki.dir / "ca.pem",
+        ).start()
+        self.addCleanup(console.stop)
+        eventually("the console is ready", lambda: "the console is ready" in console.log())
+        return port
+
+    def begin_console_login(self, port):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_TIMEOUT_S)) as browser:
+            browser.request(
+                "POST",
+                "/console/login",
+                "{}",
+                {
+                    "Host": "console.example.org",
+                    "Origin": "https://console.example.org",
+                    "Content-Type": "application/json",
+                },
+            )
+            return browser.getresponse().read().decode()
+
     def test_logins_and_renewals_continue_when_the_known_node_is_frozen_partitioned_or_killed(self):
         self.start_cluster()
         self.cluster.apply_issuer(
@@ -157,25 +194,7 @@ class Failover(unittest.TestCase):
 
         self.dev.log_in()
         log_in_job("first")
-        port = free_ports(1)[0]
-        console = Process(
-            "console",
-            self.cluster.dir,
-            "env",
-            f"RUNTIME_DIRECTORY={self.dev.home}",
-            LAPSE,
-            "console",
-            "--listen",
-            f"127.0.0.1:{port}",
-            "--public",
-            "https://console.example.org",
-            "--login",
-            self.addresses[0],
-            "--trust",
-            self.cluster.pki.dir / "ca.pem",
-        ).start()
-        self.addCleanup(console.stop)
-        eventually("the console is ready", lambda: "the console is ready" in console.log())
+        console_port = self.start_console() if is_built("console") else None
 
         for fault, begin, repair in (
             ("frozen", first.pause, first.resume),
@@ -185,20 +204,8 @@ class Failover(unittest.TestCase):
             with self.subTest(fault):
                 begin()
                 self.wait_for_leader_among(self.cluster.nodes[1:])
-                with contextlib.closing(
-                    http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_TIMEOUT_S)
-                ) as browser:
-                    browser.request(
-                        "POST",
-                        "/console/login",
-                        "{}",
-                        {
-                            "Host": "console.example.org",
-                            "Origin": "https://console.example.org",
-                            "Content-Type": "application/json",
-                        },
-                    )
-                    self.assertIn(self.issuer.url, browser.getresponse().read().decode())
+                if console_port:
+                    self.assertIn(self.issuer.url, self.begin_console_login(console_port))
                 prefer_first_node(self.dev)
                 self.assertIn("user:dev1", renew(self.dev))
                 prefer_first_node(self.dev)

@@ -20,6 +20,7 @@ from tests.support.harness import (
     Cluster,
     eventually,
     free_ports,
+    is_built,
     is_sanitized,
     run,
 )
@@ -131,7 +132,7 @@ class Reports(unittest.TestCase):
 
     def test_every_program_reports_its_version_and_build_id(self):
         commands = "agent", "console", "login", "mcp", "probe", "provisioner", "proxy"
-        programs = LAPSED, LAPSE, *(LAPSE.with_name(f"lapse-{name}") for name in commands)
+        programs = LAPSED, LAPSE, *(LAPSE.with_name(f"lapse-{name}") for name in commands if is_built(name))
         version = run(LAPSED, "--version").stdout.split()[1]
         for program, number in zip(programs, 2 * [SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP]):
             with self.subTest(program.name):
@@ -189,8 +190,8 @@ class Reports(unittest.TestCase):
 
 class OtherHandlers(unittest.TestCase):
     def test_the_libraries_cannot_install_a_handler(self):
-        for name in "liblapse.so", "integrations/pam/pam_lapse.so":
-            symbols = run("nm", BUILD / "client" / name).stdout
+        for path in BUILD / "client/liblapse.so", *BUILD.glob("client/integrations/pam/pam_lapse.so"):
+            symbols = run("nm", path).stdout
             self.assertIn("check_failed", symbols)
             self.assertEqual(re.findall(r"\bU (?:sigaction|signal|sigaltstack)\b|[Tt] pthread_create\b", symbols), [])
 

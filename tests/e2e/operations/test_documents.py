@@ -8,7 +8,6 @@ import os
 import pathlib
 import re
 import shutil
-import signal
 import subprocess
 import tempfile
 import unittest
@@ -16,9 +15,8 @@ import unittest
 import pytest
 
 from tests.support import documents, harness
-from tests.support.harness import LAPSE, ROOT, eventually, free_ports, postgres_programs
-from tests.integrations.probe.prober import Web
-from tests.support.reader import DEV_CLUSTER, Point, Reader, ports_in_a_row
+from tests.support.harness import LAPSE, ROOT, eventually, free_ports
+from tests.support.reader import Point, Reader
 
 pytestmark = [pytest.mark.no_sanitizer, pytest.mark.slow]
 
@@ -29,56 +27,6 @@ class DocumentsTest(unittest.TestCase):
 
     def denied(self, point, *question):
         self.assertFalse(point.permits(*question), f"{question} is still permitted")
-
-    def test_the_quickstart_closes_an_open_connection_and_its_evidence_reports_enforced(self):
-        work = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="lapse-e2e-")))
-        work.chmod(0o755)
-        env = {
-            **os.environ,
-            "LAPSE_BUILD": str(harness.BUILD),
-            "LAPSE_PORT": str(ports_in_a_row()),
-            "LAPSE_TIMEOUT": f"{harness.WAIT_TIMEOUT_S}s",
-            "XDG_CONFIG_HOME": str(work),
-        }
-        self.addCleanup(harness.run, DEV_CLUSTER, "stop", work / "cluster", env=env, check=False)
-        output = harness.run(ROOT / "scripts/quickstart", "--dir", work / "cluster", env=env).stdout
-        self.assertRegex(
-            output,
-            r"(?s)connections at the service: 1\n.*lapse revoke, which returns after.*connections at the service: 0\n",
-        )
-        evidence = (work / "cluster/evidence.txt").read_text()
-        self.assertRegex(evidence, r"(?s)orders-feed: ENFORCED.*Enforcement +PRESENT")
-        self.assertNotRegex(output + evidence, "NOT.ENDED")
-        if postgres_programs():
-            self.assertRegex(output, r"Sessions at the server: 1\n.*Sessions at the server: 0\n")
-        self.assertLessEqual(
-            len(output.splitlines()), 45, "the limit is 60 lines, and a first run needs up to 15 to install and build"
-        )
-
-        def without_values(text):
-            return re.sub(r"\b[0-9A-Z]{26}\b|\d+|(?<=curl: ).*", "N", text).splitlines()
-
-        for line in without_values(documents.block("README.md", "== A revocation closes")):
-            self.assertIn(line, without_values(output), "the README's transcript is out of date")
-
-        *_, open_console, _, stop_cluster = output.splitlines()
-        with subprocess.Popen(
-            ["bash", "-c", f"{open_console} --no-browser --listen 127.0.0.1:0"],
-            env=env,
-            stderr=subprocess.PIPE,
-            text=True,
-            start_new_session=True,
-        ) as console:
-            try:
-                address = re.search(r"http://\S+", console.stderr.readline())[0]
-                self.assertIn("<title>", harness.run("curl", "-fsS", "--noproxy", "*", address).stdout)
-            finally:
-                os.killpg(console.pid, signal.SIGTERM)
-        harness.run("bash", "-c", stop_cluster, env=env)
-        status = harness.run(
-            DEV_CLUSTER, "status", work / "cluster", env=env | {"LAPSE_TIMEOUT": "100ms"}, check=False
-        ).stdout
-        self.assertEqual(status.count("not running"), 3)
 
     def test_tutorial_commands_work(self):
         reader = Reader(self, "docs/getting-started/tutorial.md", nodes=3)
@@ -262,22 +210,6 @@ class DocumentsTest(unittest.TestCase):
         reader.run_command("lapse offboard user:dev2")
         self.denied(point, "user:dev2", "db/prod/orders", "read")
         self.assertNotIn("user:dev2 ", reader.shell("operator", "lapse cluster roles list"))
-        reader.assert_all_commands_ran()
-
-    def test_console_commands_work(self):
-        reader, port = Reader(self, "docs/guides/console.md"), free_ports(1)[0]
-        browser = reader.work / "browser"
-        browser.write_text(f'#!/bin/sh\necho "$1" >{reader.work}/opened\n')
-        browser.chmod(0o700)
-        reader.values["BROWSER"] = str(browser)
-        reader.commands[0] += f" --listen 127.0.0.1:{port}"
-        output = reader.start_command("lapse console", "dev1")
-        opened = eventually(
-            "the browser opens",
-            lambda: (reader.work / "opened").exists() and (reader.work / "opened").read_text().strip(),
-        )
-        self.assertIn(opened.removeprefix("file://"), output())
-        self.assertIn(f"http://127.0.0.1:{port}/#login=", pathlib.Path(opened.removeprefix("file://")).read_text())
         reader.assert_all_commands_ran()
 
     def test_user_names_commands_work(self):
@@ -536,56 +468,18 @@ class DocumentsTest(unittest.TestCase):
         lines = ends().splitlines()
         self.assertEqual(len(lines), len(set(lines)), "an event was printed twice")
 
-        port = free_ports(1)[0]
-        reader.commands.append(f"lapse console --no-browser --listen 127.0.0.1:{port}")
-        console = reader.start_command("lapse console", "dev1")
-        eventually("the console runs", lambda: "#login=" in console())
-        program = (
-            documents.block(reader.path, "import requests")
-            .replace("7405", str(port))
-            .replace("~/.config", str(reader.dir / "config"))
-        )
-        (reader.work / "list.py").write_text(program)
-        self.assertIn(missed, reader.shell("dev1", "/usr/bin/python3 list.py"))
-        reader.assert_all_commands_ran()
-
-    def test_probe_commands_work(self):
-        reader = Reader(self, "docs/guides/probe.md", nodes=3)
-        pki = reader.dir / "cluster" / "pki"
-        (reader.work / "pki").symlink_to(pki)
-        web = Web(
-            reader.dir,
-            reader.endpoints,
-            [pki / name for name in ("proxy1.pem", "proxy1.key", "ca.pem")],
-            self.addCleanup,
-        )
-        for command in ("lapse pki issue", "lapse cluster roles set", "cat >probe.yaml", "lapse policy apply"):
-            reader.run_command(command)
-        file = reader.take("cat >probe.conf")
-        for there, here in {
-            "localhost:7400": reader.endpoints,
-            "localhost:8080": f"127.0.0.1:{web.port}",
-            ":7483": f":{free_ports(1)[0]}",
-        }.items():
-            self.assertIn(there, file)
-            file = file.replace(there, here)
-        reader.shell("operator", file)
-        self.assertRegex(
-            reader.run_command("lapse probe"),
-            documents.block(reader.path, "reports: OK").strip().replace("2 ms", r"\d+ ms").replace("5 ms", r"\d+ ms"),
-        )
-        self.assertIn("web1", reader.run_command("lapse barrier", code=7))  # The point cannot terminate open sessions.
-        output = reader.run_command("revision()")
-        print(output, flush=True)
-        self.assertRegex(output, r"writes: [1-9]\d?\n")
-        reader.grant("dev1", "db/prod/orders")  # The starter policy allows this request.
-        head = (reader.work / "probe.conf").read_text().partition("[target")[0]
-        for targets in (
-            documents.block(reader.path, "[target stock]"),
-            documents.block("docs/man/lapse-probe.5", "[target orders]").partition("[target")[2],
-        ):
-            (reader.work / "others.conf").write_text(head + ("" if targets.startswith("[") else "[target") + targets)
-            self.assertIn("is valid", reader.shell("operator", "lapse probe --config others.conf --check-config"))
+        if harness.is_built("console"):
+            port = free_ports(1)[0]
+            reader.commands.append(f"lapse console --no-browser --listen 127.0.0.1:{port}")
+            console = reader.start_command("lapse console", "dev1")
+            eventually("the console runs", lambda: "#login=" in console())
+            program = (
+                documents.block(reader.path, "import requests")
+                .replace("7405", str(port))
+                .replace("~/.config", str(reader.dir / "config"))
+            )
+            (reader.work / "list.py").write_text(program)
+            self.assertIn(missed, reader.shell("dev1", "/usr/bin/python3 list.py"))
         reader.assert_all_commands_ran()
 
     def test_three_nodes_start_as_the_manual_pages_describe(self):
@@ -682,6 +576,7 @@ class DocumentsTest(unittest.TestCase):
         reported = set(re.findall(r'Reader\(self, "([^"]+)"', pathlib.Path(__file__).read_text()))
         # test_tutorial.py, test_login_tutorial.py and test_apply.py run the commands of these documents.
         reported |= {"docs/guides/databases.md", "docs/guides/single-sign-on.md", "docs/guides/access-as-files.md"}
+        reported |= {"docs/guides/console.md", "docs/guides/probe.md"}  # See test_guide.py of each integration.
         reported.add("CHANGELOG.md")  # test_migration.py runs its commands.
         has = {
             str(path.relative_to(ROOT))

@@ -12,8 +12,7 @@ import unittest
 
 import pytest
 
-from tests.integrations.common import postgres
-from tests.support.harness import LAPSE, LAPSED, postgres_programs, run
+from tests.support.harness import LAPSE, LAPSED, run
 
 pytestmark = pytest.mark.no_sanitizer
 
@@ -471,32 +470,3 @@ class Machine(unittest.TestCase):
         hba.with_suffix(".conf.new").symlink_to(roots)
         run("bash", "-c", script, check=False)
         self.assertEqual((roots.read_text(), roots.owner()), ("root's\n", "root"))
-
-    @unittest.skipUnless(postgres_programs(), "there is no PostgreSQL server")
-    def test_the_owner_of_a_database_cannot_make_the_superuser_run_its_functions(self):
-        calls = re.findall(r"""sql -c (["'])(SELECT .*?)\1""", (self.dir / "orders-db/install.sh").read_text())
-        self.assertEqual(len(calls), 2)
-        with postgres.Postgres() as server:
-
-            def sql(text):
-                return run(
-                    server.programs / "psql",
-                    "-Xh",
-                    server.dir,
-                    "-p",
-                    server.port,
-                    "-U",
-                    postgres.SUPERUSER,
-                    "postgres",
-                    "-c",
-                    text,
-                ).stdout
-
-            sql("ALTER DATABASE postgres SET search_path = public, pg_catalog")
-            for function in "pg_sleep(numeric)", "pg_reload_conf()", "to_regrole(text)":
-                sql(
-                    f"CREATE FUNCTION public.{function} RETURNS int LANGUAGE plpgsql AS 'BEGIN RAISE "
-                    "division_by_zero; END'"
-                )
-            for _, text in calls:
-                sql(text)

@@ -1,68 +1,22 @@
 """Tests that every kind of enforcement point records usage: the agent behind a real nginx, checks that nodes serve, and
 points that misuse the protocol.
 
-Reviews, reports and campaigns list unused access first, and report "never" only when that is certain. The tests of PAM,
-the proxy and the provisioner cover usage in their own files."""
+Reviews report "never" only when that is certain. The tests of the integrations cover usage in their own files."""
 
-import concurrent.futures
 import contextlib
 import json
-import shlex
 import signal
 import socket
 import ssl
-import unittest
 
 import pytest
 
-from tests.support import documents
-from tests.integrations.console.console import Console
-from tests.support.harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, grpc, messages, principal
+from tests.e2e.records.use_case import UseCase
+from tests.support.harness import eventually, grpc, messages
 from tests.support.point import Point
-from tests.support.proxies import Application, Process, fetch, shipped, user, write_nginx
+from tests.support.proxies import fetch, user
 
 pytestmark = pytest.mark.no_sanitizer
-
-AGENT = """
-[cluster]
-endpoints = {endpoints}
-certificate = {certificate}
-key = {key}
-ca-file = {authorities}
-[point]
-id = {id}
-scope = {id}/*
-lease-ms = 5000
-[http]
-listen = 127.0.0.1:{port}
-proxy = nginx
-[local]
-listen = unix:{dir}/{id}.sock
-state = {dir}/{id}.sessions
-[map tokens]
-match.path = /api/*
-token = ${{header:Authorization}}
-resource = {id}/api
-action = read
-[map all]
-subject = user:${{header:X-Forwarded-User}}
-resource = {id}/${{path}}
-action = read
-"""
-POLICY = """\
-policy: all
-rules:
-  - name: shop
-    requesters: ["*"]
-    subjects: ["*"]
-    resources: ["shop/*"]
-    eligibility: required
-  - name: others
-    requesters: ["*"]
-    subjects: ["*"]
-    resources: ["web/*", "killed/*", "node/*", "batch/*", "old/*", "family/*", "login/*"]
-    delegation: {depth: 1}
-"""
 
 
 class Reporter(Point):
@@ -84,97 +38,7 @@ class Reporter(Point):
         return eventually("the batch has a response", lambda: self.results)[0].code
 
 
-class Use(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster(settings=LONG_LEASES))
-        cls.dir = cls.cluster.dir
-        cls.dir.chmod(0o755)
-        (cls.dir / "users").write_text("dev1:{PLAIN}pw\ndev2:{PLAIN}pw\n")
-        (cls.dir / "users").chmod(0o644)
-        (cls.dir / "policy.yaml").write_text(POLICY)
-        cls.cluster.lapse("operator", "policy", "apply", cls.dir / "policy.yaml")
-        cls.application = Application()
-        cls.addClassCleanup(cls.application.shutdown)
-
-    def agent(self, name):
-        """Starts an agent that guards NAME/*, behind nginx. The agent listens on `port`, and nginx on `site`."""
-        port, site_port = free_ports(2)
-        certificate, key, ca = self.cluster.pki.files("proxy1")
-        config = self.dir / f"{name}.conf"
-        config.write_text(
-            AGENT.format(
-                endpoints=",".join(node.endpoint for node in self.cluster.nodes),
-                certificate=certificate,
-                key=key,
-                authorities=ca,
-                id=name,
-                port=port,
-                dir=self.dir,
-            )
-        )
-        site = shipped(
-            "dist/nginx/lapse.conf",
-            {
-                "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{port}",
-                "127.0.0.1:8080": f"127.0.0.1:{site_port}",
-                "127.0.0.1:8081": f"127.0.0.1:{self.application.server_port}",
-                "/etc/nginx/users": str(self.dir / "users"),
-            },
-        )
-        agent = Process(name, self.dir, LAPSE, "agent", "--config", config).start()
-        self.addCleanup(agent.stop)
-        nginx = write_nginx(self.dir, site, f"nginx-{name}")
-        self.addCleanup(
-            Process(nginx.stem, self.dir, "nginx", "-p", self.dir, "-e", self.dir / "nginx-error.log", "-c", nginx)
-            .start()
-            .stop
-        )
-        agent.port, agent.site = port, site_port
-        eventually(
-            "nginx and the agent are ready", lambda: fetch(port, "/readyz")[0] == 200 and fetch(site_port, "/")[0] != 0
-        )
-        return agent
-
-    def grant(self, resource, **fields):
-        return self.cluster.request_active(subject="user:dev1", resource=resource, actions=["read"], **fields).id
-
-    def visit(self, agent, path, n):
-        """Makes `n` allowed requests. A request is retried if it is denied because the agent lacks the grant or a
-        lease."""
-
-        def once(_):
-            eventually("nginx admits dev1", lambda: fetch(agent.site, path, user("dev1"))[0] == 200)
-
-        with concurrent.futures.ThreadPoolExecutor(4) as pool:
-            list(pool.map(once, range(n)))
-
-    def times_used(self, grant):
-        return self.cluster.grants("auditor", "Get", self.cluster.leader(), grant_id=grant).grant.times_used
-
-    def use(self, grant, who="auditor", *flags):
-        return json.loads(self.cluster.lapse(who, "evidence", grant, "--format", "json", *flags, code=None).stdout)[
-            "use"
-        ]
-
-    def documented(self, words, grant=""):
-        """Runs the guide's code block that contains `words`, and returns its output."""
-        commands = documents.commands(documents.block("docs/guides/lifecycle.md", words))
-        return "".join(
-            self.cluster.output("auditor", *shlex.split(command.replace("$GRANT", grant))[1:]) for command in commands
-        )
-
-    def review(self, below, *flags):
-        lines = self.cluster.output("auditor", "review", "--output", "json", *flags).splitlines()
-        return [found for found in map(json.loads, lines) if found["what"].startswith(below)]
-
-    def verdicts(self, below, *flags):
-        return [
-            (found["finding"], found["grant"] or found["eligibility"])
-            for found in self.review(below, *flags)
-            if "grant" in found
-        ]
-
+class Use(UseCase):
     def test_n_requests_through_nginx_are_n_uses_also_before_a_revocation_a_new_leader_and_a_stop(self):
         agent = self.agent("web")
         first, revoked, last = self.grant("web/first"), self.grant("web/revoked"), self.grant("web/last")
@@ -216,91 +80,6 @@ class Use(unittest.TestCase):
             ),
         )
         self.cluster.assert_one_history()
-
-    def test_review_report_and_campaign_list_unused_access_first(self):
-        for name in ("a-used", "b-unasked", "c-unused"):
-            self.cluster.lapse(
-                "operator",
-                "eligibility",
-                "put",
-                name,
-                "--member",
-                principal("dev1"),
-                "--resource",
-                f"shop/{name}",
-                "--expires",
-                "+90d",
-                "--reason",
-                "on call",
-            )
-        self.cluster.lapse(
-            "operator",
-            "campaign",
-            "start",
-            "2026-q1",
-            "--due",
-            "+14d",
-            "--resource",
-            "shop/*",
-            "--reason",
-            "each quarter",
-        )
-        agent = self.agent("shop")
-        used, planted = self.grant("shop/a-used"), self.grant("shop/c-unused")
-        self.assertIn(
-            "shop has not declared that it reports all use",
-            self.use(planted)["summary"],
-            "the grant may have been used a moment ago",
-        )
-        expected = [("NEVER_USED", planted), ("NEVER_USED", "c-unused"), ("NEVER_REQUESTED", "b-unasked")]
-        eventually(
-            "the agent has reported",
-            lambda: self.visit(agent, "/a-used", 1) or self.verdicts("shop/") == expected,
-            pause_s=0.5,
-        )
-        self.assertEqual(self.review("shop/")[0]["grant"], planted)
-        self.assertIn("NEVER_USED", self.documented("lapse review --since 7d").splitlines()[1])
-        self.assertTrue(self.use(planted)["never_used"])
-        self.assertFalse(
-            self.use(planted, "dev1")["never_used"],
-            "usage must be unknown to a caller who cannot see the enforcement points",
-        )
-        self.assertIn("no use on record", self.cluster.output("auditor", "get", planted))
-
-        text = self.cluster.lapse("auditor", "report", code=None).stdout
-        section = text[text.index("Unused access") : text.index("== Exposures")]
-        self.assertIn(f"active grant {planted}: never used, up to", section)
-        self.assertNotIn(used, section)
-
-        items = [("NEVER_USED", "c-unused"), ("NEVER_REQUESTED", "b-unasked"), ("USED", "a-used")]
-        with Console(self.dir, self.cluster.environment("auditor")) as console:
-            console.log_in()
-            self.assertEqual(
-                [
-                    (item["finding"], item["eligibility"])
-                    for item in console.ask("/console/campaign/2026-q1?format=json").json["items"]
-                ],
-                items,
-            )
-            self.assertRegex(console.ask("/console/campaign/2026-q1").body, "(?s)c-unused.*b-unasked.*a-used")
-            self.assertIn("<h2>Usage</h2>", console.ask(f"/console/evidence/{used}").body)
-        self.cluster.lapse("operator", "eligibility", "certify", "a-used", "--expires", "+90d")
-        self.assertNotIn("a-used", self.documented("lapse campaign show 2026-q1"))
-        self.assertIn("no open campaign", self.cluster.lapse("auditor", "campaign", "show", "2026", code=None).stderr)
-
-        # After the point has shut down cleanly, the audit log alone proves that the grant was unused.
-        self.cluster.grants("dev1", "Complete", grant_id=planted)
-        agent.stop()
-        export, keys = self.dir / "audit.jsonl", self.dir / "keys.json"
-
-        def is_proven():
-            # Adds a later record to the audit log.
-            self.cluster.lapse("operator", "cluster", "roles", "set", principal("dev2"), "requester")
-            keys.write_text(self.cluster.output("auditor", "audit", "keys"))
-            export.write_text(self.cluster.output("auditor", "audit", "export"))
-            return self.use(planted, "auditor", "--export", export, "--keys", keys)["summary"] == "never used"
-
-        eventually("an export proves that the grant was unused", is_proven, pause_s=0.5)
 
     def test_killed_point_makes_usage_unknown_instead_of_never_used(self):
         agent = self.agent("killed")

@@ -1,5 +1,4 @@
-"""The build without optional features, which scripts/quickstart uses. It must link, and must reject a configuration
-that needs a feature."""
+"""Builds with few features. Each must link, and must reject a configuration that needs another feature."""
 
 import os
 import pathlib
@@ -14,6 +13,8 @@ from tests.support.harness import ROOT
 
 pytestmark = [pytest.mark.no_sanitizer, pytest.mark.long]
 
+INTEGRATIONS = "console", "proxy", "provisioner", "mcp", "pam", "probe"
+
 
 def run(*command, **environment):
     return subprocess.run(
@@ -21,35 +22,46 @@ def run(*command, **environment):
     )
 
 
+def check(*command):
+    result = run(*command)
+    assert result.returncode == 0, result.stdout[-4000:]
+
+
 class MinimalBuildTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.dir = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="lapse-minimal-")))
-        build = cls.dir / "build"
-        cls.lapse, cls.lapsed = build / "client/lapse", build / "node/lapsed"
-        for command in (
-            [
-                "meson",
-                "setup",
-                build,
-                ROOT,
-                "-Dauto_features=disabled",
-                "-Dprovisioner=enabled",
-                "-Dprobe=enabled",
-                "-Dbuildtype=debug",
-                "-Dc_args=-g0",
-                "-Dwerror=true",
-            ],
-            ["ninja", "-C", build, "node/lapsed", "client/lapse"],
-        ):
-            result = run(*command)
-            assert result.returncode == 0, result.stdout[-4000:]
+        cls.build_dir = cls.dir / "build"
+        cls.lapse, cls.lapsed = cls.build_dir / "client/lapse", cls.build_dir / "node/lapsed"
+        options = "-Dauto_features=disabled", "-Dbuildtype=debug", "-Dc_args=-g0", "-Dwerror=true"
+        check("meson", "setup", cls.build_dir, ROOT, *options)
+
+    def build(self, *features):
+        """Builds the core and only these integrations."""
+        options = (f"-D{name}={'enabled' if name in features else 'disabled'}" for name in INTEGRATIONS)
+        check("meson", "configure", self.build_dir, *options)
+        check("ninja", "-C", self.build_dir)
+
+    def write_example(self, command, kind):
+        config = self.dir / f"{command}.conf"
+        config.write_text(re.sub(r"(?m)^kind = .*", f"kind = {kind}", run(self.lapse, command, "--example").stdout))
+        return config
 
     def assert_rejected(self, result, option):
         self.assertNotEqual(result.returncode, 0, result.stdout)
         self.assertIn(option, result.stdout)
 
+    def test_each_integration_builds_alone(self):
+        for name in INTEGRATIONS:
+            with self.subTest(name):
+                self.build(name)
+                files = run("meson", "introspect", "--installed", self.build_dir).stdout
+                self.assertEqual(
+                    {each for each in INTEGRATIONS if re.search(f"lapse-{each}|{each}_lapse", files)}, {name}
+                )
+
     def test_the_programs_link_no_optional_library(self):
+        self.build("console", "probe")
         libraries = run(
             "readelf",
             "--dynamic",
@@ -58,17 +70,16 @@ class MinimalBuildTest(unittest.TestCase):
             *filter(pathlib.Path.is_file, self.lapse.parent.glob("lapse-*")),
         ).stdout
         self.assertIn("libuv", libraries)
-        self.assertNotRegex(libraries, "libsystemd|libmariadb|libpam")
+        self.assertNotRegex(libraries, "libsystemd|libmariadb|libpam|libpq|libhttp_parser")
 
-    def test_a_mariadb_configuration_is_rejected(self):
-        for command in "provisioner", "probe":
-            with self.subTest(command):
-                config = self.dir / f"{command}.conf"
-                config.write_text(
-                    re.sub(r"(?m)^kind = .*", "kind = mariadb", run(self.lapse, command, "--example").stdout)
-                )
-                self.assert_rejected(run(self.lapse, command, "--config", config), "-Dmariadb=enabled")
+    def test_a_configuration_for_a_missing_database_client_is_rejected(self):
+        self.build("provisioner", "probe")
+        for command, kind in ("provisioner", "mariadb"), ("probe", "mariadb"), ("probe", "postgresql"):
+            with self.subTest(command=command, kind=kind):
+                result = run(self.lapse, command, "--config", self.write_example(command, kind))
+                self.assert_rejected(result, f"-D{kind}=enabled")
 
     def test_a_node_that_systemd_expects_notifications_from_does_not_start(self):
+        self.build()
         result = run("timeout", "30", self.lapsed, "--dev", "--dir", self.dir / "node", NOTIFY_SOCKET="@lapse-test")
         self.assert_rejected(result, "-Dsystemd=enabled")
