@@ -28,73 +28,71 @@
 
 /* --- Messages ----------------------------------------------------------------------------------------------------- */
 
-void guard_registration(const struct lapse_guard *guard, struct buf *out)
+/* Appends a SubscribeRequest whose member `tag` is `member`. Encoding cannot fail, because each member's size limit is
+ * below the limit of the whole message. */
+static void encode_request(struct buf *out, uint32_t tag, const struct codec_message *schema, const void *member)
 {
     struct wire_writer writer = wire_writer(out);
-    const struct guard_settings *settings = &guard->settings;
-    size_t mark = wire_begin(&writer, lapse_v1_SubscribeRequest_registration_tag);
-    wire_put_bytes(&writer, lapse_v1_Registration_id_tag, slice_str(settings->id));
-    wire_put_bytes(&writer, lapse_v1_Registration_instance_tag, slice_of(guard->instance, sizeof guard->instance));
-    for (size_t i = 0; i < settings->n_scope; i++)
-        wire_put_bytes(&writer, lapse_v1_Registration_scope_tag, slice_str(settings->scope[i]));
-    wire_put_uint(&writer, lapse_v1_Registration_lease_ms_tag, settings->lease_ms);
-    if (guard->state.complete) {
-        wire_put_uint(&writer, lapse_v1_Registration_epoch_tag, guard->state.epoch);
-        wire_put_uint(&writer, lapse_v1_Registration_revision_tag, guard->state.revision);
-    }
-    wire_put_bytes(&writer, lapse_v1_Registration_head_tag, slice_of(guard->head.bytes, guard->head.len));
-    wire_put_uint(&writer, lapse_v1_Registration_termination_tag, settings->termination);
-    /* The grace period is how long a revocation must wait beyond the lease if this point is unreachable. */
-    wire_put_uint(&writer, lapse_v1_Registration_grace_ms_tag,
-                  settings->pause_ms +
-                      (settings->termination == LAPSE_TERMINATION_ALWAYS ? settings->terminate_timeout_ms : 0));
-    wire_put_bytes(&writer, lapse_v1_Registration_address_tag, slice_str(settings->address));
-    wire_put_uint(&writer, lapse_v1_Registration_level_tag, level_newest());
-    if (guard->state.known.epoch != 0) {
-        size_t inner = wire_begin(&writer, lapse_v1_Registration_known_tag);
-        wire_put_uint(&writer, lapse_v1_History_epoch_tag, guard->state.known.epoch);
-        wire_put_uint(&writer, lapse_v1_History_revision_tag, guard->state.known.revision);
-        if (guard->state.known.has_hash)
-            wire_put_bytes(&writer, lapse_v1_History_hash_tag,
-                           slice_of(guard->state.known.hash, sizeof guard->state.known.hash));
-        wire_put_bytes(&writer, lapse_v1_History_cluster_tag, slice_str(link_bound_cluster(guard->client->link)));
-        wire_end(&writer, inner);
-    }
-    wire_put_bytes(&writer, lapse_v1_Registration_process_tag, slice_of(guard->process_id, sizeof guard->process_id));
-    wire_put_bytes(&writer, lapse_v1_Registration_advisory_tag, slice_str(settings->advisory));
-    wire_put_bytes(&writer, REGISTRATION_LOCATIONS_TAG, buf_slice(&settings->locations));
-    wire_put_uint(&writer, lapse_v1_Registration_max_work_ms_tag, settings->max_work_ms);
-    wire_put_uint(&writer, lapse_v1_Registration_max_stale_ms_tag, settings->max_stale_ms);
-    wire_put_uint(&writer, lapse_v1_Registration_synchronize_first_tag, true);
-    wire_put_uint(&writer, lapse_v1_Registration_confined_tag, settings->is_confined);
+    const size_t mark = wire_begin(&writer, tag);
+    CHECK(lapse_is_ok(codec_encode(schema, member, out)));
     wire_end(&writer, mark);
     CHECK(!writer.failed);
 }
 
-/* A message that is being encoded. */
-struct outgoing_message {
-    struct buf bytes;
-    struct wire_writer writer;
-    size_t mark;
-};
-
-/* `tag` selects a member of SubscribeRequest. */
-static void send_begin(struct outgoing_message *message, uint32_t tag)
+void guard_registration(const struct lapse_guard *guard, struct buf *out)
 {
-    buf_init(&message->bytes, LIMIT_MESSAGE_IN);
-    message->writer = wire_writer(&message->bytes);
-    message->mark = wire_begin(&message->writer, tag);
+    const struct guard_settings *settings = &guard->settings;
+    const struct guard_state *state = &guard->state;
+    const char *scope[LIMIT_SCOPE_PATTERNS];
+    for (size_t i = 0; i < settings->n_scope; i++)
+        scope[i] = settings->scope[i];
+    struct guard_registration registration = {
+        .id = settings->id,
+        .instance = {guard->instance, sizeof guard->instance},
+        .scope = scope,
+        .n_scope = settings->n_scope,
+        .lease_ms = settings->lease_ms,
+        .epoch = state->complete ? state->epoch : 0,
+        .revision = state->complete ? state->revision : 0,
+        .head = {guard->head.bytes, guard->head.len},
+        .termination = settings->termination,
+        /* The grace period is how long a revocation must wait beyond the lease if this point is unreachable. */
+        .grace_ms = settings->pause_ms +
+                    (settings->termination == LAPSE_TERMINATION_ALWAYS ? settings->terminate_timeout_ms : 0),
+        .address = settings->address,
+        .level = level_newest(),
+        .process = {guard->process_id, sizeof guard->process_id},
+        .advisory = settings->advisory,
+        .locations = {settings->locations.data, settings->locations.len},
+        .max_work_ms = settings->max_work_ms,
+        .max_stale_ms = settings->max_stale_ms,
+        .synchronize_first = true,
+        .confined = settings->is_confined};
+    if (state->known.epoch != 0)
+        registration.known =
+            (struct lapse_history){.epoch = state->known.epoch,
+                                   .revision = state->known.revision,
+                                   .hash = {state->known.hash, state->known.has_hash ? sizeof state->known.hash : 0},
+                                   .cluster = link_bound_cluster(guard->client->link)};
+    encode_request(out, lapse_v1_SubscribeRequest_registration_tag, &schema_guard_registration, &registration);
 }
 
-static void send_end(struct lapse_guard *guard, struct outgoing_message *message)
+/* Sends an encoded SubscribeRequest on the guard's stream, and frees `bytes`. */
+static void send_bytes(struct lapse_guard *guard, struct buf *bytes)
 {
-    wire_end(&message->writer, message->mark);
-    /* Encoding cannot fail, because each member's size limit is below the limit of the whole message. */
-    CHECK(!message->writer.failed);
-    if (!grpc_request_send(guard->stream.request, buf_slice(&message->bytes)))
+    if (!grpc_request_send(guard->stream.request, buf_slice(bytes)))
         guard->stream.full = true;
-    buf_free(&message->bytes);
+    buf_free(bytes);
     guard->tokens--;
+}
+
+static void send_request(struct lapse_guard *guard, uint32_t tag, const struct codec_message *schema,
+                         const void *member)
+{
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_MESSAGE_IN);
+    encode_request(&bytes, tag, schema, member);
+    send_bytes(guard, &bytes);
 }
 
 /* Returns whether a message that is not urgent may be sent. */
@@ -149,17 +147,13 @@ void guard_send_acks(struct lapse_guard *guard, int64_t now_us)
         return;
 
     struct guard_stream *stream = &guard->stream;
-    const uint64_t received = limit_to_stream(guard, guard->state.received);
-    const uint64_t enforced = limit_to_stream(guard, guard->state.enforced);
-    CHECK(enforced <= received); /* guard_state_enforce limits `enforced`. */
-    struct outgoing_message message;
-    send_begin(&message, lapse_v1_SubscribeRequest_ack_tag);
-    wire_put_uint(&message.writer, lapse_v1_Ack_received_tag, received);
-    wire_put_uint(&message.writer, lapse_v1_Ack_enforced_tag, enforced);
-    send_end(guard, &message);
-    stream->received = received;
-    stream->enforced = enforced;
-    if (stream->unconfirmed_us != 0 && enforced >= guard->state.revision) {
+    const struct guard_ack ack = {.received = limit_to_stream(guard, guard->state.received),
+                                  .enforced = limit_to_stream(guard, guard->state.enforced)};
+    CHECK(ack.enforced <= ack.received); /* guard_state_enforce limits `enforced`. */
+    send_request(guard, lapse_v1_SubscribeRequest_ack_tag, &schema_guard_ack, &ack);
+    stream->received = ack.received;
+    stream->enforced = ack.enforced;
+    if (stream->unconfirmed_us != 0 && ack.enforced >= guard->state.revision) {
         histogram_add(&guard_confirmation_times, guard_now_us(guard) - stream->unconfirmed_us);
         stream->unconfirmed_us = 0;
     }
@@ -181,12 +175,9 @@ static void send_ping(struct lapse_guard *guard)
     uint64_t confirmed = can_confirm(guard) ? stream->enforced : 0;
     if (confirmed != 0 && is_quiet(guard))
         confirmed = limit_to_stream(guard, guard->state.enforced);
-    struct outgoing_message message;
-    send_begin(&message, lapse_v1_SubscribeRequest_ping_tag);
-    int64_t sent_us = guard_now_us(guard);
-    wire_put_uint(&message.writer, lapse_v1_Ping_sequence_tag, guard_state_ping(&guard->state, sent_us));
-    wire_put_uint(&message.writer, lapse_v1_Ping_confirmed_tag, confirmed);
-    send_end(guard, &message);
+    const int64_t sent_us = guard_now_us(guard);
+    const struct guard_ping ping = {.sequence = guard_state_ping(&guard->state, sent_us), .confirmed = confirmed};
+    send_request(guard, lapse_v1_SubscribeRequest_ping_tag, &schema_guard_ping, &ping);
     stream->pinged_us = sent_us;
     stream->pending_pings++;
     /* Add a jitter of 10% in either direction, so that points do not ping simultaneously. */
@@ -200,14 +191,13 @@ static void send_ping(struct lapse_guard *guard)
 
 uint64_t guard_send_early_ping(struct lapse_guard *guard, struct grpc_request *request, int64_t now_us)
 {
-    const uint64_t sequence = guard_state_ping(&guard->state, now_us);
-    struct outgoing_message message;
-    send_begin(&message, lapse_v1_SubscribeRequest_ping_tag);
-    wire_put_uint(&message.writer, lapse_v1_Ping_sequence_tag, sequence);
-    wire_end(&message.writer, message.mark);
-    (void)grpc_request_send(request, buf_slice(&message.bytes));
-    buf_free(&message.bytes);
-    return sequence;
+    const struct guard_ping ping = {.sequence = guard_state_ping(&guard->state, now_us)};
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_MESSAGE_IN);
+    encode_request(&bytes, lapse_v1_SubscribeRequest_ping_tag, &schema_guard_ping, &ping);
+    (void)grpc_request_send(request, buf_slice(&bytes));
+    buf_free(&bytes);
+    return ping.sequence;
 }
 
 /* --- Sessions ----------------------------------------------------------------------------------------------------- */
@@ -222,11 +212,41 @@ static int64_t send_exposures(struct lapse_guard *guard, int64_t now_us)
     const int64_t due_us = may_report ? guard_exposures_due_us(exposures, settled) : INT64_MAX;
     if (due_us > now_us || guard->tokens <= 0)
         return max_i64(due_us, now_us + 1000);
-    struct outgoing_message message;
-    send_begin(&message, lapse_v1_SubscribeRequest_exposures_tag);
-    guard_exposures_write(exposures, settled, &message.writer);
-    send_end(guard, &message);
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_MESSAGE_IN);
+    struct wire_writer writer = wire_writer(&bytes);
+    const size_t mark = wire_begin(&writer, lapse_v1_SubscribeRequest_exposures_tag);
+    guard_exposures_write(exposures, settled, &writer);
+    wire_end(&writer, mark);
+    CHECK(!writer.failed);
+    send_bytes(guard, &bytes);
     return INT64_MAX;
+}
+
+static void send_session_started(struct lapse_guard *guard, const struct session_report *report)
+{
+    const struct guard_session_started started = {.session = {report->session, sizeof report->session},
+                                                  .grant_id = report->grant,
+                                                  .description = report->description,
+                                                  .started_ms = report->started_ms,
+                                                  .sequence = report->sequence};
+    send_request(guard, lapse_v1_SubscribeRequest_session_started_tag, &schema_guard_session_started, &started);
+}
+
+static void send_session_ended(struct lapse_guard *guard, const struct session_report *report)
+{
+    const struct guard_session_ended ended = {.session = {report->session, sizeof report->session},
+                                              .ended_ms = report->ended_ms,
+                                              .record = report->record,
+                                              .tool_call_outcome = report->tool_call_outcome,
+                                              .barrier = report->barrier,
+                                              .advisory = report->advisory,
+                                              .failure = report->failure,
+                                              .sequence = report->sequence,
+                                              .grant_id = report->grant,
+                                              .description = report->description,
+                                              .started_ms = report->started_ms};
+    send_request(guard, lapse_v1_SubscribeRequest_session_ended_tag, &schema_guard_session_ended, &ended);
 }
 
 /* Sends the queued session reports. Returns when more can be sent. Call it under the lock. */
@@ -239,31 +259,10 @@ static int64_t send_reports(struct lapse_guard *guard, int64_t now_us)
         if (!may_send(guard) || now_us < guard->stream.reports_retry_us)
             return max_i64(now_us + 1000, guard->stream.reports_retry_us);
         const struct session_report *report = session_reports_take(sessions);
-        struct outgoing_message message;
-        send_begin(&message, report->ended ? lapse_v1_SubscribeRequest_session_ended_tag
-                                           : lapse_v1_SubscribeRequest_session_started_tag);
-        if (report->ended) {
-            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_session_tag,
-                           slice_of(report->session, sizeof report->session));
-            wire_put_uint(&message.writer, lapse_v1_SessionEnded_ended_ms_tag, (uint64_t)report->ended_ms);
-            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_record_tag, slice_str(report->record));
-            wire_put_uint(&message.writer, lapse_v1_SessionEnded_tool_call_outcome_tag, report->tool_call_outcome);
-            wire_put_uint(&message.writer, lapse_v1_SessionEnded_barrier_tag, report->barrier);
-            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_advisory_tag, slice_str(report->advisory));
-            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_failure_tag, slice_str(report->failure));
-            wire_put_uint(&message.writer, lapse_v1_SessionEnded_sequence_tag, report->sequence);
-            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_grant_id_tag, slice_str(report->grant));
-            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_description_tag, slice_str(report->description));
-            wire_put_uint(&message.writer, lapse_v1_SessionEnded_started_ms_tag, (uint64_t)report->started_ms);
-        } else {
-            wire_put_bytes(&message.writer, lapse_v1_SessionStarted_session_tag,
-                           slice_of(report->session, sizeof report->session));
-            wire_put_bytes(&message.writer, lapse_v1_SessionStarted_grant_id_tag, slice_str(report->grant));
-            wire_put_bytes(&message.writer, lapse_v1_SessionStarted_description_tag, slice_str(report->description));
-            wire_put_uint(&message.writer, lapse_v1_SessionStarted_started_ms_tag, (uint64_t)report->started_ms);
-            wire_put_uint(&message.writer, lapse_v1_SessionStarted_sequence_tag, report->sequence);
-        }
-        send_end(guard, &message);
+        if (report->ended)
+            send_session_ended(guard, report);
+        else
+            send_session_started(guard, report);
     }
     return INT64_MAX;
 }
@@ -310,13 +309,10 @@ static void send_uses(struct lapse_guard *guard, int64_t now_us)
          use = TAILQ_NEXT(use, entry))
         if (!use->sent && !use->done && use->again_us <= now_us) {
             char grant[GRANT_ID_TEXT_SIZE];
-            struct outgoing_message message;
             grant_id_format(use->grant, grant);
-            send_begin(&message, lapse_v1_SubscribeRequest_use_tag);
-            wire_put_bytes(&message.writer, lapse_v1_UseReport_request_id_tag, slice_str(use->request_id));
-            wire_put_bytes(&message.writer, lapse_v1_UseReport_grant_id_tag, slice_str(grant));
-            wire_put_uint(&message.writer, lapse_v1_UseReport_count_tag, use->count);
-            send_end(guard, &message);
+            const struct guard_use_report report = {
+                .request_id = use->request_id, .grant_id = grant, .count = use->count};
+            send_request(guard, lapse_v1_SubscribeRequest_use_tag, &schema_guard_use_report, &report);
             use->sent = use->ever_sent = true;
         }
 }
@@ -324,15 +320,14 @@ static void send_uses(struct lapse_guard *guard, int64_t now_us)
 /* Sends a batch of uses if one is ready. Returns when to try again. */
 static int64_t send_batch(struct lapse_guard *guard, int64_t now_us)
 {
-    struct outgoing_message message;
     int64_t due_us = guard_batches_next(guard, now_us);
     if (due_us > now_us)
         return due_us;
     if (guard->batches.bytes.len == 0 || !may_send(guard))
         return guard->stream.full ? INT64_MAX : now_us + 1000;
-    send_begin(&message, lapse_v1_SubscribeRequest_use_batch_tag);
-    CHECK(lapse_is_ok(buf_append(&message.bytes, guard->batches.bytes.data, guard->batches.bytes.len)));
-    send_end(guard, &message);
+    static const struct codec_message encoded = {.is_opaque = true};
+    const struct lapse_bytes batch = {guard->batches.bytes.data, guard->batches.bytes.len};
+    send_request(guard, lapse_v1_SubscribeRequest_use_batch_tag, &encoded, &batch);
     guard->stream.has_batch = true;
     return INT64_MAX;
 }
@@ -340,10 +335,10 @@ static int64_t send_batch(struct lapse_guard *guard, int64_t now_us)
 /* --- Refusals ----------------------------------------------------------------------------------------------------- */
 
 /* Converts the local time `at_us` to cluster time. Returns 0 if cluster time is unknown. */
-static uint64_t moment_ms(const struct lapse_guard *guard, int64_t at_us, int64_t now_us)
+static int64_t moment_ms(const struct lapse_guard *guard, int64_t at_us, int64_t now_us)
 {
     int64_t now_ms = guard_state_time_ms(&guard->state, now_us), past_ms = (now_us - at_us) / 1000;
-    return now_ms == INT64_MAX || now_ms < past_ms ? 0 : (uint64_t)(now_ms - past_ms);
+    return now_ms == INT64_MAX || now_ms < past_ms ? 0 : now_ms - past_ms;
 }
 
 /* Sends recorded denials. They accompany a ping, so they cause no extra wakeup. Each bucket of the denial table
@@ -357,17 +352,15 @@ static void send_refusals(struct lapse_guard *guard, int64_t now_us)
     guard->refusals_due_us = now_us + REFUSALS_PAUSE_US;
     for (uint32_t set = 0; set < LIMIT_GUARD_REFUSAL_SETS && may_send(guard); set++)
         if (guard_refusals_take(guard->refusals, set, &refusal)) {
-            struct outgoing_message message;
-            send_begin(&message, lapse_v1_SubscribeRequest_refusal_tag);
-            wire_put_bytes(&message.writer, lapse_v1_Refusal_subject_tag, slice_str(refusal.subject));
-            wire_put_bytes(&message.writer, lapse_v1_Refusal_resource_tag, slice_str(refusal.resource));
-            wire_put_bytes(&message.writer, lapse_v1_Refusal_action_tag, slice_str(refusal.action));
-            wire_put_bytes(&message.writer, lapse_v1_Refusal_reason_tag, slice_str(refusal.reason));
-            wire_put_bytes(&message.writer, lapse_v1_Refusal_grant_id_tag, slice_str(refusal.grant));
-            wire_put_uint(&message.writer, lapse_v1_Refusal_first_ms_tag, moment_ms(guard, refusal.first_us, now_us));
-            wire_put_uint(&message.writer, lapse_v1_Refusal_last_ms_tag, moment_ms(guard, refusal.last_us, now_us));
-            wire_put_uint(&message.writer, lapse_v1_Refusal_count_tag, refusal.count);
-            send_end(guard, &message);
+            const struct lapse_refusal report = {.subject = refusal.subject,
+                                                 .resource = refusal.resource,
+                                                 .action = refusal.action,
+                                                 .reason = refusal.reason,
+                                                 .grant_id = refusal.grant,
+                                                 .first_ms = moment_ms(guard, refusal.first_us, now_us),
+                                                 .last_ms = moment_ms(guard, refusal.last_us, now_us),
+                                                 .count = refusal.count};
+            send_request(guard, lapse_v1_SubscribeRequest_refusal_tag, &schema_refusal, &report);
         }
 }
 
@@ -375,12 +368,10 @@ static void send_refusals(struct lapse_guard *guard, int64_t now_us)
 
 void guard_deregister(struct lapse_guard *guard, bool leaves_work)
 {
-    struct outgoing_message message;
+    const struct guard_deregistration deregistration = {.not_ended = leaves_work};
     guard->refusals_due_us = 0; /* This is the last opportunity to send the recorded denials. */
     send_refusals(guard, guard_now_us(guard));
-    send_begin(&message, lapse_v1_SubscribeRequest_goodbye_tag);
-    wire_put_uint(&message.writer, lapse_v1_Goodbye_not_ended_tag, leaves_work);
-    send_end(guard, &message);
+    send_request(guard, lapse_v1_SubscribeRequest_goodbye_tag, &schema_guard_deregistration, &deregistration);
     grpc_request_half_close(guard->stream.request);
     guard->stream.half_closed = true;
 }
