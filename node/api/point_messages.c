@@ -38,9 +38,20 @@ static lapse_result random_id_of(const char *field, const void *bytes, size_t si
     return lapse_ok();
 }
 
-/* Validates the command and encodes it into `write`. */
-static lapse_result fill_write(struct point_write *write, const struct command *command, struct lapse_error *error)
+/* Attributes the command to the principal that opened the stream. */
+static void set_caller(const struct point_stream *stream, struct command *command)
 {
+    const struct core_call *call = stream->subscription.core_request;
+    command->principal = slice_str(call->principal);
+    command->login = core_call_login(call);
+    command->domains_revision = call->names;
+}
+
+/* Sets the command's caller, validates the command and encodes it into `write`. */
+static lapse_result fill_write(const struct point_stream *stream, struct point_write *write, struct command *command,
+                               struct lapse_error *error)
+{
+    set_caller(stream, command);
     lapse_result result = command_validate(command, error);
     if (lapse_is_ok(result))
         CHECK(lapse_is_ok(command_encode(command, &write->command)));
@@ -91,26 +102,23 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
     if (lapse_is_ok(result))
         stream->locations = core_call_keep(stream->subscription.core_request, (const char *)stream->locations.data,
                                            stream->locations.len);
-    const struct command command = {.type = COMMAND_REGISTER_POINT,
-                                    .key = key_of(stream, "register", &stream->instance),
-                                    .principal = slice_str(stream->subscription.core_request->principal),
-                                    .login = core_call_login(stream->subscription.core_request),
-                                    .domains_revision = stream->subscription.core_request->names,
-                                    .register_point = {.point = slice_str(registration->id),
-                                                       .scope = scope,
-                                                       .instance = stream->instance,
-                                                       .lease_ms = stream->lease_ms,
-                                                       .ends = (enum termination_mode)registration->termination,
-                                                       .grace_ms = registration->grace_ms,
-                                                       .address = slice_str(registration->address),
-                                                       .process = process,
-                                                       .locations = stream->locations,
-                                                       .max_work_ms = registration->max_work_ms,
-                                                       .max_stale_ms = registration->max_stale_ms,
-                                                       .advisory = slice_str(registration->advisory),
-                                                       .feature_level = registration->level}};
+    struct command command = {.type = COMMAND_REGISTER_POINT,
+                              .key = key_of(stream, "register", &stream->instance),
+                              .register_point = {.point = slice_str(registration->id),
+                                                 .scope = scope,
+                                                 .instance = stream->instance,
+                                                 .lease_ms = stream->lease_ms,
+                                                 .ends = (enum termination_mode)registration->termination,
+                                                 .grace_ms = registration->grace_ms,
+                                                 .address = slice_str(registration->address),
+                                                 .process = process,
+                                                 .locations = stream->locations,
+                                                 .max_work_ms = registration->max_work_ms,
+                                                 .max_stale_ms = registration->max_stale_ms,
+                                                 .advisory = slice_str(registration->advisory),
+                                                 .feature_level = registration->level}};
     if (lapse_is_ok(result))
-        result = fill_write(write, &command, error);
+        result = fill_write(stream, write, &command, error);
     if (lapse_is_ok(result) && registration->has_head)
         result = point_parse_head(stream, &registration->head, error);
     if (lapse_is_ok(result))
@@ -206,13 +214,11 @@ static void advance_sync(struct point_stream *stream)
         sync->sent_ms = now_ms;
         if (!keeps_up)
             return;
-        const struct command command = {.type = COMMAND_ACTIVATE_POINT,
-                                        .key = key_of(stream, "activate", &stream->instance),
-                                        .principal = slice_str(subscription->core_request->principal),
-                                        .login = core_call_login(subscription->core_request),
-                                        .domains_revision = subscription->core_request->names,
-                                        .activate_point.instance = stream->instance};
+        struct command command = {.type = COMMAND_ACTIVATE_POINT,
+                                  .key = key_of(stream, "activate", &stream->instance),
+                                  .activate_point.instance = stream->instance};
         struct point_write *write = point_write_new(stream, POINT_WRITE_ACTIVATE);
+        set_caller(stream, &command);
         CHECK(lapse_is_ok(command_encode(&command, &write->command)));
         write->is_urgent = true;
         sync->state = POINT_SYNC_ACTIVATING;
@@ -321,11 +327,11 @@ static lapse_result handle_deregister(struct point_stream *stream, const lapse_v
 
 /* Queues a report. A malformed or rate-limited report is queued as refused. A refused report is not recorded, but the
  * stream stays open, so that no access is interrupted. */
-static void begin_report(struct point_stream *stream, struct point_write *write, const struct command *command,
+static void begin_report(struct point_stream *stream, struct point_write *write, struct command *command,
                          lapse_result parsed, struct lapse_error *error)
 {
     if (lapse_is_ok(parsed))
-        parsed = fill_write(write, command, error);
+        parsed = fill_write(stream, write, command, error);
     if (lapse_is_ok(parsed) && !write->is_urgent)
         parsed = count_request(write->stream, error);
     if (!lapse_is_ok(parsed))
@@ -357,9 +363,6 @@ static lapse_result handle_session_started(struct point_stream *stream, const la
     (void)snprintf(what, sizeof what, "began %s %s", began->grant_id, instance);
     struct command command = {.type = COMMAND_REPORT_SESSION_START,
                               .key = key_of(stream, what, &session),
-                              .principal = slice_str(stream->subscription.core_request->principal),
-                              .login = core_call_login(stream->subscription.core_request),
-                              .domains_revision = stream->subscription.core_request->names,
                               .report_session_start = {.description = slice_str(began->description),
                                                        .instance = stream->instance,
                                                        .session = session,
@@ -380,9 +383,6 @@ static lapse_result handle_session_ended(struct point_stream *stream, const laps
     struct command command = {
         .type = COMMAND_REPORT_SESSION_END,
         .key = key_of(stream, "ended", &session),
-        .principal = slice_str(stream->subscription.core_request->principal),
-        .login = core_call_login(stream->subscription.core_request),
-        .domains_revision = stream->subscription.core_request->names,
         .report_session_end = {.record = slice_str(ended->record),
                                .instance = stream->instance,
                                .session = session,
@@ -409,9 +409,6 @@ static lapse_result handle_use(struct point_stream *stream, const lapse_v1_Subsc
                           "use: request_id is missing; it is required to match the response to the request");
     struct command command = {.type = COMMAND_USE,
                               .key = parse_request_key(stream->subscription.core_request->principal, use->request_id),
-                              .principal = slice_str(stream->subscription.core_request->principal),
-                              .login = core_call_login(stream->subscription.core_request),
-                              .domains_revision = stream->subscription.core_request->names,
                               .use.count = use->count == 0 ? 1 : use->count};
     struct point_write *write = point_write_new(stream, POINT_WRITE_USE);
     (void)snprintf(write->request_id, sizeof write->request_id, "%s", use->request_id);
@@ -426,11 +423,7 @@ static lapse_result handle_use_batch(struct point_stream *stream, struct slice b
 {
     struct use_batch batch;
     char what[LIMIT_REQUEST_ID + 1];
-    struct command command = {.type = COMMAND_RECORD_USE,
-                              .principal = slice_str(stream->subscription.core_request->principal),
-                              .login = core_call_login(stream->subscription.core_request),
-                              .domains_revision = stream->subscription.core_request->names,
-                              .record_use.instance = stream->instance};
+    struct command command = {.type = COMMAND_RECORD_USE, .record_use.instance = stream->instance};
     lapse_result result =
         parse_nested(bytes, lapse_v1_SubscribeRequest_use_batch_tag, "use_batch", &command.record_use.batch, error);
     if (lapse_is_ok(result))
@@ -443,7 +436,7 @@ static lapse_result handle_use_batch(struct point_stream *stream, struct slice b
     command.key = key_of(stream, what, &stream->instance);
     struct point_write *write = point_write_new(stream, POINT_WRITE_USE_BATCH);
     memcpy(write->request_id, what, sizeof what);
-    if (!lapse_is_ok(fill_write(write, &command, error)))
+    if (!lapse_is_ok(fill_write(stream, write, &command, error)))
         write->outcome = *error;
     stream->has_batch = true;
     point_write_begin(stream, write);
@@ -455,11 +448,7 @@ static lapse_result handle_use_batch(struct point_stream *stream, struct slice b
  * flood the log. */
 static lapse_result handle_exposures(struct point_stream *stream, struct slice bytes, struct lapse_error *error)
 {
-    struct command command = {.type = COMMAND_REPORT_EXPOSURES,
-                              .principal = slice_str(stream->subscription.core_request->principal),
-                              .login = core_call_login(stream->subscription.core_request),
-                              .domains_revision = stream->subscription.core_request->names,
-                              .report_exposures.instance = stream->instance};
+    struct command command = {.type = COMMAND_REPORT_EXPOSURES, .report_exposures.instance = stream->instance};
     if (stream->has_report)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "exposures: wait for the result of the previous report");
     lapse_result result = parse_nested(bytes, lapse_v1_SubscribeRequest_exposures_tag, "exposures",
