@@ -25,9 +25,7 @@
 /* Maximum time for which the guard's thread sleeps before it checks a distant deadline again. */
 #define RECHECK_INTERVAL_MS 60000
 #define DEREGISTER_MS 1000 /* How long lapse_guard_close waits for the stream to close. */
-/* If an iteration of the guard's loop starts more than this late, the thread is assumed to have been starved of CPU. */
-#define LATE_US 100000
-#define TIMER_SLACK_MS 2 /* Allowance for rounding errors when timer expiries are compared. */
+#define TIMER_SLACK_MS 2   /* Allowance for rounding errors when timer expiries are compared. */
 /* A guard whose lease is longer than this threshold uses a longer keepalive interval by default. */
 #define LONG_LEASE_MS 5000
 /* A guard's default keepalive timeout. It can be long, because the guard hedges an unresponsive connection. */
@@ -461,10 +459,6 @@ static void arm_timer(struct lapse_guard *guard, int64_t due_us)
 static void run_iteration(struct lapse_guard *guard)
 {
     int64_t now_us = guard_now_us(guard);
-    /* Extend the stream's timeout by this thread's delay, plus some time to read the messages that have arrived
-     * meanwhile. */
-    if (now_us - LATE_US > guard->due_us)
-        guard->stream.late_us += now_us - guard->due_us + LATE_US;
     if (guard->state.time_us != 0) /* Accept new node certificates even if this machine's clock is behind. */
         tls_set_latest(guard_state_time_ms(&guard->state, now_us));
     if (guard->changed_view)
@@ -476,7 +470,7 @@ static void run_iteration(struct lapse_guard *guard)
     run_session_callbacks(guard);
     confirm_sessions(guard);
     due_us = min_i64(due_us, guard->state.valid_until_us > now_us ? guard->state.valid_until_us : INT64_MAX);
-    due_us = min_i64(due_us, guard_stream_check_timeout(guard, now_us));
+    due_us = min_i64(due_us, guard_failover_check(guard, now_us));
     due_us = min_i64(due_us, guard_send_due(guard, now_us));
     due_us = min_i64(due_us, guard_history_notify(guard, now_us));
     /* The timer's clock stops while the machine is suspended, so also compare its remaining time. */
@@ -492,9 +486,9 @@ static void on_timer(uv_timer_t *timer)
     struct lapse_guard *guard = timer->data;
     if (!guard->closing)
         run_iteration(guard);
-    else if (guard->stream.request != NULL && guard_now_us(guard) >= guard->close_by_us)
+    else if (guard->stream.state != GUARD_STREAM_CLOSED && guard_now_us(guard) >= guard->close_by_us)
         guard_stream_cancel(guard, "the guard is closed");
-    else if (guard->stream.request != NULL)
+    else if (guard->stream.state != GUARD_STREAM_CLOSED)
         arm_timer(guard, guard->close_by_us);
 }
 
@@ -546,7 +540,7 @@ static void run_reload(struct client_task *task)
     guard_hedge_stop(guard);
     link_renew(guard->client->link);
     guard_stream_cancel(guard, "the certificate was reloaded");
-    guard->pending.not_before_ms = 0;
+    guard->failover.pending.not_before_ms = 0;
     client_process_queue(guard->client);
 }
 
@@ -568,13 +562,10 @@ static void run_start(struct client_task *task)
     struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, start_task);
     CHECK(uv_timer_init(client_thread_loop(guard->client->thread), &guard->timer) == 0);
     guard->timer.data = guard;
-    guard->client->on_move = guard_stream_on_move;
+    guard->client->on_move = guard_failover_on_move;
     guard->client->on_hedge = guard_hedge_start;
     guard->client->on_move_arg = guard;
-    guard->stream.step_us = guard_now_us(guard);
-    /* Large deployments use long leases, and a restarted node there needs longer to readmit its points. */
-    link_set_search_interval(guard->client->link, 3 * guard->settings.lease_ms);
-    client_wait(guard->client, &guard->pending);
+    guard_failover_start(guard);
     run_iteration(guard);
 }
 
@@ -702,8 +693,7 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
     guard->start_task.run = run_start;
     guard->wake_task.run = run_iteration_task;
     guard->reload_task.run = run_reload;
-    guard->pending.ops = &guard_pending_ops;
-    guard->pending.deadline_ms = INT64_MAX;
+    guard->failover.pending.deadline_ms = INT64_MAX;
     guard->locks = guard_locks_new();
     guard->refusals = guard_refusals_new();
     guard->tally = guard_tally_new();
@@ -844,11 +834,11 @@ static void run_close(struct client_task *task)
     const bool is_list_outdated = leaves_work && guard->sessions.exposures.has_unlisted_grant;
     pthread_mutex_unlock(&guard->lock);
     guard_reset(guard, false);
-    client_wait_end(guard->client, &guard->pending);
-    if (guard->stream.request == NULL) {
+    client_wait_end(guard->client, &guard->failover.pending);
+    if (guard->stream.state == GUARD_STREAM_CLOSED) {
         guard_finish(guard);
-    } else if (guard->stream.admitted && guard->stream.fault.code == LAPSE_OK && !is_list_outdated) {
-        guard_deregister(guard, leaves_work);
+    } else if (guard_stream_is_usable(&guard->stream) && !is_list_outdated) {
+        guard_stream_leave(guard, leaves_work);
         guard->close_by_us = guard_now_us(guard) + DEREGISTER_MS * 1000LL;
         arm_timer(guard, guard->close_by_us);
     } else {

@@ -38,7 +38,7 @@ void guard_batches_drop(struct lapse_guard *guard)
     buf_free(&batches->bytes);
     buf_init(&batches->bytes, LIMIT_OBJECT_BYTES);
     batches->again_us = batches->pause_us = 0;
-    guard->stream.has_batch = false;
+    guard->stream.sender.has_batch = false;
 }
 
 /* Returns the estimated cluster time without the allowance for pauses, or 0 if it is unknown. */
@@ -93,7 +93,7 @@ static int64_t build_batch(struct lapse_guard *guard, int64_t now_us)
 int64_t guard_batches_next(struct lapse_guard *guard, int64_t now_us)
 {
     struct guard_batches *batches = &guard->batches;
-    if (guard->stream.has_batch || batches->is_over)
+    if (guard->stream.sender.has_batch || batches->is_over)
         return INT64_MAX;
     return batches->bytes.len > 0 ? batches->again_us : build_batch(guard, now_us);
 }
@@ -111,11 +111,11 @@ bool guard_batches_result(struct lapse_guard *guard, const struct guard_write_re
     struct guard_batches *batches = &guard->batches;
     char id[LIMIT_REQUEST_ID + 1];
     (void)snprintf(id, sizeof id, USE_BATCH_ID, (unsigned long long)batches->sequence);
-    if (!guard->stream.has_batch || strcmp(id, result->request_id) != 0)
+    if (!guard->stream.sender.has_batch || strcmp(id, result->request_id) != 0)
         return false;
     const enum lapse_code code = (enum lapse_code)result->code;
     const bool is_permanent = code == LAPSE_PERMISSION_DENIED || code == LAPSE_INVALID_ARGUMENT;
-    guard->stream.has_batch = false;
+    guard->stream.sender.has_batch = false;
     if (is_permanent)
         batches->lost_ms = guard_session_time(guard).ms;
     if (code == LAPSE_OK || is_permanent) {
@@ -141,7 +141,7 @@ static void run_last(struct client_task *task)
     batches->is_collected = false;
     batches->round_us = batches->again_us = 0;
     /* While disconnected, wait for a new stream only if there are uses to report. */
-    if (!guard->stream.admitted && (!has_uses || guard->state.fenced || guard->failed))
+    if (!guard_stream_is_admitted(&guard->stream) && (!has_uses || guard->state.fenced || guard->failed))
         finish_batches(guard);
     guard_wake(guard);
 }

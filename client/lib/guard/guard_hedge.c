@@ -10,29 +10,24 @@
 #include "base/check.h"
 #include "client/lib/guard/guard_internal.h"
 
-static uint64_t resume_revision(const struct lapse_guard *guard)
-{
-    return guard->state.complete ? guard->state.revision : 0;
-}
-
 /* Returns the hedge with this request, or an unused slot if `request` is NULL. Returns NULL if there is none. */
 static struct guard_hedge *find_hedge(struct lapse_guard *guard, const struct grpc_request *request)
 {
-    for (size_t i = 0; i < ARRAY_LEN(guard->hedges); i++)
-        if (guard->hedges[i].request == request)
-            return &guard->hedges[i];
+    for (size_t i = 0; i < ARRAY_LEN(guard->failover.hedges); i++)
+        if (guard->failover.hedges[i].attempt.request == request)
+            return &guard->failover.hedges[i];
     return NULL;
 }
 
 static bool is_running(const struct guard_hedge *hedge)
 {
-    return hedge->request != NULL && !hedge->is_cancelled;
+    return hedge->attempt.request != NULL && !hedge->is_cancelled;
 }
 
 static void cancel_hedge(struct guard_hedge *hedge)
 {
     if (is_running(hedge))
-        grpc_request_cancel(hedge->request);
+        grpc_request_cancel(hedge->attempt.request);
     hedge->is_cancelled = true;
 }
 
@@ -42,19 +37,19 @@ void guard_hedge_start(void *arg, struct link_connection *connection)
     struct guard_hedge *hedge = find_hedge(guard, NULL);
     if (hedge == NULL)
         return;
-    *hedge = (struct guard_hedge){
-        .connection = connection, .opened_us = guard_now_us(guard), .revision = resume_revision(guard)};
-    if (!guard_stream_register(guard, &hedge->request, &hedge->connection))
+    *hedge = (struct guard_hedge){0};
+    if (!guard_stream_register(guard, connection, &hedge->attempt))
         return;
     /* A node that admits the point promptly responds to this ping, which saves a round trip. */
-    hedge->ping = guard_send_early_ping(guard, hedge->request, hedge->opened_us);
+    hedge->attempt.ping = guard_send_early_ping(guard, hedge->attempt.request, hedge->attempt.opened_us);
     guard_wake(guard);
 }
 
 void guard_hedge_cancel(struct lapse_guard *guard, const struct link_connection *connection)
 {
-    for (struct guard_hedge *hedge = guard->hedges; hedge < guard->hedges + ARRAY_LEN(guard->hedges); hedge++)
-        if (is_running(hedge) && (connection == NULL || strcmp(link_connection_endpoint(hedge->connection),
+    struct guard_hedge *const hedges = guard->failover.hedges;
+    for (struct guard_hedge *hedge = hedges; hedge < hedges + LIMIT_PEERS; hedge++)
+        if (is_running(hedge) && (connection == NULL || strcmp(link_connection_endpoint(hedge->attempt.connection),
                                                                link_connection_endpoint(connection)) == 0))
             cancel_hedge(hedge);
 }
@@ -67,8 +62,8 @@ void guard_hedge_stop(struct lapse_guard *guard)
 
 bool guard_hedge_is_running(const struct lapse_guard *guard)
 {
-    for (size_t i = 0; i < ARRAY_LEN(guard->hedges); i++)
-        if (is_running(&guard->hedges[i]))
+    for (size_t i = 0; i < ARRAY_LEN(guard->failover.hedges); i++)
+        if (is_running(&guard->failover.hedges[i]))
             return true;
     return false;
 }
@@ -78,17 +73,20 @@ bool guard_hedge_on_message(struct lapse_guard *guard, struct grpc_request *requ
     struct guard_hedge *hedge = find_hedge(guard, request);
     CHECK(hedge != NULL);
     /* A snapshot that the previous stream has completed meanwhile is not loaded again. */
-    if (hedge->is_cancelled || (hedge->revision == 0 && resume_revision(guard) != 0) ||
-        !link_adopt(hedge->connection)) {
+    if (hedge->is_cancelled || (hedge->attempt.revision == 0 && guard_stream_resume_revision(guard) != 0) ||
+        !link_adopt(hedge->attempt.connection)) {
         cancel_hedge(hedge);
         return false;
     }
-    guard->timeouts.slow_starts += guard->state.complete && guard->state.time_us == 0;
+    guard->failover.timeouts.slow_starts += guard->state.complete && guard->state.time_us == 0;
     link_hedge(guard->client->link, 0);
-    const struct guard_hedge winner = *hedge;
-    *hedge = (struct guard_hedge){.request = guard->stream.request, .connection = guard->stream.connection};
+    const struct guard_attempt winner = hedge->attempt;
+    *hedge = (struct guard_hedge){.attempt = guard->stream.attempt};
     guard_hedge_cancel(guard, NULL);
-    guard_stream_replace(guard, &winner);
+    client_wait_end(guard->client, &guard->failover.pending);
+    guard->failover.pending.is_idle = false;
+    guard_stream_detach(guard);
+    guard_stream_adopt(guard, &winner);
     return true;
 }
 
@@ -100,7 +98,7 @@ void guard_hedge_on_end(struct lapse_guard *guard, struct grpc_request *request,
     const bool has_lease = guard->state.valid_until_us > guard_now_us(guard);
     *slot = (struct guard_hedge){0};
     /* A node without a leader may have one soon, so its connection is kept for another attempt within the lease. */
-    link_call_ended(hedge.connection, !hedge.has_timed_out && (hedge.is_cancelled || has_lease));
+    link_call_ended(hedge.attempt.connection, !hedge.has_timed_out && (hedge.is_cancelled || has_lease));
     /* Only the stream handles a rejection of this point. It reconnects once it has no lease to lose. */
     if (!hedge.is_cancelled && !has_lease && !client_is_transient(code) && code != LAPSE_RESOURCE_EXHAUSTED &&
         code != LAPSE_DEADLINE_EXCEEDED)
@@ -109,16 +107,17 @@ void guard_hedge_on_end(struct lapse_guard *guard, struct grpc_request *request,
 
 int64_t guard_hedge_expire(struct lapse_guard *guard, int64_t now_us)
 {
-    const int64_t timeout_us = guard_admission_timeout_us(&guard->timeouts, guard->lease_ms * 1000ll);
+    const int64_t timeout_us = guard_admission_timeout_us(&guard->failover.timeouts, guard_lease_us(guard));
     int64_t next_us = INT64_MAX;
-    for (struct guard_hedge *hedge = guard->hedges; hedge < guard->hedges + ARRAY_LEN(guard->hedges); hedge++) {
+    struct guard_hedge *const hedges = guard->failover.hedges;
+    for (struct guard_hedge *hedge = hedges; hedge < hedges + LIMIT_PEERS; hedge++) {
         if (!is_running(hedge))
             continue;
-        if (now_us < hedge->opened_us + timeout_us) {
-            next_us = min_i64(next_us, hedge->opened_us + timeout_us);
+        if (now_us < hedge->attempt.opened_us + timeout_us) {
+            next_us = min_i64(next_us, hedge->attempt.opened_us + timeout_us);
             continue;
         }
-        guard->timeouts.given_up++;
+        guard->failover.timeouts.given_up++;
         hedge->has_timed_out = true;
         cancel_hedge(hedge);
     }

@@ -7,6 +7,7 @@
  *   lapse_guard_use        --lock-->     guard_send.c       sends pings, acks, reports and uses
  *   lapse_guard_session_*  --lock-->     guard_sessions.c   tracks sessions, their groups and their termination
  *   guard_tally_count      --list-->     guard_batches.c    reports the use of grants in batches
+ *                                        guard_failover.c   decides when and where to open the next stream
  *
  * A *view* is the input of a check: the guard's state (guard_state.h), the locks and the cache. A view is immutable, so
  * each change of the state or of a lock publishes a new view. A grant that is removed from the cache disappears from
@@ -18,11 +19,12 @@
 
 #include "base/clock.h"
 #include "client/lib/guard/guard_cache.h"
+#include "client/lib/guard/guard_failover.h"
 #include "client/lib/guard/guard_locks.h"
 #include "client/lib/guard/guard_refusals.h"
 #include "client/lib/guard/guard_sessions.h"
-#include "client/lib/guard/guard_timeouts.h"
 #include "client/lib/guard/guard_state.h"
+#include "client/lib/guard/guard_stream.h"
 #include "client/lib/guard/guard_tally.h"
 #include "client/lib/include/lapse_guard.h"
 #include "client/lib/client.h"
@@ -115,53 +117,6 @@ struct guard_head {
     size_t len;                       /* 0 if there is no head. */
 };
 
-/* The state of one stream. It is reset when the stream closes. */
-struct guard_stream {
-    struct grpc_request *request; /* NULL if there is no stream. */
-    struct link_connection *connection;
-    bool admitted;
-    /* A message has followed `registered`. If the node starts this stream with a resync, that resync has therefore
-     * arrived. */
-    bool settled;
-    bool half_closed; /* The guard has deregistered. */
-    bool full;      /* The send buffer is full, so only urgent messages are sent until the stream is writable again. */
-    bool has_batch; /* A batch of uses was sent on this stream and awaits its result. */
-    bool was_refused; /* The latest pong did not renew the lease. */
-    bool is_overdue;  /* The stream's next step is late, so the guard also tries other nodes. */
-    int64_t opened_us, last_contact_us;
-    /* Time of the latest step: the loss of the previous stream, the opening, the admission, the end of a snapshot, or
-     * the arrival of a lease renewal. */
-    int64_t step_us;
-    int64_t pinged_us, ping_due_us;
-    uint64_t early_ping;    /* The sequence number of a ping that was sent with the registration, or 0. */
-    uint32_t pending_pings; /* Number of pings that were sent since the node's latest message. */
-    int64_t event_us;       /* Arrival time of the latest event. */
-    /* How long the guard's thread was delayed since the last lease renewal. The delay is added to the time that the
-     * guard waits for the node. */
-    int64_t late_us;
-    uint64_t received, enforced; /* The revisions that were acknowledged on this stream. */
-    /* A hedge resumes at the revision of its registration, which the previous stream may have passed since. Until this
-     * stream has reached the cache's revision, this is the latest revision that it has repeated; otherwise 0. */
-    uint64_t repeated;
-    uint64_t awaited;       /* The latest revision that arrived in a message other than a pong. */
-    int64_t unconfirmed_us; /* Arrival time of the first event not yet confirmed as enforced; 0 if there is none. */
-    /* The period over which points spread their reconnects if this node fails, as announced in the latest pong. */
-    uint32_t reconnect_window_ms;
-    int64_t reports_retry_us; /* No session report is sent before this time. */
-    int64_t reports_pause_us; /* The pause after the last refused session report; 0 once a report is accepted. */
-    struct lapse_error fault; /* Why the guard is closing the stream; its code is OK otherwise. */
-};
-
-/* A registration on a further connection, in parallel to an overdue stream (guard_hedge.c). */
-struct guard_hedge {
-    struct grpc_request *request; /* NULL if this slot is unused. */
-    struct link_connection *connection;
-    int64_t opened_us;
-    uint64_t revision; /* The revision after which the registration resumes; 0 if it requests a snapshot. */
-    uint64_t ping;     /* The sequence number of the ping that was sent with the registration. */
-    bool is_cancelled, has_timed_out;
-};
-
 /* The state of guard_batches.c. Only the guard's thread uses it. */
 struct guard_batches {
     struct buf bytes; /* The lapse.v1.UseBatch that awaits its result; empty if there is none. */
@@ -183,8 +138,7 @@ struct lapse_guard {
     struct guard_reaper *reaper;
     struct guard_settings settings;
     uint32_t lease_ms; /* The lease that the cluster granted; at most the requested one. */
-    struct guard_timeouts timeouts;
-    int64_t due_us; /* When the next iteration is due. */
+    int64_t due_us;    /* When the next iteration is due. */
     struct lapse_guard_callbacks callbacks;
     void *arg;
     uint32_t process; /* The value of guard_process() when the guard was opened. */
@@ -218,7 +172,6 @@ struct lapse_guard {
 
     /* The remaining members belong to the guard's thread. */
     struct client_task start_task, wake_task, reload_task, close_task;
-    struct pending_operation pending;
     uv_timer_t timer;
     struct guard_state state;
     struct guard_locks *locks;
@@ -228,7 +181,7 @@ struct lapse_guard {
     SLIST_HEAD(, guard_former) former;
     struct guard_locks *staging_locks;
     struct guard_stream stream;
-    struct guard_hedge hedges[LIMIT_PEERS];
+    struct guard_failover failover;
     struct guard_batches batches;
     uint8_t instance[16], process_id[16];
     bool is_flushing; /* lapse_guard_close is waiting for the reports. Written under the lock. */
@@ -252,6 +205,11 @@ struct lapse_guard {
 static inline int64_t guard_now_us(const struct lapse_guard *guard)
 {
     return clock_boot_us() + atomic_load_explicit(&guard->clock_shift_us, memory_order_relaxed);
+}
+
+static inline int64_t guard_lease_us(const struct lapse_guard *guard)
+{
+    return (int64_t)guard->lease_ms * 1000;
 }
 
 /* Returns true in a forked child. The child has none of the guard's threads, and mutexes may be locked permanently. */
@@ -350,37 +308,6 @@ void guard_request_evidence(struct lapse_guard *guard, bool needs_scan);
 /* Schedules an iteration of the guard's thread. Any thread may call it. */
 void guard_wake(struct lapse_guard *guard);
 
-/* --- guard_stream.c: the guard's thread --------------------------------------------------------------------------- */
-
-extern const struct pending_ops guard_pending_ops;
-/* Cancels the stream, for example after a protocol violation. */
-void guard_stream_cancel(struct lapse_guard *guard, const char *reason);
-/* Sends the registration on `*connection`, which is as for link_stream. Returns false if no call could be started. */
-bool guard_stream_register(struct lapse_guard *guard, struct grpc_request **request,
-                           struct link_connection **connection);
-/* Makes a hedge's request the guard's stream. The caller is responsible for the previous request. */
-void guard_stream_replace(struct lapse_guard *guard, const struct guard_hedge *hedge);
-/* Tries other nodes while the stream is overdue. Returns when to call it again, or INT64_MAX. */
-int64_t guard_stream_check_timeout(struct lapse_guard *guard, int64_t now_us);
-/* Implements lapse_client.on_move. Cancels the stream and returns true if enough of the lease remains to open a new
- * stream. */
-bool guard_stream_on_move(void *guard, int64_t trip_us, const char *reason);
-
-/* --- guard_hedge.c: the guard's thread ---------------------------------------------------------------------------- */
-
-/* Implements lapse_client.on_hedge. */
-void guard_hedge_start(void *guard, struct link_connection *connection);
-/* Handles a message for a request other than the guard's stream. Returns true if the request is now that stream. */
-bool guard_hedge_on_message(struct lapse_guard *guard, struct grpc_request *request);
-void guard_hedge_on_end(struct lapse_guard *guard, struct grpc_request *request, enum lapse_code code);
-/* Cancels the hedges at the endpoint of `connection`, or all hedges if it is NULL. */
-void guard_hedge_cancel(struct lapse_guard *guard, const struct link_connection *connection);
-/* Cancels all hedges, and closes their connections. */
-void guard_hedge_stop(struct lapse_guard *guard);
-bool guard_hedge_is_running(const struct lapse_guard *guard);
-/* Cancels the hedges that have timed out. Returns the time of the next timeout, or INT64_MAX. */
-int64_t guard_hedge_expire(struct lapse_guard *guard, int64_t now_us);
-
 /* --- guard_send.c: the guard's thread ----------------------------------------------------------------------------- */
 
 /* Encodes the registration, which is the first message of a stream. */
@@ -389,6 +316,8 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out);
 int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us);
 /* Sends a ping on a request that is not admitted yet, and returns its sequence number. */
 uint64_t guard_send_early_ping(struct lapse_guard *guard, struct grpc_request *request, int64_t now_us);
+/* Reschedules the next ping after a pong, which `is_refused` if it has not renewed the lease. */
+void guard_send_on_pong(struct lapse_guard *guard, bool is_refused);
 void guard_send_acks(struct lapse_guard *guard, int64_t now_us);
 void guard_deregister(struct lapse_guard *guard, bool leaves_work);
 /* Handles the result of a session or exposure report. Returns false if the result is for another request. */

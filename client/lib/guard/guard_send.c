@@ -80,8 +80,8 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out)
 /* Sends an encoded SubscribeRequest on the guard's stream, and frees `bytes`. */
 static void send_bytes(struct lapse_guard *guard, struct buf *bytes)
 {
-    if (!grpc_request_send(guard->stream.request, buf_slice(bytes)))
-        guard->stream.full = true;
+    if (!grpc_request_send(guard->stream.attempt.request, buf_slice(bytes)))
+        guard->stream.sender.is_full = true;
     buf_free(bytes);
     guard->tokens--;
 }
@@ -98,7 +98,7 @@ static void send_request(struct lapse_guard *guard, uint32_t tag, const struct c
 /* Returns whether a message that is not urgent may be sent. */
 static bool may_send(const struct lapse_guard *guard)
 {
-    return guard->tokens > TOKENS_LEFT_TO_ACKS && !guard->stream.full;
+    return guard->tokens > TOKENS_LEFT_TO_ACKS && !guard->stream.sender.is_full;
 }
 
 /* --- Acks --------------------------------------------------------------------------------------------------------- */
@@ -107,8 +107,8 @@ static bool may_send(const struct lapse_guard *guard)
  * ping confirms them. */
 static bool is_quiet(const struct lapse_guard *guard)
 {
-    const struct guard_stream *stream = &guard->stream;
-    return stream->enforced != 0 && stream->enforced == stream->received && stream->enforced >= stream->awaited;
+    const struct guard_sender *sender = &guard->stream.sender;
+    return sender->enforced != 0 && sender->enforced == sender->received && sender->enforced >= guard->stream.awaited;
 }
 
 /* Limits a revision to those that this stream has delivered, because the node rejects a later one. */
@@ -119,21 +119,15 @@ static uint64_t limit_to_stream(const struct lapse_guard *guard, uint64_t revisi
 
 static bool acks_due(const struct lapse_guard *guard)
 {
-    return !is_quiet(guard) && (limit_to_stream(guard, guard->state.received) != guard->stream.received ||
-                                limit_to_stream(guard, guard->state.enforced) != guard->stream.enforced);
-}
-
-static bool is_stream_usable(const struct lapse_guard *guard)
-{
-    const struct guard_stream *stream = &guard->stream;
-    return stream->request != NULL && stream->admitted && !stream->half_closed && stream->fault.code == LAPSE_OK;
+    return !is_quiet(guard) && (limit_to_stream(guard, guard->state.received) != guard->stream.sender.received ||
+                                limit_to_stream(guard, guard->state.enforced) != guard->stream.sender.enforced);
 }
 
 /* Returns whether the cache's revisions may be confirmed. They are meaningless to a node that is about to send a
  * snapshot. */
 static bool can_confirm(const struct lapse_guard *guard)
 {
-    return guard->stream.settled && guard->state.complete && !guard->state.resyncing;
+    return guard->stream.state == GUARD_STREAM_ESTABLISHED && guard->state.complete && !guard->state.resyncing;
 }
 
 void guard_send_acks(struct lapse_guard *guard, int64_t now_us)
@@ -143,19 +137,19 @@ void guard_send_acks(struct lapse_guard *guard, int64_t now_us)
         guard->tokens_us = now_us;
         guard->tokens = guard->tokens + gained < TOKENS_MAX ? guard->tokens + gained : TOKENS_MAX;
     }
-    if (!is_stream_usable(guard) || !can_confirm(guard) || guard->tokens <= 0 || !acks_due(guard))
+    if (!guard_stream_is_usable(&guard->stream) || !can_confirm(guard) || guard->tokens <= 0 || !acks_due(guard))
         return;
 
-    struct guard_stream *stream = &guard->stream;
+    struct guard_sender *sender = &guard->stream.sender;
     const struct guard_ack ack = {.received = limit_to_stream(guard, guard->state.received),
                                   .enforced = limit_to_stream(guard, guard->state.enforced)};
     CHECK(ack.enforced <= ack.received); /* guard_state_enforce limits `enforced`. */
     send_request(guard, lapse_v1_SubscribeRequest_ack_tag, &schema_guard_ack, &ack);
-    stream->received = ack.received;
-    stream->enforced = ack.enforced;
-    if (stream->unconfirmed_us != 0 && ack.enforced >= guard->state.revision) {
-        histogram_add(&guard_confirmation_times, guard_now_us(guard) - stream->unconfirmed_us);
-        stream->unconfirmed_us = 0;
+    sender->received = ack.received;
+    sender->enforced = ack.enforced;
+    if (sender->unconfirmed_us != 0 && ack.enforced >= guard->state.revision) {
+        histogram_add(&guard_confirmation_times, guard_now_us(guard) - sender->unconfirmed_us);
+        sender->unconfirmed_us = 0;
     }
 }
 
@@ -163,30 +157,40 @@ void guard_send_acks(struct lapse_guard *guard, int64_t now_us)
 
 /* Returns when the next ping is due. Pings to a silent node stop, because they would exceed its rate limit when they
  * arrive together. */
-static int64_t next_ping_us(const struct guard_stream *stream)
+static int64_t next_ping_us(const struct guard_sender *sender)
 {
-    return stream->pending_pings < GUARD_PINGS ? max_i64(stream->ping_due_us, stream->pinged_us + PING_GAP_US)
+    return sender->pending_pings < GUARD_PINGS ? max_i64(sender->ping_due_us, sender->pinged_us + PING_GAP_US)
                                                : INT64_MAX;
 }
 
 static void send_ping(struct lapse_guard *guard)
 {
-    struct guard_stream *stream = &guard->stream;
-    uint64_t confirmed = can_confirm(guard) ? stream->enforced : 0;
+    struct guard_sender *sender = &guard->stream.sender;
+    uint64_t confirmed = can_confirm(guard) ? sender->enforced : 0;
     if (confirmed != 0 && is_quiet(guard))
         confirmed = limit_to_stream(guard, guard->state.enforced);
     const int64_t sent_us = guard_now_us(guard);
     const struct guard_ping ping = {.sequence = guard_state_ping(&guard->state, sent_us), .confirmed = confirmed};
     send_request(guard, lapse_v1_SubscribeRequest_ping_tag, &schema_guard_ping, &ping);
-    stream->pinged_us = sent_us;
-    stream->pending_pings++;
+    sender->pinged_us = sent_us;
+    sender->pending_pings++;
     /* Add a jitter of 10% in either direction, so that points do not ping simultaneously. */
-    const int64_t interval_us = guard_ping_interval_us(guard->lease_ms * 1000ll);
-    uint32_t spread = (uint32_t)(guard->state.next_ping * 2654435761u ^ (uint32_t)guard->stream.opened_us);
-    stream->ping_due_us = sent_us + interval_us - interval_us / 10 + spread % (interval_us / 5);
-    if (stream->was_refused)
-        stream->ping_due_us =
-            min_i64(stream->ping_due_us, sent_us + guard_ping_retry_us(guard->state.valid_until_us - sent_us));
+    const int64_t interval_us = guard_ping_interval_us(guard_lease_us(guard));
+    uint32_t spread = (uint32_t)(guard->state.next_ping * 2654435761u ^ (uint32_t)guard->stream.attempt.opened_us);
+    sender->ping_due_us = sent_us + interval_us - interval_us / 10 + spread % (interval_us / 5);
+    if (sender->was_refused)
+        sender->ping_due_us =
+            min_i64(sender->ping_due_us, sent_us + guard_ping_retry_us(guard->state.valid_until_us - sent_us));
+}
+
+void guard_send_on_pong(struct lapse_guard *guard, bool is_refused)
+{
+    struct guard_sender *sender = &guard->stream.sender;
+    const int64_t arrived_us = guard->stream.last_contact_us, left_us = guard->state.valid_until_us - arrived_us;
+    sender->was_refused = is_refused;
+    /* A shortened renewal needs an earlier ping, so that the next renewal arrives before it is overdue. */
+    sender->ping_due_us =
+        min_i64(sender->ping_due_us, arrived_us + (is_refused ? guard_ping_retry_us(left_us) : left_us * 3 / 8));
 }
 
 uint64_t guard_send_early_ping(struct lapse_guard *guard, struct grpc_request *request, int64_t now_us)
@@ -253,11 +257,12 @@ static void send_session_ended(struct lapse_guard *guard, const struct session_r
 static int64_t send_reports(struct lapse_guard *guard, int64_t now_us)
 {
     struct guard_sessions *sessions = &guard->sessions;
+    const struct guard_sender *sender = &guard->stream.sender;
     const uint32_t in_flight_max =
-        guard->stream.reports_pause_us == 0 ? LIMIT_GUARD_REPORTS_IN_FLIGHT : REFUSED_REPORTS_IN_FLIGHT;
-    while (!TAILQ_EMPTY(&sessions->round_robin) && sessions->n_in_flight < in_flight_max && !guard->stream.full) {
-        if (!may_send(guard) || now_us < guard->stream.reports_retry_us)
-            return max_i64(now_us + 1000, guard->stream.reports_retry_us);
+        sender->reports_pause_us == 0 ? LIMIT_GUARD_REPORTS_IN_FLIGHT : REFUSED_REPORTS_IN_FLIGHT;
+    while (!TAILQ_EMPTY(&sessions->round_robin) && sessions->n_in_flight < in_flight_max && !sender->is_full) {
+        if (!may_send(guard) || now_us < sender->reports_retry_us)
+            return max_i64(now_us + 1000, sender->reports_retry_us);
         const struct session_report *report = session_reports_take(sessions);
         if (report->ended)
             send_session_ended(guard, report);
@@ -268,13 +273,13 @@ static int64_t send_reports(struct lapse_guard *guard, int64_t now_us)
 }
 
 /* Pauses the session reports after a refusal. The other refusals of the same attempt do not extend the pause. */
-static void pause_reports(struct guard_stream *stream, int64_t now_us)
+static void pause_reports(struct guard_sender *sender, int64_t now_us)
 {
-    if (now_us < stream->reports_retry_us)
+    if (now_us < sender->reports_retry_us)
         return;
-    stream->reports_pause_us =
-        min_i64(max_i64(2 * stream->reports_pause_us, REPORT_RETRY_US), REFUSED_REPORTS_PAUSE_US_MAX);
-    stream->reports_retry_us = now_us + stream->reports_pause_us;
+    sender->reports_pause_us =
+        min_i64(max_i64(2 * sender->reports_pause_us, REPORT_RETRY_US), REFUSED_REPORTS_PAUSE_US_MAX);
+    sender->reports_retry_us = now_us + sender->reports_pause_us;
 }
 
 bool guard_reports_result(struct lapse_guard *guard, const struct guard_write_result *result)
@@ -295,9 +300,9 @@ bool guard_reports_result(struct lapse_guard *guard, const struct guard_write_re
                                  !is_final);
     pthread_mutex_unlock(&guard->lock);
     if (!is_exposures && is_final)
-        guard->stream.reports_pause_us = 0;
+        guard->stream.sender.reports_pause_us = 0;
     else if (!is_exposures)
-        pause_reports(&guard->stream, now_us);
+        pause_reports(&guard->stream.sender, now_us);
     return true;
 }
 
@@ -324,11 +329,11 @@ static int64_t send_batch(struct lapse_guard *guard, int64_t now_us)
     if (due_us > now_us)
         return due_us;
     if (guard->batches.bytes.len == 0 || !may_send(guard))
-        return guard->stream.full ? INT64_MAX : now_us + 1000;
+        return guard->stream.sender.is_full ? INT64_MAX : now_us + 1000;
     static const struct codec_message encoded = {.is_opaque = true};
     const struct lapse_bytes batch = {guard->batches.bytes.data, guard->batches.bytes.len};
     send_request(guard, lapse_v1_SubscribeRequest_use_batch_tag, &encoded, &batch);
-    guard->stream.has_batch = true;
+    guard->stream.sender.has_batch = true;
     return INT64_MAX;
 }
 
@@ -372,21 +377,19 @@ void guard_deregister(struct lapse_guard *guard, bool leaves_work)
     guard->refusals_due_us = 0; /* This is the last opportunity to send the recorded denials. */
     send_refusals(guard, guard_now_us(guard));
     send_request(guard, lapse_v1_SubscribeRequest_goodbye_tag, &schema_guard_deregistration, &deregistration);
-    grpc_request_half_close(guard->stream.request);
-    guard->stream.half_closed = true;
 }
 
 int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us)
 {
-    const struct guard_stream *stream = &guard->stream;
-    if (!is_stream_usable(guard))
+    const struct guard_sender *sender = &guard->stream.sender;
+    if (!guard_stream_is_usable(&guard->stream))
         return INT64_MAX;
     guard_send_acks(guard, now_us);
-    if (now_us >= next_ping_us(stream)) {
+    if (now_us >= next_ping_us(sender)) {
         send_ping(guard);
         send_refusals(guard, now_us);
     }
-    int64_t due_us = next_ping_us(stream);
+    int64_t due_us = next_ping_us(sender);
     pthread_mutex_lock(&guard->lock);
     due_us = min_i64(due_us, send_exposures(guard, now_us));
     due_us = min_i64(due_us, send_reports(guard, now_us));
@@ -394,7 +397,7 @@ int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us)
     const struct guard_use *use = TAILQ_FIRST(&guard->uses);
     while (use != NULL && (use->sent || use->done))
         use = TAILQ_NEXT(use, entry);
-    bool waits = use != NULL && !stream->full;
+    bool waits = use != NULL && !sender->is_full;
     pthread_mutex_unlock(&guard->lock);
     if ((waits || (acks_due(guard) && can_confirm(guard))) && now_us + 1000 < due_us)
         due_us = now_us + 1000; /* Wait until the rate limiter's token bucket has refilled. */

@@ -73,9 +73,9 @@ WRAP(uint32_t, replica_silent_members, (const struct replica *replica, uint64_t 
     return cluster.n_nodes;
 }
 
-WRAP(bool, guard_stream_on_move, (void *guard, int64_t trip_us, const char *why))
+WRAP(bool, guard_failover_on_move, (void *guard, int64_t trip_us, const char *why))
 {
-    const bool is_moving = __real_guard_stream_on_move(guard, trip_us, why);
+    const bool is_moving = __real_guard_failover_on_move(guard, trip_us, why);
     if (is_moving)
         oracle_count(COUNT_MOVES);
     if (is_moving && is_broken(BREAK_MOVE))
