@@ -2,6 +2,7 @@
  *
  *   harden -> signals -> node_start -> READY=1 -> node_wait -> node_free
  */
+#include "net/host_port.h"
 #include "node/lapsed.h"
 #include "node/limits.h"
 
@@ -17,7 +18,6 @@
 #include "base/log_queue.h"
 #include "base/notify.h"
 #include "net/resolver.h"
-#include "node/config/host_port.h"
 #include "node/lapsed_signals.h"
 
 /* Raises the file descriptor limit to what the connections need. If that fails, lowers the connection limit, because

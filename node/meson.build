@@ -26,8 +26,7 @@ node_lib = static_library('lapse-node', lease_sources, audit_codecs,
     'shared/call_metrics.c', 'shared/expiry.c', 'shared/paced_queue.c', 'shared/forced_exit.c', 'shared/heap.c', 'shared/mailbox.c', 'shared/member_metrics.c', 'shared/memory.c', 'shared/metrics.c', 'shared/ring.c',
     'shared/side_file.c'),
   files(
-    'config/bootstrap.c', 'config/config.c', 'config/config_check.c', 'config/config_value.c',
-    'config/host_port.c', 'config/auxiliary_config.c'),
+    'config/bootstrap.c', 'config/config.c', 'config/config_check.c', 'config/config_value.c', 'config/auxiliary_config.c'),
   files(
     'audit/db/audit_catalog.c', 'audit/db/audit_db.c', 'audit/db/audit_fields.c', 'audit/db/audit_segment.c',
     'audit/db/sqlite_file.c'),

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "net/host_port.h"
 #include "node/api/service_parse.h"
 #include "node/api/services.h"
-#include "node/config/host_port.h"
 #include "proto/api/codec.h"
 #include "proto/api/convert.h"
 #include "proto/command/levels.h"

@@ -13,8 +13,8 @@
 
 #include "base/limits.h"
 #include "base/result.h"
+#include "net/host_port.h"
 #include "net/pki/recovery_key.h"
-#include "node/config/host_port.h"
 
 /* A cluster id consists of the cluster's name, a hyphen, 16 hexadecimal digits and a NUL. */
 #define CLUSTER_NAME_MAX 40

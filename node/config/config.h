@@ -9,7 +9,7 @@
 #include "base/cli_flags.h"
 #include "base/log.h"
 #include "base/result.h"
-#include "node/config/host_port.h"
+#include "net/host_port.h"
 
 #define CONFIG_PATH_SIZE 512
 

@@ -8,8 +8,8 @@
 
 #include "base/check.h"
 #include "base/private_file.h"
+#include "net/host_port.h"
 #include "node/config/bootstrap.h"
-#include "node/config/host_port.h"
 
 static lapse_result check_file(const char *setting, const char *path, struct lapse_error *error)
 {

@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "node/config/host_port.h"
+#include "net/host_port.h"
 #include "node/core/core_audit.h"
 #include "node/core/core_internal.h"
 #include "node/core/core_lease.h"

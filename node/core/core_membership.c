@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "node/config/host_port.h"
+#include "net/host_port.h"
 #include "node/core/core_internal.h"
 #include "proto/api/codec.h"
 #include "proto/api/convert.h"

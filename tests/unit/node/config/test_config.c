@@ -7,9 +7,9 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/limits.h"
+#include "net/host_port.h"
 #include "node/config/config.h"
 #include "node/config/config_setting.h"
-#include "node/config/host_port.h"
 #include "base/suggest.h"
 #include "tests/unit/unit.h"
 

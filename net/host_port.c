@@ -1,4 +1,4 @@
-#include "node/config/host_port.h"
+#include "net/host_port.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>

@@ -3,8 +3,8 @@
  *   127.0.0.1:7400   node1.example.org:7400   [::1]:7400
  *
  * An IPv6 address is written in brackets. The host is never empty, and 0.0.0.0 and [::] mean all addresses. */
-#ifndef LAPSE_NODE_CONFIG_HOST_PORT_H
-#define LAPSE_NODE_CONFIG_HOST_PORT_H
+#ifndef LAPSE_NET_HOST_PORT_H
+#define LAPSE_NET_HOST_PORT_H
 
 #include <stdint.h>
 
