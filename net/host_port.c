@@ -5,19 +5,35 @@
 #include <stdio.h>
 #include <string.h>
 
-static lapse_result parse_port(const char *text, uint16_t *port, struct lapse_error *error)
+static int32_t parse_port(struct slice text)
 {
-    uint32_t value = 0;
-    size_t len = strlen(text);
-    bool digits = len >= 1 && len <= 5;
-    for (size_t i = 0; digits && i < len; i++) {
-        digits = text[i] >= '0' && text[i] <= '9';
-        value = value * 10 + (uint32_t)(text[i] - '0');
+    int32_t port = 0;
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.data[i] < '0' || text.data[i] > '9')
+            return -1;
+        port = port * 10 + (text.data[i] - '0');
+        if (port > UINT16_MAX)
+            return -1;
     }
-    if (!digits || value > UINT16_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the port \"%s\" is not a number from 0 to 65535", text);
-    *port = (uint16_t)value;
-    return lapse_ok();
+    return text.len == 0 ? -1 : port;
+}
+
+struct host_port_parts host_port_split(struct slice text)
+{
+    struct host_port_parts parts = {.written_host = text, .written_port = slice_str("")};
+    const bool opens_bracket = slice_starts_with(text, slice_str("["));
+    size_t port_at = text.len;
+    while (port_at > 0 && text.data[port_at - 1] != ':' && !(opens_bracket && text.data[port_at - 1] == ']'))
+        port_at--;
+    parts.has_colon = port_at > 0 && text.data[port_at - 1] == ':';
+    if (parts.has_colon) {
+        parts.written_host.len = port_at - 1;
+        parts.written_port = slice_of(text.data + port_at, text.len - port_at);
+    }
+    parts.has_brackets = opens_bracket && text.data[parts.written_host.len - 1] == ']';
+    parts.host = parts.has_brackets ? slice_of(text.data + 1, parts.written_host.len - 2) : parts.written_host;
+    parts.port = parse_port(parts.written_port);
+    return parts;
 }
 
 static lapse_result parse_ipv6(const char *text, size_t len, char host[HOST_SIZE], struct lapse_error *error)
@@ -54,19 +70,20 @@ static lapse_result parse_name(const char *text, size_t len, char host[HOST_SIZE
 
 lapse_result host_port_parse(const char *text, struct host_port *address, struct lapse_error *error)
 {
-    struct host_port parsed = {.port = 0};
-    const char *colon = strrchr(text, ':');
-    if (colon == NULL || strchr(colon, ']') != NULL)
+    const struct host_port_parts parts = host_port_split(slice_str(text));
+    if (!parts.has_colon)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" has no port; accepted: host:port", text);
 
-    size_t len = (size_t)(colon - text);
-    lapse_result result = len >= 2 && text[0] == '[' && colon[-1] == ']'
-                              ? parse_ipv6(text + 1, len - 2, parsed.host, error)
-                              : parse_name(text, len, parsed.host, error);
-    if (lapse_is_ok(result))
-        result = parse_port(colon + 1, &parsed.port, error);
-    if (lapse_is_ok(result))
-        *address = parsed;
+    struct host_port parsed = {.port = (uint16_t)parts.port};
+    const char *host = (const char *)parts.host.data;
+    const lapse_result result = parts.has_brackets ? parse_ipv6(host, parts.host.len, parsed.host, error)
+                                                   : parse_name(host, parts.host.len, parsed.host, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (parts.port < 0 || parts.written_port.len > strlen("65535"))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the port \"%s\" is not a number from 0 to 65535",
+                          (const char *)parts.written_port.data);
+    *address = parsed;
     return result;
 }
 

@@ -12,6 +12,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "net/host_port.h"
 
 #define UNIX_PREFIX "unix:"
 /* The backlog is large because a client that finds it full retries only after a second. */
@@ -44,15 +45,17 @@ static int open_socket(const struct sockaddr *address, socklen_t len, bool only_
     return -1;
 }
 
-static lapse_result open_host(const char *setting, const char *host, const char *port, bool is_name, int *fd,
+static lapse_result open_host(const char *setting, const char *host, uint16_t port, bool is_name, int *fd,
                               struct lapse_error *error)
 {
     const struct addrinfo hints = {.ai_flags = AI_PASSIVE | AI_NUMERICSERV | (is_name ? 0 : AI_NUMERICHOST),
                                    .ai_socktype = SOCK_STREAM};
     struct addrinfo *addresses = NULL;
-    int status = getaddrinfo(host, port, &hints, &addresses), socket_fd = -1;
+    char service[sizeof "65535"];
+    (void)snprintf(service, sizeof service, "%u", (unsigned)port);
+    int status = getaddrinfo(host, service, &hints, &addresses), socket_fd = -1;
     if (status != 0 && !is_name)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s:%s is not a valid address to listen on", host, port);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s:%s is not a valid address to listen on", host, service);
     if (status != 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s: %s", setting, host, gai_strerror(status));
     for (const struct addrinfo *at = addresses; at != NULL && socket_fd < 0; at = at->ai_next)
@@ -60,16 +63,14 @@ static lapse_result open_host(const char *setting, const char *host, const char 
     int cause = errno;
     freeaddrinfo(addresses);
     if (socket_fd < 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s port %s: %s", setting, host, port, strerror(cause));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s port %s: %s", setting, host, service, strerror(cause));
     *fd = socket_fd;
     return lapse_ok();
 }
 
 lapse_result listen_open_host(const char *setting, const char *host, uint16_t port, int *fd, struct lapse_error *error)
 {
-    char service[8];
-    (void)snprintf(service, sizeof service, "%u", (unsigned)port);
-    return open_host(setting, host, service, true, fd, error);
+    return open_host(setting, host, port, true, fd, error);
 }
 
 lapse_result listen_clear(const char *address, struct lapse_error *error)
@@ -97,15 +98,14 @@ lapse_result listen_clear(const char *address, struct lapse_error *error)
 
 lapse_result listen_open(const char *address, int *fd, struct lapse_error *error)
 {
-    char host[256];
     struct sockaddr_un unix_address = {.sun_family = AF_UNIX};
-    const char *path = path_of(address), *colon = strrchr(address, ':');
-    bool bracketed = *address == '[' && colon > address && colon[-1] == ']';
+    const char *path = path_of(address);
     if (path == NULL) {
-        if (colon == NULL ||
-            !slice_to_cstr(slice_of(address + bracketed, (size_t)(colon - address) - 2 * bracketed), host, sizeof host))
+        char host[HOST_SIZE];
+        const struct host_port_parts parts = host_port_split(slice_str(address));
+        if (parts.port < 0 || !slice_to_cstr(parts.host, host, sizeof host))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is not a valid address to listen on", address);
-        return open_host("can't listen", host, colon + 1, false, fd, error);
+        return open_host("can't listen", host, (uint16_t)parts.port, false, fd, error);
     }
     lapse_result result = listen_clear(address, error);
     if (!lapse_is_ok(result))

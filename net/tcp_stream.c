@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "net/host_port.h"
 
 #define INPUT_SIZE (64u * 1024)
 #define STALL_TIMEOUT_MS 10000u
@@ -320,17 +321,12 @@ static const char *unix_path(const char *address)
 static lapse_result parse_address(const char *address, struct sockaddr_storage *out, struct lapse_error *error)
 {
     char host[64];
-    char *rest = NULL;
-    const char *colon = strrchr(address, ':');
-    size_t len = colon == NULL ? 0 : (size_t)(colon - address);
-    bool bracketed = len >= 2 && address[0] == '[' && colon[-1] == ']';
-    unsigned long port = colon == NULL ? 0 : strtoul(colon + 1, &rest, 10);
-    if (colon == NULL || rest == colon + 1 || *rest != '\0' || port > UINT16_MAX ||
-        !slice_to_cstr(bracketed ? slice_of(address + 1, len - 2) : slice_of(address, len), host, sizeof host))
+    const struct host_port_parts parts = host_port_split(slice_str(address));
+    if (parts.port < 0 || !slice_to_cstr(parts.host, host, sizeof host))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "'%s' is not an address: use 127.0.0.1:PORT, [::1]:PORT or unix:PATH", address);
-    int result = bracketed ? uv_ip6_addr(host, (int)port, (struct sockaddr_in6 *)out)
-                           : uv_ip4_addr(host, (int)port, (struct sockaddr_in *)out);
+    int result = parts.has_brackets ? uv_ip6_addr(host, parts.port, (struct sockaddr_in6 *)out)
+                                    : uv_ip4_addr(host, parts.port, (struct sockaddr_in *)out);
     if (result != 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "'%s' is not a numeric address: use 127.0.0.1:PORT, [::1]:PORT or unix:PATH", address);

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "net/host_port.h"
 
 #define READ_BYTES (64 * 1024)
 /* Maximum number of consecutive reads from one socket before other sockets are served. */
@@ -40,12 +41,11 @@ lapse_result socket_target_parse(const char *text, struct ssl_ctx_st *tls, struc
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found = NULL;
     char host[sizeof target->text];
-    const char *colon = strrchr(text, ':');
-    if (colon == NULL || colon == text || colon[1] == '\0' || strlen(text) >= sizeof host)
+    const struct host_port_parts parts = host_port_split(slice_str(text));
+    if (parts.host.len == 0 || parts.written_port.len == 0 || strlen(text) >= sizeof host ||
+        !slice_to_cstr(parts.host, host, sizeof host))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid address \"%.80s\": expected HOST:PORT", text);
-    bool bracketed = text[0] == '[' && colon[-1] == ']';
-    snprintf(host, sizeof host, "%.*s", (int)(colon - text) - (bracketed ? 2 : 0), text + (bracketed ? 1 : 0));
-    int failed = getaddrinfo(host, colon + 1, &hints, &found);
+    int failed = getaddrinfo(host, (const char *)parts.written_port.data, &hints, &found);
     if (failed != 0)
         return lapse_fail(error, LAPSE_NOT_FOUND, "%s: %s", text, gai_strerror(failed));
     *target = (struct socket_target){.len = found->ai_addrlen, .tls = tls};

@@ -1,4 +1,5 @@
 #include "bench/peers/peer_query.h"
+#include "net/host_port.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -16,11 +17,10 @@ static lapse_result connect_to(const char *address, int *fd, struct lapse_error 
     struct sockaddr_in at = {.sin_family = AF_INET};
     const struct timeval silence = {.tv_sec = SILENCE_S};
     char host[64];
-    const char *colon = strrchr(address, ':');
-    if (colon == NULL || !slice_to_cstr(slice_of(address, (size_t)(colon - address)), host, sizeof host) ||
-        inet_pton(AF_INET, host, &at.sin_addr) != 1)
+    const struct host_port_parts parts = host_port_split(slice_str(address));
+    if (parts.port < 0 || !slice_to_cstr(parts.host, host, sizeof host) || inet_pton(AF_INET, host, &at.sin_addr) != 1)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "'%s' is not a numeric address HOST:PORT", address);
-    at.sin_port = htons((uint16_t)strtoul(colon + 1, NULL, 10));
+    at.sin_port = htons((uint16_t)parts.port);
     *fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (*fd < 0)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "socket: %s", strerror(errno));

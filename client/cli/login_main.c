@@ -14,6 +14,7 @@
 #include "client/cli/login/login.h"
 #include "client/lib/text/value.h"
 #include "client/rpc.h"
+#include "net/host_port.h"
 
 #define ADDRESSES_SIZE 2048
 #define CALL_TIMEOUT_MS 10000u
@@ -197,7 +198,7 @@ static lapse_result append_address(struct slice text, char address[ADDRESSES_SIZ
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "\"%.*s\" is not a login address: use HOST[:PORT], or https://HOST[:PORT] without a path",
                           (int)text.len, (const char *)text.data);
-    const bool needs_port = is_url && (host[len - 1] == ']' || memchr(host, ':', len) == NULL);
+    const bool needs_port = is_url && !host_port_split(slice_of(host, len)).has_colon;
     if (!cstr_append(address, ADDRESSES_SIZE, "%s%.*s%s", *address != '\0' ? "," : "", (int)len, host,
                      needs_port ? ":443" : ""))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the login addresses are longer than %d bytes",

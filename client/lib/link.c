@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/rpc.h"
+#include "net/host_port.h"
 #include "net/resolver.h"
 #include "proto/api/metadata.h"
 
@@ -36,40 +37,16 @@ static void dial_next_endpoint(struct client_link *link);
 
 /* --- Endpoints ---------------------------------------------------------------------------------------------------- */
 
-static lapse_result port_parse(struct slice text, uint16_t *port)
-{
-    uint32_t value = 0;
-    for (size_t i = 0; i < text.len && value <= 65535; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9')
-            return lapse_failed(LAPSE_INVALID_ARGUMENT);
-        value = value * 10 + (uint32_t)(text.data[i] - '0');
-    }
-    if (text.len == 0 || value == 0 || value > 65535)
-        return lapse_failed(LAPSE_INVALID_ARGUMENT);
-    *port = (uint16_t)value;
-    return lapse_ok();
-}
-
 lapse_result link_endpoint_parse(struct slice text, char host[LINK_ENDPOINT_SIZE], uint16_t *port,
                                  struct lapse_error *error)
 {
-    const char *at = (const char *)text.data;
-    const char *colon = text.len > 0 ? memrchr(at, ':', text.len) : NULL;
-    struct slice name = colon == NULL ? slice_of(NULL, 0) : slice_of(at, (size_t)(colon - at));
-    bool bracketed = name.len > 2 && name.data[0] == '[' && name.data[name.len - 1] == ']';
-    uint16_t parsed = 0;
-
-    if (bracketed)
-        name = slice_of(name.data + 1, name.len - 2);
-    bool ok = colon != NULL && name.len > 0 && (bracketed || memchr(name.data, ':', name.len) == NULL) &&
-              memchr(name.data, ' ', name.len) == NULL && memchr(name.data, '[', name.len) == NULL &&
-              lapse_is_ok(port_parse(slice_of(colon + 1, text.len - (size_t)(colon + 1 - at)), &parsed)) &&
-              slice_to_cstr(name, host, LINK_ENDPOINT_SIZE);
-    if (!ok)
+    const struct host_port_parts parts = host_port_split(text);
+    if (parts.port <= 0 || parts.host.len == 0 || !slice_to_cstr(parts.host, host, LINK_ENDPOINT_SIZE) ||
+        strpbrk(host, parts.has_brackets ? " [" : " [:") != NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "endpoint \"%.*s\" is not host:port, for example 127.0.0.1:7400 or [::1]:7400", (int)text.len,
-                          at == NULL ? "" : at);
-    *port = parsed;
+                          text.len == 0 ? "" : (const char *)text.data);
+    *port = (uint16_t)parts.port;
     return lapse_ok();
 }
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "net/host_port.h"
 #include "net/tls/tls.h"
 #include "proto/command/exposure.h"
 #include "proto/grant/grant.h"
@@ -20,24 +21,20 @@ bool point_address_parse(const char *text, bool *local)
     char host[64];
     struct in_addr v4;
     struct in6_addr v6;
-    uint64_t port;
-    const char *colon = strrchr(text, ':');
+    const struct host_port_parts parts = host_port_split(slice_str(text));
     *local = strncmp(text, "unix:/", 6) == 0;
     if (*local)
         return strlen(text) < 108; /* 108 is the size of sun_path in struct sockaddr_un. */
-    if (colon == NULL || !slice_to_cstr(slice_of(text, (size_t)(colon - text)), host, sizeof host) ||
-        !setting_take_number(colon + 1, 0, UINT16_MAX, &port))
+    if (parts.port < 0 || !slice_to_cstr(parts.host, host, sizeof host))
         return false;
-    if (inet_pton(AF_INET, host, &v4) == 1) {
-        *local = ntohl(v4.s_addr) >> 24 == IN_LOOPBACKNET;
-        return true;
+    if (parts.has_brackets) {
+        *local = strcmp(host, "::1") == 0;
+        return inet_pton(AF_INET6, host, &v6) == 1;
     }
-    size_t len = strlen(host);
-    if (len < 2 || host[0] != '[' || host[len - 1] != ']')
+    if (inet_pton(AF_INET, host, &v4) != 1)
         return false;
-    host[len - 1] = '\0';
-    *local = strcmp(host + 1, "::1") == 0;
-    return inet_pton(AF_INET6, host + 1, &v6) == 1;
+    *local = ntohl(v4.s_addr) >> 24 == IN_LOOPBACKNET;
+    return true;
 }
 
 static lapse_result set_address(const struct setting *setting, const char *value, void *config,

@@ -418,15 +418,10 @@ uint16_t peers_port(const struct peers *peers)
 /* Parses "host:port" or "[IPv6]:port". */
 static lapse_result parse_address(const char *address, char host[HOST_SIZE], uint16_t *port, struct lapse_error *error)
 {
-    const char *colon = strrchr(address, ':');
-    char *end = NULL;
-    unsigned long number = colon == NULL || colon[1] < '0' || colon[1] > '9' ? 0 : strtoul(colon + 1, &end, 10);
-    struct slice name = slice_of(address, colon == NULL ? 0 : (size_t)(colon - address));
-    if (name.len > 2 && name.data[0] == '[' && name.data[name.len - 1] == ']')
-        name = slice_of(name.data + 1, name.len - 2);
-    if (number == 0 || number > 65535 || *end != '\0' || name.len == 0 || !slice_to_cstr(name, host, HOST_SIZE))
+    const struct host_port_parts parts = host_port_split(slice_str(address));
+    if (parts.port <= 0 || parts.host.len == 0 || !slice_to_cstr(parts.host, host, HOST_SIZE))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is not an address; use host:port", address);
-    *port = (uint16_t)number;
+    *port = (uint16_t)parts.port;
     return lapse_ok();
 }
 

@@ -5,10 +5,9 @@
 
 #include <sys/queue.h>
 
+#include "net/host_port.h"
 #include "raft/peers/peer_frame.h"
 #include "raft/peers/peers.h"
-
-#define HOST_SIZE 256
 
 struct transport_peer {
     struct peers *peers;

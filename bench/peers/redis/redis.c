@@ -17,6 +17,7 @@
 
 #include "base/check.h"
 #include "bench/peers/kinds.h"
+#include "net/host_port.h"
 
 #define CALL_TIMEOUT_S 5
 
@@ -33,9 +34,9 @@ static bool is_installed(void)
 /* Splits "host:port". */
 static bool split_address(const char *address, char host[PEER_ADDRESS_SIZE], int *port)
 {
-    const char *colon = strrchr(address, ':');
-    return colon != NULL && slice_to_cstr(slice_of(address, (size_t)(colon - address)), host, PEER_ADDRESS_SIZE) &&
-           (*port = atoi(colon + 1)) > 0;
+    const struct host_port_parts parts = host_port_split(slice_str(address));
+    *port = parts.port;
+    return parts.port > 0 && slice_to_cstr(parts.host, host, PEER_ADDRESS_SIZE);
 }
 
 redisAsyncContext *redis_connect(uv_loop_t *loop, const char *address, void *data, struct lapse_error *error)

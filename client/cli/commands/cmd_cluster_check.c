@@ -10,6 +10,7 @@
 #include "client/cli/cluster_check.h"
 #include "client/cli/command.h"
 #include "client/cli/plan/plan.h"
+#include "net/host_port.h"
 
 struct login_setting {
     char port[16]; /* The node's login port with a leading colon; "" if the node has no login port. */
@@ -23,8 +24,11 @@ static lapse_result read_login_setting(void *arg, const char *section, const cha
     (void)line, (void)error;
     if (strcmp(section, "node") == 0 && strcmp(key, "id") == 0)
         login->node_id = strtoull(value, NULL, 10);
-    if (strcmp(section, "listen") == 0 && strcmp(key, "login") == 0 && strrchr(value, ':') != NULL)
-        (void)snprintf(login->port, sizeof login->port, "%s", strrchr(value, ':'));
+    if (strcmp(section, "listen") == 0 && strcmp(key, "login") == 0) {
+        const struct host_port_parts parts = host_port_split(slice_str(value));
+        if (parts.has_colon)
+            (void)snprintf(login->port, sizeof login->port, "%s", value + parts.written_host.len);
+    }
     return lapse_ok();
 }
 
@@ -49,10 +53,11 @@ static void check_planned_logins(struct cluster_check *check, const char *direct
         if (login.port[0] == '\0')
             continue;
         for (size_t j = 0; j < check->n_nodes; j++) {
-            const char *endpoint = check->nodes[j].endpoint, *port = strrchr(endpoint, ':');
-            if (check->nodes[j].status.node_id != login.node_id || port == NULL)
+            const char *endpoint = check->nodes[j].endpoint;
+            const struct host_port_parts node = host_port_split(slice_str(endpoint));
+            if (check->nodes[j].status.node_id != login.node_id || !node.has_colon)
                 continue;
-            (void)snprintf(address, sizeof address, "%.*s%s", (int)(port - endpoint), endpoint, login.port);
+            (void)snprintf(address, sizeof address, "%.*s%s", (int)node.written_host.len, endpoint, login.port);
             cluster_check_login_port(check, address);
             was_tried = true;
         }

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "net/host_port.h"
 #include "net/resolver.h"
 
 /* The default login port, as in dist/lapsed.conf. */
@@ -32,12 +33,13 @@ static void add_target(struct target_list *list, const struct login_target *targ
  * connection, which a frozen or partitioned node also does. Returns false if the name does not resolve. */
 static bool add_ip_addresses(struct target_list *list, struct login_target target, uint32_t timeout_ms)
 {
-    const char *port = strrchr(target.address, ':');
+    const struct host_port_parts parts = host_port_split(slice_str(target.address));
+    const char *port = target.address + parts.written_host.len; /* It includes the colon. */
     char host[LOGIN_ADDRESS_SIZE];
     struct sockaddr_storage numeric;
     struct resolver_addresses found;
-    (void)snprintf(host, sizeof host, "%.*s", (int)(port - target.address), target.address);
-    if (host[0] == '[' || resolver_parse_address(host, 0, &numeric) ||
+    if (parts.has_brackets || !slice_to_cstr(parts.host, host, sizeof host) ||
+        resolver_parse_address(host, 0, &numeric) ||
         !lapse_is_ok(resolver_resolve(host, RESOLVER_CLUSTER, timeout_ms, &found, NULL)))
         return false;
     for (unsigned i = 0; i < found.count; i++) {
@@ -55,7 +57,7 @@ static void add_addresses(struct target_list *list, const char *addresses, bool 
     for (const char *at = addresses; *(at += strspn(at, SEPARATORS)) != '\0';) {
         struct login_target target = {.is_learned = is_learned};
         size_t len = strcspn(at, SEPARATORS);
-        bool has_port = at[len - 1] != ']' && memchr(at, ':', len) != NULL;
+        bool has_port = host_port_split(slice_of(at, len)).has_colon;
         size_t len_max = sizeof target.address - sizeof DEFAULT_PORT;
         (void)snprintf(target.address, sizeof target.address, "%.*s%s", (int)(len < len_max ? len : len_max), at,
                        has_port && len <= len_max ? "" : DEFAULT_PORT);

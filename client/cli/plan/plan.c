@@ -9,6 +9,7 @@
 #include "base/limits.h"
 #include "base/settings.h"
 #include "client/limits.h"
+#include "net/host_port.h"
 
 #define LETTERS "abcdefghijklmnopqrstuvwxyz"
 #define CAPITALS "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -57,20 +58,16 @@ static lapse_result parse_host(struct slice text, char host[PLAN_HOST_SIZE], str
 /* Parses HOST[:PORT]. Without a port, machine->port keeps its value. An IPv6 address with a port needs brackets. */
 static lapse_result parse_address(struct slice text, struct plan_machine *machine, struct lapse_error *error)
 {
-    char digits[sizeof "65535"];
-    const uint8_t *colon = memrchr(text.data, ':', text.len);
-    if (colon == NULL || colon == text.data || (colon[-1] != ']' && memchr(text.data, ':', text.len) != colon))
+    const struct host_port_parts parts = host_port_split(text);
+    const bool is_bare_ipv6 = !parts.has_brackets && parts.has_colon && memchr(text.data, ':', parts.host.len) != NULL;
+    if (!parts.has_colon || parts.written_host.len == 0 || is_bare_ipv6)
         return parse_host(text, machine->host, error);
-    const size_t len = (size_t)(colon - text.data);
-    const bool is_number = slice_to_cstr(slice_of(colon + 1, text.len - len - 1), digits, sizeof digits) &&
-                           digits[strspn(digits, DIGITS)] == '\0';
-    const unsigned long port = is_number ? strtoul(digits, NULL, 10) : 0;
-    if (port == 0 || port > UINT16_MAX)
+    if (parts.port <= 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "\"%.*s\" is invalid; use HOST or HOST:PORT, with a port from 1 to 65535", (int)text.len,
                           (const char *)text.data);
-    machine->port = (uint16_t)port;
-    return parse_host(slice_of(text.data, len), machine->host, error);
+    machine->port = (uint16_t)parts.port;
+    return parse_host(parts.written_host, machine->host, error);
 }
 
 static lapse_result parse_node(const char *address, struct plan_machine *node, struct lapse_error *error)

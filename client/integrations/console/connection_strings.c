@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/url.h"
+#include "net/host_port.h"
 
 #define SCHEME "postgresql://"
 #define DIGITS "0123456789"
@@ -25,14 +26,10 @@ static const char *parse_server(const char *address)
     if (strncmp(address, SCHEME, strlen(SCHEME)) != 0)
         return NULL;
     const char *server = address + strlen(SCHEME);
-    const bool is_ipv6 = *server == '[';
-    const size_t host_len = is_ipv6 ? strspn(server + 1, DIGITS "abcdefABCDEF:.") : strspn(server, ALPHANUMERIC ".-_");
-    const char *separator = is_ipv6 ? "]:" : ":", *rest = server + is_ipv6 + host_len;
-    if (host_len == 0 || strncmp(rest, separator, strlen(separator)) != 0)
-        return NULL;
-    const char *port = rest + strlen(separator);
-    const long number = strtol(port, NULL, 10);
-    return port[strspn(port, DIGITS)] == '\0' && number > 0 && number <= UINT16_MAX ? server : NULL;
+    const struct host_port_parts parts = host_port_split(slice_str(server));
+    const char *allowed = parts.has_brackets ? DIGITS "abcdefABCDEF:." : ALPHANUMERIC ".-_";
+    const bool is_plain = parts.host.len > 0 && strspn((const char *)parts.host.data, allowed) == parts.host.len;
+    return is_plain && parts.port > 0 ? server : NULL;
 }
 
 /* Writes the distinct usable servers, separated by commas. Returns the first server, or NULL if there is none. */
@@ -61,11 +58,10 @@ json_t *connection_strings_build(const struct lapse_points_found *found, const c
         return NULL;
     (void)url_encode(database, path, sizeof path);
     (void)url_encode(user, name, sizeof name);
-    const char *colon = strrchr(first, ':');
-    const int brackets = *first == '[';
+    const struct host_port_parts parts = host_port_split(slice_str(first));
     return json_pack("{s:o, s:o, s:s#, s:s, s:s, s:s, s:s}", "psql",
                      json_sprintf("psql \"" SCHEME "%s@%s/%s?" TLS_PARAMETERS "\"", name, servers, path), "jdbc",
                      json_sprintf("jdbc:" SCHEME "%s/%s?user=%s&" TLS_PARAMETERS, servers, path, name), "host",
-                     first + brackets, (int)(colon - first) - 2 * brackets, "port", colon + 1, "database", database,
+                     parts.host.data, (int)parts.host.len, "port", parts.written_port.data, "database", database,
                      "user", user, "ca_file", CA_FILE);
 }

@@ -12,6 +12,7 @@
 #include "base/notify.h"
 #include "client/integrations/console/internal.h"
 #include "client/cli/login/browser.h"
+#include "net/host_port.h"
 #include "net/listen.h"
 #include "net/tls/revocations.h"
 #include "net/tls/tls_watch.h"
@@ -97,17 +98,10 @@ static void stop_main_loop(struct main_loop *main_loop)
 
 /* --- The listen address ------------------------------------------------------------------------------------------- */
 
-static bool has_port(const char *address)
-{
-    const char *port = strrchr(address, ':');
-    return port != NULL && strspn(port + 1, "0123456789") == strlen(port + 1) && port[1] != '\0' &&
-           strlen(port + 1) <= 5 && strtol(port + 1, NULL, 10) <= UINT16_MAX;
-}
-
 static lapse_result check_address(const char *address, struct lapse_error *error)
 {
     const struct local_http_caller caller = {.host = address};
-    if (!has_port(address))
+    if (host_port_split(slice_str(address)).port < 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "invalid listen address \"%.100s\": expected host:port, for example 127.0.0.1:7405", address);
     if (!lapse_is_ok(local_http_check(&caller, "", NULL)))
@@ -139,7 +133,7 @@ static const char *format_title(const struct console_options *options, char titl
 
 static uint16_t port_of(const char *address)
 {
-    return (uint16_t)strtol(strrchr(address, ':') + 1, NULL, 10);
+    return (uint16_t)host_port_split(slice_str(address)).port;
 }
 
 /* If the same console is already running, opens it in the browser and returns true. */
@@ -181,8 +175,8 @@ static lapse_result start_console(struct console *console, int fd, struct lapse_
         (void)snprintf(console->host, sizeof console->host, "%s", strstr(url, "://") + 3);
         console->sso = sso_new(console);
     } else {
-        (void)snprintf(console->host, sizeof console->host, "%.*s:%u", (int)(strrchr(address, ':') - address), address,
-                       (unsigned)listen_port(fd));
+        (void)snprintf(console->host, sizeof console->host, "%.*s:%u",
+                       (int)host_port_split(slice_str(address)).written_host.len, address, (unsigned)listen_port(fd));
         result = start_local_console(console, error);
     }
     if (!lapse_is_ok(result)) {

@@ -21,6 +21,7 @@
 #include "client/integrations/mcp/http_connection.h"
 #include "client/integrations/mcp/http_text.h"
 #include "client/integrations/mcp/limits.h"
+#include "net/host_port.h"
 #include "net/listen.h"
 #include "net/peer_user.h"
 #include "net/tcp_stream.h"
@@ -299,14 +300,13 @@ static bool join_tenant(struct client *client)
 static lapse_result identify_agent(struct client *client, struct lapse_error *error)
 {
     const struct stream_peer *peer = &client->http.peer;
-    const char *authorization = http_header(&client->http, "authorization"), *colon = strrchr(peer->address, ':');
+    const char *authorization = http_header(&client->http, "authorization");
+    const struct host_port_parts parts = host_port_split(slice_str(peer->address));
     struct mcp_agent *agent = &client->agent;
     *agent = (struct mcp_agent){.has_certificate = peer->principal[0] != '\0', .has_login = peer->login};
-    if (colon != NULL && strncmp(peer->address, "unix:", 5) != 0) {
-        int bracketed = peer->address[0] == '[';
-        (void)snprintf(agent->address, sizeof agent->address, "%.*s", (int)(colon - peer->address) - 2 * bracketed,
-                       peer->address + bracketed);
-    }
+    if (parts.has_colon && strncmp(peer->address, "unix:", 5) != 0)
+        (void)snprintf(agent->address, sizeof agent->address, "%.*s", (int)parts.host.len,
+                       (const char *)parts.host.data);
     if (agent->has_certificate) {
         if (peer->login && tls_time_ms() / 1000 > peer->login_certificate_end_s)
             return lapse_fail(error, LAPSE_UNAUTHENTICATED,
@@ -675,19 +675,18 @@ static lapse_result listen_with_tls(struct http_listener *front, uv_loop_t *loop
                                     struct lapse_error *error)
 {
     char host[AGENT_PATH_SIZE];
-    const char *colon = strrchr(address, ':');
-    int bracketed = address[0] == '[';
+    const struct host_port_parts parts = host_port_split(slice_str(address));
     const struct tls_options options = {.alpn = "http/1.1",
                                         .foreign_clients = true,
                                         .stall_timeout_ms = LIMIT_MCP_IDLE_MS,
                                         .drain_timeout_ms = FINAL_RESPONSE_MS,
                                         .send_max = LIMIT_MCP_AGENT_BYTES,
                                         .pending_max = LIMIT_MCP_PENDING_CONNECTIONS};
-    (void)snprintf(host, sizeof host, "%.*s", (int)(colon - address) - 2 * bracketed, address + bracketed);
+    (void)snprintf(host, sizeof host, "%.*s", (int)parts.host.len, (const char *)parts.host.data);
     lapse_result result = load_identity(&front->config->point, &front->identity, error);
     if (lapse_is_ok(result))
-        result = tls_listen(loop, host, (uint16_t)atoi(colon + 1), TLS_PORT_ALONE, front->identity, &options,
-                            on_tls_accept, front, &front->tls, error);
+        result = tls_listen(loop, host, (uint16_t)parts.port, TLS_PORT_ALONE, front->identity, &options, on_tls_accept,
+                            front, &front->tls, error);
     return result;
 }
 

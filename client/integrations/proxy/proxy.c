@@ -18,6 +18,7 @@
 #include "client/integrations/proxy/session.h"
 #include "client/point/limits.h"
 #include "client/point/private_directory.h"
+#include "net/host_port.h"
 #include "net/tls/tls_proxy_protocol.h"
 
 /* Time that the server has to terminate a session after a revocation, before the session becomes an exposure. */
@@ -185,8 +186,9 @@ static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *
 {
     const struct proxy_config *config = config_of(proxy);
     char host[AGENT_PATH_SIZE];
-    const char *colon = strrchr(config->listen, ':');
-    bool bracketed = config->listen[0] == '[';
+    const struct host_port_parts parts = host_port_split(slice_str(config->listen));
+    /* This setting has always ignored text after the port's digits. */
+    const uint16_t port = (uint16_t)atoi((const char *)parts.written_port.data);
     /* A client may stop reading for a day, for example in a pager. A termination does not wait for the client to
      * read. */
     const struct tls_options options = {.alpn = "postgresql",
@@ -196,12 +198,11 @@ static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *
                                         .opening = session_open_in_clear,
                                         .foreign_clients = true,
                                         .accepts_tls12 = true};
-    (void)snprintf(host, sizeof host, "%.*s", (int)(colon - config->listen) - 2 * bracketed,
-                   config->listen + bracketed);
+    (void)snprintf(host, sizeof host, "%.*s", (int)parts.host.len, (const char *)parts.host.data);
     lapse_result result = load_identity(config, &proxy->identity, error);
     if (lapse_is_ok(result))
-        result = tls_listen(&proxy->point.loop, host, (uint16_t)atoi(colon + 1), TLS_PORT_ALONE, proxy->identity,
-                            &options, session_accept, &proxy->host, &proxy->listener, error);
+        result = tls_listen(&proxy->point.loop, host, port, TLS_PORT_ALONE, proxy->identity, &options, session_accept,
+                            &proxy->host, &proxy->listener, error);
     if (!lapse_is_ok(result))
         return result;
     proxy->proxy_protocol = (struct proxy_protocol){

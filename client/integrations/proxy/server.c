@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "client/limits.h"
 #include "client/lib/postgres/pg_message.h"
+#include "net/host_port.h"
 #include "net/resolver.h"
 
 #define CONNECT_TIMEOUT_S "5"
@@ -68,12 +69,8 @@ static void split_hosts(const char *server, struct address *address)
 {
     while (*server != '\0') {
         size_t len = strcspn(server, ",");
-        const char *colon = server + len;
-        while (colon > server && *colon != ':')
-            colon--;
-        bool bracketed = *server == '[' && colon[-1] == ']';
-        append_host(address, slice_of(server + bracketed, (size_t)(colon - server - 2 * bracketed)),
-                    slice_of(colon + 1, (size_t)(server + len - colon - 1)));
+        const struct host_port_parts parts = host_port_split(slice_of(server, len));
+        append_host(address, parts.host, parts.written_port);
         server += len + (server[len] == ',');
     }
 }

@@ -10,6 +10,7 @@
 #include "base/minmax.h"
 #include "client/integrations/proxy/limits.h"
 #include "client/integrations/proxy/session_internal.h"
+#include "net/host_port.h"
 
 /* Time that a backend gets to exit by itself after its client has disconnected. */
 #define LEFT_MS 100
@@ -89,11 +90,10 @@ void session_release_access(struct proxy_session *session, const char *record, c
 static void on_client_open(struct stream *client, const struct stream_peer *peer)
 {
     struct proxy_session *session = client->owner;
-    const char *colon = strrchr(peer->address, ':');
-    bool bracketed = peer->address[0] == '[';
+    const struct host_port_parts parts = host_port_split(slice_str(peer->address));
     session->peer = *peer;
-    (void)snprintf(session->address, sizeof session->address, "%.*s", (int)(colon - peer->address) - 2 * bracketed,
-                   peer->address + bracketed);
+    (void)snprintf(session->address, sizeof session->address, "%.*s", (int)parts.host.len,
+                   (const char *)parts.host.data);
     session->state = SESSION_STARTUP;
 }
 
