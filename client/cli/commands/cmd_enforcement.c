@@ -104,13 +104,16 @@ static int cmd_barrier(struct cli *cli)
 
 /* ---- revoke */
 
-struct progress_printer {
-    struct cli *cli;
-    struct cli_outcome *outcome;
-    bool shows;   /* Print each step on standard error. */
-    bool matches; /* A filter selects the grants, and may match none. */
-    /* A copy of the last message. It is printed after the stream has ended, because that requires further calls. */
-    struct lapse_revoke_progress last;
+/* One run of `lapse revoke`. */
+struct revocation {
+    struct cli_outcome outcome;
+    struct lapse_follow_args args;
+    bool is_bulk; /* A filter selects the grants, and may match none. */
+    /* The response is the last message of RevokeAndFollow, which has the receipts. Otherwise it is the response of
+     * Revoke, which has the grant. */
+    bool is_streamed;
+    struct lapse_revoke_progress progress;
+    struct lapse_mutation mutation;
 };
 
 static void show_step(const struct lapse_revoke_progress *progress)
@@ -135,95 +138,116 @@ static void show_step(const struct lapse_revoke_progress *progress)
     }
 }
 
-static bool has_matched_nothing(const struct progress_printer *printer, const struct lapse_barrier *barrier)
+static void on_progress(void *arg, const struct lapse_revoke_progress *progress)
 {
-    return printer->matches && barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->grants == 0;
+    struct revocation *revocation = arg;
+    struct cli *cli = revocation->outcome.cli;
+    const bool shows_steps = cli_given(cli, "progress");
+    if (progress->last) {
+        codec_release(&schema_revoke_progress, &revocation->progress);
+        codec_copy(&schema_revoke_progress, progress, &revocation->progress);
+    } else if (shows_steps && cli_output(cli) == CLI_JSON) {
+        output_json_response(cli->out, &schema_revoke_progress, progress, revocation->outcome.request_id);
+        fflush(cli->out);
+    } else if (shows_steps) {
+        show_step(progress);
+    }
 }
 
-static void print_last_progress(const struct progress_printer *printer, const struct lapse_revoke_progress *progress)
+/* Makes the call and stores its response. Returns true if outcome_finish can evaluate the response's barrier, even if
+ * the call has failed because of that barrier's exposures. */
+static bool send_revocation(struct revocation *revocation, struct lapse_error *error)
 {
-    struct cli *cli = printer->cli;
+    struct cli_outcome *outcome = &revocation->outcome;
+    struct lapse_follow_args *args = &revocation->args;
+    const struct cli *cli = outcome->cli;
+    lapse_result result;
+    if (revocation->is_streamed) {
+        if (lapse_is_ok(lapse_revoke_and_follow(cli->client, args, cli->timeout_ms, on_progress, revocation, error)))
+            return true;
+        outcome->failure = *error;
+        return outcome->is_required && output_has_exposures(&revocation->progress.barrier);
+    }
+    do
+        result = lapse_revoke(cli->client, &args->revoke, cli->timeout_ms, &revocation->mutation, error);
+    while (outcome_retries(outcome, result, error, &args->revoke.wait));
+    return lapse_is_ok(result);
+}
+
+static bool has_matched_nothing(const struct revocation *revocation)
+{
+    const struct lapse_barrier *barrier = &revocation->progress.barrier;
+    return revocation->is_bulk && barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->grants == 0;
+}
+
+static void print_progress(struct revocation *revocation)
+{
+    struct cli *cli = revocation->outcome.cli;
+    const struct lapse_barrier_view *view = &revocation->outcome.view;
+    struct lapse_revoke_progress progress = revocation->progress;
+    /* outcome_await has read newer receipts, of which those that are not ENFORCED come first. */
+    if (revocation->outcome.is_required && output_has_exposures(&progress.barrier)) {
+        progress.receipts = view->receipts;
+        progress.n_receipts = 0;
+        while (progress.n_receipts < view->n_receipts &&
+               view->receipts[progress.n_receipts].level != LAPSE_RECEIPT_ENFORCED)
+            progress.n_receipts++;
+    }
     if (cli_output(cli) == CLI_JSON)
-        outcome_print_json(printer->outcome, &schema_revoke_progress, progress, &progress->barrier);
-    if (cli_output(cli) == CLI_TABLE && !has_matched_nothing(printer, &progress->barrier)) {
-        output_barrier(cli->out, &progress->barrier);
-        if (progress->n_receipts > 0) {
+        outcome_print_json(&revocation->outcome, &schema_revoke_progress, &progress, &progress.barrier);
+    if (cli_output(cli) == CLI_TABLE && !has_matched_nothing(revocation)) {
+        output_barrier(cli->out, &progress.barrier);
+        if (progress.n_receipts > 0) {
             fputc('\n', cli->out);
-            print_receipts(cli->out, progress->receipts, progress->n_receipts, progress->time_ms);
+            print_receipts(cli->out, progress.receipts, progress.n_receipts, progress.time_ms);
         }
     }
     fflush(cli->out);
 }
 
-static void on_progress(void *arg, const struct lapse_revoke_progress *progress)
+static void print_mutation(struct cli_outcome *outcome, struct lapse_mutation *done)
 {
-    struct progress_printer *printer = arg;
-    struct cli *cli = printer->cli;
-    if (progress->last) {
-        codec_release(&schema_revoke_progress, &printer->last);
-        codec_copy(&schema_revoke_progress, progress, &printer->last);
-    } else if (printer->shows && cli_output(cli) == CLI_JSON) {
-        output_json_response(cli->out, &schema_revoke_progress, progress, printer->outcome->request_id);
-        fflush(cli->out);
-    } else if (printer->shows) {
-        show_step(progress);
-    }
+    struct cli *cli = outcome->cli;
+    done->replayed = done->replayed && outcome->failure.code == LAPSE_OK;
+    if (cli_output(cli) == CLI_JSON)
+        outcome_print_json(outcome, &schema_mutation, done, &done->barrier);
+    else
+        output_mutation(cli, done, outcome->request_id);
+    if (cli_output(cli) == CLI_TABLE && (done->barrier.points > 0 || output_has_exposures(&done->barrier)))
+        output_barrier(cli->out, &done->barrier);
 }
 
-/* Waits for the exposures of a revocation. `progress` then borrows the barrier and the receipts from `outcome`. */
-static void await_exposures(struct cli_outcome *outcome, struct lapse_revoke_progress *progress)
+/* Returns an exit code. */
+static int run_revocation(struct revocation *revocation)
 {
-    const struct lapse_barrier_view *view = &outcome->view;
-    outcome_await(outcome, &progress->barrier);
-    /* The barrier's view lists the receipts that are not ENFORCED before the ENFORCED ones. */
-    progress->receipts = view->receipts;
-    progress->n_receipts = 0;
-    while (progress->n_receipts < view->n_receipts &&
-           view->receipts[progress->n_receipts].level != LAPSE_RECEIPT_ENFORCED)
-        progress->n_receipts++;
-}
+    struct cli_outcome *outcome = &revocation->outcome;
+    struct cli *cli = outcome->cli;
+    struct lapse_barrier *barrier =
+        revocation->is_streamed ? &revocation->progress.barrier : &revocation->mutation.barrier;
+    struct lapse_error error;
+    const bool has_outcome = send_revocation(revocation, &error);
+    outcome->lists_remaining = has_outcome;
+    if (has_outcome)
+        outcome_await(outcome, barrier);
+    if (revocation->progress.last)
+        print_progress(revocation);
+    else if (has_outcome && !revocation->is_streamed)
+        print_mutation(outcome, &revocation->mutation);
+    if (!has_outcome)
+        return cli_fail(&error);
 
-/* Prints the result of a stream that has ended, with its error in `outcome->failure`. Returns an exit code. */
-static int finish_following(const struct progress_printer *printer, const struct lapse_follow_args *args)
-{
-    struct cli_outcome *outcome = printer->outcome;
-    struct lapse_revoke_progress progress = printer->last;
-    const bool has_exposures = outcome->is_required && output_has_exposures(&progress.barrier);
-    const bool has_failed = outcome->failure.code != LAPSE_OK && !has_exposures;
-    outcome->lists_remaining = !has_failed;
-    if (has_exposures)
-        await_exposures(outcome, &progress);
-    if (progress.last)
-        print_last_progress(printer, &progress);
-    const int code = has_failed ? cli_fail(&outcome->failure) : outcome_finish(outcome, &progress.barrier);
-    if (code != CLI_OK)
-        return code;
-    if (has_matched_nothing(printer, &progress.barrier)) {
+    const bool lists_calls = !revocation->is_streamed && !outcome_is_check_only(outcome);
+    const int code = outcome_finish(outcome, barrier);
+    if (code == CLI_NOT_ENDED && lists_calls && cli_output(cli) == CLI_TABLE)
+        (void)cli_print_ended_calls(cli, &(struct lapse_get_barrier_args){.grant_id = outcome->grant_id}, false);
+    if (code == CLI_OK && has_matched_nothing(revocation)) {
         /* The filter may have a mistyped name. */
         fputs("lapse: no live grant or request matches: nothing was revoked\n", stderr);
-        known_name_warn_filter(printer->cli, &args->bulk_revoke.filter);
+        known_name_warn_filter(cli, &revocation->args.bulk_revoke.filter);
         return CLI_NO_MATCH;
     }
-    if (cli_output(printer->cli) == CLI_ID && args->revoke.grant_id != NULL)
-        fprintf(printer->cli->out, "%s\n", args->revoke.grant_id);
-    return CLI_OK;
-}
-
-static int revoke_and_follow(struct cli *cli, struct lapse_follow_args *args)
-{
-    struct cli_outcome outcome;
-    const bool matches = args->revoke.grant_id == NULL;
-    int code = outcome_begin(&outcome, cli, matches ? &args->bulk_revoke.request_id : &args->revoke.request_id);
-    if (code != CLI_OK)
-        return code;
-    outcome.grant_id = args->revoke.grant_id;
-    struct progress_printer printer = {
-        .cli = cli, .outcome = &outcome, .shows = cli_given(cli, "progress"), .matches = matches};
-    struct lapse_error error;
-    if (!lapse_is_ok(lapse_revoke_and_follow(cli->client, args, cli->timeout_ms, on_progress, &printer, &error)))
-        outcome.failure = error;
-    code = finish_following(&printer, args);
-    codec_release(&schema_revoke_progress, &printer.last);
+    if (code == CLI_OK && revocation->is_streamed && !revocation->is_bulk && cli_output(cli) == CLI_ID)
+        fprintf(cli->out, "%s\n", outcome->grant_id);
     return code;
 }
 
@@ -240,48 +264,25 @@ static int cmd_revoke(struct cli *cli)
                  "--policy, --binding, --label, --person, --responsible, --task-id or --parent");
     if (cli->n_operands > 0 && (matches || cli_given(cli, "state") || cli_given(cli, "policy-version")))
         return cli_usage_error(cli, "specify either a GRANT-ID or flags that select grants, not both");
-    if (matches) {
-        struct cli_filter filter;
-        cli_filter_parse(cli, &filter);
-        return revoke_and_follow(cli,
-                                 &(struct lapse_follow_args){.bulk_revoke = {.request_id = cli_text(cli, "request-id"),
-                                                                             .filter = filter.filter,
-                                                                             .reason = cli_text(cli, "reason"),
-                                                                             .wait = cli_wait(cli)}});
-    }
-    struct lapse_end_args args = {.request_id = cli_text(cli, "request-id"),
-                                  .grant_id = cli->operands[0],
-                                  .reason = cli_text(cli, "reason"),
-                                  .wait = cli_wait(cli)};
-    struct lapse_mutation done;
-    struct lapse_error error;
-    if (cli_given(cli, "progress"))
-        return revoke_and_follow(cli, &(struct lapse_follow_args){.revoke = args});
-    struct cli_outcome outcome;
-    int code = outcome_begin(&outcome, cli, &args.request_id);
+    struct revocation revocation = {.is_bulk = matches, .is_streamed = matches || cli_given(cli, "progress")};
+    struct lapse_follow_args *args = &revocation.args;
+    const char *request_id = cli_text(cli, "request-id"), *reason = cli_text(cli, "reason");
+    struct cli_filter filter;
+    int code = outcome_begin(&revocation.outcome, cli, &request_id);
     if (code != CLI_OK)
         return code;
-    outcome.grant_id = args.grant_id;
-    outcome.lists_remaining = true;
-    lapse_result result;
-    do
-        result = lapse_revoke(cli->client, &args, cli->timeout_ms, &done, &error);
-    while (outcome_retries(&outcome, result, &error, &args.wait));
-    if (!lapse_is_ok(result))
-        return cli_fail(&error);
-    outcome_await(&outcome, &done.barrier);
-    done.replayed = done.replayed && outcome.failure.code == LAPSE_OK;
-    if (cli_output(cli) == CLI_JSON)
-        outcome_print_json(&outcome, &schema_mutation, &done, &done.barrier);
-    else
-        output_mutation(cli, &done, outcome.request_id);
-    if (cli_output(cli) == CLI_TABLE && (done.barrier.points > 0 || output_has_exposures(&done.barrier)))
-        output_barrier(cli->out, &done.barrier);
-    const bool may_have_calls = !outcome_is_check_only(&outcome);
-    code = outcome_finish(&outcome, &done.barrier);
-    if (code == CLI_NOT_ENDED && may_have_calls && cli_output(cli) == CLI_TABLE)
-        (void)cli_print_ended_calls(cli, &(struct lapse_get_barrier_args){.grant_id = args.grant_id}, false);
-    lapse_mutation_free(&done);
+    if (matches) {
+        cli_filter_parse(cli, &filter);
+        args->bulk_revoke = (struct lapse_bulk_revoke_args){
+            .request_id = request_id, .filter = filter.filter, .reason = reason, .wait = cli_wait(cli)};
+    } else {
+        args->revoke = (struct lapse_end_args){
+            .request_id = request_id, .grant_id = cli->operands[0], .reason = reason, .wait = cli_wait(cli)};
+    }
+    revocation.outcome.grant_id = args->revoke.grant_id;
+    code = run_revocation(&revocation);
+    codec_release(&schema_revoke_progress, &revocation.progress);
+    lapse_mutation_free(&revocation.mutation);
     return code;
 }
 
