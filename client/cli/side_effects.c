@@ -90,22 +90,31 @@ static void add_cluster_revocation(void *effects, const struct lapse_audit_recor
     codec_release(&schema_event, &event);
 }
 
-/* Waits for the background revocations, and adds their barriers. Returns an exit code. */
+/* Waits for the background revocations, and adds the barriers of the events since `effects->revision` that `filter`
+ * selects. If `hold_code` is not NULL, it receives the result of report_holds. */
+static lapse_result add_barriers_since(struct cli *cli, struct side_effects *effects, struct lapse_audit_filter filter,
+                                       int *hold_code, struct lapse_error *error)
+{
+    static const struct lapse_audit_callbacks callbacks = {add_cluster_revocation, NULL};
+    struct lapse_hold_list holds;
+    const lapse_result result = await_evaluation(cli, &holds, error);
+    if (!lapse_is_ok(result))
+        return result;
+    const struct lapse_audit_tail_args args = {filter, effects->revision + 1, holds.revision};
+    if (hold_code != NULL)
+        *hold_code = report_holds(&holds);
+    lapse_hold_list_free(&holds);
+    return record_source_read(cli->client, cli->timeout_ms, &args, &callbacks, effects, error);
+}
+
+/* Adds the barriers of all background revocations, and prints any error. Returns an exit code. */
 static int find_cluster_revocations(struct cli *cli, struct side_effects *effects)
 {
     static const enum lapse_event_type types[] = {LAPSE_EVENT_REVOKED, LAPSE_EVENT_BULK_REVOCATION_COMPLETED};
-    static const struct lapse_audit_callbacks callbacks = {add_cluster_revocation, NULL};
-    struct lapse_hold_list holds;
+    const struct lapse_audit_filter filter = {.types = types, .n_types = ARRAY_LEN(types)};
     struct lapse_error error;
     int code = CLI_OK;
-    lapse_result result = await_evaluation(cli, &holds, &error);
-    if (lapse_is_ok(result)) {
-        const struct lapse_audit_tail_args args = {
-            {.types = types, .n_types = ARRAY_LEN(types)}, effects->revision + 1, holds.revision};
-        code = report_holds(&holds);
-        lapse_hold_list_free(&holds);
-        result = record_source_read(cli->client, cli->timeout_ms, &args, &callbacks, effects, &error);
-    }
+    const lapse_result result = add_barriers_since(cli, effects, filter, &code, &error);
     if (lapse_is_ok(result))
         return code;
     fputs("lapse: the change is committed, but it is unknown whether the access that depended on it has ended\n",
@@ -117,39 +126,31 @@ static int find_cluster_revocations(struct cli *cli, struct side_effects *effect
     return CLI_INCOMPLETE;
 }
 
-int side_effects_await(struct cli *cli, struct side_effects *effects)
+/* Waits for all barriers except `skipped`, and releases `effects`. Returns the worst of `code` and their exit codes. */
+static int await_barriers(struct cli *cli, struct side_effects *effects, uint64_t skipped, int code)
 {
-    fflush(cli->out);
-    int code = effects->revision == 0 ? CLI_OK : find_cluster_revocations(cli, effects);
     for (size_t i = 0; i < effects->n_barriers && code != CLI_UNAVAILABLE; i++)
-        code = outcome_worst(code, outcome_of_barrier(cli, effects->barriers[i]));
+        if (effects->barriers[i] != skipped)
+            code = outcome_worst(code, outcome_of_barrier(cli, effects->barriers[i]));
     side_effects_free(effects);
     return code;
 }
 
-static void add_other_bulk_revocation(void *arg, const struct lapse_audit_record *record)
+int side_effects_await(struct cli *cli, struct side_effects *effects)
 {
-    struct side_effects *effects = arg;
-    add_cluster_revocation(effects, record);
-    if (effects->n_barriers > 0 && effects->barriers[effects->n_barriers - 1] == effects->revision + 1)
-        effects->n_barriers--;
+    fflush(cli->out);
+    return await_barriers(cli, effects, 0, effects->revision == 0 ? CLI_OK : find_cluster_revocations(cli, effects));
 }
 
 int side_effects_await_bulk_revocations(struct cli *cli, uint64_t revision)
 {
     static const enum lapse_event_type type = LAPSE_EVENT_BULK_REVOCATION_COMPLETED;
-    static const struct lapse_audit_callbacks callbacks = {add_other_bulk_revocation, NULL};
+    const struct lapse_audit_filter filter = {.types = &type, .n_types = 1};
     struct side_effects effects = {.revision = revision};
-    struct lapse_hold_list holds;
     struct lapse_error error;
-    lapse_result result = await_evaluation(cli, &holds, &error);
-    if (lapse_is_ok(result)) {
-        const struct lapse_audit_tail_args args = {{.types = &type, .n_types = 1}, revision + 1, holds.revision};
-        lapse_hold_list_free(&holds);
-        result = record_source_read(cli->client, cli->timeout_ms, &args, &callbacks, &effects, &error);
-    }
-    effects.revision = 0;
-    const int code = side_effects_await(cli, &effects);
+    fflush(cli->out);
+    const lapse_result result = add_barriers_since(cli, &effects, filter, NULL, &error);
+    const int code = await_barriers(cli, &effects, revision + 1, CLI_OK);
     return lapse_is_ok(result) ? code : cli_fail(&error);
 }
 
