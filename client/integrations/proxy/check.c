@@ -12,7 +12,7 @@
 #include "client/integrations/common/pg_residual_access.h"
 #include "client/integrations/proxy/proxy.h"
 #include "client/integrations/proxy/server.h"
-#include "client/integrations/proxy/statement_space.h"
+#include "client/integrations/proxy/statement_file.h"
 
 /* Number of connections opened to detect a load balancer in front of several servers. */
 #define CONNECTIONS 6
@@ -322,18 +322,14 @@ static void check_log_space(struct checking *checking)
     char path[sizeof database->statements];
     struct statvfs space;
     memcpy(path, database->statements, sizeof path);
-    if (path[0] == '\0' || statvfs(dirname(path), &space) != 0 || space.f_blocks == 0)
+    if (path[0] == '\0' || statvfs(dirname(path), &space) != 0)
         return;
-    const uint64_t free_bytes = (uint64_t)space.f_bavail * space.f_frsize;
-    const uint64_t floor_bytes =
-        database->statements_floor_bytes > 0
-            ? database->statements_floor_bytes
-            : (uint64_t)statement_space_default_floor((uint64_t)space.f_blocks * space.f_frsize);
-    if (free_bytes < floor_bytes)
+    const struct space_level level = statement_file_level(&space, database->statements_floor_bytes);
+    if (level.free_bytes < level.floor_bytes)
         report_fault(checking,
                      "the proxy refuses all statements, because the disk of %s has %.1f MiB free, and the floor is "
                      "%.1f MiB. Free some space, or lower statements-min-free-bytes",
-                     database->statements, (double)free_bytes / (1 << 20), (double)floor_bytes / (1 << 20));
+                     database->statements, (double)level.free_bytes / (1 << 20), (double)level.floor_bytes / (1 << 20));
 }
 
 static uint32_t check_all(const struct proxy_config *config, struct checking *checking)

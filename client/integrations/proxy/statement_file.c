@@ -28,6 +28,20 @@ static void allocate_ahead(struct statement_file *file)
         file->allocated = end;
 }
 
+/* Returns INT64_MAX if the file system reports no size, as some network file systems do. */
+static uint64_t total_bytes(const struct statvfs *space)
+{
+    return space->f_blocks > 0 ? (uint64_t)space->f_blocks * space->f_frsize : INT64_MAX;
+}
+
+struct space_level statement_file_level(const struct statvfs *space, uint64_t floor_setting)
+{
+    const uint64_t free_bytes = space->f_blocks > 0 ? (uint64_t)space->f_bavail * space->f_frsize : INT64_MAX;
+    return (struct space_level){.free_bytes = (int64_t)min_u64(free_bytes, INT64_MAX),
+                                .floor_bytes = floor_setting > 0 ? (int64_t)floor_setting
+                                                                 : statement_space_default_floor(total_bytes(space))};
+}
+
 static void measure_space(struct statement_file *file)
 {
     const int64_t size = file->status.st_size;
@@ -36,16 +50,14 @@ static void measure_space(struct statement_file *file)
     file->measure_error = fstat(file->fd, &file->status) == 0 && fstatvfs(file->fd, &space) == 0 ? 0 : errno;
     if (file->measure_error != 0)
         return;
-    /* Some network file systems report no size. */
-    const bool has_size = S_ISREG(file->status.st_mode) && space.f_blocks > 0;
-    const uint64_t total = has_size ? (uint64_t)space.f_blocks * space.f_frsize : INT64_MAX;
-    file->level.free_bytes = (int64_t)min_u64(has_size ? (uint64_t)space.f_bavail * space.f_frsize : total, INT64_MAX);
-    file->level.floor_bytes =
-        file->floor_setting > 0 ? (int64_t)file->floor_setting : statement_space_default_floor(total);
-    file->size_max = file->size_setting > 0 ? (int64_t)file->size_setting : statement_space_default_file_size(total);
+    if (!S_ISREG(file->status.st_mode))
+        space.f_blocks = 0; /* A pipe or a device uses no disk space. */
+    file->level = statement_file_level(&space, file->floor_setting);
+    file->size_max =
+        file->size_setting > 0 ? (int64_t)file->size_setting : statement_space_default_file_size(total_bytes(&space));
     if (file->status.st_size < size)
         file->allocated = 0; /* Truncation has released the allocated space. */
-    if (has_size && file->level.free_bytes >= file->level.floor_bytes)
+    if (space.f_blocks > 0 && file->level.free_bytes >= file->level.floor_bytes)
         allocate_ahead(file);
 }
 

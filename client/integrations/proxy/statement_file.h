@@ -7,6 +7,7 @@
 #define LAPSE_CLIENT_INTEGRATIONS_PROXY_STATEMENT_FILE_H
 
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 
 #include "client/integrations/proxy/config.h"
 #include "client/integrations/proxy/statement_space.h"
@@ -29,6 +30,9 @@ struct statement_file {
     int measure_error;       /* The errno of the last measurement, or 0. */
     int64_t rotate_after_ms; /* Delays the next attempt after a rotation has failed. */
 };
+
+/* Returns the free space and the floor of a file system. A `floor_setting` of 0 selects the default floor. */
+struct space_level statement_file_level(const struct statvfs *space, uint64_t floor_setting);
 
 /* Opens the log of `database` for appending, with mode 0640. Fails with UNAVAILABLE, and then needs no close. */
 lapse_result statement_file_open(struct statement_file *file, const struct proxy_database *database,
