@@ -25,7 +25,8 @@ cli_sources = [
   files(
   'commands/cmd_scim.c',
   'commands/cmd_account.c', 'commands/cmd_archive.c', 'commands/cmd_audit.c', 'commands/cmd_backup.c', 'commands/cmd_break_glass.c',
-  'commands/cmd_campaign_show.c', 'commands/cmd_change.c', 'commands/cmd_cluster.c', 'commands/cmd_role_expiries.c', 'commands/cmd_connect.c', 'commands/cmd_console.c',
+  'commands/cmd_campaign_show.c', 'commands/cmd_change.c', 'commands/cmd_cluster.c', 'commands/cmd_cluster_members.c', 'commands/cmd_cluster_principals.c',
+  'commands/cmd_role_expiries.c', 'commands/cmd_connect.c', 'commands/cmd_console.c',
   'commands/cmd_eligibility.c', 'commands/cmd_apply.c', 'changes.c', 'issuers.c',
   'commands/cmd_enforcement.c', 'commands/cmd_evidence.c', 'commands/cmd_exposures.c', 'commands/cmd_issuer.c', 'commands/cmd_lifecycle.c', 'commands/cmd_task.c', 'commands/cmd_local.c', 'commands/cmd_login.c',
   'commands/cmd_lock.c', 'commands/cmd_offboard.c', 'commands/cmd_open.c', 'commands/cmd_policy.c',
