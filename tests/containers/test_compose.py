@@ -300,6 +300,17 @@ class Images(unittest.TestCase):
                 self.assertEqual(run(*start, image, "--version").stdout.count("\n"), 1)
                 self.assertEqual(run(*start, image, "--nonsense", check=False).returncode, 64)
 
+    def test_the_node_image_contains_only_the_node_and_the_command(self):
+        on_host(
+            documented("podman build").splitlines()[0].replace("build", 'build --build-arg "BASE_IMAGE=$BASE_IMAGE"')
+        )
+        tree = pathlib.Path(run("podman", "image", "mount", "localhost/lapse-node").stdout.strip())
+        self.addCleanup(run, "podman", "image", "unmount", "localhost/lapse-node")
+        self.assertEqual(sorted(file.name for file in tree.glob("usr/*bin/*")), ["lapse", "lapsed"])
+        libraries = {file.name.partition(".so")[0] for file in tree.rglob("*.so*")}
+        self.assertIn("libraft", libraries)
+        self.assertEqual(libraries & {"libpq", "libmariadb", "libpam", "libhttp_parser"}, set())
+
     def test_setup_can_be_repeated_after_a_partial_failure(self):
         script = """chmod 0 /volumes/data3; create-cluster && exit 1
                     chmod 700 /volumes/data3; create-cluster
