@@ -1,0 +1,31 @@
+# Provides the sources of the previous release for upgrade tests. Source this file after scripts/lib.sh.
+# shellcheck shell=bash disable=SC2154
+
+previous_commit=534515aa0f1d07cc749b32610b3e93a923912081 # Release 0.6.0.
+previous=$root/build-previous/$previous_commit
+
+# Copies the sources from the Git history to $previous, unless they are there. Exits with 77 (skipped) if the history lacks them.
+unpack_previous_release() {
+  [ ! -d "$previous" ] || return 0
+  if ! git -C "$root" cat-file -e "$previous_commit" 2>/dev/null; then
+    say "skipped: the Git history does not contain the previous release, commit $previous_commit"
+    exit 77
+  fi
+  mkdir -p "$previous.new"
+  git -C "$root" archive "$previous_commit" | tar -C "$previous.new" -x
+  mv "$previous.new" "$previous"
+}
+
+# Builds the Debian packages in $previous-packages, unless they are there. The programs are not optimized, which saves most of the time.
+package_previous_release() {
+  local new=$previous-packages.new
+  unpack_previous_release
+  [ ! -d "$previous-packages" ] || return 0
+  rm -rf "$new"
+  mkdir -p "$new/source"
+  git -C "$root" archive "$previous_commit" | tar -C "$new/source" -x
+  run_step "$new/log" 'Packaging the previous release' env -C "$new/source" CC="$(compiler gcc)" \
+    DEB_BUILD_OPTIONS='noopt noautodbgsym' DEB_CFLAGS_APPEND=-g0 dpkg-buildpackage -B -us -uc
+  rm -rf "$new/source"
+  mv "$new" "$previous-packages"
+}
