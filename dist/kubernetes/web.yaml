@@ -29,7 +29,7 @@ spec:
         fsGroup: 1000
       initContainers:
         - name: login
-          image: registry.example.com/shop/web:1 # the image must contain the lapse package
+          image: registry.example.com/shop/web:1 # the image must contain the lapse-client package
           restartPolicy: Always # runs as a sidecar container (Kubernetes 1.29 or later)
           command:
             - sh

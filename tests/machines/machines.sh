@@ -123,7 +123,7 @@ as_next_release() {
   local tree
   tree=$(mktemp -d -p "$work")
   dpkg-deb -R "$1" "$tree/package"
-  sed -i -E 's/^Version: .*/&+next/; s/(lapse \(= [^)]*)\)/\1+next)/' "$tree/package/DEBIAN/control"
+  sed -i -E 's/^Version: .*/&+next/; s/(lapse[a-z-]* \(= [^)]*)\)/\1+next)/g' "$tree/package/DEBIAN/control"
   dpkg-deb -b "$tree/package" "$2" >/dev/null
 }
 

@@ -111,13 +111,20 @@ no_key_has_travelled() {
   [ "$(grep -o ' admin/.*' "$work/keys")" = " admin/disk/root/prod/pki/operator.key" ] || die "keys in clear text: $(cat "$work/keys")"
 }
 
+# has_only_packages MACHINE PACKAGE...
+has_only_packages() {
+  local installed
+  installed=$(on_machine "$1" <<<"dpkg-query -W -f '\${db:Status-Status} \${Package}\n' '*lapse*'" | sed -n 's/^installed //p' | xargs)
+  [ "$installed" = "${*:2}" ] || die "$1 should have only the packages ${*:2}, but has: $installed"
+}
+
 node_pids() {
   local node
   for node in "${nodes[@]}"; do on_machine "$node" <<<'systemctl show --value -p MainPID lapsed'; done
 }
 
 round_straight() {
-  local began n pids typed="a passphrase for tests"
+  local began n name pids typed="a passphrase for tests"
   company_before_lapse
   say "install.md: Install the nodes"
   began=$SECONDS
@@ -143,6 +150,9 @@ round_straight() {
   say "$figures"
   [ "$n" -le 15 ] || die "more than 15 commands"
   no_key_has_travelled
+  for name in backup "${nodes[@]}"; do has_only_packages "$name" lapse-client lapse-server; done
+  has_only_packages db1 lapse-client lapse-proxy
+  has_only_packages admin lapse-client
   on_machine db1 <<<'PGPASSWORD=shop psql -h localhost -U shop orders -c ""' || die "the application is locked out"
 
   say "a second run without the CA keys changes nothing"
@@ -256,6 +266,7 @@ trap '[ -z "${provider:-}" ] || kill "$provider"; machines_end' EXIT
 old=$work/before
 mkdir "$old"
 git -C "$root" archive $before_plans docs | tar -x -C "$old"
+sed -i 's/lapse_[*]/lapse-client_*/' "$old/$page" # The command's package has been renamed.
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=provider -addext subjectAltName=DNS:admin.example.net \
   -keyout "$work/provider.key" -out "$work/provider.pem" 2>/dev/null
 [ $# -gt 1 ] || set -- "" straight interrupted company adopted

@@ -247,9 +247,9 @@ machines_start admin backup lapse1 lapse2 lapse3 db1
 machine_gets_database db1
 # The current `lapse` creates the plan, whichever release the machines install. The backup and database machines are added later.
 mkdir "$work/admin/disk/root/today"
-cp "$new"/lapse_*.deb "$work/admin/disk/root/today"
+cp "$new"/lapse-client_*.deb "$work/admin/disk/root/today"
 say "install.md: Install the nodes"
-runbook docs/operations/install.md "Install the nodes" | sed 's,\./lapse_,./today/lapse_,; s/--backup .* --packages/--packages/' | in_plan
+runbook docs/operations/install.md "Install the nodes" | sed 's,\./lapse-client_,./today/lapse-client_,; s/--backup .* --packages/--packages/' | in_plan
 follow users.md "Add a user"
 printed '^user:oncall +approver,operator'
 follow backup.md "Schedule nightly backups"
@@ -272,11 +272,11 @@ dev1_gets_access
 
 say "upgrading to the next release"
 mkdir "$work/admin/disk/root/prod/new"
-for package in lapse lapse-server lapse-agent; do
+for package in lapse lapse-{agent,client,console,mcp,probe,provisioner,proxy,server}; do
   as_next_release "$new/$package"_[0-9]*.deb "$work/admin/disk/root/prod/new"
 done
 while_revoking follow upgrade.md "Upgrade the packages" 1
-in_plan <<<'scp -r new backup:; ssh backup "apt-get install --yes ./new/lapse_*.deb ./new/lapse-server_*.deb"'
+in_plan <<<'scp -r new backup:; ssh backup "apt-get install --yes --only-upgrade --no-remove ./new/*.deb"'
 while_revoking follow upgrade.md "Upgrade the packages" 3
 printed '^3 .* voter +(self|connected)'
 for node in lapse1 lapse2 lapse3; do

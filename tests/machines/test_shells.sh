@@ -19,7 +19,7 @@ machines_start web1
 
 say "setting up a node, ssh and sudo as docs/guides/tutorial-ssh.md describes"
 on_machine web1 <<'END'
-apt-get install -q --yes libpam-systemd sudo ./lapse_*.deb ./lapse-server_*.deb >installed
+apt-get install -q --yes libpam-systemd sudo ./lapse-client_*.deb ./lapse-server_*.deb >installed
 useradd --create-home --shell /bin/bash dev1
 mkdir -p -m 750 /etc/sudoers.d
 echo 'dev1 ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/dev1

@@ -252,8 +252,9 @@ class Purge(unittest.TestCase):
     def test_purging_empties_a_data_directory_that_is_a_mount_point(self):
         if run("unshare", "-rm", "mount", "-t", "tmpfs", "none", "/var/lib", check=False).returncode != 0:
             self.skipTest("mount namespaces are not available")
-        for package, directory in ("server", "/var/lib/lapse"), ("agent", "/var/lib/lapse-proxy"):
-            script = f"""mount -t tmpfs none /var/lib; mkdir {directory}; mount -t tmpfs none {directory}
+        for package, directory in ("server", "/var/lib/lapse"), ("proxy", "/var/lib/lapse-proxy"):
+            script = f"""export DPKG_MAINTSCRIPT_PACKAGE=lapse-{package}
+                         mount -t tmpfs none /var/lib; mkdir {directory}; mount -t tmpfs none {directory}
                          mkdir {directory}/log; touch {directory}/log/1 {directory}/.state
                          sh "$0" purge; ls -A {directory}; umount {directory}; sh "$0" purge; sh "$0" purge;
                          ls -A /var/lib"""

@@ -48,7 +48,7 @@ TUTORIAL, SECTION, PAGE = "docs/guides/tutorial-postgresql.md", "## Protect the 
 # Substitutions for the tutorial's commands. The test has no packages and no systemd, and uses the cluster of
 # scripts/dev-cluster.
 HERE = {
-    "apt-get install --yes ./lapse-agent_*.deb postgresql": "useradd --system lapse-proxy",
+    "apt-get install --yes ./lapse-proxy_*.deb postgresql": "useradd --system lapse-proxy",
     "example.org": "dev.lapse",
     "systemctl enable --now lapse-proxy": "runuser -u lapse-proxy -- lapse proxy --config /etc/lapse/proxy.conf",
 }

@@ -62,7 +62,7 @@ step_prepare() {
     sql -c '' || die "PostgreSQL with the database $database must run on port $port of this machine first"
   done
   is_ours proxy.conf
-  install_package lapse-agent
+  install_package lapse-proxy
   refuse_older_crls
   request proxy $identity
 }

@@ -60,7 +60,7 @@ for database in ${databases//,/ }; do
     continue
   fi
   part=${database#*/}-db
-  parts+=("$part") proxy_on[$machine]=$part host[$part]=$machine package[$part]=lapse-agent role[$part]="enforcer --scope db/$name/${database#*/}"
+  parts+=("$part") proxy_on[$machine]=$part host[$part]=$machine package[$part]=lapse-proxy role[$part]="enforcer --scope db/$name/${database#*/}"
   add_certificate "$part" "$part" proxy "proxy/$part"
 done
 IFS=, read -ra agent_list <<<"$agents"
@@ -185,6 +185,14 @@ step_keys() {
 
 newest() { find "$packages/" -name "$1" | awk -F/ '{ print $NF "\t" $0 }' | sort -V | tail -n 1 | cut -f 2; }
 
+# list_package_files NAME: prints the files in $packages that a machine needs to install this package.
+list_package_files() {
+  local each names=(lapse-client "$1")
+  [ -n "$(newest 'lapse-client_*.deb')" ] || names=(lapse "${1/proxy/agent}") # These are the names in 0.6.0.
+  for each in "${names[@]}"; do newest "${each}_*.deb"; done
+  [ "$1" != lapse-server ] || newest 'libraft[0-9]*.deb'
+}
+
 step_prepare() {
   local part certificate files
   for certificate in "${certificates[@]}"; do # A machine generates a key for each certificate that it does not receive.
@@ -198,8 +206,7 @@ step_prepare() {
       [ -f "$packages" ] || die "the archive $packages does not exist; restore it, or run: lapse cluster plan --out $PWD --archive FILE"
       files=("$packages")
     elif [ -d "$packages" ]; then
-      mapfile -t files < <(newest 'lapse_*.deb' && newest "${package[$part]}_*.deb")
-      [ "${package[$part]}" != lapse-server ] || mapfile -t -O 2 files < <(newest 'libraft[0-9]*.deb')
+      mapfile -t files < <(list_package_files "${package[$part]}")
     fi
     [ ! -e pki/ca.pem ] || files+=("$PWD/pki/ca.pem")
     on "$part" prepare "${files[@]}" || true
