@@ -1,24 +1,34 @@
 #!/usr/bin/env bash
-# Usage: tests/machines/test_packages.sh [--repository] [DIR]
+# Usage: tests/machines/test_packages.sh [--repository | --upgrade] [DIR]
 #
 # Installs the packages in DIR (default: build-packages, the output of scripts/package) on a fresh Debian 12, and runs the commands of
 # docs/guides/tutorial-*.md unchanged. Then it upgrades, removes and purges the packages. The machine is a container (see
 # tests/machines/machines.sh). The script requires root and takes several minutes. It first tests the apt repository, and with --repository
+# nothing else. Finally it upgrades a machine from the packages of 0.6.0, which it builds from the Git history, and with --upgrade it does
 # nothing else.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
+. "$(dirname "$0")/from_previous.sh"
 
 only=''
 case ${1:-} in
 --help | -h) usage; exit 0 ;;
---repository) only=$1; shift ;;
+--repository | --upgrade) only=$1; shift ;;
 -*) die "unknown option \"$1\"; try tests/machines/test_packages.sh --help" ;;
 esac
 dir=$(realpath "${1:-$root/build-packages}")
 
+if [ "$only" != --repository ]; then
+  package_previous_release
+  machine_upgrades=("$previous-packages"/*.deb)
+fi
 machines_begin "$dir" fresh
 [ -e "$dir/apt/InRelease" ] || die "$dir lacks the repository; build it: scripts/package"
+if [ "$only" = --upgrade ]; then
+  test_upgrade_from_previous "$dir"
+  exit
+fi
 
 say "the packages contain every file that the documents mention"
 for package in "$work"/packages/*.deb; do
@@ -33,7 +43,7 @@ machines_start web1
 say "the repository needs no backports, and apt rejects modified files and foreign signatures"
 cp -r "$dir/apt" "$work/web1/disk/root"
 mkdir "$work/forged"
-cp "$dir"/lapse_*.deb "$work/forged"
+cp "$dir"/lapse-client_*.deb "$work/forged"
 sign() { XDG_DATA_HOME=$work/$1 "$root/scripts/apt-repository" "${@:2}" "$work/forged"; }
 made=$(sign forger)
 grep -q 'generated a signing key' <<<"$made" || die "the new key was not reported: $made"
@@ -52,12 +62,12 @@ cp apt/lapse.sources /etc/apt/sources.list.d
 refused() {
   cp -r "$1" /var/lib/lapse-apt
   (cd /var/lib/lapse-apt && "${@:3}")
-  ! { apt-get update && apt-get install --yes lapse; } >said 2>&1 || exit 1
+  ! { apt-get update && apt-get install --yes lapse-client; } >said 2>&1 || exit 1
   grep -m 1 "$2" said || { cat said; exit 1; }
   [ ! -e /usr/bin/lapse ]
   rm -rf /var/lib/lapse-apt /var/lib/apt/lists/{,partial/}_var_lib_lapse*
 }
-refused apt 'Hash Sum mismatch' sh -c 'printf changed | dd of="$(ls lapse_*.deb)" bs=1 seek=100000 conv=notrunc status=none'
+refused apt 'Hash Sum mismatch' sh -c 'printf changed | dd of="$(ls lapse-client_*.deb)" bs=1 seek=100000 conv=notrunc status=none'
 refused apt 'Hash Sum mismatch' sed -i 's/^Priority: optional/Priority: required/' Packages
 refused apt 'BADSIG' sed -i 's/^Label: Lapse/Label: Other/' InRelease
 refused apt 'is not signed' sh -c "sed '1,3d; /BEGIN PGP SIGNATURE/,\$d' InRelease >Release && rm InRelease"
@@ -66,6 +76,21 @@ END
 runbook docs/getting-started/install.md "Install from the repository" | on_machine web1 >"$work/printed" 2>&1 || die "$(tail "$work/printed")"
 on_machine web1 <<<'lapsed --version'
 [ -z "$only" ] || exit 0
+
+say "the core installs no integration and none of their libraries, even with recommended packages"
+on_machine web1 <<'END'
+[ "$(ls -d /usr/*bin/lapse* | xargs)" = '/usr/bin/lapse /usr/bin/lapse-login /usr/sbin/lapsed' ]
+apt-get install -q --yes --install-recommends lapse-server lapse-agent liblapse-dev >installed
+! find /etc /usr /var/lib -xdev -path /var/lib/lapse-apt -prune -o -print |
+  grep -E 'lapse-(console|mcp|probe|provisioner|proxy)|pam_lapse|lib(pq|mariadb|http_parser)\.so' || exit 1
+! grep -E 'lapse-(mcp|probe|provisioner|proxy)' /etc/passwd || exit 1
+# Every Debian system has libpam, so only the programs show whether the core uses it.
+! ldd /usr/*bin/lapse* | grep libpam || exit 1
+for name in console mcp probe provisioner proxy; do lapse "$name" --help | grep "package lapse-$name"; done
+! lapse proxy 2>error || exit 1
+grep 'package lapse-proxy' error
+apt-get purge -q --yes lapse-agent liblapse-dev liblapse4 >purged
+END
 
 # Creates the user who runs ssh and sudo in the tutorial.
 on_machine web1 <<'END'
@@ -116,6 +141,11 @@ systemctl kill --signal=KILL lapsed
 until [ "$(systemctl is-active lapsed)" = active ] && [ "$(systemctl show --value -p MainPID lapsed)" != "$before" ]; do sleep 0.1; done
 
 systemctl reload lapse-agent lapse-pam-agent lapse-proxy
+# Each integration's program runs with only the dependencies of the packages that are installed so far.
+for name in console mcp probe provisioner; do
+  apt-get install -q --yes "./lapse-$name"_*.deb >installed
+  "lapse-$name" --version
+done
 ! systemctl start lapse-provisioner || exit 1 # The service has no configuration yet.
 [ "$(systemctl is-failed lapse-provisioner)" = failed ]
 systemd-analyze verify --man=no lapsed.service lapse-{agent,console,pam-agent,probe,proxy,provisioner,archive,backup,mcp@x,mcp-stdio@x}.service lapse-{archive,backup}.timer 2>&1 | tee verified
@@ -206,15 +236,15 @@ grep "received by the last watcher" "$work/printed"
 
 say "an upgrade restarts the running services and keeps the configuration"
 mkdir "$work/web1/disk/root/next"
-for package in lapse lapse-agent lapse-server libpam-lapse; do
+for package in lapse-{agent,client,console,mcp,probe,provisioner,proxy,server} libpam-lapse; do
   as_next_release "$work/packages/$package"_*.deb "$work/web1/disk/root/next"
 done
 on_machine web1 <<'END'
 echo '# mine' >>/etc/lapse/lapsed.conf
-before=$(systemctl show --value -p MainPID lapsed lapse-pam-agent)
+before=$(systemctl show --value -p MainPID lapsed lapse-pam-agent lapse-proxy)
 apt-get install -q --yes ./next/*.deb
 for pid in $before; do [ ! -e "/proc/$pid" ]; done
-systemctl is-active lapsed lapse-pam-agent
+systemctl is-active lapsed lapse-pam-agent lapse-proxy
 lapse list --state REVOKED --profile operator | grep host/web1
 tail -n 1 /etc/lapse/lapsed.conf | grep mine
 END
@@ -225,14 +255,17 @@ on_machine web1 <<'END'
 grep '/etc/pam.d/sshd /etc/pam.d/sudo' refused
 systemctl is-active lapse-pam-agent
 sed -i /pam_lapse/d /etc/pam.d/*
-apt-get remove -q --yes libpam-lapse lapse-agent lapse-server
-! pgrep -x lapsed || exit 1
+apt-get remove -q --yes libpam-lapse lapse-{agent,console,mcp,probe,provisioner,proxy,server}
+! pgrep ^lapse || exit 1
 [ -e /var/lib/lapse ]
 [ -e /etc/lapse/lapsed.conf ]
-apt-get purge -q --yes libpam-lapse lapse-agent lapse-server lapse
-[ -z "$(ls -d /var/lib/lapse /var/lib/lapse-{agent,provisioner,proxy} 2>/dev/null)" ]
+apt-get purge -q --yes libpam-lapse lapse-{agent,client,console,mcp,probe,provisioner,proxy,server}
+[ -z "$(ls -d /var/lib/lapse /var/lib/lapse-{agent,mcp,mcp-stdio,provisioner,proxy} 2>/dev/null)" ]
 [ ! -e /etc/lapse/lapsed.conf ]
 [ -e /etc/lapse/node.key ]
 [ -e /var/log/lapse ]
 END
+machine_kill web1
+
+test_upgrade_from_previous "$dir"
 say "the packages work"

@@ -1,0 +1,176 @@
+# The part of test_packages.sh that upgrades from the packages of 0.6.0, whose programs have moved to new packages. Source this file after
+# machines.sh.
+# shellcheck shell=bash disable=SC2016,SC2154
+. "$root/tests/releases/previous.sh"
+
+# Runs a script on the machine old1, with the functions that from_previous_install writes. Prints the output only if the script fails.
+on_old() {
+  { echo '. ./functions; set -x'; cat; } | on_machine old1 >"$work/log" 2>&1 || die "$(tail -n 40 "$work/log")"
+}
+
+# Starts a node from the old packages. /root has the old package files, /root/new has the new ones, and apt has the new repository.
+# from_previous_install DIR
+from_previous_install() {
+  local home=$work/old1/disk/root
+  machines_start old1
+  mkdir "$home/new"
+  mv "$home"/*.deb "$home/new"
+  cp "$previous-packages"/*.deb "$home"
+  cp -r "$1/apt" "$home"
+  cat >"$home/functions" <<'END'
+export LAPSE_PROFILE=operator
+units='lapsed lapse-agent lapse-console lapse-pam-agent lapse-probe lapse-provisioner lapse-proxy'
+eventually() {
+  local deadline=$((SECONDS + 60))
+  until "$@"; do ((SECONDS < deadline)) || return 1; sleep 0.2; done
+}
+main_pid() { systemctl show --value -p MainPID "$@"; }
+# Prints the packages and the processes of Lapse.
+describe() { dpkg-query -W -f '${db:Status-Abbrev}${Package} ${Version}\n' '*lapse*' | grep -v '^.n'; pgrep -a ^lapse; }
+autoremove() { apt-get autoremove --yes --purge -o APT::AutoRemove::SuggestsImportant=false; }
+install_old() { apt-get install --yes --allow-downgrades ./lapse_*.deb "$@"; }
+# Restores the state after an installation from the old repository: apt has its default settings, and lapse is only a dependency.
+reset_apt() { rm -f /etc/apt/apt.conf.d/*lapse; dpkg --install ./lapse_*.deb; apt-mark auto lapse; }
+responds() { [ "$(curl --silent --output /dev/null --write-out '%{http_code}' "${@:2}")" = "$1" ]; }
+sql() { (cd / && runuser -u postgres -- psql -Atc "$1"); }
+has_sessions() { [ "$(sql "SELECT count(*) FROM pg_stat_activity WHERE usename = '$1' AND wait_event = 'PgSleep'")" = "$2" ]; }
+
+# has_release VERSION: asserts that all programs are of this release, and that the enabled services run these programs.
+has_release() {
+  local program unit
+  for program in lapse lapsed lapse-{agent,console,login,mcp,probe,provisioner,proxy}; do "$program" --version | grep -F " $1"; done
+  for unit in $units; do
+    systemctl is-enabled "$unit"
+    [[ $(readlink "/proc/$(main_pid "$unit")/exe") =~ ^/usr/s?bin/lapse[a-z-]*$ ]] # The link to a replaced file has a suffix.
+  done
+  [ -z "$(dpkg --audit)" ]
+  grep -x '# mine' /etc/lapse/lapsed.conf
+  ls /var/lib/lapse-{agent,mcp-stdio,probe,provisioner,proxy}/mine
+  systemctl cat lapse-mcp-stdio@tickets >/dev/null
+  [ "$(main_pid lapse-mcp-stdio@tickets nginx own-console)" = "$(<bystanders)" ]
+  has_sessions postgres 1
+}
+
+# Asserts that a new grant opens the database and the web server, and that its revocation closes them.
+enforces() {
+  local database web
+  responds 401 --data {} http://127.0.0.1:7490/mcp
+  responds 200 --header 'Host: console.example.org' http://127.0.0.1:7405/
+  database=$(eventually lapse request --resource db/prod/orders --action read --duration 15m --reason test --output id --profile dev1)
+  web=$(lapse request --resource web/reports/q1 --action read --duration 15m --reason test --output id --profile dev1)
+  lapse approve "$database"
+  lapse approve "$web"
+  eventually responds 200 --user dev1:secret http://localhost:8080/reports/q1
+  eventually lapse connect db/prod/orders --action read --profile dev1 -- -c 'SELECT 1'
+  lapse connect db/prod/orders --action read --profile dev1 -- -c 'SELECT pg_sleep(600)' &
+  eventually has_sessions orders_read 1
+  lapse revoke "$database" --reason test
+  lapse revoke "$web" --reason test
+  has_sessions orders_read 0
+  responds 403 --user dev1:secret http://localhost:8080/reports/q1
+}
+END
+  on_old <<'END'
+echo 'Acquire::Retries "0";' >/etc/apt/apt.conf.d/retries
+cp -rT apt /var/lib/lapse-apt
+cp apt/lapse.sources /etc/apt/sources.list.d
+apt-get update
+# The upgrades below concern only Lapse, because Debian's mirror is unreachable.
+apt list --upgradable 2>/dev/null | sed -n 's,/.*,,p' | xargs --no-run-if-empty apt-mark hold
+install_old ./lapse-server_*.deb curl
+END
+  printed_commands "$previous/docs/guides/tutorial-node.md" | on_old
+}
+
+# Starts every service of the old release, and a database session that does not use Lapse.
+from_previous_start_services() {
+  on_old <<<'useradd --create-home dev1'
+  { echo 'unset LAPSE_PROFILE'; printed_commands <(cat "$previous"/docs/guides/tutorial-{postgresql,nginx,ssh}.md); } | on_old
+  sed -n '/^\[cluster\]/,/^\.Ed/{/^\.Ed/q;p}' "$previous/docs/man/lapse-mcp.5" >"$work/old1/disk/etc/lapse/mcp-tickets.conf"
+  sed -n '/^cat >probe.conf/,/^END/p' "$previous/docs/guides/probe.md" | on_old
+  on_old <<'END'
+# issue IDENTITY OWNER ROLE...
+issue() {
+  lapse pki issue "$1"
+  lapse cluster roles set "spiffe://example.org/$1" "${@:3}" --yes
+  install -m 644 "pki/${1#*/}.pem" /etc/lapse
+  install -m 600 -o "$2" "pki/${1#*/}.key" /etc/lapse
+}
+issue workload/mcp lapse-mcp-stdio enforcer --scope 'mcp/*'
+sed -i 's/127.0.0.1:7400/localhost:7400/' /etc/lapse/mcp-tickets.conf
+echo 'MCP_COMMAND=/bin/cat' >/etc/lapse/mcp-tickets.env
+
+issue user/probe lapse-probe requester prober
+sed 's#pki/#/etc/lapse/#; s/:7483/:7493/' probe.conf >/etc/lapse/probe.conf
+
+issue workload/provisioner lapse-provisioner enforcer --scope db/prod/stock
+sql 'CREATE DATABASE stock'
+sql 'CREATE ROLE stock_read; CREATE ROLE stock_write; CREATE ROLE lapse_provisioner LOGIN;
+  GRANT pg_signal_backend, pg_read_all_stats TO lapse_provisioner; GRANT stock_read, stock_write TO lapse_provisioner WITH ADMIN OPTION'
+echo 'lapse lapse-provisioner lapse_provisioner' >>/etc/postgresql/15/main/pg_ident.conf
+sed -i '1i local all lapse_provisioner peer map=lapse' /etc/postgresql/15/main/pg_hba.conf
+sql 'SELECT pg_reload_conf()'
+lapse provisioner --example | sed 's/^endpoints = .*/endpoints = localhost:7400/; s/orders/stock/g' >/etc/lapse/provisioner.conf
+
+printf 'CONSOLE_URL=https://console.example.org\nCONSOLE_LOGIN=localhost\n' >/etc/lapse/console.env
+systemctl enable --now lapse-console lapse-mcp-stdio@tickets lapse-probe lapse-provisioner
+
+echo '# mine' >>/etc/lapse/lapsed.conf
+mkdir -p /var/lib/lapse-{agent,mcp-stdio,probe,provisioner,proxy}
+touch /var/lib/lapse-{agent,mcp-stdio,probe,provisioner,proxy}/mine
+systemd-run --uid postgres psql -c 'SELECT pg_sleep(3600)'
+eventually has_sessions postgres 1
+main_pid lapse-mcp-stdio@tickets nginx own-console >bystanders
+has_release 0.6.0
+enforces
+END
+}
+
+# Prints the command with which the runbook upgrades a machine.
+documented_upgrade() {
+  runbook docs/operations/upgrade.md "Upgrade the packages" 2 | sed -n "s/^ssh db1 '\(.*\)'$/\1/p" | grep .
+}
+
+# test_upgrade_from_previous DIR
+test_upgrade_from_previous() {
+  local command documented version roll_back='install_old ./lapse-{agent,server}_*.deb ./libpam-lapse_*.deb'
+  version=$(dpkg-deb -f "$1"/lapse-client_*.deb Version)
+  documented=$(documented_upgrade)
+  say "an upgrade from 0.6.0 keeps the console on a machine that has only a node"
+  from_previous_install "$1"
+  on_old <<END
+systemd-run --unit own-console --setenv HOME=/root lapse console --profile operator --no-browser --listen 127.0.0.1:7415
+eventually responds 200 http://127.0.0.1:7415/
+pid=\$(main_pid own-console)
+reset_apt
+$documented
+autoremove
+[ "\$(main_pid own-console)" = "\$pid" ]
+systemctl restart own-console
+eventually responds 200 http://127.0.0.1:7415/
+lapse-console --version | grep -F '$version'
+$(runbook docs/operations/upgrade.md "Packages of 0.6.0")
+autoremove
+[ "\$(ls -d /usr/*bin/lapse* | xargs)" = '/usr/bin/lapse /usr/bin/lapse-login /usr/sbin/lapsed' ]
+lapse cluster status
+install_old ./lapse-server_*.deb
+END
+
+  say "commands that cannot upgrade every program change nothing"
+  from_previous_start_services
+  on_old <<END
+describe >before
+apt-get upgrade --yes
+! apt-get install --yes ./new/lapse_*.deb ./new/lapse-agent_*.deb -o Dir::Etc::SourceParts=/nonexistent || exit 1
+! $(runbook docs/getting-started/install.md "Install without the repository" | sed -n '/install/s,\./,./new/,gp') -o Dir::Etc::SourceParts=/nonexistent || exit 1
+describe | diff before -
+END
+
+  for command in "$documented -o Dir::Etc::SourceParts=/nonexistent" 'apt upgrade --yes' \
+    'apt full-upgrade --yes --autoremove --no-install-recommends' 'apt-get install --yes lapse-server'; do
+    say "all services run after \"$command\", and after a rollback"
+    on_old <<<"reset_apt; : >/var/log/dpkg.log; $command; autoremove; ! grep ' remove .*lapse' /var/log/dpkg.log || exit 1; has_release $version; enforces"
+    # The removed packages are purged, which must not affect the services of the old ones.
+    on_old <<<"$roll_back; apt-get purge --yes '?config-files?name(^lapse)'; has_release 0.6.0; enforces"
+  done
+}
