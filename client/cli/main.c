@@ -26,8 +26,12 @@ int main(int argc, char **argv)
     if (lapse_is_ok(result) && cli.command != NULL && cli.command->run != NULL)
         init_run_as_pid_one();
     cli.out = stdout;
-    if (!lapse_is_ok(result))
-        return cli_usage_error(&cli, "%s", error.message);
+    if (!lapse_is_ok(result)) {
+        const int code = cli_usage_error(&cli, "%s", error.message);
+        if (cli.command != NULL)
+            cli_print_missing_executable(stderr, cli.command);
+        return code;
+    }
     if (cli.command == NULL && cli.n_operands == 0)
         cli_print_overview(stdout, false);
     else if (cli.command == NULL)

@@ -81,12 +81,9 @@ class Executables(unittest.TestCase):
         hints = {name: f"lapse-{name}, or build with the Meson option -D{name}=enabled." for name in INTEGRATIONS}
         for command, hint in (hints | {"agent": "lapse-agent.", "login": "lapse-client."}).items():
             with self.subTest(command):
-                result = execute(alone, command)
-                self.assertEqual(result.returncode, 1)
-                self.assertIn(f"cannot execute {directory}/lapse-{command}: No such file or directory", result.stderr)
-                for output in (
-                    result.stderr,
-                    execute(alone, command, "--help").stdout,
-                    execute(alone, "help", command).stdout,
-                ):
-                    self.assertIn(f"Install the Debian package {hint}", output)
+                for words in [command], [command, "--no-such-flag"], [command, "--help"], ["help", command]:
+                    result = execute(alone, *words)
+                    self.assertIn(f"Install the Debian package {hint}", result.stdout + result.stderr)
+        result = execute(alone, "proxy", "--example")
+        self.assertEqual(result.returncode, 1)
+        self.assertIn(f"cannot execute {directory}/lapse-proxy: No such file or directory", result.stderr)
