@@ -8,33 +8,15 @@
  * Responses are encoded directly from the store with base/wire.h, so that the core loop fills no generated struct of
  * many kilobytes. Field numbers are those of proto/lapse/v1. The end-to-end tests decode every response with generated
  * code. */
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-
 #include "base/check.h"
 #include "base/clock.h"
-#include "base/wire.h"
 #include "node/core/core_audit.h"
 #include "node/core/core_barrier.h"
 #include "node/core/core_internal.h"
 #include "node/core/core_refusals.h"
-#include "node/core/core_uses.h"
-#include "node/leases/lease_node.h"
 #include "node/shared/metrics.h"
 #include "proto/api/codec.h"
-#include "proto/api/convert.h"
-#include "proto/api/encode.h"
-#include "proto/command/levels.h"
-
-/* Maximum number of grants scanned for one page or one slice of a snapshot. This takes about a millisecond. */
-#define SCAN_MAX 4096u
-/* Maximum size of a slice of a snapshot. Between two slices, the edge waits until the connection is writable. */
-#define SLICE_BYTES_MAX (64u * 1024)
-
-/* A page token consists of the store's cursor and a number that identifies the in-memory store that issued it, both in
- * hexadecimal. */
-#define PAGE_TOKEN_SIZE 33
+#include "proto/lapse/v1/cluster.pb.h"
 
 const struct store *core_call_store(const struct core_call *call)
 {
@@ -76,199 +58,6 @@ void core_call_finish(struct core_call *call, lapse_result encoded)
         (void)lapse_fail(&call->error, LAPSE_RESOURCE_EXHAUSTED,
                          "the response is too large: request a smaller page size");
     core_call_respond(call);
-}
-
-/* --- Reads -------------------------------------------------------------------------------------------------------- */
-
-static void run_get(struct core_call *call)
-{
-    char id[GRANT_ID_TEXT_SIZE];
-    struct grant grant;
-    struct response_position position = core_call_position(call);
-    /* A grant that the caller may not see gets the same response as one that does not exist. */
-    if (store_get(core_call_store(call), call->grant, &grant) && core_call_may_see(call, &grant)) {
-        core_call_finish(call, PROTO_ENCODE(&call->response, get_response, PROTO_POINT(position), .grant = &grant,
-                                            .extended_by = store_extension(core_call_store(call), call->grant)));
-        return;
-    }
-    grant_id_format(call->grant, id);
-    (void)lapse_fail(
-        &call->error, LAPSE_NOT_FOUND,
-        "grant %s not found: it does not exist, ended long ago, or you do not have permission to view it. Check the ID",
-        id);
-    core_call_respond(call);
-}
-
-static bool add_to_page(void *arg, const struct grant *grant)
-{
-    struct core_page *page = arg;
-    if (!core_call_may_see(page->call, grant))
-        return true;
-    page->result = PROTO_ENCODE_ITEM(&page->call->response, grant, API_FIELD_LIST_RESPONSE_GRANTS, grant);
-    return core_page_count_item(page);
-}
-
-static void run_list(struct core_call *call)
-{
-    struct core_page page = {.call = call};
-    struct response_position position = core_call_position(call);
-    char token[PAGE_TOKEN_SIZE] = "";
-    /* Each in-memory store numbers its grants differently, so a cursor from another node, process or snapshot would
-     * silently skip grants. */
-    const uint64_t origin = call->core->list_salt + replica_store_generation(call->core->replica);
-    if (call->scan.cursor != 0 && call->scan.cursor_origin != origin) {
-        core_call_refuse(call, LAPSE_OUT_OF_RANGE,
-                         "page_token has expired: another node issued it, or this node has restarted or installed a "
-                         "snapshot since; retry from the first page");
-        return;
-    }
-    page.result = PROTO_ENCODE(&call->response, list_response, PROTO_POINT(position));
-    if (store_list(core_call_store(call), &call->scan.filter, &call->scan.cursor, SCAN_MAX, add_to_page, &page))
-        (void)snprintf(token, sizeof token, "%016" PRIx64 "%016" PRIx64, call->scan.cursor, origin);
-    if (lapse_is_ok(page.result))
-        page.result = PROTO_ENCODE(&call->response, list_response, .next_page_token = slice_str(token));
-    core_call_finish(call, page.result);
-}
-
-static void respond_to_check(struct core_call *call)
-{
-    struct response_position position = core_call_position(call);
-    struct grant grant;
-    bool found = false;
-    enum grant_verdict verdict = store_check(core_call_store(call), &call->check, call->time_ms, &grant, &found);
-    bool allowed = verdict == GRANT_ALLOWS;
-    if (allowed && !core_uses_count(call, &grant)) {
-        core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
-        return;
-    }
-    if (!allowed &&
-        !lapse_is_ok(store_confirm_denial(core_call_store(call), &call->check, call->time_ms, &call->error))) {
-        core_call_respond(call);
-        return;
-    }
-    if (!allowed)
-        core_refusals_check(call, verdict, found ? &grant : NULL);
-    /* The grant that came closest to allowing the access may be for another resource, so check that the caller may see
-     * it. */
-    found = found && core_call_may_see(call, &grant);
-    const int64_t token_until_ms = allowed && call->check.token_sha256.len > 0 ? grant.token_until_ms : 0;
-    core_call_finish(
-        call, PROTO_ENCODE(&call->response, check_response, PROTO_POINT(position), .allowed = allowed,
-                           .verdict = slice_str(grant_verdict_name(verdict)), .grant = found ? &grant : NULL,
-                           .valid_for_ms =
-                               allowed ? token_deadline_ms(grant.deadline_ms, token_until_ms) - call->time_ms : 0));
-}
-
-static void run_check(struct core_call *call)
-{
-    if (!core_call_sees_all(call) && !slice_equal(slice_str(call->principal), call->check.subject) &&
-        !scope_overlaps(buf_slice(&call->guards), call->check.resource)) {
-        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
-                         "only enforcers of the resource, approvers, operators and auditors may check the access of "
-                         "other principals: ask an operator to assign the role");
-        return;
-    }
-    respond_to_check(call);
-}
-
-static void run_preview(struct core_call *call)
-{
-    const struct store_previewer previewer = {slice_str(call->principal), core_call_login(call),
-                                              call->preview.presenter};
-    struct response_position position = core_call_position(call);
-    struct slice items = call->preview.items, resource, action;
-    lapse_result result = PROTO_ENCODE(&call->response, preview_response, PROTO_POINT(position));
-    for (uint32_t n_examined = 0; n_examined < LIMIT_POLICY_GRANT_SCAN && lapse_is_ok(result) &&
-                                  scope_next(&items, &resource) && scope_next(&items, &action);) {
-        struct access_preview access_preview;
-        struct lapse_error cause;
-        if (!lapse_is_ok(store_preview(core_call_store(call), &previewer, resource, action, call->time_ms,
-                                       &access_preview, &n_examined, &cause))) {
-            core_call_refuse(call, cause.code, cause.message);
-            return;
-        }
-        result =
-            PROTO_ENCODE_ITEM(&call->response, access_preview, API_FIELD_PREVIEW_RESPONSE_PREVIEWS, &access_preview);
-    }
-    core_call_finish(call, result);
-}
-
-static struct slice get_cluster_object(const struct store *store, const char *name)
-{
-    const struct object *object = store_object(store, OBJECT_CLUSTER, slice_str(name));
-    return object == NULL ? slice_of(NULL, 0) : object->value;
-}
-
-/* Writes the part of lapse.v1.Registered with which the point verifies the cluster's history. */
-static lapse_result write_history(struct core_call *call)
-{
-    const struct store *store = core_call_store(call);
-    struct wire_writer writer = wire_writer(&call->response);
-    point_registered_write(&writer,
-                           &(struct point_registered){.epoch_start = get_cluster_object(store, CLUSTER_EPOCH),
-                                                      .recovery_key = get_cluster_object(store, CLUSTER_RECOVERY_KEY)});
-    return proto_written(&writer);
-}
-
-static void run_watch_open(struct core_call *call)
-{
-    /* Record that the event ring is current. After an outage, this read can complete before the next readiness check
-     * does. */
-    ring_confirm(call->core->ring, call->requested_us / 1000);
-    core_call_respond(call);
-}
-
-static void run_guard_open(struct core_call *call)
-{
-    const struct store *store = core_call_store(call);
-    struct point point;
-    call->registered = store_point_get(store, call->scan.instance, &point);
-    call->synchronizing = call->registered ? point.synchronizing : store_level(store) >= LEVEL_SECOND;
-    call->feature_level = store_level(store);
-    call->activation_revision = call->registered ? point.activation_revision : 0;
-    /* Detect an instance that a newer one has replaced. Otherwise a machine that resumes from suspension would register
-     * again and fence its working replacement. */
-    call->superseded = call->scan.point.len > 0 && !call->registered && lease_has_successor(store, call->scan.point, 0);
-    if (store_may_guard(store, slice_str(call->principal), call->scan.scope))
-        core_call_finish(call, write_history(call));
-    else
-        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
-                         "the caller is not an enforcer for the entire scope: an operator can assign the role with "
-                         "`lapse cluster roles set`");
-}
-
-/* --- Calls without a quorum read ---------------------------------------------------------------------------------- */
-
-struct snapshot_slice {
-    struct core_call *call;
-    struct buf message;
-    uint32_t n;
-    lapse_result result;
-};
-
-/* Adds a WatchResponse with a snapshot_grant, as field 1 of a list that the edge splits again. */
-static bool add_to_snapshot(void *arg, const struct grant *grant)
-{
-    struct snapshot_slice *slice = arg;
-    if (!core_call_may_see(slice->call, grant))
-        return true;
-    struct wire_writer writer = wire_writer(&slice->call->response);
-    buf_clear(&slice->message);
-    slice->result = proto_encode_watch_grant(slice->call->epoch, grant, &slice->message);
-    wire_put_bytes(&writer, 1, buf_slice(&slice->message));
-    if (writer.failed)
-        slice->result = lapse_failed(LAPSE_RESOURCE_EXHAUSTED);
-    return ++slice->n < slice->call->scan.page && writer.out->len < SLICE_BYTES_MAX && lapse_is_ok(slice->result);
-}
-
-static void run_scan(struct core_call *call)
-{
-    struct snapshot_slice slice = {.call = call};
-    buf_init(&slice.message, LIMIT_MESSAGE_OUT);
-    call->more = store_list_scope(core_call_store(call), call->scan.scope, &call->scan.filter, call->scan.scope_cursor,
-                                  SCAN_MAX, add_to_snapshot, &slice);
-    buf_free(&slice.message);
-    core_call_finish(call, slice.result);
 }
 
 static void run_store_callback(struct core_call *call)
@@ -380,10 +169,10 @@ static const struct {
     [CORE_WRITE] = {.writes = true},
     [CORE_SET_ROLES] = {.writes = true},
     [CORE_SEED_ROLES] = {begin_seed, .is_internal = true},
-    [CORE_GET] = {run_get, .quorum = true, .stale = true},
-    [CORE_LIST] = {run_list, .quorum = true, .stale = true, .is_long = true},
-    [CORE_CHECK] = {run_check, .quorum = true},
-    [CORE_PREVIEW] = {run_preview, .quorum = true, .is_long = true},
+    [CORE_GET] = {core_grants_get, .quorum = true, .stale = true},
+    [CORE_LIST] = {core_grants_list, .quorum = true, .stale = true, .is_long = true},
+    [CORE_CHECK] = {core_grants_check, .quorum = true},
+    [CORE_PREVIEW] = {core_grants_preview, .quorum = true, .is_long = true},
     [CORE_OFFERS] = {core_offers_list, .quorum = true, .stale = true, .is_long = true},
     [CORE_FIND_OFFER] = {core_offers_find, .quorum = true, .is_long = true},
     [CORE_EXPLAIN] = {core_explain, .quorum = true, .is_long = true},
@@ -400,8 +189,8 @@ static const struct {
     [CORE_ADD_NODE] = {core_cluster_add_node},
     [CORE_REMOVE_NODE] = {core_cluster_remove_node},
     [CORE_UPGRADE] = {core_upgrade},
-    [CORE_WATCH_OPEN] = {run_watch_open, .quorum = true},
-    [CORE_GUARD_OPEN] = {run_guard_open, .quorum = true},
+    [CORE_WATCH_OPEN] = {core_subscriptions_open_watch, .quorum = true},
+    [CORE_GUARD_OPEN] = {core_subscriptions_open_guard, .quorum = true},
     [CORE_BULK_REVOKE] = {.writes = true},
     [CORE_REVOKE_FOLLOW] = {.writes = true},
     [CORE_FOLLOW] = {core_barrier_follow, .is_internal = true}, /* The revocation was already authorized. */
@@ -423,8 +212,8 @@ static const struct {
     [CORE_BACKUP] = {core_backup_begin, .quorum = true},
     [CORE_BACKUP_READ] = {core_backup_read},
     [CORE_BACKUP_CONFIRM] = {core_backup_confirm, .quorum = true},
-    [CORE_SCAN] = {run_scan, .is_long = true},
-    [CORE_SCAN_LOCKS] = {core_locks_scan, .is_long = true},
+    [CORE_SCAN] = {core_subscriptions_scan, .is_long = true},
+    [CORE_SCAN_LOCKS] = {core_subscriptions_scan_locks, .is_long = true},
 };
 
 static void refuse_caller(struct core_call *call)

@@ -283,8 +283,21 @@ void core_sessions_refuse(struct core *core);
 /* Fails all waiting calls with UNAVAILABLE because the node is stopping. Later calls that would wait fail likewise. */
 void core_sessions_end(struct core *core);
 
-/* core_locks.c: the snapshot of the locks that enforcement points cache. */
-void core_locks_scan(struct core_call *call);
+/* Maximum number of grants scanned for one page or one slice of a snapshot. This takes about a millisecond. */
+#define CORE_SCAN_MAX 4096u
+
+/* core_grants.c */
+void core_grants_get(struct core_call *call);
+void core_grants_list(struct core_call *call);
+void core_grants_check(struct core_call *call);
+void core_grants_preview(struct core_call *call);
+
+/* core_subscriptions.c */
+void core_subscriptions_open_watch(struct core_call *call);
+void core_subscriptions_open_guard(struct core_call *call);
+void core_subscriptions_scan(struct core_call *call);
+void core_subscriptions_scan_locks(struct core_call *call);
+
 /* core_objects.c: policies, locks and the other governance objects, by name. */
 void core_objects_list(struct core_call *call);
 

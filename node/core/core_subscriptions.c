@@ -1,0 +1,158 @@
+/* Calls of a subscription (node/edge/subscription.h): opening it, and reading its snapshot one slice at a time. */
+#include "base/check.h"
+#include "base/wire.h"
+#include "node/core/core_internal.h"
+#include "node/leases/lease_node.h"
+#include "proto/api/convert.h"
+#include "proto/command/levels.h"
+#include "proto/grant/lock.h"
+#include "proto/lapse/v1/enforcement.pb.h"
+
+/* Maximum size of a slice of a snapshot. Between two slices, the edge waits until the connection is writable. The
+ * response buffer always has space for one item beyond this size. */
+#define SLICE_BYTES_MAX (64u * 1024)
+/* Maximum number of locks that one slice visits, whether or not the caller receives them. */
+#define SLICE_LOCKS_MAX 2048u
+
+static struct slice get_cluster_object(const struct store *store, const char *name)
+{
+    const struct object *object = store_object(store, OBJECT_CLUSTER, slice_str(name));
+    return object == NULL ? slice_of(NULL, 0) : object->value;
+}
+
+/* Writes the part of lapse.v1.Registered with which the point verifies the cluster's history. */
+static lapse_result write_history(struct core_call *call)
+{
+    const struct store *store = core_call_store(call);
+    struct wire_writer writer = wire_writer(&call->response);
+    point_registered_write(&writer,
+                           &(struct point_registered){.epoch_start = get_cluster_object(store, CLUSTER_EPOCH),
+                                                      .recovery_key = get_cluster_object(store, CLUSTER_RECOVERY_KEY)});
+    return proto_written(&writer);
+}
+
+void core_subscriptions_open_watch(struct core_call *call)
+{
+    /* Record that the event ring is current. After an outage, this read can complete before the next readiness check
+     * does. */
+    ring_confirm(call->core->ring, call->requested_us / 1000);
+    core_call_respond(call);
+}
+
+void core_subscriptions_open_guard(struct core_call *call)
+{
+    const struct store *store = core_call_store(call);
+    struct point point;
+    call->registered = store_point_get(store, call->scan.instance, &point);
+    call->synchronizing = call->registered ? point.synchronizing : store_level(store) >= LEVEL_SECOND;
+    call->feature_level = store_level(store);
+    call->activation_revision = call->registered ? point.activation_revision : 0;
+    /* Detect an instance that a newer one has replaced. Otherwise a machine that resumes from suspension would register
+     * again and fence its working replacement. */
+    call->superseded = call->scan.point.len > 0 && !call->registered && lease_has_successor(store, call->scan.point, 0);
+    if (store_may_guard(store, slice_str(call->principal), call->scan.scope))
+        core_call_finish(call, write_history(call));
+    else
+        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
+                         "the caller is not an enforcer for the entire scope: an operator can assign the role with "
+                         "`lapse cluster roles set`");
+}
+
+/* --- Snapshot of the grants --------------------------------------------------------------------------------------- */
+
+struct snapshot_slice {
+    struct core_call *call;
+    struct buf message;
+    uint32_t n;
+    lapse_result result;
+};
+
+/* Adds a WatchResponse with a snapshot_grant, as field 1 of a list that the edge splits again. */
+static bool add_to_snapshot(void *arg, const struct grant *grant)
+{
+    struct snapshot_slice *slice = arg;
+    if (!core_call_may_see(slice->call, grant))
+        return true;
+    struct wire_writer writer = wire_writer(&slice->call->response);
+    buf_clear(&slice->message);
+    slice->result = proto_encode_watch_grant(slice->call->epoch, grant, &slice->message);
+    wire_put_bytes(&writer, 1, buf_slice(&slice->message));
+    if (writer.failed)
+        slice->result = lapse_failed(LAPSE_RESOURCE_EXHAUSTED);
+    return ++slice->n < slice->call->scan.page && writer.out->len < SLICE_BYTES_MAX && lapse_is_ok(slice->result);
+}
+
+void core_subscriptions_scan(struct core_call *call)
+{
+    struct snapshot_slice slice = {.call = call};
+    buf_init(&slice.message, LIMIT_MESSAGE_OUT);
+    call->more = store_list_scope(core_call_store(call), call->scan.scope, &call->scan.filter, call->scan.scope_cursor,
+                                  CORE_SCAN_MAX, add_to_snapshot, &slice);
+    buf_free(&slice.message);
+    core_call_finish(call, slice.result);
+}
+
+/* --- Snapshot of the locks ---------------------------------------------------------------------------------------- */
+
+_Static_assert(lapse_v1_SubscribeResponse_snapshot_lock_tag == lapse_v1_WatchResponse_snapshot_lock_tag,
+               "one encoding serves enforcement points and watches");
+
+/* Returns whether the caller's snapshot includes the lock. A lock on an enforcement point is omitted, because no access
+ * check uses it. */
+static bool is_in_snapshot(const struct core_call *call, const struct object *object)
+{
+    struct lock lock = {0};
+    if (lapse_is_ok(lock_decode(object->value, &lock, NULL)) && lock.kind == LOCK_POINT)
+        return false;
+    return !call->is_watch ||
+           core_call_watches_lock(call, lock.kind == LOCK_RESOURCE ? lock.target : slice_of(NULL, 0));
+}
+
+/* Adds a SubscribeResponse, as field 1 of a list that the edge splits again. */
+static lapse_result add_lock(struct core_call *call, const struct object *object)
+{
+    struct wire_writer writer = wire_writer(&call->response);
+    size_t mark = wire_begin(&writer, 1);
+    wire_put_uint(&writer, lapse_v1_SubscribeResponse_epoch_tag, call->epoch);
+    wire_put_bytes(&writer, lapse_v1_SubscribeResponse_snapshot_lock_tag, object->value);
+    wire_end(&writer, mark);
+    return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
+}
+
+/* Returns the lock that follows the cursor, or NULL. Locks may be added and removed between two slices, so the cursor
+ * is a name rather than an index. An enforcement point also receives the lifted locks. They come last, so that a lock
+ * that is lifted during the scan appears in at least one of the two lists. */
+static const struct object *find_next_lock(const struct core_call *call)
+{
+    const struct store *store = core_call_store(call);
+    const struct slice after = call->scan.after;
+    const enum object_kind kind = after.len == 0 ? OBJECT_LOCK : call->scan.kind;
+    const uint32_t i = after.len == 0 ? 0 : store_object_from(store, kind, after);
+    const struct object *object = store_object_at(store, kind, i);
+    if (object != NULL && slice_equal(object->name, after))
+        object = store_object_at(store, kind, i + 1);
+    return object == NULL && kind == OBJECT_LOCK && !call->is_watch ? store_object_at(store, OBJECT_LIFTED_LOCK, 0)
+                                                                    : object;
+}
+
+void core_subscriptions_scan_locks(struct core_call *call)
+{
+    const struct object *object;
+    lapse_result result = lapse_ok();
+    uint32_t n_visited = 0;
+    while ((object = find_next_lock(call)) != NULL && call->response.len < SLICE_BYTES_MAX &&
+           n_visited++ < SLICE_LOCKS_MAX && lapse_is_ok(result)) {
+        if (is_in_snapshot(call, object))
+            result = add_lock(call, object);
+        /* Store the cursor in the call's own buffer, overwriting the previous one. */
+        uint8_t *at =
+            call->scan.cursor_buffer != NULL ? call->scan.cursor_buffer : core_call_alloc(call, LIMIT_OBJECT_NAME);
+        CHECK(object->name.len <= LIMIT_OBJECT_NAME);
+        memcpy(at, object->name.data, object->name.len);
+        call->scan.cursor_buffer = at;
+        call->scan.after = slice_of(at, object->name.len);
+        call->scan.kind = object->kind;
+    }
+    call->more = object != NULL;
+    core_call_finish(call, result);
+}
