@@ -136,9 +136,8 @@ static void enqueue_stream(struct point_stream *stream)
 static void start_writes(struct point_stream *stream);
 static void serve_queue(struct point_reports *reports);
 
-static void on_response_mail(struct mail *mail)
+static void on_core_response(struct core_call *call)
 {
-    struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
     struct point_write *write = call->owner;
     struct point_stream *stream = write->stream;
     remove_write(&stream->submitted, write);
@@ -152,12 +151,6 @@ static void on_response_mail(struct mail *mail)
     serve_queue(reports_of(stream));
     start_writes(stream);
     subscription_release(&stream->subscription);
-}
-
-static void on_core_response(struct core_call *call)
-{
-    call->mail.run = on_response_mail;
-    mailbox_post_response(call->reply_to, &call->mail);
 }
 
 static void submit_write(struct point_stream *stream, struct point_write *write)

@@ -218,9 +218,8 @@ static void begin_job(struct audit_call *call)
     submit_to_audit(call);
 }
 
-static void on_core_mail(struct mail *mail)
+static void on_core_response(struct core_call *core_request)
 {
-    const struct core_call *core_request = CONTAINER_OF(mail, struct core_call, mail);
     struct audit_call *call = core_request->owner;
     call->at_core = false;
     call->checked_us = clock_boot_us();
@@ -237,13 +236,6 @@ static void on_core_mail(struct mail *mail)
         deliver_piece(call);
     }
     release_call(call);
-}
-
-/* Runs on the core loop. */
-static void on_core_response(struct core_call *core_request)
-{
-    core_request->mail.run = on_core_mail;
-    mailbox_post_response(core_request->reply_to, &core_request->mail);
 }
 
 /* --- Request parsing ---------------------------------------------------------------------------------------------- */

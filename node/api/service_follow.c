@@ -82,18 +82,11 @@ static void on_response(struct follow *follow)
     request_next(follow);
 }
 
-static void on_response_mail(struct mail *mail)
+static void on_core_response(struct core_call *call)
 {
-    struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
     struct follow *follow = call->owner;
     on_response(follow);
     release_follow(follow);
-}
-
-static void on_core_response(struct core_call *call)
-{
-    call->mail.run = on_response_mail;
-    mailbox_post_response(call->reply_to, &call->mail);
 }
 
 static lapse_result parse_follow_request(struct core_call *call, struct slice bytes, struct lapse_error *error)

@@ -132,9 +132,8 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
     call->pacing_timer.data = call;
 }
 
-static void on_response_mail(struct mail *mail)
+static void on_core_response(struct core_call *core)
 {
-    struct core_call *core = CONTAINER_OF(mail, struct core_call, mail);
     struct unary_call *call = core->owner;
     CHECK(call->core == core);
     edge_log_call(core, &core->error);
@@ -152,13 +151,6 @@ static void on_response_mail(struct mail *mail)
     core_call_free(core);
     call->core = NULL;
     release_call(call);
-}
-
-/* Returns the call to its edge. Runs on the core loop. */
-static void on_core_response(struct core_call *core)
-{
-    core->mail.run = on_response_mail;
-    mailbox_post_response(core->reply_to, &core->mail);
 }
 
 /* A call counts against the caller's limit of calls in flight only while its stream is open. The core's remaining work

@@ -27,8 +27,7 @@ void core_call_respond(struct core_call *call)
 {
     if (call->error.code != LAPSE_OK)
         core_refusals_call(call);
-    call->mail.run = NULL;
-    call->on_response(call);
+    core_call_return(call);
 }
 
 void core_call_refuse(struct core_call *call, enum lapse_code code, const char *message)

@@ -152,9 +152,9 @@ struct core_login_facts {
 struct core_call {
     struct mail mail;
     struct core *core;
-    struct mailbox *reply_to;
-    void (*on_response)(struct core_call *call); /* Runs on the core loop and mails the call to reply_to. */
-    void *owner;                                 /* For use by the edge. */
+    struct mailbox *reply_to; /* The mailbox of the loop that runs `on_response`, or NULL for the core loop. */
+    void (*on_response)(struct core_call *call);
+    void *owner; /* For use by the edge. */
 
     enum core_op op;
     const char *method;                    /* Static string with the gRPC method's path, or NULL. */
@@ -256,6 +256,8 @@ static inline struct slice core_call_login(const struct core_call *call)
 
 struct core_call *core_call_new(enum core_op op, const char *principal, int64_t timeout_ms);
 void core_call_free(struct core_call *call);
+/* Returns a completed call to its owner. Operations call core_call_respond instead, which also records refusals. */
+void core_call_return(struct core_call *call);
 
 /* The visibility rules for responses, snapshots and events, evaluated with the caller's roles as stored in the call.
  *

@@ -1,4 +1,5 @@
-/* Manages the memory that a call owns: its strings, its command and its response. */
+/* Manages the memory that a call owns: its strings, its command and its response. Returns a completed
+ * call to its owner. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -38,6 +39,21 @@ void core_call_free(struct core_call *call)
         text = next;
     }
     free(call);
+}
+
+static void run_response(struct mail *mail)
+{
+    struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
+    call->on_response(call);
+}
+
+void core_call_return(struct core_call *call)
+{
+    call->mail.run = run_response;
+    if (call->reply_to == NULL)
+        call->on_response(call);
+    else
+        mailbox_post_response(call->reply_to, &call->mail);
 }
 
 uint8_t *core_call_alloc(struct core_call *call, size_t len)

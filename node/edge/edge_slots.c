@@ -92,21 +92,14 @@ static void on_roles(struct edge_connection *connection, const struct core_call 
         assign_slot(connection, SLOT_OTHER);
 }
 
-static void on_response_mail(struct mail *mail)
+static void on_core_response(struct core_call *call)
 {
-    struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
     struct edge_connection *connection = call->owner;
     if (connection != NULL) {
         connection->role_lookup = NULL;
         on_roles(connection, call);
     }
     core_call_free(call);
-}
-
-static void on_core_response(struct core_call *call)
-{
-    call->mail.run = on_response_mail;
-    mailbox_post_response(call->reply_to, &call->mail);
 }
 
 static void look_up_roles(struct edge_connection *connection)

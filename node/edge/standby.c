@@ -91,19 +91,12 @@ static void finish_round(struct edge *edge, struct slice awaited)
     schedule_round(edge, ROUND_MS);
 }
 
-static void on_awaited_mail(struct mail *mail)
+static void on_awaited_response(struct core_call *query)
 {
-    struct core_call *query = CONTAINER_OF(mail, struct core_call, mail);
     struct edge *edge = query->owner;
     edge->standbys.is_querying = false;
     finish_round(edge, query->error.code == LAPSE_OK ? buf_slice(&query->response) : slice_of(NULL, 0));
     core_call_free(query);
-}
-
-static void on_awaited_response(struct core_call *query)
-{
-    query->mail.run = on_awaited_mail;
-    mailbox_post_response(query->reply_to, &query->mail);
 }
 
 /* Requests from the core the list of points that open barriers wait for. Returns false if the core's mailbox is

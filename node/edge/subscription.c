@@ -18,7 +18,7 @@
     "after the last revision that you received"
 _Static_assert(LIMIT_WATCH_LAG_MS == 2000, "the message names the limit");
 
-static void on_response_mail(struct mail *mail);
+static void on_core_response(struct core_call *call);
 
 /* --- Sending ------------------------------------------------------------------------------------------------------ */
 
@@ -53,12 +53,6 @@ void subscription_mark(struct subscription *subscription, uint64_t revision,
 }
 
 /* --- Opening ------------------------------------------------------------------------------------------------------ */
-
-static void on_core_response(struct core_call *call)
-{
-    call->mail.run = on_response_mail;
-    mailbox_post_response(call->reply_to, &call->mail);
-}
 
 lapse_result subscription_init(struct subscription *subscription, struct grpc_call *grpc, enum core_op opening_op,
                                const struct subscription_handler *handler, struct lapse_error *error)
@@ -180,9 +174,8 @@ static void send_slice(struct subscription *subscription)
 /* --- Responses from the core -------------------------------------------------------------------------------------- */
 
 /* Handles the response to the opening call, to a request for a snapshot's slice, or to a recheck of the roles. */
-static void on_response_mail(struct mail *mail)
+static void on_core_response(struct core_call *call)
 {
-    struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
     struct subscription *subscription = call->owner;
     CHECK(subscription->waits);
     subscription->waits = false;

@@ -122,7 +122,7 @@ void respond_to_call(struct core_call *call, const struct lapse_error *error)
     call->revision = f.quorum_revision != 0 ? f.quorum_revision : newest();
     if (call->op == CORE_GUARD_OPEN)
         tell_history(call);
-    call->on_response(call);
+    core_call_return(call);
 }
 
 static void note_command(const struct core_call *call)

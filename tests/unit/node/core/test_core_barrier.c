@@ -101,7 +101,7 @@ bool core_has_quorum(const struct core *any)
 
 void core_call_respond(struct core_call *call)
 {
-    call->on_response(call);
+    core_call_return(call);
 }
 
 void core_call_refuse(struct core_call *call, enum lapse_code code, const char *message)
@@ -113,7 +113,7 @@ void core_call_refuse(struct core_call *call, enum lapse_code code, const char *
 void core_call_finish(struct core_call *call, lapse_result encoded)
 {
     expect(lapse_is_ok(encoded));
-    call->on_response(call);
+    core_call_return(call);
 }
 
 /* --- the store and the calls -------------------------------------------------------------------------------------- */

@@ -98,7 +98,7 @@ bool core_submit(struct core *core, struct core_call *call)
     call->epoch = EPOCH;
     call->revision = newest_revision();
     call->roles = ROLE_OPERATOR;
-    call->on_response(call);
+    core_call_return(call);
     return true;
 }
 
