@@ -451,7 +451,7 @@ static void encode_seed(struct node *node, const struct role_binding *binding, s
         CHECK(lapse_is_ok(principal_canonical(binding->member, local_domains_list(&own), "member", canonical,
                                               &command.set_roles.member, NULL)));
     }
-    CHECK(lapse_is_ok(command_encode(&command, &call->command)));
+    CHECK(lapse_is_ok(command_encode(&command, &call->write.command)));
 }
 
 /* Submits the command once, as the cluster's first operator. That operator is known once the command INIT is

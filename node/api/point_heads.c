@@ -58,7 +58,7 @@ lapse_result point_parse_known(struct point_stream *stream, const lapse_v1_Regis
     if (!registration->has_known)
         return lapse_ok();
     stream->known = (struct audit_position){.epoch = known->epoch, .revision = known->revision};
-    stream->known_cluster = core_call_keep(stream->subscription.core_request, known->cluster, strlen(known->cluster));
+    stream->known_cluster = core_call_keep(stream->subscription.core_request, slice_str(known->cluster));
     stream->known_by_hash = known->hash.size > 0;
     if (stream->known_by_hash &&
         !copy_exact(known->hash.bytes, known->hash.size, stream->known.head.hash, sizeof stream->known.head.hash))
@@ -102,7 +102,7 @@ static void refuse_other_cluster(struct point_stream *stream)
     (void)lapse_fail(&error, LAPSE_UNAVAILABLE,
                      "the node belongs to another cluster (%s, not %.*s); correct the point's endpoints or their DNS "
                      "records",
-                     stream->subscription.core_request->cluster, (int)stream->known_cluster.len,
+                     subscription_state(&stream->subscription)->registration.cluster, (int)stream->known_cluster.len,
                      (const char *)stream->known_cluster.data);
     point_log_warning(stream, "rejected an enforcement point of another cluster", error.message);
     subscription_end(&stream->subscription, error.code, error.message);
@@ -113,7 +113,8 @@ bool point_verify_history(struct point_stream *stream)
 {
     const struct audit_position *known = &stream->known;
     const struct core_call *core_request = stream->subscription.core_request;
-    if (stream->known_cluster.len > 0 && !slice_equal(stream->known_cluster, slice_str(core_request->cluster)))
+    const char *cluster = subscription_state(&stream->subscription)->registration.cluster;
+    if (stream->known_cluster.len > 0 && !slice_equal(stream->known_cluster, slice_str(cluster)))
         refuse_other_cluster(stream);
     else if (known->epoch > core_request->epoch)
         subscription_end(&stream->subscription, LAPSE_UNAVAILABLE,

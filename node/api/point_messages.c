@@ -100,8 +100,7 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
     if (lapse_is_ok(result))
         result = locations_validate(stream->locations, scope, error);
     if (lapse_is_ok(result))
-        stream->locations = core_call_keep(stream->subscription.core_request, (const char *)stream->locations.data,
-                                           stream->locations.len);
+        stream->locations = core_call_keep(stream->subscription.core_request, stream->locations);
     struct command command = {.type = COMMAND_REGISTER_POINT,
                               .key = key_of(stream, "register", &stream->instance),
                               .register_point = {.point = slice_str(registration->id),
@@ -125,17 +124,17 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
         result = point_parse_known(stream, registration, error);
     if (lapse_is_ok(result)) {
         struct subscription *subscription = &stream->subscription;
-        subscription->core_request->scan.scope = scope;
-        subscription->core_request->scan.filter.states = 1u << GRANT_ACTIVE;
+        subscription_state(subscription)->scope = scope;
+        subscription_state(subscription)->filter.states = 1u << GRANT_ACTIVE;
         stream->sync.state = registration->synchronize_first ? POINT_SYNC_LOADING : POINT_SYNC_COMPLETE;
         stream->is_confined = registration->confined;
         subscription->has_events_in_snapshot = registration->synchronize_first;
         subscription->epoch = registration->epoch;
         subscription->revision = registration->revision;
         (void)snprintf(stream->id, sizeof stream->id, "%s", registration->id);
-        subscription->core_request->scan.instance = stream->instance;
+        subscription_state(subscription)->registration.instance = stream->instance;
         if (registration->revision > 0)
-            subscription->core_request->scan.point = slice_str(stream->id);
+            subscription_state(subscription)->registration.previous_id = slice_str(stream->id);
     }
     return result;
 }

@@ -157,11 +157,11 @@ static void submit_write(struct point_stream *stream, struct point_write *write)
 {
     const struct core_call *caller = stream->subscription.core_request;
     struct core_call *call = core_call_new(CORE_WRITE, caller->principal, CALL_TIMEOUT_MS_DEFAULT);
-    call->repeat_only = write->repeats;
+    call->write.repeat_only = write->repeats;
     call->by_login = caller->by_login;
     memcpy(call->login, caller->login, sizeof call->login);
-    buf_free(&call->command);
-    call->command = write->command;
+    buf_free(&call->write.command);
+    call->write.command = write->command;
     buf_init(&write->command, LIMIT_COMMAND_BYTES);
     call->method = stream->subscription.core_request->method;
     call->requested_us = write->received_us;

@@ -353,7 +353,6 @@ static struct audit_call *new_call(struct grpc_call *grpc, enum audit_op op)
     call->job.mail.run = on_job_mail;
     struct core_call *core_request = edge_new_call(CORE_AUDIT_OPEN, call->grpc, edge_timeout_of(call->grpc));
     core_request->owner = call;
-    core_request->reply_to = &call->edge->mailbox;
     core_request->on_response = on_core_response;
     call->core_request = core_request;
     grpc_call_set_data(grpc, call);

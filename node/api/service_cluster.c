@@ -150,7 +150,7 @@ static lapse_result prepare_find(const struct unary_request *request, struct cor
     if (lapse_is_ok(result))
         result = validate_name(kind, slice_str(message.name), error);
     if (lapse_is_ok(result))
-        call->find = (struct core_find){kind, core_call_keep(call, message.name, strlen(message.name))};
+        call->state.find = (struct core_find){kind, core_call_keep(call, slice_str(message.name))};
     return result;
 }
 
@@ -160,7 +160,7 @@ static lapse_result prepare_transfer(const struct unary_request *request, struct
     lapse_v1_TransferLeadershipRequest message;
     lapse_result result = proto_decode(lapse_v1_TransferLeadershipRequest_fields, request->bytes, &message, error);
     if (lapse_is_ok(result))
-        call->node.id = message.node_id;
+        call->state.node.id = message.node_id;
     return result;
 }
 
@@ -197,9 +197,9 @@ static lapse_result prepare_add_node(const struct unary_request *request, struct
         result = host_port_parse(message.address, &address, error);
     if (!lapse_is_ok(result))
         return result;
-    call->node.id = message.node_id;
-    call->node.address = core_call_keep(call, message.address, strlen(message.address));
-    call->node.update_address = message.update_address;
+    call->state.node.id = message.node_id;
+    call->state.node.address = core_call_keep(call, slice_str(message.address));
+    call->state.node.update_address = message.update_address;
     return lapse_ok();
 }
 
@@ -209,7 +209,8 @@ static lapse_result prepare_remove_node(const struct unary_request *request, str
     lapse_v1_RemoveNodeRequest message;
     lapse_result result = proto_decode(lapse_v1_RemoveNodeRequest_fields, request->bytes, &message, error);
     if (lapse_is_ok(result))
-        call->node = (struct core_node){.id = message.node_id, .discard_audit_records = message.discard_audit_records};
+        call->state.node =
+            (struct core_node){.id = message.node_id, .discard_audit_records = message.discard_audit_records};
     return result;
 }
 
@@ -221,7 +222,7 @@ static lapse_result prepare_backup(const struct unary_request *request, struct c
     if (!lapse_is_ok(result))
         return result;
     call->op = message.backup_id == 0 ? CORE_BACKUP : CORE_BACKUP_READ;
-    call->backup = (struct core_backup_cursor){message.backup_id, message.offset};
+    call->state.backup = (struct core_backup_cursor){message.backup_id, message.offset};
     return result;
 }
 
@@ -234,7 +235,7 @@ static lapse_result prepare_confirm_backup(const struct unary_request *request, 
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                             "invalid time_ms: use the value from the last BackupChunk of the backup");
     if (lapse_is_ok(result))
-        call->confirmed =
+        call->state.confirmed =
             (struct core_backup_confirmation){message.time_ms, message.audit_epoch, message.audit_revision};
     return result;
 }
@@ -245,7 +246,7 @@ static struct slice join_points(struct core_call *call, const lapse_v1_UpgradeRe
     char text[sizeof message->skip_points] = "";
     for (pb_size_t i = 0; i < message->skip_points_count; i++)
         cstr_append(text, sizeof text, "%s%s", i == 0 ? "" : " ", message->skip_points[i]);
-    return core_call_keep(call, text, strlen(text));
+    return core_call_keep(call, slice_str(text));
 }
 
 static lapse_result check_points(const lapse_v1_UpgradeRequest *message, struct lapse_error *error)
@@ -265,12 +266,12 @@ static lapse_result prepare_upgrade(const struct unary_request *request, struct 
         result = check_points(&message, error);
     if (!lapse_is_ok(result))
         return result;
-    call->upgrade = (struct core_upgrade){.level = message.level == 0 ? level_newest() : message.level,
-                                          .dry_run = message.dry_run,
-                                          .skip_points = join_points(call, &message)};
-    struct command command = {
-        .type = COMMAND_SET_FEATURE_LEVEL,
-        .set_feature_level = {.feature_level = call->upgrade.level, .points_to_fence = call->upgrade.skip_points}};
+    call->state.upgrade = (struct core_upgrade){.level = message.level == 0 ? level_newest() : message.level,
+                                                .dry_run = message.dry_run,
+                                                .skip_points = join_points(call, &message)};
+    struct command command = {.type = COMMAND_SET_FEATURE_LEVEL,
+                              .set_feature_level = {.feature_level = call->state.upgrade.level,
+                                                    .points_to_fence = call->state.upgrade.skip_points}};
     /* Every cluster has at least the first feature level, so a request for that level needs no command. */
     return command.set_feature_level.feature_level == LEVEL_FIRST
                ? result
@@ -280,12 +281,12 @@ static lapse_result prepare_upgrade(const struct unary_request *request, struct 
 static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Cluster/Status", CORE_STATUS, prepare_status),
     UNARY_METHOD("/lapse.v1.Cluster/ListMembers", CORE_MEMBERS, prepare_list_members),
-    UNARY_METHOD("/lapse.v1.Cluster/SetRoles", CORE_SET_ROLES, prepare_set_roles),
-    UNARY_METHOD("/lapse.v1.Cluster/SetDomain", CORE_SET_ROLES, prepare_set_domain),
-    UNARY_METHOD("/lapse.v1.Cluster/RegisterCertificate", CORE_SET_ROLES, prepare_register_certificate),
-    UNARY_METHOD("/lapse.v1.Cluster/ReportProbe", CORE_SET_ROLES, prepare_report_probe),
-    UNARY_METHOD("/lapse.v1.Cluster/Open", CORE_SET_ROLES, prepare_open),
-    UNARY_METHOD("/lapse.v1.Cluster/SetTime", CORE_SET_ROLES, prepare_set_time),
+    UNARY_METHOD("/lapse.v1.Cluster/SetRoles", CORE_COMMIT, prepare_set_roles),
+    UNARY_METHOD("/lapse.v1.Cluster/SetDomain", CORE_COMMIT, prepare_set_domain),
+    UNARY_METHOD("/lapse.v1.Cluster/RegisterCertificate", CORE_COMMIT, prepare_register_certificate),
+    UNARY_METHOD("/lapse.v1.Cluster/ReportProbe", CORE_COMMIT, prepare_report_probe),
+    UNARY_METHOD("/lapse.v1.Cluster/Open", CORE_COMMIT, prepare_open),
+    UNARY_METHOD("/lapse.v1.Cluster/SetTime", CORE_COMMIT, prepare_set_time),
     UNARY_METHOD("/lapse.v1.Cluster/Find", CORE_FIND, prepare_find),
     UNARY_METHOD("/lapse.v1.Cluster/ListRoles", CORE_ROLES, prepare_list_roles),
     UNARY_METHOD("/lapse.v1.Cluster/TransferLeadership", CORE_TRANSFER, prepare_transfer),

@@ -88,7 +88,7 @@ static bool wants_event(struct subscription *subscription, const struct ring_eve
                     (event->type == STORE_EVENT_POINT_ENDED && !is_own_instance && may_resolve(stream, event)) ||
                     ((event->type == STORE_EVENT_SESSION_ENDING || event->type == STORE_EVENT_EXPOSURE_OPENED) &&
                      is_own_instance) ||
-                    (is_about_use(event) && scope_overlaps(subscription->core_request->scan.scope, event->resource));
+                    (is_about_use(event) && scope_overlaps(subscription_state(subscription)->scope, event->resource));
     bool wanted = !stream->left && concerns;
     if (event->type == STORE_EVENT_POINT_ENDED)
         stream->gone = stream->gone || is_own_instance;
@@ -99,7 +99,7 @@ static bool wants_event(struct subscription *subscription, const struct ring_eve
      * scope, and gets the mark. */
     if (event->barrier != 0 && event->barrier != stream->barrier) {
         stream->in_revocation =
-            stream->barrier == 0 || scope_overlaps(subscription->core_request->scan.scope, event->resource);
+            stream->barrier == 0 || scope_overlaps(subscription_state(subscription)->scope, event->resource);
         stream->barrier = event->barrier;
     }
     stream->in_revocation = stream->in_revocation && event->state != 0 && grant_state_is_ended(event->state);
@@ -160,7 +160,7 @@ static void send_registered(struct point_stream *stream)
                                           .lease_ms = stream->lease_ms,
                                           .node_id = subscription->edge->config->node_id,
                                           .domains = local_domains_list(&subscription->edge->own),
-                                          .level = subscription->core_request->feature_level,
+                                          .level = subscription_state(subscription)->registration.feature_level,
                                           .registration_revision = stream->registered_revision};
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
@@ -360,11 +360,11 @@ void point_not_registered(struct point_stream *stream, const struct lapse_error 
  * requested that and the cluster's feature level allows it. */
 static void begin_sync(struct point_stream *stream)
 {
-    const struct core_call *call = stream->subscription.core_request;
-    if (call->synchronizing)
+    const struct core_registration *instance = &subscription_state(&stream->subscription)->registration;
+    if (instance->synchronizing)
         return;
-    stream->sync.state = call->activation_revision != 0 ? POINT_SYNC_ACTIVATED : POINT_SYNC_COMPLETE;
-    stream->sync.revision = call->activation_revision;
+    stream->sync.state = instance->activation_revision != 0 ? POINT_SYNC_ACTIVATED : POINT_SYNC_COMPLETE;
+    stream->sync.revision = instance->activation_revision;
 }
 
 /* Sets the fields of the registration that depend on the cluster's feature level. */
@@ -375,7 +375,7 @@ static void complete_registration(const struct point_stream *stream, struct poin
     CHECK(lapse_is_ok(command_decode(buf_slice(&parsed), &command)));
     command.register_point.synchronizing = stream->sync.state == POINT_SYNC_LOADING;
     command.register_point.confined =
-        stream->is_confined && stream->subscription.core_request->feature_level >= LEVEL_SECOND;
+        stream->is_confined && subscription_state(&stream->subscription)->registration.feature_level >= LEVEL_SECOND;
     buf_init(&registration->command, parsed.max);
     CHECK(lapse_is_ok(command_encode(&command, &registration->command)));
     buf_free(&parsed);
@@ -384,18 +384,19 @@ static void complete_registration(const struct point_stream *stream, struct poin
 static void on_opened(struct subscription *subscription)
 {
     struct point_stream *stream = stream_of(subscription);
+    const struct core_registration *instance = &subscription_state(subscription)->registration;
     if (!point_verify_history(stream))
         return;
     /* The store eventually forgets an ended instance, but a cache shows that it was registered before (P1). */
-    if (subscription->revision != 0 && !subscription->core_request->registered) {
-        end_instance(stream, subscription->core_request->superseded ? LEASE_END_FENCED : LEASE_END_UNKNOWN);
+    if (subscription->revision != 0 && !instance->registered) {
+        end_instance(stream, instance->superseded ? LEASE_END_FENCED : LEASE_END_UNKNOWN);
         return;
     }
     stream->history = subscription->core_request->response;
     buf_init(&subscription->core_request->response, stream->history.max);
     struct point_write *registration = stream->registration;
     stream->registration = NULL;
-    registration->repeats = subscription->core_request->registered;
+    registration->repeats = instance->registered;
     begin_sync(stream);
     complete_registration(stream, registration);
     point_write_begin(stream, registration);

@@ -64,35 +64,32 @@ static void request_next(struct follow *follow)
         submit_call(follow, CORE_FOLLOW);
 }
 
-static void on_response(struct follow *follow)
+static void on_progress(struct core_call *call)
 {
-    const struct core_call *call = follow->core_request;
+    struct follow *follow = call->owner;
+    const bool is_last = call->state.wait.is_last;
     follow->waits = false;
-    if (call->op == CORE_REVOKE_FOLLOW)
-        edge_log_call(call, &call->error);
-    if (follow->grpc == NULL || follow->ended)
-        return;
-    if (call->error.code == LAPSE_OK || call->last) {
-        struct blob *message = blob_new(buf_slice(&follow->core_request->response));
+    if (follow->grpc != NULL && !follow->ended && (call->error.code == LAPSE_OK || is_last)) {
+        struct blob *message = blob_new(buf_slice(&call->response));
         follow->writable = grpc_call_send(follow->grpc, message);
         blob_unref(message);
     }
-    if (call->error.code != LAPSE_OK || call->last)
+    if (call->error.code != LAPSE_OK || is_last)
         finish_follow(follow, call->error.code, call->error.message);
     request_next(follow);
+    release_follow(follow);
 }
 
-static void on_core_response(struct core_call *call)
+static void on_revoked(struct core_call *call)
 {
-    struct follow *follow = call->owner;
-    on_response(follow);
-    release_follow(follow);
+    edge_log_call(call, &call->error);
+    call->on_response = on_progress;
+    on_progress(call);
 }
 
 static lapse_result parse_follow_request(struct core_call *call, struct slice bytes, struct lapse_error *error)
 {
-    lapse_v1_RevokeAndFollowRequest *message = mem_calloc(1, sizeof *message);
-    lapse_result result = proto_decode(lapse_v1_RevokeAndFollowRequest_fields, bytes, message, error);
+    DECODE(lapse_v1_RevokeAndFollowRequest, message, bytes, error);
     if (!lapse_is_ok(result))
         ;
     else if (message->which_what == lapse_v1_RevokeAndFollowRequest_revoke_tag)
@@ -114,10 +111,9 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
     follow->grpc = grpc;
     follow->writable = true;
     struct core_call *call = edge_new_call(CORE_REVOKE_FOLLOW, grpc, edge_timeout_of(grpc));
-    call->open_ended = grpc_call_remaining_ms(grpc) == INT64_MAX;
     call->owner = follow;
-    call->reply_to = &follow->edge->mailbox;
-    call->on_response = on_core_response;
+    call->on_response = on_revoked;
+    call->state.wait.is_followed = true;
     follow->core_request = call;
     grpc_call_set_data(grpc, follow);
     lapse_result result = admission_begin(follow->edge->admission, connection->entry, &error);

@@ -207,7 +207,7 @@ static lapse_result prepare_try_issuer(const struct unary_request *request, stru
     if (lapse_is_ok(result))
         result = parse_nested(request->bytes, TRY_ISSUER, "issuer", &issuer, error);
     if (lapse_is_ok(result))
-        call->issuer = core_call_keep(call, (const char *)issuer.data, issuer.len);
+        call->state.issuer = core_call_keep(call, issuer);
     free(message);
     return result;
 }
@@ -273,7 +273,7 @@ static lapse_result prepare_find_leavers(const struct unary_request *request, st
         result = buf_append(&names, name, strlen(name) + 1);
     }
     if (lapse_is_ok(result) && names.len > 0)
-        call->find.name = core_call_keep(call, (const char *)names.data, names.len);
+        call->state.leavers = core_call_keep(call, buf_slice(&names));
     buf_free(&names);
     free(message);
     return result;
@@ -344,14 +344,14 @@ static lapse_result prepare_list(const struct unary_request *request, struct cor
 {
     DECODE(lapse_v1_ListObjectsRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
-        result = parse_page_size(message->page_size, &call->scan.page, error);
+        result = parse_page_size(message->page_size, &call->state.objects.page_size, error);
     if (lapse_is_ok(result))
         result = check_page_token(message, error);
     if (lapse_is_ok(result)) {
-        call->scan.kind = request->method->list;
-        call->scan.mine = message->mine;
-        call->scan.after = core_call_keep(call, message->page_token, strlen(message->page_token));
-        call->scan.prefix = core_call_keep(call, message->prefix, strlen(message->prefix));
+        call->state.objects.kind = request->method->list;
+        call->state.objects.mine = message->mine;
+        call->state.objects.after = core_call_keep(call, slice_str(message->page_token));
+        call->state.objects.prefix = core_call_keep(call, slice_str(message->prefix));
     }
     free(message);
     return result;
@@ -361,7 +361,7 @@ static lapse_result prepare_get_lifecycle(const struct unary_request *request, s
                                           struct lapse_error *error)
 {
     lapse_v1_GetLifecycleRequest message;
-    call->scan.kind = OBJECT_CLUSTER;
+    call->state.objects.kind = OBJECT_CLUSTER;
     return proto_decode(lapse_v1_GetLifecycleRequest_fields, request->bytes, &message, error);
 }
 

@@ -120,26 +120,23 @@ static lapse_result prepare_get(const struct unary_request *request, struct core
 {
     DECODE(lapse_v1_GetRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
-        result = parse_grant_id(message->grant_id, &call->grant, error);
+        result = parse_grant_id(message->grant_id, &call->state.get, error);
     free(message);
     return result;
-}
-
-static lapse_result parse_list_token(struct core_call *call, const char *token, struct lapse_error *error)
-{
-    lapse_result result = parse_page_cursor(&token, &call->scan.cursor, error);
-    return lapse_is_ok(result) ? parse_page_token(token, &call->scan.cursor_origin, error) : result;
 }
 
 static lapse_result prepare_list(const struct unary_request *request, struct core_call *call, struct lapse_error *error)
 {
     DECODE(lapse_v1_ListRequest, message, request->bytes, error);
+    const char *token = message->page_token;
     if (lapse_is_ok(result))
-        result = parse_page_size(message->page_size, &call->scan.page, error);
+        result = parse_page_size(message->page_size, &call->state.list.page_size, error);
     if (lapse_is_ok(result))
-        result = parse_list_token(call, message->page_token, error);
+        result = parse_page_cursor(&token, &call->state.list.cursor, error);
+    if (lapse_is_ok(result))
+        result = parse_page_token(token, &call->state.list.cursor_origin, error);
     if (lapse_is_ok(result) && message->has_filter)
-        result = parse_filter(call, &message->filter, error);
+        result = parse_filter(call, &message->filter, &call->state.list.filter, error);
     free(message);
     return result;
 }
@@ -180,7 +177,7 @@ static lapse_result prepare_list_offers(const struct unary_request *request, str
     lapse_v1_ListOffersRequest message;
     lapse_result result = proto_decode(lapse_v1_ListOffersRequest_fields, request->bytes, &message, error);
     if (lapse_is_ok(result) && message.page_token[0] != '\0')
-        result = parse_page_token(message.page_token, &call->scan.cursor, error);
+        result = parse_page_token(message.page_token, &call->state.offers_cursor, error);
     return result;
 }
 
@@ -197,8 +194,8 @@ static lapse_result prepare_find_offer(const struct unary_request *request, stru
         cstr_append(actions, sizeof actions, "%s%s", i > 0 ? " " : "", message.actions[i]);
     }
     if (lapse_is_ok(result))
-        call->offer = (struct offer_query){core_call_keep(call, message.resource, strlen(message.resource)),
-                                           core_call_keep(call, actions, strlen(actions)), message.connectable};
+        call->state.offer = (struct offer_query){core_call_keep(call, slice_str(message.resource)),
+                                                 core_call_keep(call, slice_str(actions)), message.connectable};
     return result;
 }
 

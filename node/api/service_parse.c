@@ -60,9 +60,9 @@ lapse_result parse_command(struct core_call *call, struct command *command, cons
     /* A valid command always fits, because LIMIT_COMMAND_BYTES is the sum of all limits. The response buffer is
      * allocated here too, so that the edge thread both allocates and frees it. */
     if (lapse_is_ok(result))
-        CHECK(lapse_is_ok(buf_reserve(&call->command, USUAL_BYTES)) &&
+        CHECK(lapse_is_ok(buf_reserve(&call->write.command, USUAL_BYTES)) &&
               lapse_is_ok(buf_reserve(&call->response, USUAL_BYTES)) &&
-              lapse_is_ok(command_encode(command, &call->command)));
+              lapse_is_ok(command_encode(command, &call->write.command)));
     arena_free(&names);
     return result;
 }
@@ -125,7 +125,7 @@ lapse_result parse_scope(struct core_call *call, const char patterns[][LIMIT_RES
         len += space + sorted[i].len;
     }
     if (lapse_is_ok(result))
-        *scope = core_call_keep(call, text, len);
+        *scope = core_call_keep(call, slice_of(text, len));
     return result;
 }
 
@@ -159,12 +159,8 @@ lapse_result parse_page_size(uint32_t requested_size, uint32_t *page, struct lap
     return lapse_ok();
 }
 
-static struct slice keep_slice(struct core_call *call, struct slice text)
-{
-    return core_call_keep(call, (const char *)text.data, text.len);
-}
-
-lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message, struct lapse_error *error)
+lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message, struct store_filter *parsed,
+                          struct lapse_error *error)
 {
     struct store_filter filter;
     struct arena names = {0};
@@ -175,21 +171,21 @@ lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message
         arena_free(&names);
         return result;
     }
-    call->scan.filter = (struct store_filter){
-        .subject = keep_slice(call, filter.subject),
-        .resource = keep_slice(call, filter.resource),
-        .requester = keep_slice(call, filter.requester),
-        .approver = keep_slice(call, filter.approver),
-        .ticket = keep_slice(call, filter.ticket),
-        .policy = keep_slice(call, filter.policy),
+    *parsed = (struct store_filter){
+        .subject = core_call_keep(call, filter.subject),
+        .resource = core_call_keep(call, filter.resource),
+        .requester = core_call_keep(call, filter.requester),
+        .approver = core_call_keep(call, filter.approver),
+        .ticket = core_call_keep(call, filter.ticket),
+        .policy = core_call_keep(call, filter.policy),
         .parent = filter.parent,
         .task_id = filter.task_id,
         .states = filter.states,
         .policy_version = filter.policy_version,
-        .binding = keep_slice(call, filter.binding),
-        .label = keep_slice(call, filter.label),
-        .person = keep_slice(call, filter.person),
-        .responsible = keep_slice(call, filter.responsible),
+        .binding = core_call_keep(call, filter.binding),
+        .label = core_call_keep(call, filter.label),
+        .person = core_call_keep(call, filter.person),
+        .responsible = core_call_keep(call, filter.responsible),
     };
     arena_free(&names);
     return lapse_ok();
@@ -197,7 +193,7 @@ lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message
 
 static struct slice keep_string(struct core_call *call, const char *text)
 {
-    return core_call_keep(call, text, strlen(text));
+    return core_call_keep(call, slice_str(text));
 }
 
 static lapse_result validate_query(const lapse_v1_CheckRequest *message, struct lapse_error *error)
@@ -233,16 +229,16 @@ lapse_result parse_query(struct core_call *call, lapse_v1_CheckRequest *message,
         result = validate_query(message, error);
     if (!lapse_is_ok(result))
         return result;
-    call->check = (struct grant_query){
+    call->state.check = (struct grant_query){
         .subject = keep_string(call, message->subject),
         .resource = keep_string(call, message->resource),
         .action = keep_string(call, message->action),
         .spiffe_id = keep_string(call, message->spiffe_id),
         .certificate_sha256 =
-            core_call_keep(call, (const char *)message->certificate_sha256.bytes, message->certificate_sha256.size),
+            core_call_keep(call, slice_of(message->certificate_sha256.bytes, message->certificate_sha256.size)),
         .address = keep_string(call, message->address),
-        .token_sha256 = core_call_keep(call, (const char *)message->token_sha256.bytes, message->token_sha256.size),
-        .key = core_call_keep(call, (const char *)message->key_sha256.bytes, message->key_sha256.size),
+        .token_sha256 = core_call_keep(call, slice_of(message->token_sha256.bytes, message->token_sha256.size)),
+        .key = core_call_keep(call, slice_of(message->key_sha256.bytes, message->key_sha256.size)),
     };
     return lapse_ok();
 }
@@ -260,17 +256,17 @@ lapse_result parse_explain(struct core_call *call, lapse_v1_ExplainRequest *mess
         result = action_validate(slice_str(message->action), error);
     if (!lapse_is_ok(result))
         return result;
-    call->explain = (struct core_explain){.query = {.subject = keep_string(call, subject),
-                                                    .resource = keep_string(call, message->resource),
-                                                    .action = keep_string(call, message->action)},
-                                          .at_ms = message->at_ms};
+    call->state.explain = (struct core_explain){.query = {.subject = keep_string(call, subject),
+                                                          .resource = keep_string(call, message->resource),
+                                                          .action = keep_string(call, message->action)},
+                                                .at_ms = message->at_ms};
     return lapse_ok();
 }
 
 lapse_result parse_preview(struct core_call *call, lapse_v1_PreviewRequest *message, struct lapse_error *error)
 {
     lapse_v1_Presenter *seen = &message->presenter;
-    struct core_preview *preview = &call->preview;
+    struct core_preview *preview = &call->state.preview;
     if (message->items_count == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "items must contain 1 to %u entries", LIMIT_PREVIEW_ITEMS);
     lapse_result result = principal_canonicalize(seen->subject, call->own, "presenter.subject", error);
@@ -297,15 +293,16 @@ lapse_result parse_preview(struct core_call *call, lapse_v1_PreviewRequest *mess
         CHECK(lapse_is_ok(buf_append(&items, resource.data, resource.len)) && lapse_is_ok(buf_append(&items, " ", 1)) &&
               lapse_is_ok(buf_append(&items, action.data, action.len)) && lapse_is_ok(buf_append(&items, " ", 1)));
     }
-    preview->items = keep_slice(call, buf_slice(&items));
+    preview->items = core_call_keep(call, buf_slice(&items));
     buf_free(&items);
     preview->presenter = (struct grant_query){
         .subject = keep_string(call, seen->subject),
         .spiffe_id = keep_string(call, seen->spiffe_id),
-        .certificate_sha256 = keep_slice(call, slice_of(seen->certificate_sha256.bytes, seen->certificate_sha256.size)),
+        .certificate_sha256 =
+            core_call_keep(call, slice_of(seen->certificate_sha256.bytes, seen->certificate_sha256.size)),
         .address = keep_string(call, seen->address),
-        .key = keep_slice(call, slice_of(seen->login_sha256.bytes, login)),
-        .token_sha256 = keep_slice(call, slice_of(seen->token_sha256.bytes, token)),
+        .key = core_call_keep(call, slice_of(seen->login_sha256.bytes, login)),
+        .token_sha256 = core_call_keep(call, slice_of(seen->token_sha256.bytes, token)),
     };
     return result;
 }
@@ -336,13 +333,13 @@ lapse_result parse_wait(struct core_call *call, uint32_t wait, uint32_t wait_ms,
     if (wait > lapse_v1_WaitLevel_ENFORCED)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "wait %d is unknown: use COMMITTED, RECEIVED or ENFORCED",
                           (int)wait);
-    if (wait == lapse_v1_WaitLevel_COMMITTED && wait_ms != 0 && call->op != CORE_REVOKE_FOLLOW)
+    if (wait == lapse_v1_WaitLevel_COMMITTED && wait_ms != 0 && !call->state.wait.is_followed)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "wait_ms requires wait to be RECEIVED or ENFORCED");
-    call->wait = wait;
+    call->state.wait.level = wait;
     /* A caller that follows a revocation waits for its final outcome by default. */
-    if (wait == lapse_v1_WaitLevel_COMMITTED && call->op == CORE_REVOKE_FOLLOW)
-        call->wait = lapse_v1_WaitLevel_ENFORCED;
-    call->wait_until_us = clock_boot_us() + revoke_wait_ms(call->timeout_ms, call->open_ended, wait_ms) * 1000;
+    if (wait == lapse_v1_WaitLevel_COMMITTED && call->state.wait.is_followed)
+        call->state.wait.level = lapse_v1_WaitLevel_ENFORCED;
+    call->state.wait.until_us = clock_boot_us() + revoke_wait_ms(call->timeout_ms, call->open_ended, wait_ms) * 1000;
     return lapse_ok();
 }
 
@@ -360,10 +357,7 @@ lapse_result parse_bulk_revoke(struct core_call *call, const lapse_v1_BulkRevoke
 {
     struct command command = {.type = COMMAND_BULK_REVOKE, .bulk_revoke.reason = slice_str(message->reason)};
     lapse_result result = parse_wait(call, (uint32_t)message->wait, message->wait_ms, error);
-    if (lapse_is_ok(result) && message->has_filter)
-        result = parse_filter(call, &message->filter, error);
-    if (!lapse_is_ok(result))
-        return result;
-    command.bulk_revoke.filter = call->scan.filter; /* command_validate rejects an empty filter. */
-    return parse_command(call, &command, message->request_id, NULL, error);
+    if (lapse_is_ok(result) && message->has_filter) /* command_validate rejects an empty filter. */
+        result = parse_filter(call, &message->filter, &command.bulk_revoke.filter, error);
+    return lapse_is_ok(result) ? parse_command(call, &command, message->request_id, NULL, error) : result;
 }

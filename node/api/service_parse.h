@@ -37,7 +37,8 @@ lapse_result parse_page_token(const char *token, uint64_t *cursor, struct lapse_
 lapse_result parse_page_cursor(const char **token, uint64_t *cursor, struct lapse_error *error) LAPSE_MUST_USE;
 /* Parses a page size, where 0 means 100. Returns OUT_OF_RANGE above LIMIT_PAGE. */
 lapse_result parse_page_size(uint32_t requested_size, uint32_t *page, struct lapse_error *error) LAPSE_MUST_USE;
-lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message,
+/* Converts a filter, with its names in canonical form. The call owns the strings of `parsed`. */
+lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message, struct store_filter *parsed,
                           struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result parse_query(struct core_call *call, lapse_v1_CheckRequest *message,
                          struct lapse_error *error) LAPSE_MUST_USE;
@@ -47,7 +48,7 @@ lapse_result parse_explain(struct core_call *call, lapse_v1_ExplainRequest *mess
                            struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- Revocations -------------------------------------------------------------------------------------------------- */
-/* The caller must have set `call->timeout_ms` and `call->open_ended`. */
+/* The caller must have set the call's `timeout_ms`, `open_ended` and `state.wait.is_followed`. */
 lapse_result parse_revoke(struct core_call *call, const lapse_v1_EndRequest *message,
                           struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result parse_bulk_revoke(struct core_call *call, const lapse_v1_BulkRevokeRequest *message,

@@ -14,9 +14,9 @@
 /* Parses a page token, which identifies the last point of the previous page by its registration revision and its id. */
 static lapse_result parse_point_token(struct core_call *call, const char *token, struct lapse_error *error)
 {
-    lapse_result result = parse_page_cursor(&token, &call->scan.cursor, error);
-    call->scan.after = core_call_keep(call, token, strlen(token));
-    return call->scan.after.len > 0 ? result : lapse_fail(error, LAPSE_INVALID_ARGUMENT, PAGE_TOKEN_ADVICE);
+    lapse_result result = parse_page_cursor(&token, &call->state.points.after_revision, error);
+    call->state.points.after = core_call_keep(call, slice_str(token));
+    return call->state.points.after.len > 0 ? result : lapse_fail(error, LAPSE_INVALID_ARGUMENT, PAGE_TOKEN_ADVICE);
 }
 
 static lapse_result prepare_list_points(const struct unary_request *request, struct core_call *call,
@@ -25,7 +25,7 @@ static lapse_result prepare_list_points(const struct unary_request *request, str
     lapse_v1_ListPointsRequest message;
     lapse_result result = proto_decode(lapse_v1_ListPointsRequest_fields, request->bytes, &message, error);
     if (lapse_is_ok(result))
-        result = parse_page_size(message.page_size, &call->scan.page, error);
+        result = parse_page_size(message.page_size, &call->state.points.page_size, error);
     if (lapse_is_ok(result) && message.page_token[0] != '\0')
         result = parse_point_token(call, message.page_token, error);
     return result;
@@ -41,10 +41,10 @@ static lapse_result prepare_get_barrier(const struct unary_request *request, str
                             "specify exactly one of grant_id (the revoked grant) and barrier (the revision that the "
                             "revocation returned)");
     if (lapse_is_ok(result) && message.grant_id[0] != '\0')
-        result = parse_grant_id(message.grant_id, &call->grant, error);
+        result = parse_grant_id(message.grant_id, &call->state.barrier.grant, error);
     if (lapse_is_ok(result)) {
-        call->barrier = message.barrier;
-        call->scan.with_remaining = message.with_remaining;
+        call->state.barrier.id = message.barrier;
+        call->state.barrier.with_remaining = message.with_remaining;
     }
     return result;
 }
@@ -55,11 +55,11 @@ static lapse_result prepare_find_points(const struct unary_request *request, str
     lapse_v1_FindPointsRequest message;
     lapse_result result = proto_decode(lapse_v1_FindPointsRequest_fields, request->bytes, &message, error);
     if (lapse_is_ok(result))
-        result = parse_grant_id(message.grant_id, &call->grant, error);
+        result = parse_grant_id(message.grant_id, &call->state.addresses.grant, error);
     if (lapse_is_ok(result) && message.resource[0] != '\0')
         result = resource_validate(slice_str(message.resource), true, error);
     if (lapse_is_ok(result))
-        call->scan.filter.resource = core_call_keep(call, message.resource, strlen(message.resource));
+        call->state.addresses.resource = core_call_keep(call, slice_str(message.resource));
     return result;
 }
 
@@ -68,11 +68,11 @@ static lapse_result prepare_find_points(const struct unary_request *request, str
 static lapse_result parse_session_token(struct core_call *call, const char *token, struct lapse_error *error)
 {
     struct grant_id id;
-    lapse_result result = parse_page_cursor(&token, &call->scan.cursor, error);
+    lapse_result result = parse_page_cursor(&token, &call->state.sessions.cursor.point, error);
     if (lapse_is_ok(result) && !lapse_is_ok(grant_id_parse(slice_str(token), &id)))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, PAGE_TOKEN_ADVICE);
     if (lapse_is_ok(result))
-        memcpy(call->scan.instance.bytes, id.bytes, sizeof id.bytes);
+        memcpy(call->state.sessions.cursor.session.bytes, id.bytes, sizeof id.bytes);
     return result;
 }
 
@@ -81,13 +81,13 @@ static lapse_result prepare_list_sessions(const struct unary_request *request, s
 {
     DECODE(lapse_v1_ListSessionsRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
-        result = parse_page_size(message->page_size, &call->scan.page, error);
+        result = parse_page_size(message->page_size, &call->state.sessions.page_size, error);
     if (lapse_is_ok(result) && message->page_token[0] != '\0')
         result = parse_session_token(call, message->page_token, error);
     if (lapse_is_ok(result) && message->has_filter)
-        result = parse_filter(call, &message->filter, error);
+        result = parse_filter(call, &message->filter, &call->state.sessions.filter, error);
     if (lapse_is_ok(result))
-        call->scan.point = core_call_keep(call, message->point, strlen(message->point));
+        call->state.sessions.point = core_call_keep(call, slice_str(message->point));
     free(message);
     return result;
 }
@@ -103,11 +103,11 @@ static lapse_result prepare_end_session(const struct unary_request *request, str
         memcpy(command.terminate_session.session.bytes, message->session.bytes,
                sizeof command.terminate_session.session.bytes);
         command.terminate_session.reason = slice_str(message->reason);
-        call->ending.returns_outcome = message->returns_outcome;
+        call->state.ending.returns_outcome = message->returns_outcome;
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
-    call->ending.session = command.terminate_session.session;
-    call->wait_until_us = clock_boot_us() + revoke_wait_ms(call->timeout_ms, call->open_ended, 0) * 1000;
+    call->state.ending.session = command.terminate_session.session;
+    call->state.ending.until_us = clock_boot_us() + revoke_wait_ms(call->timeout_ms, call->open_ended, 0) * 1000;
     free(message);
     return result;
 }
@@ -126,42 +126,45 @@ static lapse_result prepare_set_catalog(const struct unary_request *request, str
     return result;
 }
 
-/* Encodes the selector and fills the call's `grant` and `scan`, with the subject in its canonical form. */
+/* Parses and encodes a selector, with the subject in its canonical form. The call owns the strings of `selector`. */
 static lapse_result parse_selector(struct core_call *call, const lapse_v1_ExposureSelector *message,
-                                   struct buf *encoded, struct lapse_error *error)
+                                   struct exposure_selector *selector, struct buf *encoded, struct lapse_error *error)
 {
-    lapse_v1_Filter filter = {0};
-    struct exposure_selector selector;
-    (void)snprintf(filter.person, sizeof filter.person, "%s", message->subject);
-    (void)snprintf(filter.resource, sizeof filter.resource, "%s", message->resource);
-    call->scan.point = core_call_keep(call, message->point, strlen(message->point));
-    lapse_result result = parse_filter(call, &filter, error);
+    lapse_v1_Filter names = {0};
+    struct store_filter filter;
+    struct exposure_selector validated;
+    (void)snprintf(names.person, sizeof names.person, "%s", message->subject);
+    (void)snprintf(names.resource, sizeof names.resource, "%s", message->resource);
+    lapse_result result = parse_filter(call, &names, &filter, error);
     if (lapse_is_ok(result) && message->grant_id[0] != '\0')
-        result = parse_grant_id(message->grant_id, &call->grant, error);
+        result = parse_grant_id(message->grant_id, &selector->grant, error);
     if (!lapse_is_ok(result))
         return result;
+    selector->subject = filter.person;
+    selector->resource = filter.resource;
+    selector->point = core_call_keep(call, slice_str(message->point));
     struct wire_writer writer = wire_writer(encoded);
-    exposure_selector_write(&writer, &(struct exposure_selector){call->grant, call->scan.filter.person,
-                                                                 call->scan.filter.resource, call->scan.point});
+    exposure_selector_write(&writer, selector);
     CHECK(!writer.failed);
-    return exposure_selector_decode(buf_slice(encoded), &selector, error);
+    return exposure_selector_decode(buf_slice(encoded), &validated, error);
 }
 
 static lapse_result prepare_list_exposures(const struct unary_request *request, struct core_call *call,
                                            struct lapse_error *error)
 {
-    struct buf selector;
-    buf_init(&selector, LIMIT_OBJECT_BYTES);
+    struct core_exposures *query = &call->state.exposures;
+    struct buf encoded;
+    buf_init(&encoded, LIMIT_OBJECT_BYTES);
     DECODE(lapse_v1_ListExposuresRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
-        result = parse_page_size(message->page_size, &call->scan.page, error);
+        result = parse_page_size(message->page_size, &query->page_size, error);
     if (lapse_is_ok(result))
-        result = parse_selector(call, &message->selector, &selector, error);
+        result = parse_selector(call, &message->selector, &query->selector, &encoded, error);
     if (lapse_is_ok(result)) {
-        call->scan.after = core_call_keep(call, message->page_token, strlen(message->page_token));
-        call->scan.include_check_only = message->include_check_only;
+        query->after = core_call_keep(call, slice_str(message->page_token));
+        query->selector.include_check_only = message->include_check_only;
     }
-    buf_free(&selector);
+    buf_free(&encoded);
     free(message);
     return result;
 }
@@ -169,20 +172,22 @@ static lapse_result prepare_list_exposures(const struct unary_request *request, 
 static lapse_result prepare_resolve_exposure(const struct unary_request *request, struct core_call *call,
                                              struct lapse_error *error)
 {
-    struct buf selector;
-    buf_init(&selector, LIMIT_OBJECT_BYTES);
+    struct exposure_selector selector = {0};
+    struct buf encoded;
+    buf_init(&encoded, LIMIT_OBJECT_BYTES);
     DECODE(lapse_v1_ResolveExposureRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
-        result = parse_selector(call, &message->selector, &selector, error);
+        result = parse_selector(call, &message->selector, &selector, &encoded, error);
     if (lapse_is_ok(result)) {
         struct command command = {.type = COMMAND_RESOLVE_EXPOSURE,
                                   .resolve_exposure = {.id = message->id,
                                                        .reason = slice_str(message->reason),
-                                                       .selector = buf_slice(&selector),
+                                                       .selector = buf_slice(&encoded),
                                                        .container_gone = message->container_gone}};
+        call->write.grant = selector.grant;
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
-    buf_free(&selector);
+    buf_free(&encoded);
     free(message);
     return result;
 }
@@ -194,9 +199,9 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Enforcement/EndSession", CORE_END_SESSION, prepare_end_session, .is_rate_limited = true),
     UNARY_METHOD("/lapse.v1.Enforcement/GetBarrier", CORE_BARRIER, prepare_get_barrier),
     UNARY_METHOD("/lapse.v1.Enforcement/ListExposures", CORE_EXPOSURES, prepare_list_exposures),
-    UNARY_METHOD("/lapse.v1.Enforcement/ResolveExposure", CORE_SET_ROLES, prepare_resolve_exposure,
+    UNARY_METHOD("/lapse.v1.Enforcement/ResolveExposure", CORE_COMMIT, prepare_resolve_exposure,
                  .is_rate_limited = true),
-    UNARY_METHOD("/lapse.v1.Enforcement/SetCatalog", CORE_SET_ROLES, prepare_set_catalog, .is_rate_limited = true),
+    UNARY_METHOD("/lapse.v1.Enforcement/SetCatalog", CORE_COMMIT, prepare_set_catalog, .is_rate_limited = true),
 };
 
 const struct grpc_method *service_points_methods(size_t *n)

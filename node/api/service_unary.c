@@ -25,8 +25,6 @@ struct unary_call {
     uv_timer_t pacing_timer;
 };
 
-static void on_core_response(struct core_call *core);
-
 static void release_call(struct unary_call *call)
 {
     if (call->core != NULL || call->grpc != NULL)
@@ -40,11 +38,7 @@ static void release_call(struct unary_call *call)
 /* Reserves the maximum size of a potentially large response, whose actual size is not known yet. */
 static lapse_result reserve_response(struct unary_call *call, enum core_op op, struct lapse_error *error)
 {
-    bool is_page = op == CORE_LIST || op == CORE_POINTS || op == CORE_SESSIONS || op == CORE_BARRIER ||
-                   op == CORE_OBJECTS || op == CORE_EXPOSURES;
-    uint64_t longest = is_page                  ? LIMIT_PAGE_BYTES + LIMIT_SNAPSHOT_RECORD
-                       : op == CORE_BACKUP_READ ? STORAGE_BACKUP_PIECE + LIMIT_SNAPSHOT_RECORD
-                                                : 0;
+    const uint64_t longest = core_ops[op].is_page ? LIMIT_PAGE_BYTES + LIMIT_SNAPSHOT_RECORD : 0;
     uint64_t bytes = grpc_call_response_size(call->grpc, longest);
     if (bytes == 0)
         return lapse_ok();
@@ -91,6 +85,27 @@ static void on_pacing_timer(uv_timer_t *pacing_timer)
     uv_close((uv_handle_t *)pacing_timer, on_pacing_timer_closed);
 }
 
+static void on_core_response(struct core_call *core)
+{
+    struct unary_call *call = core->owner;
+    CHECK(call->core == core);
+    edge_log_call(core, &core->error);
+    if (call->grpc != NULL) {
+        uint64_t bytes = grpc_call_response_size(call->grpc, core->response.len);
+        if (core->error.code == LAPSE_OK)
+            grpc_call_reply(call->grpc, buf_slice(&core->response));
+        else
+            grpc_call_finish(call->grpc, core->error.code, core->error.message);
+        if (call->held > bytes) {
+            admission_unhold(call->admission, call->entry, call->held - bytes);
+            call->held = bytes;
+        }
+    }
+    core_call_free(core);
+    call->core = NULL;
+    release_call(call);
+}
+
 void unary_on_message(struct grpc_call *grpc, struct slice message)
 {
     const struct unary_method *method = grpc_call_method(grpc)->data;
@@ -103,8 +118,6 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
     grpc_call_set_data(grpc, call);
     struct core_call *core = edge_new_call(method->op, grpc, edge_timeout_of(grpc));
     core->owner = call;
-    core->open_ended = grpc_call_remaining_ms(grpc) == INT64_MAX;
-    core->reply_to = &edge->mailbox;
     core->on_response = on_core_response;
     lapse_result result = admission_begin(call->admission, connection->entry, &error);
     if (lapse_is_ok(result)) {
@@ -132,27 +145,6 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
     call->pacing_timer.data = call;
 }
 
-static void on_core_response(struct core_call *core)
-{
-    struct unary_call *call = core->owner;
-    CHECK(call->core == core);
-    edge_log_call(core, &core->error);
-    if (call->grpc != NULL) {
-        uint64_t bytes = grpc_call_response_size(call->grpc, core->response.len);
-        if (core->error.code == LAPSE_OK)
-            grpc_call_reply(call->grpc, buf_slice(&core->response));
-        else
-            grpc_call_finish(call->grpc, core->error.code, core->error.message);
-        if (call->held > bytes) {
-            admission_unhold(call->admission, call->entry, call->held - bytes);
-            call->held = bytes;
-        }
-    }
-    core_call_free(core);
-    call->core = NULL;
-    release_call(call);
-}
-
 /* A call counts against the caller's limit of calls in flight only while its stream is open. The core's remaining work
  * for a closed stream is bounded by its timeout and by the core's mailbox. A call that waits for a barrier is
  * abandoned. */
@@ -163,7 +155,7 @@ void unary_on_close(struct grpc_call *grpc)
         admission_end(call->admission, call->entry);
     if (uv_is_active((uv_handle_t *)&call->pacing_timer))
         on_pacing_timer(&call->pacing_timer);
-    else if (call->core != NULL && call->core->wait != 0)
+    else if (call->core != NULL)
         core_call_abandon(call->core);
     call->grpc = NULL;
     release_call(call);

@@ -31,9 +31,9 @@ static struct watch *watch_of(struct subscription *subscription)
 
 static void on_reauthorized(struct subscription *subscription)
 {
-    const struct store_filter *filter = &subscription->core_request->scan.filter;
+    const struct store_filter *filter = &subscription_state(subscription)->filter;
     watch_of(subscription)->wants_all =
-        filter->subject.len == 0 && subscription->core_request->scan.scope.len == 0 && filter->requester.len == 0 &&
+        filter->subject.len == 0 && subscription_state(subscription)->scope.len == 0 && filter->requester.len == 0 &&
         filter->person.len == 0 && filter->responsible.len == 0 && filter->states == 0 &&
         grant_id_is_zero(filter->parent) && core_call_sees_all(subscription->core_request);
 }
@@ -59,19 +59,19 @@ static bool wants_event(struct subscription *subscription, const struct ring_eve
         return core_call_watches_lock(subscription->core_request, event->locked_resource);
     if (event->state == 0)
         return false; /* The event is not about a grant. */
-    const struct core_scan *scan = &subscription->core_request->scan;
-    if (scan->scope.len > 0 && !scope_overlaps(scan->scope, event->resource))
+    const struct core_subscription *state = subscription_state(subscription);
+    if (state->scope.len > 0 && !scope_overlaps(state->scope, event->resource))
         return false;
     /* Build a partial grant from the event, with the members that a watch's scope can select. Then apply
      * store_filter_matches to it, as snapshots do. */
     const struct grant grant = {.id = event->grant,
                                 .parent = event->parent,
-                                .state = state_for_filter(&scan->filter, event),
+                                .state = state_for_filter(&state->filter, event),
                                 .subject = event->subject,
                                 .resource = event->resource,
                                 .requester = event->requester,
                                 .responsible = event->responsible};
-    return store_filter_matches(&scan->filter, &grant) && core_call_may_see(subscription->core_request, &grant);
+    return store_filter_matches(&state->filter, &grant) && core_call_may_see(subscription->core_request, &grant);
 }
 
 /* --- Opening ------------------------------------------------------------------------------------------------------ */
@@ -120,9 +120,10 @@ static const struct subscription_handler watch_handler = {
  * grant on a subtree also allows access to a narrower scope. */
 static lapse_result parse_watch_scope(struct core_call *call, const lapse_v1_Filter *scope, struct lapse_error *error)
 {
-    lapse_result result = parse_filter(call, scope, error);
-    call->scan.scope = call->scan.filter.resource;
-    call->scan.filter.resource = slice_of(NULL, 0);
+    struct core_subscription *state = &call->state.subscription;
+    lapse_result result = parse_filter(call, scope, &state->filter, error);
+    state->scope = state->filter.resource;
+    state->filter.resource = slice_of(NULL, 0);
     return result;
 }
 
@@ -138,7 +139,7 @@ static lapse_result parse_terms(struct watch *watch, const lapse_v1_WatchRequest
     if (progress < PROGRESS_MS_MIN || progress > PROGRESS_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "progress_ms %u is out of range: it must be between %d and %d",
                           progress, PROGRESS_MS_MIN, PROGRESS_MS_MAX);
-    watch->subscription.core_request->is_watch = true;
+    subscription_state(&watch->subscription)->is_watch = true;
     watch->subscription.progress_ms = progress;
     watch->subscription.epoch = message->epoch;
     watch->subscription.revision = message->revision;
@@ -148,8 +149,7 @@ static lapse_result parse_terms(struct watch *watch, const lapse_v1_WatchRequest
 
 static lapse_result parse_watch(struct watch *watch, struct slice bytes, struct lapse_error *error)
 {
-    lapse_v1_WatchRequest *message = mem_calloc(1, sizeof *message);
-    lapse_result result = proto_decode(lapse_v1_WatchRequest_fields, bytes, message, error);
+    DECODE(lapse_v1_WatchRequest, message, bytes, error);
     if (lapse_is_ok(result))
         result = parse_terms(watch, message, error);
     free(message);

@@ -321,10 +321,3 @@ void core_audit_set_gauges(struct core *core)
     check_writer(core, &status);
     *seen = status;
 }
-
-/* --- Readers ------------------------------------------------------------------------------------------------------ */
-
-void core_audit_opened(struct core_call *call)
-{
-    core_call_respond(call);
-}

@@ -36,8 +36,5 @@ void core_audit_flush(struct core *core);
 /* Returns whether the audit's disk is full. */
 bool core_audit_is_full(const struct core *core);
 void core_audit_set_gauges(struct core *core);
-/* Handles CORE_AUDIT_OPEN: returns the caller's roles and the latest revision. node/api/service_audit.c continues from
- * there. */
-void core_audit_opened(struct core_call *call);
 
 #endif

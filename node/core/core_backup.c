@@ -91,14 +91,14 @@ static void serve_waiting_call(struct core_backup *backup)
         core_call_refuse(take_call(backup), backup->fault.code, backup->fault.message);
     } else if (backup->saved) {
         backup->reading = true;
-        replica_backup_read(backup->core->replica, backup->call->backup.offset);
+        replica_backup_read(backup->core->replica, backup->call->state.backup.offset);
     }
 }
 
 static void on_chunk(struct core_backup *backup, const struct storage_job *job)
 {
     backup->reading = false;
-    if (backup->call == NULL || backup->call->backup.offset != job->offset) {
+    if (backup->call == NULL || backup->call->state.backup.offset != job->offset) {
         serve_waiting_call(backup); /* The client has requested another chunk in the meantime. */
         return;
     }
@@ -129,16 +129,6 @@ static void on_done(struct replica_backup *replica, const struct storage_job *jo
 
 /* --- Calls -------------------------------------------------------------------------------------------------------- */
 
-/* Returns whether the caller is an operator. Otherwise refuses the call, which may then already be freed. */
-static bool is_operator(struct core_call *call)
-{
-    if ((call->roles & ROLE_OPERATOR) != 0)
-        return true;
-    core_call_refuse(call, LAPSE_PERMISSION_DENIED,
-                     "only operators may create backups, because a backup contains all data of the cluster");
-    return false;
-}
-
 static bool is_silent(const struct core_backup *backup, int64_t longer_than_us)
 {
     return backup->id != 0 && backup->call == NULL && clock_boot_us() - backup->requested_us > longer_than_us;
@@ -147,8 +137,6 @@ static bool is_silent(const struct core_backup *backup, int64_t longer_than_us)
 void core_backup_begin(struct core_call *call)
 {
     struct core_backup *backup = call->core->backup;
-    if (!is_operator(call))
-        return;
     if (is_silent(backup, backup->was_read ? 0 : SILENT_US))
         end_backup(backup);
     if (!lapse_is_ok(replica_backup_begin(call->core->replica, &backup->replica, &call->error))) {
@@ -166,9 +154,7 @@ void core_backup_begin(struct core_call *call)
 void core_backup_read(struct core_call *call)
 {
     struct core_backup *backup = call->core->backup;
-    if (!is_operator(call))
-        return;
-    if (backup->id == 0 || backup->id != call->backup.id) {
+    if (backup->id == 0 || backup->id != call->state.backup.id) {
         core_call_refuse(call, LAPSE_NOT_FOUND,
                          "the backup was not found on this node or has expired: restart the backup");
         return;
@@ -184,11 +170,11 @@ void core_backup_read(struct core_call *call)
 static lapse_result confirm_state_backup(struct core_call *call)
 {
     struct core_backup *backup = call->core->backup;
-    if (call->confirmed.time_ms > call->time_ms + TIME_TOLERANCE_MS)
+    if (call->state.confirmed.time_ms > call->time_ms + TIME_TOLERANCE_MS)
         return lapse_fail(&call->error, LAPSE_INVALID_ARGUMENT,
                           "invalid time_ms: the time of the backup is in the future");
-    if (call->confirmed.time_ms > backup->backup_ms)
-        backup->backup_ms = call->confirmed.time_ms;
+    if (call->state.confirmed.time_ms > backup->backup_ms)
+        backup->backup_ms = call->state.confirmed.time_ms;
     metric_set(METRIC_LAST_BACKUP_S, backup->backup_ms / 1000);
     return lapse_ok();
 }
@@ -196,11 +182,12 @@ static lapse_result confirm_state_backup(struct core_call *call)
 static lapse_result confirm_audit_backup(struct core_call *call)
 {
     const struct store *store = replica_store(call->core->replica);
-    if (call->confirmed.audit_epoch != store_epoch(store) || call->confirmed.audit_revision > store_revision(store))
+    if (call->state.confirmed.audit_epoch != store_epoch(store) ||
+        call->state.confirmed.audit_revision > store_revision(store))
         return lapse_fail(&call->error, LAPSE_FAILED_PRECONDITION,
                           "the audit backup belongs to another epoch, or has records that this node lacks; run `lapse "
                           "audit backup` again");
-    core_audit_set_backed_up(call->core, call->confirmed.audit_revision);
+    core_audit_set_backed_up(call->core, call->state.confirmed.audit_revision);
     metric_set(METRIC_LAST_AUDIT_BACKUP_S, call->time_ms / 1000);
     return lapse_ok();
 }
@@ -208,9 +195,7 @@ static lapse_result confirm_audit_backup(struct core_call *call)
 void core_backup_confirm(struct core_call *call)
 {
     const lapse_v1_ConfirmBackupResponse message = {.recorded = true};
-    if (!is_operator(call))
-        return;
-    if (lapse_is_ok(call->confirmed.audit_epoch != 0 ? confirm_audit_backup(call) : confirm_state_backup(call)))
+    if (lapse_is_ok(call->state.confirmed.audit_epoch != 0 ? confirm_audit_backup(call) : confirm_state_backup(call)))
         core_call_finish(call, proto_encode(lapse_v1_ConfirmBackupResponse_fields, &message, &call->response));
     else
         core_call_respond(call);

@@ -77,43 +77,30 @@ static void schedule_check(struct core_barriers *barriers, int64_t due_us)
 
 static void stop_waiting(struct core_call *call)
 {
+    struct core_wait *wait = &call->state.wait;
     struct core_barriers *barriers = call->core->barriers;
-    if (call->waiters == NULL)
+    if (wait->waiters == NULL)
         return;
-    CHECK(call->waiters->barrier == call->barrier && barriers->n_waits > 0);
-    call->waiters->idle_us = clock_boot_us();
-    call->waiters = NULL;
-    LIST_REMOVE(call, in_waiters);
+    CHECK(wait->waiters->barrier == wait->barrier && barriers->n_waits > 0);
+    wait->waiters->idle_us = clock_boot_us();
+    wait->waiters = NULL;
+    LIST_REMOVE(call, state.wait.in_waiters);
     barriers->n_waits--;
     metric_add(METRIC_BARRIER_WAITS, -1);
-}
-
-static lapse_result encode_response(struct core_call *call, const struct barrier *barrier)
-{
-    struct response_position position = core_call_position(call);
-    struct grant grant;
-    if (call->op == CORE_BULK_REVOKE)
-        return PROTO_ENCODE(&call->response, bulk_revoke_response, PROTO_POINT(position), .barrier = barrier,
-                            .replayed = call->repeated);
-    if (call->op == CORE_CHANGE)
-        return PROTO_ENCODE(&call->response, change_response, PROTO_POINT(position), .barrier = barrier,
-                            .replayed = call->repeated);
-    bool found = store_get(core_call_store(call), call->grant, &grant);
-    return PROTO_ENCODE(&call->response, mutation_response, PROTO_POINT(position), .grant = found ? &grant : NULL,
-                        .replayed = call->repeated, .barrier = barrier);
 }
 
 /* Stops the wait and completes the call with the current value of call->error. */
 static void complete_call(struct core_call *call, const struct barrier *barrier, const struct barrier_waiters *waiters)
 {
+    struct core_wait *wait = &call->state.wait;
     lapse_result encoded = lapse_ok();
     stop_waiting(call);
-    if (call->op == CORE_FOLLOW) {
+    if (wait->is_followed) {
         core_call_set_now(call, core_time_ms(call->core));
-        call->last = true;
-        encoded = barrier_respond_progress(call, barrier, waiters, clock_boot_us());
+        wait->is_last = true;
+        encoded = barrier_encode_progress(call, barrier, waiters, false);
     } else if (call->error.code == LAPSE_OK) {
-        encoded = encode_response(call, barrier);
+        encoded = wait->encode(call, barrier);
     }
     core_call_finish(call, encoded);
 }
@@ -124,25 +111,35 @@ static void refuse_to_wait(struct core_call *call)
     (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE,
                      "the revocation was committed, but this node %s: check its progress at another node with `lapse "
                      "barrier %" PRIu64 "`",
-                     call->core->barriers->ended ? "is stopping" : "has no quorum", call->barrier);
+                     call->core->barriers->ended ? "is stopping" : "has no quorum", call->state.wait.barrier);
     core_call_respond(call);
 }
 
 static bool has_new_progress(const struct core_call *call, const struct barrier_waiters *waiters)
 {
-    return call->op == CORE_FOLLOW && waiters != NULL && waiters->version > call->version;
+    return call->state.wait.is_followed && waiters != NULL && waiters->version > call->state.wait.version;
+}
+
+/* Schedules a check at the deadline of a waiting call, and at the time of its next progress message. */
+static void schedule_call(const struct core_call *call)
+{
+    const struct core_wait *wait = &call->state.wait;
+    schedule_check(call->core->barriers, wait->until_us);
+    if (has_new_progress(call, wait->waiters))
+        schedule_check(call->core->barriers, wait->not_before_us);
 }
 
 /* Completes the call if a response is due, and returns whether it did. */
 static bool try_complete(struct core_call *call, const struct barrier_waiters *waiters, int64_t now_us)
 {
+    struct core_wait *wait = &call->state.wait;
     struct barrier barrier;
-    if (atomic_load_explicit(&call->abandoned, memory_order_relaxed)) {
+    if (atomic_load_explicit(&wait->abandoned, memory_order_relaxed)) {
         stop_waiting(call);
         core_call_refuse(call, LAPSE_CANCELLED, "the client cancelled the request");
         return true;
     }
-    if (!store_barrier_get(core_call_store(call), call->barrier, &barrier)) {
+    if (!store_barrier_get(core_call_store(call), wait->barrier, &barrier)) {
         /* The barrier is not in the store. Its outcome may have been FAILED, or it was never tracked, so do not report
          * success. */
         barrier_respond_forgotten(call);
@@ -153,21 +150,20 @@ static bool try_complete(struct core_call *call, const struct barrier_waiters *w
     /* A completed barrier proves that every point denies access. For the wait level RECEIVED, the points'
      * acknowledgements in the leader's progress report prove the same. A point with a FAILED receipt also denies new
      * access, because FAILED concerns only existing sessions. */
-    if (barrier.done || (call->wait == lapse_v1_WaitLevel_RECEIVED && waiters != NULL && waiters->all_received)) {
-        if (barrier.outcome != OUTCOME_ENFORCED && call->wait == lapse_v1_WaitLevel_ENFORCED)
+    if (barrier.done || (wait->level == lapse_v1_WaitLevel_RECEIVED && waiters != NULL && waiters->all_received)) {
+        if (barrier.outcome != OUTCOME_ENFORCED && wait->level == lapse_v1_WaitLevel_ENFORCED)
             barrier_respond_exposed(call, &barrier);
-    } else if (has_new_progress(call, waiters) && now_us >= call->not_before_us && now_us < call->wait_until_us) {
+    } else if (has_new_progress(call, waiters) && now_us >= wait->not_before_us && now_us < wait->until_us) {
         /* This response is not the last one, so the client submits the call again. */
-        const int64_t sent_us = clock_boot_us();
         stop_waiting(call);
         core_call_set_now(call, core_time_ms(call->core));
-        call->version = waiters->version;
-        call->not_before_us = sent_us + FOLLOW_US;
-        core_call_finish(call, barrier_respond_progress(call, &barrier, waiters, sent_us));
+        wait->version = waiters->version;
+        wait->not_before_us = clock_boot_us() + FOLLOW_US;
+        core_call_finish(call, barrier_encode_progress(call, &barrier, waiters, false));
         return true;
     } else if (barrier.untracked) {
         barrier_respond_untracked(call);
-    } else if (now_us >= call->wait_until_us) {
+    } else if (now_us >= wait->until_us) {
         barrier_respond_pending(call, &barrier, waiters, now_us);
     } else {
         return false;
@@ -178,11 +174,12 @@ static bool try_complete(struct core_call *call, const struct barrier_waiters *w
 
 /* --- Starting to wait --------------------------------------------------------------------------------------------- */
 
-static void begin_wait(struct core_call *call)
+void core_barrier_wait(struct core_call *call)
 {
+    struct core_wait *wait = &call->state.wait;
     struct core_barriers *barriers = call->core->barriers;
-    CHECK(call->waiters == NULL);
-    struct barrier_waiters *waiters = find_waiters(barriers, call->barrier);
+    CHECK(wait->waiters == NULL);
+    struct barrier_waiters *waiters = find_waiters(barriers, wait->barrier);
     if (waiters != NULL)
         waiters->idle_us = clock_boot_us();
     if (try_complete(call, waiters, clock_boot_us()))
@@ -201,41 +198,84 @@ static void begin_wait(struct core_call *call)
     /* The first call for a barrier subscribes to the leader's progress reports. */
     if (waiters == NULL) {
         waiters = mem_calloc(1, sizeof *waiters);
-        waiters->barrier = call->barrier;
+        waiters->barrier = wait->barrier;
         HASH_ADD(hh, barriers->by_id, barrier, sizeof waiters->barrier, waiters);
         LIST_INSERT_HEAD(&barriers->all, waiters, in_all);
-        lease_node_follow(core_lease_node(call->core), call->barrier);
+        lease_node_follow(core_lease_node(call->core), wait->barrier);
     }
 
-    call->waiters = waiters;
-    LIST_INSERT_HEAD(&waiters->calls, call, in_waiters);
-    waiters->streamed = waiters->streamed || call->op == CORE_FOLLOW;
+    wait->waiters = waiters;
+    LIST_INSERT_HEAD(&waiters->calls, call, state.wait.in_waiters);
+    waiters->streamed = waiters->streamed || wait->is_followed;
     barriers->n_waits++;
     metric_add(METRIC_BARRIER_WAITS, 1);
-    schedule_check(barriers, call->wait_until_us);
-    if (has_new_progress(call, waiters))
-        schedule_check(barriers, call->not_before_us);
+    schedule_call(call);
 }
 
-void core_barrier_committed(struct core_call *call, const struct store_outcome *outcome)
+/* --- Operations --------------------------------------------------------------------------------------------------- */
+
+static void attach_barrier(struct core_call *call, const struct store_outcome *outcome, const char *verb)
+{
+    call->write.grant = outcome->grant;
+    call->state.wait.barrier = outcome->revision;
+    call->state.wait.verb = verb;
+}
+
+static void respond_or_wait(struct core_call *call, core_wait_encoder encode)
+{
+    struct core_wait *wait = &call->state.wait;
+    struct barrier barrier;
+    wait->encode = encode;
+    if (wait->level == lapse_v1_WaitLevel_COMMITTED)
+        complete_call(call, store_barrier_get(core_call_store(call), wait->barrier, &barrier) ? &barrier : NULL, NULL);
+    else
+        core_barrier_wait(call);
+}
+
+static lapse_result encode_mutation(struct core_call *call, const struct barrier *barrier)
+{
+    struct grant grant;
+    const bool found = store_get(core_call_store(call), call->write.grant, &grant);
+    return PROTO_ENCODE(&call->response, mutation_response, PROTO_POINT(*call), .grant = found ? &grant : NULL,
+                        .replayed = call->write.repeated, .barrier = barrier);
+}
+
+void core_barrier_on_mutation(struct core_call *call, const struct store_outcome *outcome)
+{
+    attach_barrier(call, outcome, "revoked");
+    respond_or_wait(call, encode_mutation);
+}
+
+static lapse_result encode_bulk_revocation(struct core_call *call, const struct barrier *barrier)
+{
+    return PROTO_ENCODE(&call->response, bulk_revoke_response, PROTO_POINT(*call), .barrier = barrier,
+                        .replayed = call->write.repeated);
+}
+
+void core_barrier_on_bulk_revocation(struct core_call *call, const struct store_outcome *outcome)
+{
+    attach_barrier(call, outcome, "revoked");
+    respond_or_wait(call, encode_bulk_revocation);
+}
+
+static lapse_result encode_change(struct core_call *call, const struct barrier *barrier)
+{
+    return PROTO_ENCODE(&call->response, change_response, PROTO_POINT(*call), .barrier = barrier,
+                        .replayed = call->write.repeated);
+}
+
+void core_barrier_on_change(struct core_call *call, const struct store_outcome *outcome)
+{
+    attach_barrier(call, outcome, "committed"); /* A change such as a lock revokes nothing. */
+    respond_or_wait(call, encode_change);
+}
+
+void core_barrier_on_followed_revocation(struct core_call *call, const struct store_outcome *outcome)
 {
     struct barrier barrier;
-    call->barrier = outcome->revision;
-    call->grant = outcome->grant;
-    call->repeated = outcome->repeated;
-    bool known = store_barrier_get(core_call_store(call), call->barrier, &barrier);
-    if (call->op == CORE_REVOKE_FOLLOW)
-        core_call_finish(call, barrier_respond_progress(call, known ? &barrier : NULL, NULL, clock_boot_us()));
-    else if (call->wait == lapse_v1_WaitLevel_COMMITTED)
-        core_call_finish(call, encode_response(call, known ? &barrier : NULL));
-    else
-        begin_wait(call);
-}
-
-void core_barrier_follow(struct core_call *call)
-{
-    call->last = false;
-    begin_wait(call);
+    const bool found = store_barrier_get(core_call_store(call), outcome->revision, &barrier);
+    attach_barrier(call, outcome, "revoked");
+    core_call_finish(call, barrier_encode_progress(call, found ? &barrier : NULL, NULL, true));
 }
 
 /* --- Inputs that mark a barrier as changed ------------------------------------------------------------------------ */
@@ -278,10 +318,12 @@ void core_barriers_replaced(struct core *core)
         mark_changed(core->barriers, waiters);
 }
 
-void core_call_abandon(struct core_call *call)
+void core_barrier_abandon(struct core_call *call)
 {
+    if (call->state.wait.level == lapse_v1_WaitLevel_COMMITTED)
+        return;
     struct core_barriers *barriers = call->core->barriers;
-    atomic_store(&call->abandoned, true);
+    atomic_store(&call->state.wait.abandoned, true);
     if (!atomic_exchange(&barriers->abandoned_posted, true))
         mailbox_post_response(core_mailbox(call->core), &barriers->abandoned);
 }
@@ -294,8 +336,8 @@ static void run_abandoned(struct mail *mail)
     struct core_call *call;
     atomic_store(&barriers->abandoned_posted, false);
     LIST_FOREACH (waiters, &barriers->all, in_all)
-        LIST_FOREACH (call, &waiters->calls, in_waiters)
-            if (atomic_load(&call->abandoned))
+        LIST_FOREACH (call, &waiters->calls, state.wait.in_waiters)
+            if (atomic_load(&call->state.wait.abandoned))
                 mark_changed(barriers, waiters);
 }
 
@@ -306,12 +348,9 @@ static void check_waiters(struct core *core, struct barrier_waiters *waiters, in
 {
     struct core_barriers *barriers = core->barriers;
     for (struct core_call *next, *call = LIST_FIRST(&waiters->calls); call != NULL; call = next) {
-        next = LIST_NEXT(call, in_waiters);
-        if (try_complete(call, waiters, now_us))
-            continue;
-        schedule_check(barriers, call->wait_until_us);
-        if (has_new_progress(call, waiters))
-            schedule_check(barriers, call->not_before_us);
+        next = LIST_NEXT(call, state.wait.in_waiters);
+        if (!try_complete(call, waiters, now_us))
+            schedule_call(call);
     }
     if (!LIST_EMPTY(&waiters->calls))
         return;

@@ -20,7 +20,7 @@
  * as it is newer than the version that the client has seen. Between two submissions, only the barrier's progress is
  * kept, for a short time.
  *
- * All functions run on the core loop. */
+ * All functions except core_barrier_abandon run on the core loop. */
 #ifndef LAPSE_NODE_CORE_CORE_BARRIER_H
 #define LAPSE_NODE_CORE_CORE_BARRIER_H
 
@@ -34,10 +34,16 @@ void core_barriers_refuse(struct core *core);
 void core_barriers_end(struct core *core);
 void core_barriers_free(struct core *core);
 
-/* Handles a revocation that was applied on this node. Its call completes now or later. */
-void core_barrier_committed(struct core_call *call, const struct store_outcome *outcome);
-/* Handles CORE_FOLLOW. */
-void core_barrier_follow(struct core_call *call);
+/* Each function handles a command that this node has applied, and completes its call now or after the wait. The
+ * responses are a MutationResponse, a BulkRevokeResponse, a ChangeResponse and the first RevokeProgress. */
+void core_barrier_on_mutation(struct core_call *call, const struct store_outcome *outcome);
+void core_barrier_on_bulk_revocation(struct core_call *call, const struct store_outcome *outcome);
+void core_barrier_on_change(struct core_call *call, const struct store_outcome *outcome);
+void core_barrier_on_followed_revocation(struct core_call *call, const struct store_outcome *outcome);
+/* Starts the wait of a call that one of those functions has handled, or resumes it (CORE_FOLLOW). */
+void core_barrier_wait(struct core_call *call);
+/* Cancels the call's current or future wait. Any thread. */
+void core_barrier_abandon(struct core_call *call);
 
 /* The inputs that change the state of barriers: events, a replaced store, and progress from the leader. */
 void core_barriers_event(struct core *core, const struct store_event *event);

@@ -38,7 +38,7 @@ void barrier_respond_forgotten(struct core_call *call);
 void barrier_respond_too_many(struct core_call *call);
 
 /* Writes a RevokeProgress to call->response. `barrier` is NULL if it is no longer in the store. */
-lapse_result barrier_respond_progress(struct core_call *call, const struct barrier *barrier,
-                                      const struct barrier_waiters *waiters, int64_t now_us) LAPSE_MUST_USE;
+lapse_result barrier_encode_progress(struct core_call *call, const struct barrier *barrier,
+                                     const struct barrier_waiters *waiters, bool is_first) LAPSE_MUST_USE;
 
 #endif

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "base/clock.h"
 #include "node/core/core_barrier_internal.h"
 #include "proto/lapse/v1/grant.pb.h"
 #include "store/exposures.h"
@@ -138,12 +139,6 @@ static bool name_pending_point(struct names *names, const struct lease_progress_
     return lapse_is_ok(named);
 }
 
-/* Returns the verb for a message. A change such as a lock revokes nothing, so it is "committed". */
-static const char *past_tense_verb(const struct core_call *call)
-{
-    return call->op == CORE_CHANGE ? "committed" : "revoked";
-}
-
 void barrier_respond_pending(struct core_call *call, const struct barrier *barrier,
                              const struct barrier_waiters *waiters, int64_t now_us)
 {
@@ -158,7 +153,7 @@ void barrier_respond_pending(struct core_call *call, const struct barrier *barri
         (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                          "PENDING: %s at revision %" PRIu64
                          "; its grants are still being revoked: see `lapse barrier %s`",
-                         past_tense_verb(call), barrier->id, name);
+                         call->state.wait.verb, barrier->id, name);
         return;
     }
     begin_names(&names, PENDING_REST_BYTES);
@@ -172,7 +167,7 @@ void barrier_respond_pending(struct core_call *call, const struct barrier *barri
     const char *text = end_names(&names, open > named ? open - named : 0, rest);
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                      "PENDING: %s at revision %" PRIu64 "; not confirmed by %s%s: see `lapse barrier %s`",
-                     past_tense_verb(call), barrier->id, text, rest, name);
+                     call->state.wait.verb, barrier->id, text, rest, name);
     buf_free(&names.text);
 }
 
@@ -182,7 +177,7 @@ void barrier_respond_untracked(struct core_call *call)
                      "PENDING: %s at revision %" PRIu64
                      "; its progress cannot be tracked because too many revocations are open. Connected enforcement "
                      "points still receive it, and the others deny access when their leases expire",
-                     past_tense_verb(call), call->barrier);
+                     call->state.wait.verb, call->state.wait.barrier);
 }
 
 void barrier_respond_forgotten(struct core_call *call)
@@ -190,7 +185,7 @@ void barrier_respond_forgotten(struct core_call *call)
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                      "PENDING: %s at revision %" PRIu64
                      "; the enforcement result is no longer known because its record was evicted from memory",
-                     past_tense_verb(call), call->barrier);
+                     call->state.wait.verb, call->state.wait.barrier);
 }
 
 void barrier_respond_too_many(struct core_call *call)
@@ -198,21 +193,15 @@ void barrier_respond_too_many(struct core_call *call)
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                      "PENDING: %s at revision %" PRIu64
                      "; too many calls are waiting on this node: see `lapse barrier %" PRIu64 "`",
-                     past_tense_verb(call), call->barrier, call->barrier);
+                     call->state.wait.verb, call->state.wait.barrier, call->state.wait.barrier);
 }
 
 /* --- Progress ----------------------------------------------------------------------------------------------------- */
 
-struct receipt_listing {
-    struct core_call *call;
-    uint32_t n;
-    lapse_result result;
-};
-
 static void list_receipt(void *arg, const struct receipt *receipt, struct slice point)
 {
-    struct receipt_listing *listing = arg;
-    if (receipt->level == RECEIPT_ENFORCED || listing->n == LEASE_PROGRESS_MAX || !lapse_is_ok(listing->result))
+    struct core_page *page = arg;
+    if (receipt->level == RECEIPT_ENFORCED || page->n == LEASE_PROGRESS_MAX || !lapse_is_ok(page->result))
         return;
     const struct receipt message = {.point = point,
                                     .instance = receipt->instance,
@@ -220,21 +209,20 @@ static void list_receipt(void *arg, const struct receipt *receipt, struct slice 
                                     .time_ms = receipt->time_ms,
                                     .reason = receipt->reason,
                                     .not_ended = receipt->not_ended};
-    listing->result =
-        PROTO_ENCODE_ITEM(&listing->call->response, receipt, API_FIELD_REVOKE_PROGRESS_RECEIPTS, &message);
-    listing->n++;
+    page->result = PROTO_ENCODE_ITEM(&page->call->response, receipt, API_FIELD_REVOKE_PROGRESS_RECEIPTS, &message);
+    page->n++;
 }
 
 /* Committed receipts take precedence over the leader's progress reports. The two never contradict each other. */
-lapse_result barrier_respond_progress(struct core_call *call, const struct barrier *barrier,
-                                      const struct barrier_waiters *waiters, int64_t now_us)
+lapse_result barrier_encode_progress(struct core_call *call, const struct barrier *barrier,
+                                     const struct barrier_waiters *waiters, bool is_first)
 {
-    struct response_position position = core_call_position(call);
-    struct receipt_listing listing = {.call = call, .result = lapse_ok()};
-    lapse_result result = PROTO_ENCODE(&call->response, revoke_progress, PROTO_POINT(position), .barrier = barrier);
+    const int64_t now_us = clock_boot_us();
+    struct core_page page = {.call = call, .result = lapse_ok()};
+    lapse_result result = PROTO_ENCODE(&call->response, revoke_progress, PROTO_POINT(*call), .barrier = barrier);
     if (lapse_is_ok(result) && barrier != NULL && barrier->done) {
-        (void)store_barrier_receipts(core_call_store(call), barrier->id, list_receipt, &listing);
-        result = listing.result;
+        (void)store_barrier_receipts(core_call_store(call), barrier->id, list_receipt, &page);
+        result = page.result;
     } else if (waiters != NULL) {
         for (uint32_t i = 0; lapse_is_ok(result) && i < waiters->n_points; i++) {
             const struct lease_progress_point *point = &waiters->points[i];
@@ -247,7 +235,7 @@ lapse_result barrier_respond_progress(struct core_call *call, const struct barri
         }
     }
     if (lapse_is_ok(result))
-        result = PROTO_ENCODE(&call->response, revoke_progress, .committed = call->op == CORE_REVOKE_FOLLOW,
-                              .last = call->last);
+        result =
+            PROTO_ENCODE(&call->response, revoke_progress, .committed = is_first, .last = call->state.wait.is_last);
     return result;
 }

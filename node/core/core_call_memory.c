@@ -19,7 +19,7 @@ struct core_call *core_call_new(enum core_op op, const char *principal, int64_t 
     call->op = op;
     call->timeout_ms = timeout_ms;
     (void)snprintf(call->principal, sizeof call->principal, "%s", principal);
-    buf_init(&call->command, LIMIT_COMMAND_BYTES);
+    buf_init(&call->write.command, LIMIT_COMMAND_BYTES);
     buf_init(&call->response, LIMIT_MESSAGE_OUT);
     buf_init(&call->guards, CORE_GUARDS_BYTES_MAX);
     return call;
@@ -29,7 +29,7 @@ void core_call_free(struct core_call *call)
 {
     if (call == NULL)
         return;
-    buf_free(&call->command);
+    buf_free(&call->write.command);
     buf_free(&call->response);
     buf_free(&call->guards);
     struct core_string *text = call->strings;
@@ -64,11 +64,9 @@ uint8_t *core_call_alloc(struct core_call *call, size_t len)
     return text->bytes;
 }
 
-struct slice core_call_keep(struct core_call *call, const char *text, size_t len)
+struct slice core_call_keep(struct core_call *call, struct slice string)
 {
-    if (len == 0)
+    if (string.len == 0)
         return slice_of(NULL, 0);
-    uint8_t *copy = core_call_alloc(call, len);
-    memcpy(copy, text, len);
-    return slice_of(copy, len);
+    return slice_of(memcpy(core_call_alloc(call, string.len), string.data, string.len), string.len);
 }

@@ -200,13 +200,8 @@ void core_cluster_status(struct core_call *call)
 
 void core_cluster_roles(struct core_call *call)
 {
-    struct response_position position = core_call_position(call);
     struct role_binding binding;
-    if ((call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0) {
-        core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators and auditors may list roles");
-        return;
-    }
-    lapse_result result = PROTO_ENCODE(&call->response, list_roles_response, PROTO_POSITION(position));
+    lapse_result result = PROTO_ENCODE(&call->response, list_roles_response, PROTO_POSITION(*call));
     for (uint32_t i = 0; lapse_is_ok(result) && store_role_at(core_call_store(call), i, &binding); i++)
         result = PROTO_ENCODE_ITEM(&call->response, role_binding, API_FIELD_LIST_ROLES_RESPONSE_BINDINGS, &binding);
     core_call_finish(call, result);
@@ -232,7 +227,7 @@ bool core_may_change_cluster(struct core_call *call)
 
 /* Requires an operator role that does not expire. An added node holds all state and may become the leader, even after a
  * temporary role of the operator who added it has expired. */
-static bool may_change_members(struct core_call *call)
+bool core_may_change_members(struct core_call *call)
 {
     const struct store *store = core_call_store(call);
     uint32_t standing =
@@ -259,15 +254,13 @@ static void respond_to_change(struct core_call *call, lapse_result begun, const 
 void core_cluster_transfer(struct core_call *call)
 {
     struct core *core = call->core;
-    if (!core_may_change_cluster(call)) {
-        core_call_respond(call);
-    } else if (core->transfer != NULL) {
+    if (core->transfer != NULL) {
         core_call_refuse(call, LAPSE_FAILED_PRECONDITION,
                          "a leadership transfer is already in progress: check `lapse cluster status`");
-    } else if (call->node.id == core->config.node_id) {
-        const lapse_v1_TransferLeadershipResponse message = {call->node.id};
+    } else if (call->state.node.id == core->config.node_id) {
+        const lapse_v1_TransferLeadershipResponse message = {call->state.node.id};
         core_call_finish(call, proto_encode(lapse_v1_TransferLeadershipResponse_fields, &message, &call->response));
-    } else if (!lapse_is_ok(replica_transfer(core->replica, call->node.id, &call->error))) {
+    } else if (!lapse_is_ok(replica_transfer(core->replica, call->state.node.id, &call->error))) {
         core_call_respond(call);
     } else {
         core->transfer = call;
@@ -298,24 +291,18 @@ void core_cluster_prefer(struct core_call *call)
     uint32_t n = replica_members(call->core->replica, &members);
     struct leader_preference preference = {0};
     struct command command;
-    CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), &command)) &&
+    CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)) &&
           leader_preference_read(command.prefer_leader.preference, &preference));
-    bool may = core_may_change_cluster(call);
-    for (uint32_t i = 0; may && i < preference.n_nodes; i++) {
-        may = false;
-        for (uint32_t k = 0; k < n; k++)
-            may = may || members[k].id == preference.nodes[i].id;
-        if (!may)
+    for (uint32_t i = 0; i < preference.n_nodes; i++) {
+        if (!core_is_among(members, n, preference.nodes[i].id)) {
             (void)lapse_fail(&call->error, LAPSE_FAILED_PRECONDITION,
                              "node %" PRIu64
                              " is not a member of this cluster: `lapse cluster status` lists the members",
                              preference.nodes[i].id);
+            core_call_respond(call);
+            return;
+        }
     }
-    if (!may) {
-        core_call_respond(call);
-        return;
-    }
-    call->write_begun_us = clock_boot_us();
     core_call_write_as(call, slice_str(call->principal));
 }
 
@@ -333,32 +320,27 @@ void core_cluster_add_node(struct core_call *call)
 {
     const lapse_v1_AddNodeResponse message = {.started = true};
     char address[HOST_PORT_SIZE];
-    if (!may_change_members(call)) {
-        core_call_respond(call);
-        return;
-    }
-    CHECK(slice_to_cstr(call->node.address, address, sizeof address));
+    CHECK(slice_to_cstr(call->state.node.address, address, sizeof address));
     lapse_result begun;
-    if (is_member_at(call->core, call->node.id, address))
+    if (is_member_at(call->core, call->state.node.id, address))
         begun = lapse_ok(); /* The call is a retry. */
-    else if (call->node.update_address)
-        begun = replica_move(call->core->replica, call->node.id, address, &call->error);
-    else if (core_was_removed(call->core, call->node.id, 0))
+    else if (call->state.node.update_address)
+        begun = replica_move(call->core->replica, call->state.node.id, address, &call->error);
+    else if (core_was_removed(call->core, call->state.node.id, 0))
         begun = lapse_fail(&call->error, LAPSE_FAILED_PRECONDITION,
                            "cannot add node %" PRIu64
                            ": a removed node had this id, and its certificates would become valid again. "
                            "Create the node with a new id",
-                           call->node.id);
+                           call->state.node.id);
     else
-        begun = replica_add(call->core->replica, call->node.id, address, &call->error);
+        begun = replica_add(call->core->replica, call->state.node.id, address, &call->error);
     respond_to_change(call, begun, lapse_v1_AddNodeResponse_fields, &message);
 }
 
-/* Returns whether a majority of the voters that remain without node `id` is connected, and otherwise refuses the call.
- * Without a majority the cluster would be unavailable, and no node could be added. */
-static bool leaves_majority(struct core_call *call, uint64_t id)
+/* Fails unless a majority of the voters that remain without node `id` is connected. Without a majority the cluster
+ * would be unavailable, and no node could be added. */
+static lapse_result check_remaining_majority(const struct core *core, uint64_t id, struct lapse_error *error)
 {
-    const struct core *core = call->core;
     const struct replica_member *members = NULL;
     uint32_t n = replica_members(core->replica, &members), voters = 0, up = 0;
     bool votes = false;
@@ -371,29 +353,21 @@ static bool leaves_majority(struct core_call *call, uint64_t id)
         up += members[i].id != id && is_reachable;
     }
     if (!votes || voters == 0 || 2 * up > voters)
-        return true;
-    (void)lapse_fail(
-        &call->error, LAPSE_FAILED_PRECONDITION,
+        return lapse_ok();
+    return lapse_fail(
+        error, LAPSE_FAILED_PRECONDITION,
         "without node %" PRIu64 ", only %" PRIu32 " of %" PRIu32
         " voters would be reachable and the cluster would lose its quorum: recover an unreachable node first",
         id, up, voters);
-    core_call_respond(call);
-    return false;
 }
 
 void core_cluster_remove_node(struct core_call *call)
 {
     const lapse_v1_RemoveNodeResponse message = {.started = true};
-    if (!may_change_members(call)) {
-        core_call_respond(call);
-        return;
-    }
-    if (!leaves_majority(call, call->node.id))
-        return;
-    lapse_result result = lapse_ok();
-    if (!call->node.discard_audit_records)
-        result = core_audit_check_removal(call->core, call->node.id, &call->error);
+    lapse_result result = check_remaining_majority(call->core, call->state.node.id, &call->error);
+    if (lapse_is_ok(result) && !call->state.node.discard_audit_records)
+        result = core_audit_check_removal(call->core, call->state.node.id, &call->error);
     if (lapse_is_ok(result))
-        result = replica_remove(call->core->replica, call->node.id, &call->error);
+        result = replica_remove(call->core->replica, call->state.node.id, &call->error);
     respond_to_change(call, result, lapse_v1_RemoveNodeResponse_fields, &message);
 }

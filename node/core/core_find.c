@@ -88,7 +88,7 @@ static void respond_to_search(struct core_call *call, const struct search *searc
 
 void core_find(struct core_call *call)
 {
-    struct search search = {.kind = call->find.kind, .name = call->find.name};
+    struct search search = {.kind = call->state.find.kind, .name = call->state.find.name};
     bool own = search.kind == LOCK_SUBJECT && slice_equal(search.name, slice_str(call->principal));
     if (!own && !core_call_sees_all(call)) {
         core_call_refuse(call, LAPSE_PERMISSION_DENIED,
@@ -111,18 +111,11 @@ void core_find(struct core_call *call)
     respond_to_search(call, &search);
 }
 
-/* Enforcers may call this, because enforcement points receive all locks anyway. */
 void core_find_leavers(struct core_call *call)
 {
     lapse_v1_FindLeaversResponse message = {.states_count = 0};
-    if ((call->roles & (ROLE_ENFORCER | ROLE_OPERATOR | ROLE_AUDITOR)) == 0) {
-        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
-                         "only enforcement points, operators and auditors may query which users have left: ask an "
-                         "operator to assign the role");
-        return;
-    }
-    for (size_t at = 0; at < call->find.name.len;) {
-        const struct slice name = slice_str((const char *)call->find.name.data + at);
+    for (size_t at = 0; at < call->state.leavers.len;) {
+        const struct slice name = slice_str((const char *)call->state.leavers.data + at);
         const char *state = store_leaver_state(core_call_store(call), name, call->time_ms);
         (void)snprintf(message.states[message.states_count++], sizeof message.states[0], "%s",
                        state == NULL ? "no" : state);

@@ -14,14 +14,13 @@ void core_grants_get(struct core_call *call)
 {
     char id[GRANT_ID_TEXT_SIZE];
     struct grant grant;
-    struct response_position position = core_call_position(call);
     /* A grant that the caller may not see gets the same response as one that does not exist. */
-    if (store_get(core_call_store(call), call->grant, &grant) && core_call_may_see(call, &grant)) {
-        core_call_finish(call, PROTO_ENCODE(&call->response, get_response, PROTO_POINT(position), .grant = &grant,
-                                            .extended_by = store_extension(core_call_store(call), call->grant)));
+    if (store_get(core_call_store(call), call->state.get, &grant) && core_call_may_see(call, &grant)) {
+        core_call_finish(call, PROTO_ENCODE(&call->response, get_response, PROTO_POINT(*call), .grant = &grant,
+                                            .extended_by = store_extension(core_call_store(call), call->state.get)));
         return;
     }
-    grant_id_format(call->grant, id);
+    grant_id_format(call->state.get, id);
     (void)lapse_fail(
         &call->error, LAPSE_NOT_FOUND,
         "grant %s not found: it does not exist, ended long ago, or you do not have permission to view it. Check the ID",
@@ -40,39 +39,45 @@ static bool add_to_page(void *arg, const struct grant *grant)
 
 void core_grants_list(struct core_call *call)
 {
-    struct core_page page = {.call = call};
-    struct response_position position = core_call_position(call);
+    struct core_list *list = &call->state.list;
+    struct core_page page = {.call = call, .size = list->page_size};
     char token[PAGE_TOKEN_SIZE] = "";
     /* Each in-memory store numbers its grants differently, so a cursor from another node, process or snapshot would
      * silently skip grants. */
     const uint64_t origin = call->core->list_salt + replica_store_generation(call->core->replica);
-    if (call->scan.cursor != 0 && call->scan.cursor_origin != origin) {
+    if (list->cursor != 0 && list->cursor_origin != origin) {
         core_call_refuse(call, LAPSE_OUT_OF_RANGE,
                          "page_token has expired: another node issued it, or this node has restarted or installed a "
                          "snapshot since; retry from the first page");
         return;
     }
-    page.result = PROTO_ENCODE(&call->response, list_response, PROTO_POINT(position));
-    if (store_list(core_call_store(call), &call->scan.filter, &call->scan.cursor, CORE_SCAN_MAX, add_to_page, &page))
-        (void)snprintf(token, sizeof token, "%016" PRIx64 "%016" PRIx64, call->scan.cursor, origin);
+    page.result = PROTO_ENCODE(&call->response, list_response, PROTO_POINT(*call));
+    if (store_list(core_call_store(call), &list->filter, &list->cursor, CORE_SCAN_MAX, add_to_page, &page))
+        (void)snprintf(token, sizeof token, "%016" PRIx64 "%016" PRIx64, list->cursor, origin);
     if (lapse_is_ok(page.result))
         page.result = PROTO_ENCODE(&call->response, list_response, .next_page_token = slice_str(token));
     core_call_finish(call, page.result);
 }
 
-static void respond_to_check(struct core_call *call)
+void core_grants_check(struct core_call *call)
 {
-    struct response_position position = core_call_position(call);
+    const struct grant_query *query = &call->state.check;
+    if (!core_call_sees_all(call) && !slice_equal(slice_str(call->principal), query->subject) &&
+        !scope_overlaps(buf_slice(&call->guards), query->resource)) {
+        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
+                         "only enforcers of the resource, approvers, operators and auditors may check the access of "
+                         "other principals: ask an operator to assign the role");
+        return;
+    }
     struct grant grant;
     bool found = false;
-    enum grant_verdict verdict = store_check(core_call_store(call), &call->check, call->time_ms, &grant, &found);
+    enum grant_verdict verdict = store_check(core_call_store(call), query, call->time_ms, &grant, &found);
     bool allowed = verdict == GRANT_ALLOWS;
     if (allowed && !core_uses_count(call, &grant)) {
         core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
         return;
     }
-    if (!allowed &&
-        !lapse_is_ok(store_confirm_denial(core_call_store(call), &call->check, call->time_ms, &call->error))) {
+    if (!allowed && !lapse_is_ok(store_confirm_denial(core_call_store(call), query, call->time_ms, &call->error))) {
         core_call_respond(call);
         return;
     }
@@ -81,33 +86,20 @@ static void respond_to_check(struct core_call *call)
     /* The grant that came closest to allowing the access may be for another resource, so check that the caller may see
      * it. */
     found = found && core_call_may_see(call, &grant);
-    const int64_t token_until_ms = allowed && call->check.token_sha256.len > 0 ? grant.token_until_ms : 0;
+    const int64_t token_until_ms = allowed && query->token_sha256.len > 0 ? grant.token_until_ms : 0;
     core_call_finish(
-        call, PROTO_ENCODE(&call->response, check_response, PROTO_POINT(position), .allowed = allowed,
+        call, PROTO_ENCODE(&call->response, check_response, PROTO_POINT(*call), .allowed = allowed,
                            .verdict = slice_str(grant_verdict_name(verdict)), .grant = found ? &grant : NULL,
                            .valid_for_ms =
                                allowed ? token_deadline_ms(grant.deadline_ms, token_until_ms) - call->time_ms : 0));
 }
 
-void core_grants_check(struct core_call *call)
-{
-    if (!core_call_sees_all(call) && !slice_equal(slice_str(call->principal), call->check.subject) &&
-        !scope_overlaps(buf_slice(&call->guards), call->check.resource)) {
-        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
-                         "only enforcers of the resource, approvers, operators and auditors may check the access of "
-                         "other principals: ask an operator to assign the role");
-        return;
-    }
-    respond_to_check(call);
-}
-
 void core_grants_preview(struct core_call *call)
 {
     const struct store_previewer previewer = {slice_str(call->principal), core_call_login(call),
-                                              call->preview.presenter};
-    struct response_position position = core_call_position(call);
-    struct slice items = call->preview.items, resource, action;
-    lapse_result result = PROTO_ENCODE(&call->response, preview_response, PROTO_POINT(position));
+                                              call->state.preview.presenter};
+    struct slice items = call->state.preview.items, resource, action;
+    lapse_result result = PROTO_ENCODE(&call->response, preview_response, PROTO_POINT(*call));
     for (uint32_t n_examined = 0; n_examined < LIMIT_POLICY_GRANT_SCAN && lapse_is_ok(result) &&
                                   scope_next(&items, &resource) && scope_next(&items, &action);) {
         struct access_preview access_preview;

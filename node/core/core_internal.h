@@ -224,9 +224,6 @@ bool core_record_rejection(struct core *core, uint64_t by, bool removed, struct 
 /* Records that node `by` accepts this node's frames. */
 void core_record_acceptance(struct core *core, uint64_t by);
 
-/* core_logins.c */
-void core_issuer_try(struct core_call *call);
-
 /* core_call.c: runs on the core loop when a call's mail arrives. */
 void core_call_run(struct mail *mail);
 /* Runs a queued call, with `call->time_ms` as the current cluster time. */
@@ -238,19 +235,29 @@ void core_call_respond(struct core_call *call);
 void core_call_refuse(struct core_call *call, enum lapse_code code, const char *message);
 void core_call_finish(struct core_call *call, lapse_result encoded);
 const struct store *core_call_store(const struct core_call *call);
-struct response_position core_call_position(const struct core_call *call);
 /* Stamps the response with the store's current epoch and revision, and with `time_ms`. */
 void core_call_set_now(struct core_call *call, int64_t time_ms);
-
-/* core_logins.c */
-void core_issuers_list(struct core_call *call);
-void core_login_find(struct core_call *call);
-void core_login_begin(struct core_call *call);
-void core_login_respond(struct core_call *call);
-void core_login_refused(struct core_call *call);
-
-/* Runs a call's command as `principal`, or as the cluster itself if `principal` is empty. */
+/* Writes the call's command as `principal`, or as the cluster itself if `principal` is empty. */
 void core_call_write_as(struct core_call *call, struct slice principal);
+
+/* The steps that the table of operations names, one declaration for each file. */
+core_step core_backup_begin, core_backup_read, core_backup_confirm;
+core_step core_cluster_status, core_cluster_roles, core_cluster_transfer, core_cluster_prefer, core_cluster_add_node,
+    core_cluster_remove_node;
+core_step core_failover_list_awaited;
+core_step core_find, core_find_leavers;
+core_step core_grants_get, core_grants_list, core_grants_check, core_grants_preview;
+core_step core_issuers_list, core_login_find, core_login_begin, core_login_refused, core_issuer_try;
+core_step core_membership_list;
+core_step core_objects_list;
+core_step core_offers_list, core_offers_find;
+core_step core_points_list, core_exposures_list, core_points_find, core_points_barrier;
+core_step core_explain;
+core_step core_sessions_list;
+core_step core_subscriptions_open_watch, core_subscriptions_open_guard, core_subscriptions_scan,
+    core_subscriptions_scan_locks;
+core_step core_upgrade;
+void core_login_respond(struct core_call *call, const struct store_outcome *outcome);
 
 /* visibility.c: the caller's roles, and the resources that an enforcer with a scope may guard. */
 /* Returns the caller's roles in the store as it is now. */
@@ -260,21 +267,15 @@ void core_call_look_up_caller(struct core_call *call);
  * applies to that enforcer. */
 #define CORE_GUARDS_BYTES_MAX ((size_t)LIMIT_ROLE_BINDINGS * (LIMIT_SCOPE + 1))
 
-/* core_points.c: registered points, their addresses, and the outcome of revocations. */
-void core_points_list(struct core_call *call);
-/* Returns the validity of the certificate with which the point is connected. */
+/* core_point.c: returns the validity of the certificate with which the point is connected. */
 struct validity core_point_certificate(const struct core_point *point);
-void core_exposures_list(struct core_call *call);
-void core_points_barrier(struct core_call *call);
-/* Appends GetBarrierResponse.remaining to the response. Fails with RESOURCE_EXHAUSTED if the response is full. */
+/* core_remaining.c: appends GetBarrierResponse.remaining. Fails with RESOURCE_EXHAUSTED if the response is full. */
 lapse_result core_remaining_add(struct core_call *call, const struct barrier *barrier) LAPSE_MUST_USE;
-void core_points_find(struct core_call *call);
 
-/* core_sessions.c: open sessions, and calls that wait for a session to terminate. */
-void core_sessions_list(struct core_call *call);
-/* Handles a COMMAND_TERMINATE_SESSION that was applied on this node for a session under `grant`. The call completes
- * when the session has terminated, or can no longer be expected to. */
-void core_session_wait(struct core_call *call, struct grant_id grant);
+/* core_sessions.c: calls that wait for a session to terminate. */
+/* Handles a COMMAND_TERMINATE_SESSION that was applied on this node. The call completes when the session has
+ * terminated, or can no longer be expected to. */
+void core_session_wait(struct core_call *call, const struct store_outcome *outcome);
 void core_sessions_event(struct core *core, const struct store_event *event);
 /* Completes the calls that have timed out. */
 void core_sessions_flush(struct core *core);
@@ -286,66 +287,38 @@ void core_sessions_end(struct core *core);
 /* Maximum number of grants scanned for one page or one slice of a snapshot. This takes about a millisecond. */
 #define CORE_SCAN_MAX 4096u
 
-/* core_grants.c */
-void core_grants_get(struct core_call *call);
-void core_grants_list(struct core_call *call);
-void core_grants_check(struct core_call *call);
-void core_grants_preview(struct core_call *call);
+/* core_subscriptions.c: returns whether a subscription may continue. Otherwise sets `call->error`. */
+bool core_may_subscribe(struct core_call *call);
 
-/* core_subscriptions.c */
-void core_subscriptions_open_watch(struct core_call *call);
-void core_subscriptions_open_guard(struct core_call *call);
-void core_subscriptions_scan(struct core_call *call);
-void core_subscriptions_scan_locks(struct core_call *call);
+/* core_cluster.c: completes a waiting TransferLeadership once its outcome is known. `leader` is the current leader, or
+ * 0 if there is none. */
+void core_cluster_transferred(struct core *core, uint64_t leader, int64_t now_ms);
+/* Return whether the caller may make the change and this node is the leader. Otherwise they set `call->error`. */
+bool core_may_change_cluster(struct core_call *call);
+bool core_may_change_members(struct core_call *call);
 
-/* core_objects.c: policies, locks and the other governance objects, by name. */
-void core_objects_list(struct core_call *call);
-
-/* core_cluster.c: the operations about the cluster itself. */
-void core_cluster_status(struct core_call *call);
-/* Writes the client endpoint that this node advertises to its peers; "" if the system chooses the port. */
+/* core_membership.c: writes the client endpoint that this node advertises; "" if the system chooses the port. */
 void core_advertised_endpoint(const struct config *config, char endpoint[HOST_PORT_SIZE]);
 /* Returns the addresses of the members' login ports, separated by commas. Each address has the host of the member's
  * client endpoint. The call owns the string. */
 struct slice core_list_login_addresses(struct core_call *call);
 /* Publishes the membership for the edges, if it has changed. */
 void core_membership_publish(struct core *core);
-void core_membership_list(struct core_call *call);
 
-/* --- core_failover.c --- */
-/* Publishes, for other threads, the nodes that do not respond to the leader. Returns whether that set has changed. */
+/* core_failover.c: publishes the nodes that do not respond to the leader. Returns whether that set has changed. */
 bool core_failover_publish(struct core *core);
-void core_failover_list_awaited(struct core_call *call);
-void core_find(struct core_call *call);
-void core_find_leavers(struct core_call *call);
-
-/* core_offers.c */
-void core_offers_list(struct core_call *call);
-void core_offers_find(struct core_call *call);
-void core_cluster_roles(struct core_call *call);
-void core_cluster_transfer(struct core_call *call);
-void core_cluster_prefer(struct core_call *call);
-void core_cluster_add_node(struct core_call *call);
-void core_cluster_remove_node(struct core_call *call);
 
 /* core_backup.c. */
 void core_backup_open(struct core *core); /* Blocks. Call it at startup only. */
 void core_backup_housekeep(struct core *core);
 void core_backup_close(struct core *core); /* Safe without core_backup_open. */
-void core_backup_begin(struct core_call *call);
-void core_backup_read(struct core_call *call);
-void core_backup_confirm(struct core_call *call);
 
 /* core_upgrade.c: the feature levels that nodes and enforcement points support, and raising the cluster's level. */
 /* Notifies the replica whether an upgrade is in progress: members run different releases, or the level is being
  * raised. */
 void core_upgrade_check(struct core *core);
-void core_upgrade(struct core_call *call);
 /* Returns a member's release and feature level. The level is 0 if they are not known yet. */
 struct peer_program core_program_of(const struct core *core, uint64_t id);
-/* core_cluster.c: returns whether the caller may change the cluster and this node is the leader. Otherwise sets
- * `call->error`. */
-bool core_may_change_cluster(struct core_call *call);
 
 /* core_clock.c: loads the cluster time that an earlier process saved during this boot, and returns false if there is
  * none. Sets `reached_ms` to the cluster time that any earlier process had reached, if it is known. Blocks, so call it
@@ -355,9 +328,6 @@ void core_clock_housekeep(struct core *core);
 /* Publishes a current upper bound of cluster time for core_time_ms. A `time_ms` of 0 means unknown, and is ignored. */
 void core_time_note(struct core *core, int64_t time_ms);
 void core_clock_close(struct core *core); /* Safe without core_clock_open. */
-/* Completes a waiting TransferLeadership once its outcome is known. `leader` is the current leader, or 0 if there is
- * none. */
-void core_cluster_transferred(struct core *core, uint64_t leader, int64_t now_ms);
 
 /* core_certificates.c: warns about certificates that expire soon, and updates the metrics of remaining validity. */
 void core_certificates_check(struct core *core);
@@ -367,14 +337,13 @@ const char *core_reload_error(const struct core *core);
 /* State of a store visitor that fills one page of a list. */
 struct core_page {
     struct core_call *call;
-    uint32_t n; /* Number of items on the page. */
+    uint32_t n, size; /* The current and the maximum number of items on the page. */
     lapse_result result;
 };
 /* Counts an item that was just written. Returns whether the page can hold another one. */
 static inline bool core_page_count_item(struct core_page *page)
 {
-    return ++page->n < page->call->scan.page && lapse_is_ok(page->result) &&
-           page->call->response.len < LIMIT_PAGE_BYTES;
+    return ++page->n < page->size && lapse_is_ok(page->result) && page->call->response.len < LIMIT_PAGE_BYTES;
 }
 
 #endif

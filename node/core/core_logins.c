@@ -13,9 +13,9 @@
 
 void core_issuers_list(struct core_call *call)
 {
-    call->scan.login_addresses = core_list_login_addresses(call);
+    call->state.objects.login_addresses = core_list_login_addresses(call);
     call->roles = ROLE_OPERATOR;
-    call->scan.kind = OBJECT_ISSUER;
+    call->state.objects.kind = OBJECT_ISSUER;
     core_objects_list(call);
 }
 
@@ -33,7 +33,7 @@ static void respond_with(struct core_call *call, const struct object *object)
 
 void core_login_find(struct core_call *call)
 {
-    respond_with(call, store_object(core_call_store(call), OBJECT_LOGIN, call->scan.prefix));
+    respond_with(call, store_object(core_call_store(call), OBJECT_LOGIN, call->state.login_name));
 }
 
 /* --- Names that already have roles -------------------------------------------------------------------------------- */
@@ -44,7 +44,8 @@ static uint32_t roles_of_claimed_name(const struct core_call *call, struct slice
 {
     if (principal_is_person(subject))
         return 0;
-    return store_roles_by_choice(core_call_store(call), subject, call->login_facts.given) & ~(uint32_t)ROLE_REQUESTER;
+    return store_roles_by_choice(core_call_store(call), subject, call->state.login_facts.given) &
+           ~(uint32_t)ROLE_REQUESTER;
 }
 
 static void refuse_name(struct core_call *call, const struct login *login, uint32_t roles)
@@ -119,7 +120,7 @@ static struct slice *groups_of(struct slice joined, uint32_t *n)
 static bool choose_groups(const struct core_call *call, struct login *login)
 {
     uint32_t n, n_named = 0;
-    struct slice *groups = groups_of(call->groups, &n);
+    struct slice *groups = groups_of(call->state.login_facts.groups, &n);
     bool *named = mem_calloc(n, sizeof *named);
     store_groups_named(core_call_store(call), groups, n, named);
     for (uint32_t i = 0; i < n; i++)
@@ -143,7 +144,7 @@ static bool keep_groups(const struct core_call *call, struct login *login)
     uint32_t n;
     if (!store_login(core_call_store(call), store_login_subject(core_call_store(call), login), login->key, &live_login))
         return false;
-    struct slice *groups = groups_of(call->groups, &n);
+    struct slice *groups = groups_of(call->state.login_facts.groups, &n);
     login->n_groups = 0;
     for (uint32_t i = 0; i < live_login.n_groups; i++) {
         const struct slice *still = bsearch(&live_login.groups[i], groups, n, sizeof *groups, by_name);
@@ -168,10 +169,10 @@ static lapse_result replace_groups(struct core_call *call, struct command *comma
     CHECK(lapse_is_ok(login_encode(login, &value)));
     command_set_object(command, buf_slice(&value));
     CHECK(lapse_is_ok(command_encode(command, &encoded)));
-    buf_free(&call->command);
-    call->command = encoded;
+    buf_free(&call->write.command);
+    call->write.command = encoded;
     buf_free(&value);
-    CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), command)));
+    CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), command)));
     CHECK(lapse_is_ok(login_decode(command_get_object(command), false, login, NULL)));
     return lapse_ok();
 }
@@ -180,10 +181,10 @@ void core_login_begin(struct core_call *call)
 {
     struct command command;
     struct login login;
-    CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), &command)));
+    CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
     if (command.type != COMMAND_LOG_OUT)
         CHECK(lapse_is_ok(login_decode(command_get_object(&command), false, &login, NULL)));
-    if (command.type != COMMAND_LOG_OUT && call->groups.len > 0 &&
+    if (command.type != COMMAND_LOG_OUT && call->state.login_facts.groups.len > 0 &&
         !lapse_is_ok(replace_groups(call, &command, &login))) {
         core_call_respond(call);
         return;
@@ -200,7 +201,7 @@ void core_login_refused(struct core_call *call)
 {
     struct command command;
     struct login login;
-    CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), &command)));
+    CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
     if (command.type == COMMAND_LOG_IN && call->error.code == LAPSE_PERMISSION_DENIED) {
         CHECK(lapse_is_ok(login_decode(command_get_object(&command), false, &login, NULL)));
         CHECK(slice_to_cstr(login.subject, call->principal, sizeof call->principal));
@@ -211,12 +212,13 @@ void core_login_refused(struct core_call *call)
 }
 
 /* Responds to a committed command with the login as stored, which includes its expiry. */
-void core_login_respond(struct core_call *call)
+void core_login_respond(struct core_call *call, const struct store_outcome *outcome)
 {
+    (void)outcome;
     char name[LOGIN_NAME_SIZE];
     struct command command;
     struct login login;
-    CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), &command)));
+    CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
     if (command.type == COMMAND_LOG_OUT) {
         core_call_respond(call);
         return;
@@ -260,17 +262,11 @@ static bool has_another_url(const struct store *store, const struct issuer *issu
     return another;
 }
 
-/* Requires an operator, because other callers must not make nodes connect to addresses of their choice. */
 void core_issuer_try(struct core_call *call)
 {
     struct core *core = call->core;
     struct issuer *issuer = NULL;
-    if ((call->roles & ROLE_OPERATOR) == 0) {
-        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
-                         "only operators may test an issuer: ask an operator to assign the role");
-        return;
-    }
-    lapse_result result = issuer_decode(call->issuer, &issuer, &call->error);
+    lapse_result result = issuer_decode(call->state.issuer, &issuer, &call->error);
     if (!lapse_is_ok(result))
         core_call_respond(call);
     else if (core->try_issuer == NULL)

@@ -19,17 +19,18 @@ static uint32_t readers_of(enum object_kind kind)
 
 static uint32_t first_of(const struct core_call *call)
 {
+    const struct core_objects *query = &call->state.objects;
     const struct store *store = core_call_store(call);
-    if (call->scan.after.len == 0)
-        return store_object_from(store, call->scan.kind, call->scan.prefix);
-    uint32_t i = store_object_from(store, call->scan.kind, call->scan.after);
-    const struct object *object = store_object_at(store, call->scan.kind, i);
-    return object != NULL && slice_equal(object->name, call->scan.after) ? i + 1 : i;
+    if (query->after.len == 0)
+        return store_object_from(store, query->kind, query->prefix);
+    uint32_t i = store_object_from(store, query->kind, query->after);
+    const struct object *object = store_object_at(store, query->kind, i);
+    return object != NULL && slice_equal(object->name, query->after) ? i + 1 : i;
 }
 
 static bool in_list(const struct core_call *call, const struct object *object)
 {
-    return object != NULL && slice_starts_with(object->name, call->scan.prefix);
+    return object != NULL && slice_starts_with(object->name, call->state.objects.prefix);
 }
 
 /* Adds a policy with only the rules that apply to the caller. Adds nothing if no rule applies. */
@@ -59,20 +60,21 @@ static lapse_result add_own_rules(struct core_call *call, struct slice value)
 
 static bool sees_all(const struct core_call *call)
 {
-    return !call->scan.mine && (call->roles & readers_of(call->scan.kind)) != 0;
+    return !call->state.objects.mine && (call->roles & readers_of(call->state.objects.kind)) != 0;
 }
 
 /* Adds the part of an object that the caller may see, if any. Skips terminated logins, which stay in the store until
  * they expire. */
 static lapse_result add_object(struct core_call *call, const struct object *object)
 {
+    const enum object_kind kind = call->state.objects.kind;
     struct login login;
-    if (call->scan.kind == OBJECT_POLICY && !sees_all(call))
+    if (kind == OBJECT_POLICY && !sees_all(call))
         return add_own_rules(call, object->value);
-    if (call->scan.kind == OBJECT_TASK && !sees_all(call) &&
+    if (kind == OBJECT_TASK && !sees_all(call) &&
         !store_task_concerns(core_call_store(call), object, slice_str(call->principal)))
         return lapse_ok();
-    if (call->scan.kind == OBJECT_LOGIN) {
+    if (kind == OBJECT_LOGIN) {
         CHECK(lapse_is_ok(login_decode(object->value, true, &login, NULL)));
         if (!store_login_is_live(core_call_store(call), login.subject, login.key))
             return lapse_ok();
@@ -83,14 +85,15 @@ static lapse_result add_object(struct core_call *call, const struct object *obje
 /* Adds a page. Sets `last` to the name of its last object if more follow, and to empty otherwise. */
 static lapse_result add_objects(struct core_call *call, struct slice *last)
 {
+    const struct core_objects *query = &call->state.objects;
     const struct store *store = core_call_store(call);
     const struct object *object = NULL;
     lapse_result result = lapse_ok();
     uint32_t i = first_of(call);
     *last = (struct slice){0};
-    for (uint32_t n = 0; lapse_is_ok(result) && in_list(call, object = store_object_at(store, call->scan.kind, i));
+    for (uint32_t n = 0; lapse_is_ok(result) && in_list(call, object = store_object_at(store, query->kind, i));
          n++, i++) {
-        if (n == call->scan.page || call->response.len >= LIMIT_PAGE_BYTES)
+        if (n == query->page_size || call->response.len >= LIMIT_PAGE_BYTES)
             return lapse_ok();
         result = add_object(call, object);
         *last = object->name;
@@ -103,16 +106,17 @@ static lapse_result add_objects(struct core_call *call, struct slice *last)
  * false for other kinds. */
 static bool list_own(struct core_call *call)
 {
+    struct core_objects *query = &call->state.objects;
     char own[LIMIT_PRINCIPAL + 2];
-    const bool is_standing = call->scan.kind == OBJECT_STANDING_SCAN || call->scan.kind == OBJECT_STANDING_FINDING;
+    const bool is_standing = query->kind == OBJECT_STANDING_SCAN || query->kind == OBJECT_STANDING_FINDING;
     if (is_standing && (call->roles & ROLE_ENFORCER) != 0)
         standing_reporter_prefix(slice_str(call->principal), own);
-    else if (call->scan.kind == OBJECT_LOGIN)
+    else if (query->kind == OBJECT_LOGIN)
         (void)snprintf(own, sizeof own, "%s ", call->principal);
     else
         return false;
-    if (!slice_starts_with(call->scan.prefix, slice_str(own)))
-        call->scan.prefix = core_call_keep(call, own, strlen(own));
+    if (!slice_starts_with(query->prefix, slice_str(own)))
+        query->prefix = core_call_keep(call, slice_str(own));
     return true;
 }
 
@@ -127,19 +131,19 @@ static lapse_result add_lifecycle(struct core_call *call)
 
 void core_objects_list(struct core_call *call)
 {
-    struct response_position position = core_call_position(call);
+    const enum object_kind kind = call->state.objects.kind;
     struct slice last = {0};
-    if (!sees_all(call) && call->scan.kind != OBJECT_POLICY && call->scan.kind != OBJECT_TASK && !list_own(call)) {
+    if (!sees_all(call) && kind != OBJECT_POLICY && kind != OBJECT_TASK && !list_own(call)) {
         core_call_refuse(call, LAPSE_PERMISSION_DENIED,
                          "only operators and auditors may list these objects: ask an operator to assign the role");
         return;
     }
-    lapse_result result = PROTO_ENCODE(&call->response, list_policies_response, PROTO_POINT(position));
+    lapse_result result = PROTO_ENCODE(&call->response, list_policies_response, PROTO_POINT(*call));
     if (lapse_is_ok(result))
-        result = call->scan.kind == OBJECT_CLUSTER ? add_lifecycle(call) : add_objects(call, &last);
+        result = kind == OBJECT_CLUSTER ? add_lifecycle(call) : add_objects(call, &last);
     if (lapse_is_ok(result))
         result = PROTO_ENCODE(&call->response, list_policies_response, .next_page_token = last);
-    if (lapse_is_ok(result) && call->scan.kind == OBJECT_HOLD)
+    if (lapse_is_ok(result) && kind == OBJECT_HOLD)
         result = PROTO_ENCODE(&call->response, list_holds_response,
                               .evaluating = store_is_evaluating_movers(core_call_store(call)));
     core_call_finish(call, result);

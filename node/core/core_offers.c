@@ -18,12 +18,12 @@ static void add_offer(void *arg, const struct offer *offer)
 void core_offers_list(struct core_call *call)
 {
     const struct store_previewer previewer = {slice_str(call->principal), core_call_login(call)};
-    struct response_position position = core_call_position(call);
     struct core_page page = {.call = call};
     char token[sizeof((lapse_v1_ListOffersRequest *)0)->page_token] = "";
-    page.result = PROTO_ENCODE(&call->response, list_offers_response, PROTO_POINT(position));
-    if (store_list_offers(core_call_store(call), &previewer, call->time_ms, &call->scan.cursor, add_offer, &page))
-        (void)snprintf(token, sizeof token, "%016" PRIx64, call->scan.cursor);
+    page.result = PROTO_ENCODE(&call->response, list_offers_response, PROTO_POINT(*call));
+    if (store_list_offers(core_call_store(call), &previewer, call->time_ms, &call->state.offers_cursor, add_offer,
+                          &page))
+        (void)snprintf(token, sizeof token, "%016" PRIx64, call->state.offers_cursor);
     if (lapse_is_ok(page.result))
         page.result = PROTO_ENCODE(&call->response, list_offers_response, .next_page_token = slice_str(token));
     core_call_finish(call, page.result);
@@ -33,7 +33,7 @@ void core_offers_find(struct core_call *call)
 {
     const struct store_previewer previewer = {slice_str(call->principal), core_call_login(call)};
     struct offer_result offers;
-    store_find_offer(core_call_store(call), &previewer, call->time_ms, &call->offer, &offers);
+    store_find_offer(core_call_store(call), &previewer, call->time_ms, &call->state.offer, &offers);
     lapse_v1_FindOfferResponse message = {call->epoch, call->revision, call->time_ms, offers.missing};
     message.uncovered = offers.uncovered;
     (void)snprintf(message.message, sizeof message.message, "%s", offers.message);

@@ -31,8 +31,9 @@ static void add_certificate(struct core *core, struct point *point)
 static lapse_result add_points(struct core_call *call, char token[TOKEN_SIZE])
 {
     const struct store *store = core_call_store(call);
-    uint32_t i = call->scan.after.len == 0 ? 0 : store_point_upper_bound(store, call->scan.after, call->scan.cursor);
-    uint32_t end = store_points(store) - i > call->scan.page ? i + call->scan.page : store_points(store);
+    const struct core_points *query = &call->state.points;
+    uint32_t i = query->after.len == 0 ? 0 : store_point_upper_bound(store, query->after, query->after_revision);
+    uint32_t end = store_points(store) - i > query->page_size ? i + query->page_size : store_points(store);
     lapse_result result = lapse_ok();
     struct point point;
     for (; i < end && lapse_is_ok(result) && call->response.len < LIMIT_PAGE_BYTES; i++) {
@@ -69,17 +70,12 @@ static bool add_absent_point(void *arg, const struct exposure *exposure, struct 
 
 void core_points_list(struct core_call *call)
 {
-    struct response_position position = core_call_position(call);
     char token[TOKEN_SIZE] = "";
-    if ((call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0) {
-        core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators and auditors may list enforcement points");
-        return;
-    }
-    lapse_result result = PROTO_ENCODE(&call->response, list_points_response, PROTO_POSITION(position));
+    lapse_result result = PROTO_ENCODE(&call->response, list_points_response, PROTO_POSITION(*call));
     if (lapse_is_ok(result))
         result = add_points(call, token);
     if (lapse_is_ok(result) && token[0] == '\0') {
-        struct core_page page = {.call = call};
+        struct core_page page = {.call = call, .size = call->state.points.page_size};
         store_exposure_list(core_call_store(call), &(struct exposure_selector){0}, (struct slice){0}, add_absent_point,
                             &page);
         result = page.result;
@@ -125,27 +121,27 @@ static bool add_exposure(void *arg, const struct exposure *exposure, struct slic
 
 void core_exposures_list(struct core_call *call)
 {
-    struct response_position position = core_call_position(call);
+    const struct core_exposures *query = &call->state.exposures;
     const bool sees_all = (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0;
     /* An enforcer may select exposures only by resource. A selector for a grant or a person would reveal which grants
      * and people are related. */
-    const bool sees_own = (call->roles & ROLE_ENFORCER) != 0 && call->scan.filter.resource.len > 0;
+    const bool sees_own = (call->roles & ROLE_ENFORCER) != 0 && query->selector.resource.len > 0;
     /* The evidence of a grant includes its exposures, so a caller that may see the grant gets their summaries, as it
      * does from GetBarrier. */
     struct grant grant;
     const bool sees_grant = !sees_all && (call->roles & ROLE_ENFORCER) == 0 &&
-                            store_get(core_call_store(call), call->grant, &grant) && core_call_may_see(call, &grant);
+                            store_get(core_call_store(call), query->selector.grant, &grant) &&
+                            core_call_may_see(call, &grant);
     if (!sees_all && !sees_own && !sees_grant) {
         core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators and auditors may list exposures");
         return;
     }
-    const struct exposure_selector selector = {call->grant, call->scan.filter.person, call->scan.filter.resource,
-                                               call->scan.point, call->scan.include_check_only};
-    struct exposure_page list = {
-        .page.call = call, .principal = slice_str(sees_all ? "" : call->principal), .is_restricted = sees_grant};
-    list.page.result = PROTO_ENCODE(&call->response, list_exposures_response, PROTO_POINT(position));
+    struct exposure_page list = {.page = {.call = call, .size = query->page_size},
+                                 .principal = slice_str(sees_all ? "" : call->principal),
+                                 .is_restricted = sees_grant};
+    list.page.result = PROTO_ENCODE(&call->response, list_exposures_response, PROTO_POINT(*call));
     if (lapse_is_ok(list.page.result))
-        store_exposure_list(core_call_store(call), &selector, call->scan.after, add_exposure, &list);
+        store_exposure_list(core_call_store(call), &query->selector, query->after, add_exposure, &list);
     if (lapse_is_ok(list.page.result))
         list.page.result =
             PROTO_ENCODE(&call->response, list_exposures_response, .next_page_token = slice_str(list.cursor));
@@ -157,10 +153,10 @@ void core_exposures_list(struct core_call *call)
 /* Returns the requested part of the grant's resource. On a refusal, sets call->error and returns an empty slice. */
 static struct slice find_resource(struct core_call *call)
 {
-    struct slice requested = call->scan.filter.resource;
+    struct slice requested = call->state.addresses.resource;
     struct grant grant;
     struct lapse_error *error = &call->error;
-    if (!store_get(core_call_store(call), call->grant, &grant) || !core_call_may_see(call, &grant))
+    if (!store_get(core_call_store(call), call->state.addresses.grant, &grant) || !core_call_may_see(call, &grant))
         (void)lapse_fail(error, LAPSE_NOT_FOUND,
                          "no such grant, or you do not have permission to view it: check the ID");
     else if (grant.state != GRANT_ACTIVE)
@@ -177,9 +173,7 @@ static struct slice find_resource(struct core_call *call)
 }
 
 struct found {
-    struct core_call *call;
-    uint32_t n;
-    lapse_result result;
+    struct core_page page;
     bool synchronizing; /* Selects the synchronizing points if true, and all others if false. */
 };
 
@@ -188,45 +182,42 @@ static bool add_address(void *arg, const struct point *point)
     struct found *found = arg;
     if (point->address.len == 0 || point->fenced || point->synchronizing != found->synchronizing)
         return true;
-    found->result =
-        PROTO_ENCODE_ITEM(&found->call->response, point_address, API_FIELD_FIND_POINTS_RESPONSE_POINTS, point);
-    return lapse_is_ok(found->result) && ++found->n < LIMIT_POINTS_FOUND;
+    found->page.result =
+        PROTO_ENCODE_ITEM(&found->page.call->response, point_address, API_FIELD_FIND_POINTS_RESPONSE_POINTS, point);
+    return lapse_is_ok(found->page.result) && ++found->page.n < LIMIT_POINTS_FOUND;
 }
 
 void core_points_find(struct core_call *call)
 {
-    struct response_position position = core_call_position(call);
     struct slice resource = find_resource(call);
     if (resource.len == 0) {
         core_call_respond(call);
         return;
     }
-    struct found found = {.call = call,
-                          .result = PROTO_ENCODE(&call->response, find_points_response, PROTO_POSITION(position))};
-    if (lapse_is_ok(found.result))
+    struct found found = {.page.call = call};
+    found.page.result = PROTO_ENCODE(&call->response, find_points_response, PROTO_POSITION(*call));
+    if (lapse_is_ok(found.page.result))
         (void)store_visit_overlapping_points(core_call_store(call), resource, add_address, &found);
     /* Synchronizing points still deny all access, so their addresses come last. */
     found.synchronizing = true;
-    if (lapse_is_ok(found.result) && found.n < LIMIT_POINTS_FOUND)
+    if (lapse_is_ok(found.page.result) && found.page.n < LIMIT_POINTS_FOUND)
         (void)store_visit_overlapping_points(core_call_store(call), resource, add_address, &found);
-    core_call_finish(call, found.result);
+    core_call_finish(call, found.page.result);
 }
 
 /* --- Barriers ----------------------------------------------------------------------------------------------------- */
 
 /* Collects at most one page of receipts for the response. Further receipts are only counted. */
 struct receipts {
-    struct core_call *call;
+    struct core_page page;
     bool enforced; /* Selects the ENFORCED receipts if true, and all others if false. */
-    uint32_t n;
-    lapse_result result;
 };
 
-static void add_message(struct receipts *receipts, const struct receipt *message)
+static void add_message(struct core_page *page, const struct receipt *message)
 {
-    if (receipts->n++ < LIMIT_PAGE && lapse_is_ok(receipts->result))
-        receipts->result =
-            PROTO_ENCODE_ITEM(&receipts->call->response, receipt, API_FIELD_GET_BARRIER_RESPONSE_RECEIPTS, message);
+    if (page->n++ < LIMIT_PAGE && lapse_is_ok(page->result))
+        page->result =
+            PROTO_ENCODE_ITEM(&page->call->response, receipt, API_FIELD_GET_BARRIER_RESPONSE_RECEIPTS, message);
 }
 
 static void add_receipt(void *arg, const struct receipt *receipt, struct slice point)
@@ -239,7 +230,7 @@ static void add_receipt(void *arg, const struct receipt *receipt, struct slice p
                                     .reason = receipt->reason,
                                     .not_ended = receipt->not_ended};
     if ((receipt->level == RECEIPT_ENFORCED) == receipts->enforced)
-        add_message(receipts, &message);
+        add_message(&receipts->page, &message);
 }
 
 /* Returns an upper bound of the time until the point's last lease renewal expires. Returns 0 if the lease should have
@@ -256,17 +247,17 @@ static uint32_t left_ms_of(const struct core_call *call, const struct barrier *b
 /* Adds the points for which the store has no receipt yet. */
 static void add_waiting(struct receipts *receipts, const struct barrier *barrier)
 {
-    const struct store *store = core_call_store(receipts->call);
+    const struct store *store = core_call_store(receipts->page.call);
     struct point point;
     struct random_id instance;
     for (uint32_t cursor = 0;
-         receipts->n < LIMIT_PAGE && store_barrier_next_waiting(store, barrier->id, &cursor, &instance);) {
+         receipts->page.n < LIMIT_PAGE && store_barrier_next_waiting(store, barrier->id, &cursor, &instance);) {
         CHECK(store_point_get(store, instance, &point));
         const struct receipt message = {.point = point.id,
                                         .instance = point.instance,
                                         .level = RECEIPT_WAITING,
-                                        .left_ms = left_ms_of(receipts->call, barrier, &point)};
-        add_message(receipts, &message);
+                                        .left_ms = left_ms_of(receipts->page.call, barrier, &point)};
+        add_message(&receipts->page, &message);
     }
 }
 
@@ -278,10 +269,9 @@ static bool add_summary(void *arg, const struct exposure *exposure, struct slice
 
 static lapse_result encode_barrier(struct core_call *call, const struct barrier *barrier)
 {
-    struct response_position position = core_call_position(call);
-    struct receipts receipts = {.call = call, .result = lapse_ok()};
+    struct receipts receipts = {.page.call = call};
     lapse_result result =
-        PROTO_ENCODE(&call->response, get_barrier_response, PROTO_POSITION(position), .barrier = barrier);
+        PROTO_ENCODE(&call->response, get_barrier_response, PROTO_POSITION(*call), .barrier = barrier);
     if (!lapse_is_ok(result))
         return result;
     if (!barrier->done && !barrier->untracked && barrier->revision != 0)
@@ -289,21 +279,23 @@ static lapse_result encode_barrier(struct core_call *call, const struct barrier 
     (void)store_barrier_receipts(core_call_store(call), barrier->id, add_receipt, &receipts);
     receipts.enforced = true;
     (void)store_barrier_receipts(core_call_store(call), barrier->id, add_receipt, &receipts);
-    if (!lapse_is_ok(receipts.result))
-        return receipts.result;
+    if (!lapse_is_ok(receipts.page.result))
+        return receipts.page.result;
     struct core_page page = {.call = call};
     page.result = PROTO_ENCODE(&call->response, get_barrier_response,
                                .omitted = barrier->points > LIMIT_PAGE ? barrier->points - LIMIT_PAGE : 0);
     if (lapse_is_ok(page.result))
         store_barrier_exposures(core_call_store(call), barrier->id, add_summary, &page);
-    return lapse_is_ok(page.result) && call->scan.with_remaining ? core_remaining_add(call, barrier) : page.result;
+    return lapse_is_ok(page.result) && call->state.barrier.with_remaining ? core_remaining_add(call, barrier)
+                                                                          : page.result;
 }
 
 static bool find_barrier(const struct core_call *call, struct barrier *barrier)
 {
+    const struct core_barrier_query *query = &call->state.barrier;
     const struct store *store = core_call_store(call);
-    return grant_id_is_zero(call->grant) ? store_barrier_get(store, call->barrier, barrier)
-                                         : store_barrier_of(store, call->grant, barrier);
+    return grant_id_is_zero(query->grant) ? store_barrier_get(store, query->id, barrier)
+                                          : store_barrier_of(store, query->grant, barrier);
 }
 
 /* A caller that may see a grant may see the outcome of its revocation. A bulk revocation is visible only to callers
@@ -313,7 +305,8 @@ static bool may_see_barrier(const struct core_call *call, const struct barrier *
     struct grant grant;
     if (core_call_sees_all(call))
         return true;
-    struct grant_id requested = grant_id_is_zero(call->grant) ? barrier->grant : call->grant;
+    struct grant_id requested =
+        grant_id_is_zero(call->state.barrier.grant) ? barrier->grant : call->state.barrier.grant;
     return !grant_id_is_zero(requested) && store_get(core_call_store(call), requested, &grant) &&
            core_call_may_see(call, &grant);
 }
@@ -324,7 +317,7 @@ static bool find_task_barrier(const struct core_call *call, struct barrier *barr
     const struct store *store = core_call_store(call);
     char id[GRANT_ID_TEXT_SIZE];
     struct task task = {.barrier_id = 0};
-    grant_id_format(call->grant, id);
+    grant_id_format(call->state.barrier.grant, id);
     const struct object *object = store_object(store, OBJECT_TASK, slice_str(id));
     return object != NULL && task_read(object->value, &task) && store_barrier_get(store, task.barrier_id, barrier) &&
            (core_call_sees_all(call) || store_task_concerns(store, object, slice_str(call->principal)));

@@ -120,12 +120,10 @@ void core_refusals_call(struct core_call *call)
 {
     struct command command = {0};
     enum lapse_code code = call->error.code;
-    /* Skip CORE_CALLER, the role lookup that runs for each connection. If it is refused, the client's next call is
-     * refused too, and that refusal is recorded. */
-    if (call->core->refusals == NULL || !refuses_requests(code) || call->op == CORE_CALLER)
+    if (call->core->refusals == NULL || !refuses_requests(code))
         return;
-    if (call->op == CORE_WRITE)
-        CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), &command)));
+    if (call->write.command.len > 0)
+        CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
     if (command.type != COMMAND_REQUEST && code != LAPSE_PERMISSION_DENIED)
         return;
     struct refusal refusal = refusal_to(call);
@@ -147,9 +145,9 @@ void core_refusals_check(struct core_call *call, enum grant_verdict verdict, con
     if (call->core->refusals == NULL)
         return;
     metric_add(METRIC_REFUSED_CHECKS, 1);
-    refusal.subject = call->check.subject;
-    refusal.resource = call->check.resource;
-    refusal.action = call->check.action;
+    refusal.subject = call->state.check.subject;
+    refusal.resource = call->state.check.resource;
+    refusal.action = call->state.check.action;
     refusal.reason = slice_str(grant_verdict_name(verdict));
     if (nearest != NULL && refusal.subject.len == 0) /* A check by token takes the subject from the grant. */
         refusal.subject = nearest->subject;
@@ -211,10 +209,17 @@ void core_refusals_at_edge(const struct core_call *rejected, const char *message
 
 /* --- Explain ------------------------------------------------------------------------------------------------------ */
 
-static void respond_to_explain(struct core_call *call)
+void core_explain(struct core_call *call)
 {
-    const struct grant_query *explained = &call->explain.query;
-    int64_t at_ms = call->explain.at_ms, now_ms = call->time_ms;
+    const struct grant_query *explained = &call->state.explain.query;
+    if (!slice_equal(explained->subject, slice_str(call->principal)) &&
+        (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0) {
+        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
+                         "only operators and auditors may view the refusals of other principals: ask one of them, or "
+                         "query your own refusals");
+        return;
+    }
+    int64_t at_ms = call->state.explain.at_ms, now_ms = call->time_ms;
     if (at_ms <= 0) /* The time is relative to now. */
         at_ms = at_ms < -now_ms ? 0 : now_ms + at_ms;
     const struct refusals_query query = {explained->subject, explained->resource, explained->action, at_ms};
@@ -239,15 +244,4 @@ static void respond_to_explain(struct core_call *call)
         refusal_put(&writer, API_FIELD_EXPLAIN_RESPONSE_REFUSALS, &found[i]);
     free(found);
     core_call_finish(call, proto_written(&writer));
-}
-
-void core_explain(struct core_call *call)
-{
-    bool own = slice_equal(call->explain.query.subject, slice_str(call->principal));
-    if (own || (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0)
-        respond_to_explain(call);
-    else
-        core_call_refuse(call, LAPSE_PERMISSION_DENIED,
-                         "only operators and auditors may view the refusals of other principals: ask one of them, or "
-                         "query your own refusals");
 }

@@ -27,7 +27,4 @@ void core_refusals_at_edge(const struct core_call *rejected, const char *message
 /* Counts a refusal that an enforcement point reports. It is dropped if the core's mailbox is full. Any thread. */
 void core_refusals_report(struct core *core, const struct refusal *refusal);
 
-/* Handles CORE_EXPLAIN. */
-void core_explain(struct core_call *call);
-
 #endif

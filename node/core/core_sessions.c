@@ -33,8 +33,8 @@ static bool add_to_page(void *arg, const struct session *open)
     struct grant grant = {0};
     bool sees = store_get(core_call_store(call), open->grant, &grant) ? core_call_may_see(call, &grant)
                                                                       : core_call_sees_all(call);
-    bool is_there = call->scan.point.len == 0 || slice_equal(call->scan.point, open->point);
-    if (!sees || !is_there || !store_filter_matches(&call->scan.filter, &grant))
+    bool is_there = call->state.sessions.point.len == 0 || slice_equal(call->state.sessions.point, open->point);
+    if (!sees || !is_there || !store_filter_matches(&call->state.sessions.filter, &grant))
         return true;
     struct session session = *open;
     session.subject = grant.subject;
@@ -45,11 +45,10 @@ static bool add_to_page(void *arg, const struct session *open)
 
 void core_sessions_list(struct core_call *call)
 {
-    struct core_page page = {.call = call};
-    struct response_position position = core_call_position(call);
-    struct session_cursor cursor = {call->scan.cursor, call->scan.instance};
+    struct core_page page = {.call = call, .size = call->state.sessions.page_size};
+    struct session_cursor cursor = call->state.sessions.cursor;
     char token[PAGE_TOKEN_SIZE] = "";
-    page.result = PROTO_ENCODE(&call->response, list_sessions_response, PROTO_POINT(position));
+    page.result = PROTO_ENCODE(&call->response, list_sessions_response, PROTO_POINT(*call));
     if (store_session_list(core_call_store(call), &cursor, SCAN_MAX, add_to_page, &page)) {
         struct grant_id id;
         memcpy(id.bytes, cursor.session.bytes, sizeof id.bytes);
@@ -66,7 +65,7 @@ void core_sessions_list(struct core_call *call)
 static void stop_waiting(struct core_call *call)
 {
     CHECK(call->core->endings.n > 0);
-    LIST_REMOVE(call, in_waiters);
+    LIST_REMOVE(call, state.ending.in_endings);
     call->core->endings.n--;
 }
 
@@ -74,9 +73,8 @@ static void stop_waiting(struct core_call *call)
  * has set `returns_outcome`. */
 static void respond_with_outcome(struct core_call *call, enum outcome outcome, const char *detail)
 {
-    struct response_position position = core_call_position(call);
-    if (outcome == OUTCOME_ENFORCED || call->ending.returns_outcome) {
-        core_call_finish(call, PROTO_ENCODE(&call->response, end_session_response, PROTO_POINT(position),
+    if (outcome == OUTCOME_ENFORCED || call->state.ending.returns_outcome) {
+        core_call_finish(call, PROTO_ENCODE(&call->response, end_session_response, PROTO_POINT(*call),
                                             .outcome = outcome, .detail = slice_str(detail)));
         return;
     }
@@ -96,7 +94,7 @@ static void refuse_to_wait(struct core_call *call)
 static void respond_unknown(struct core_call *call)
 {
     char id[GRANT_ID_TEXT_SIZE];
-    grant_id_format(call->grant, id);
+    grant_id_format(call->write.grant, id);
     (void)lapse_fail(&call->error, LAPSE_ABORTED,
                      "the session is no longer open, but this node has not seen how it ended: see `lapse evidence %s`",
                      id);
@@ -110,17 +108,17 @@ static void respond_unverified(struct core_call *call, enum outcome outcome, str
     respond_with_outcome(call, outcome, detail.message);
 }
 
-void core_session_wait(struct core_call *call, struct grant_id grant)
+void core_session_wait(struct core_call *call, const struct store_outcome *outcome)
 {
     struct core *core = call->core;
     struct session session;
     const struct exposure *exposure;
-    call->grant = grant;
-    if (store_session_exposure(core_call_store(call), call->ending.session, &exposure)) {
+    call->write.grant = outcome->grant;
+    if (store_session_exposure(core_call_store(call), call->state.ending.session, &exposure)) {
         respond_unverified(call, exposure_outcome(exposure->kind), exposure->point, exposure->reason);
         return;
     }
-    if (!store_session_get(core_call_store(call), call->ending.session, &session)) {
+    if (!store_session_get(core_call_store(call), call->state.ending.session, &session)) {
         respond_unknown(call);
         return;
     }
@@ -128,11 +126,11 @@ void core_session_wait(struct core_call *call, struct grant_id grant)
         refuse_to_wait(call);
         return;
     }
-    call->ending.instance = session.instance;
-    LIST_INSERT_HEAD(&core->endings.calls, call, in_waiters);
+    call->state.ending.instance = session.instance;
+    LIST_INSERT_HEAD(&core->endings.calls, call, state.ending.in_endings);
     core->endings.n++;
-    if (call->wait_until_us < core->endings.due_us)
-        core->endings.due_us = call->wait_until_us;
+    if (call->state.ending.until_us < core->endings.due_us)
+        core->endings.due_us = call->state.ending.until_us;
 }
 
 /* A session that continues under another grant is still open. */
@@ -143,12 +141,12 @@ void core_sessions_event(struct core *core, const struct store_event *event)
     const bool is_exposed = !LIST_EMPTY(&core->endings.calls) && event->type == STORE_EVENT_EXPOSURE_OPENED &&
                             exposure_read(event->object->value, &exposure);
     for (struct core_call *next, *call = LIST_FIRST(&core->endings.calls); call != NULL; call = next) {
-        next = LIST_NEXT(call, in_waiters);
-        if (is_exposed && random_id_equal(&exposure.session.id, &call->ending.session) &&
-            random_id_equal(&exposure.instance, &call->ending.instance)) {
+        next = LIST_NEXT(call, state.ending.in_endings);
+        if (is_exposed && random_id_equal(&exposure.session.id, &call->state.ending.session) &&
+            random_id_equal(&exposure.instance, &call->state.ending.instance)) {
             stop_waiting(call);
             respond_unverified(call, exposure_outcome(exposure.kind), exposure.point, exposure.reason);
-        } else if (ended && random_id_equal(&event->session->id, &call->ending.session)) {
+        } else if (ended && random_id_equal(&event->session->id, &call->state.ending.session)) {
             stop_waiting(call);
             if (event->session->failure.len > 0)
                 respond_unverified(call,
@@ -158,7 +156,7 @@ void core_sessions_event(struct core *core, const struct store_event *event)
             else
                 respond_with_outcome(call, OUTCOME_ENFORCED, "");
         } else if (event->type == STORE_EVENT_POINT_ENDED &&
-                   random_id_equal(&event->point->instance, &call->ending.instance)) {
+                   random_id_equal(&event->point->instance, &call->state.ending.instance)) {
             const struct point *point = event->point;
             char detail[LAPSE_ERROR_MESSAGE_SIZE];
             stop_waiting(call);
@@ -178,7 +176,7 @@ static void respond_timeout(struct core_call *call)
 {
     struct session session;
     stop_waiting(call);
-    if (!store_session_get(core_call_store(call), call->ending.session, &session)) {
+    if (!store_session_get(core_call_store(call), call->state.ending.session, &session)) {
         respond_unknown(call);
         return;
     }
@@ -196,11 +194,11 @@ void core_sessions_flush(struct core *core)
         return;
     core->endings.due_us = INT64_MAX;
     for (struct core_call *next, *call = LIST_FIRST(&core->endings.calls); call != NULL; call = next) {
-        next = LIST_NEXT(call, in_waiters);
-        if (now_us >= call->wait_until_us)
+        next = LIST_NEXT(call, state.ending.in_endings);
+        if (now_us >= call->state.ending.until_us)
             respond_timeout(call);
-        else if (call->wait_until_us < core->endings.due_us)
-            core->endings.due_us = call->wait_until_us;
+        else if (call->state.ending.until_us < core->endings.due_us)
+            core->endings.due_us = call->state.ending.until_us;
     }
 }
 

@@ -11,8 +11,20 @@
 /* Maximum size of a slice of a snapshot. Between two slices, the edge waits until the connection is writable. The
  * response buffer always has space for one item beyond this size. */
 #define SLICE_BYTES_MAX (64u * 1024)
+/* Maximum number of grants in one slice. */
+#define SLICE_GRANTS_MAX 256u
 /* Maximum number of locks that one slice visits, whether or not the caller receives them. */
 #define SLICE_LOCKS_MAX 2048u
+
+/* Refuses an enforcer's watch while cluster time is unverified. Every check is denied then, but a watch's snapshot
+ * cannot express that. Operators keep their watches, because they have to set the time. */
+bool core_may_subscribe(struct core_call *call)
+{
+    if (call->state.subscription.is_watch && (call->roles & (ROLE_ENFORCER | ROLE_OPERATOR)) == ROLE_ENFORCER &&
+        store_cluster_time(core_call_store(call))->unverified)
+        (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE, TIME_UNVERIFIED_MESSAGE);
+    return call->error.code == LAPSE_OK;
+}
 
 static struct slice get_cluster_object(const struct store *store, const char *name)
 {
@@ -42,15 +54,18 @@ void core_subscriptions_open_watch(struct core_call *call)
 void core_subscriptions_open_guard(struct core_call *call)
 {
     const struct store *store = core_call_store(call);
+    struct core_registration *registration = &call->state.subscription.registration;
     struct point point;
-    call->registered = store_point_get(store, call->scan.instance, &point);
-    call->synchronizing = call->registered ? point.synchronizing : store_level(store) >= LEVEL_SECOND;
-    call->feature_level = store_level(store);
-    call->activation_revision = call->registered ? point.activation_revision : 0;
+    registration->cluster = call->core->cluster;
+    registration->registered = store_point_get(store, registration->instance, &point);
+    registration->synchronizing = registration->registered ? point.synchronizing : store_level(store) >= LEVEL_SECOND;
+    registration->feature_level = store_level(store);
+    registration->activation_revision = registration->registered ? point.activation_revision : 0;
     /* Detect an instance that a newer one has replaced. Otherwise a machine that resumes from suspension would register
      * again and fence its working replacement. */
-    call->superseded = call->scan.point.len > 0 && !call->registered && lease_has_successor(store, call->scan.point, 0);
-    if (store_may_guard(store, slice_str(call->principal), call->scan.scope))
+    registration->superseded = registration->previous_id.len > 0 && !registration->registered &&
+                               lease_has_successor(store, registration->previous_id, 0);
+    if (store_may_guard(store, slice_str(call->principal), call->state.subscription.scope))
         core_call_finish(call, write_history(call));
     else
         core_call_refuse(call, LAPSE_PERMISSION_DENIED,
@@ -61,35 +76,35 @@ void core_subscriptions_open_guard(struct core_call *call)
 /* --- Snapshot of the grants --------------------------------------------------------------------------------------- */
 
 struct snapshot_slice {
-    struct core_call *call;
+    struct core_page page;
     struct buf message;
-    uint32_t n;
-    lapse_result result;
 };
 
 /* Adds a WatchResponse with a snapshot_grant, as field 1 of a list that the edge splits again. */
 static bool add_to_snapshot(void *arg, const struct grant *grant)
 {
     struct snapshot_slice *slice = arg;
-    if (!core_call_may_see(slice->call, grant))
+    struct core_page *page = &slice->page;
+    if (!core_call_may_see(page->call, grant))
         return true;
-    struct wire_writer writer = wire_writer(&slice->call->response);
+    struct wire_writer writer = wire_writer(&page->call->response);
     buf_clear(&slice->message);
-    slice->result = proto_encode_watch_grant(slice->call->epoch, grant, &slice->message);
+    page->result = proto_encode_watch_grant(page->call->epoch, grant, &slice->message);
     wire_put_bytes(&writer, 1, buf_slice(&slice->message));
     if (writer.failed)
-        slice->result = lapse_failed(LAPSE_RESOURCE_EXHAUSTED);
-    return ++slice->n < slice->call->scan.page && writer.out->len < SLICE_BYTES_MAX && lapse_is_ok(slice->result);
+        page->result = lapse_failed(LAPSE_RESOURCE_EXHAUSTED);
+    return ++page->n < SLICE_GRANTS_MAX && writer.out->len < SLICE_BYTES_MAX && lapse_is_ok(page->result);
 }
 
 void core_subscriptions_scan(struct core_call *call)
 {
-    struct snapshot_slice slice = {.call = call};
+    struct core_subscription *state = &call->state.subscription;
+    struct snapshot_slice slice = {.page.call = call};
     buf_init(&slice.message, LIMIT_MESSAGE_OUT);
-    call->more = store_list_scope(core_call_store(call), call->scan.scope, &call->scan.filter, call->scan.scope_cursor,
-                                  CORE_SCAN_MAX, add_to_snapshot, &slice);
+    state->has_more = store_list_scope(core_call_store(call), state->scope, &state->filter, state->grant_cursor,
+                                       CORE_SCAN_MAX, add_to_snapshot, &slice);
     buf_free(&slice.message);
-    core_call_finish(call, slice.result);
+    core_call_finish(call, slice.page.result);
 }
 
 /* --- Snapshot of the locks ---------------------------------------------------------------------------------------- */
@@ -104,7 +119,7 @@ static bool is_in_snapshot(const struct core_call *call, const struct object *ob
     struct lock lock = {0};
     if (lapse_is_ok(lock_decode(object->value, &lock, NULL)) && lock.kind == LOCK_POINT)
         return false;
-    return !call->is_watch ||
+    return !call->state.subscription.is_watch ||
            core_call_watches_lock(call, lock.kind == LOCK_RESOURCE ? lock.target : slice_of(NULL, 0));
 }
 
@@ -124,19 +139,21 @@ static lapse_result add_lock(struct core_call *call, const struct object *object
  * that is lifted during the scan appears in at least one of the two lists. */
 static const struct object *find_next_lock(const struct core_call *call)
 {
+    const struct core_subscription *state = &call->state.subscription;
     const struct store *store = core_call_store(call);
-    const struct slice after = call->scan.after;
-    const enum object_kind kind = after.len == 0 ? OBJECT_LOCK : call->scan.kind;
+    const struct slice after = slice_of(state->last_lock.name, state->last_lock.len);
+    const enum object_kind kind = after.len == 0 ? OBJECT_LOCK : state->last_lock.kind;
     const uint32_t i = after.len == 0 ? 0 : store_object_from(store, kind, after);
     const struct object *object = store_object_at(store, kind, i);
     if (object != NULL && slice_equal(object->name, after))
         object = store_object_at(store, kind, i + 1);
-    return object == NULL && kind == OBJECT_LOCK && !call->is_watch ? store_object_at(store, OBJECT_LIFTED_LOCK, 0)
-                                                                    : object;
+    return object == NULL && kind == OBJECT_LOCK && !state->is_watch ? store_object_at(store, OBJECT_LIFTED_LOCK, 0)
+                                                                     : object;
 }
 
 void core_subscriptions_scan_locks(struct core_call *call)
 {
+    struct core_subscription *state = &call->state.subscription;
     const struct object *object;
     lapse_result result = lapse_ok();
     uint32_t n_visited = 0;
@@ -144,15 +161,13 @@ void core_subscriptions_scan_locks(struct core_call *call)
            n_visited++ < SLICE_LOCKS_MAX && lapse_is_ok(result)) {
         if (is_in_snapshot(call, object))
             result = add_lock(call, object);
-        /* Store the cursor in the call's own buffer, overwriting the previous one. */
-        uint8_t *at =
-            call->scan.cursor_buffer != NULL ? call->scan.cursor_buffer : core_call_alloc(call, LIMIT_OBJECT_NAME);
+        if (state->last_lock.name == NULL)
+            state->last_lock.name = core_call_alloc(call, LIMIT_OBJECT_NAME);
         CHECK(object->name.len <= LIMIT_OBJECT_NAME);
-        memcpy(at, object->name.data, object->name.len);
-        call->scan.cursor_buffer = at;
-        call->scan.after = slice_of(at, object->name.len);
-        call->scan.kind = object->kind;
+        memcpy(state->last_lock.name, object->name.data, object->name.len);
+        state->last_lock.len = object->name.len;
+        state->last_lock.kind = object->kind;
     }
-    call->more = object != NULL;
+    state->has_more = object != NULL;
     core_call_finish(call, result);
 }

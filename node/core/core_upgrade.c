@@ -41,7 +41,7 @@ static lapse_result add_old_nodes(struct core_call *call, uint32_t *n_old)
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < n && lapse_is_ok(result); i++) {
         struct peer_program program = core_program_of(call->core, members[i].id);
-        if (program.level >= call->upgrade.level)
+        if (program.level >= call->state.upgrade.level)
             continue;
         ++*n_old;
         const struct node_status node = {.id = members[i].id,
@@ -55,7 +55,7 @@ static lapse_result add_old_nodes(struct core_call *call, uint32_t *n_old)
 
 static bool is_point_skipped(const struct core_call *call, struct slice id)
 {
-    struct slice rest = call->upgrade.skip_points, one;
+    struct slice rest = call->state.upgrade.skip_points, one;
     while (scope_next(&rest, &one))
         if (slice_equal(one, id))
             return true;
@@ -69,7 +69,7 @@ static lapse_result add_old_points(struct core_call *call, uint32_t *n_old)
     uint32_t n = 0;
     for (uint32_t i = 0; lapse_is_ok(result) && store_point_at(core_call_store(call), i, &point); i++) {
         uint32_t known = point.level > 0 ? point.level : LEVEL_FIRST;
-        if (known >= call->upgrade.level || point.fenced || is_point_skipped(call, point.id))
+        if (known >= call->state.upgrade.level || point.fenced || is_point_skipped(call, point.id))
             continue;
         if (n++ < LIMIT_PAGE)
             result = PROTO_ENCODE_ITEM(&call->response, point, API_FIELD_UPGRADE_RESPONSE_POINTS, &point);
@@ -83,7 +83,7 @@ static lapse_result add_old_points(struct core_call *call, uint32_t *n_old)
 static lapse_result begin_response(struct core_call *call)
 {
     return PROTO_ENCODE(&call->response, upgrade_response, .level = store_level(core_call_store(call)),
-                        .requested_level = call->upgrade.level);
+                        .requested_level = call->state.upgrade.level);
 }
 
 static void on_raised(struct replica_write *write, const struct store_outcome *outcome)
@@ -102,24 +102,21 @@ static void on_raised(struct replica_write *write, const struct store_outcome *o
 void core_upgrade(struct core_call *call)
 {
     uint32_t n_old = 0;
-    if (!core_may_change_cluster(call)) {
-        core_call_respond(call);
-        return;
-    }
-    bool is_reached = store_level(core_call_store(call)) >= call->upgrade.level;
+    bool is_reached = store_level(core_call_store(call)) >= call->state.upgrade.level;
     lapse_result result = begin_response(call);
     if (lapse_is_ok(result) && !is_reached)
         result = add_old_nodes(call, &n_old);
     if (lapse_is_ok(result) && !is_reached)
         result = add_old_points(call, &n_old);
-    if (!lapse_is_ok(result) || is_reached || n_old > 0 || call->upgrade.dry_run) {
+    if (!lapse_is_ok(result) || is_reached || n_old > 0 || call->state.upgrade.dry_run) {
         core_call_finish(call, result);
     } else {
         call->core->raising++;
         core_upgrade_check(call->core);
         /* Only this node has verified that the others support the level, so the write must not be forwarded to a new
          * leader. */
-        call->write = (struct replica_write){.done = on_raised, .owner = call, .leader_only = true};
-        replica_write_encoded(call->core->replica, &call->write, buf_slice(&call->command), call->timeout_ms);
+        call->write.proposal = (struct replica_write){.done = on_raised, .owner = call, .leader_only = true};
+        replica_write_encoded(call->core->replica, &call->write.proposal, buf_slice(&call->write.command),
+                              call->timeout_ms);
     }
 }

@@ -41,8 +41,8 @@ static struct core_uses *uses_of(struct core *core)
 static bool is_enforcement_check(const struct core_call *call)
 {
     const struct slice caller = slice_str(call->principal);
-    return (call->roles & ROLE_ENFORCER) != 0 && !slice_equal(caller, call->check.subject) &&
-           store_guards(core_call_store(call), caller, call->check.resource);
+    return (call->roles & ROLE_ENFORCER) != 0 && !slice_equal(caller, call->state.check.subject) &&
+           store_guards(core_call_store(call), caller, call->state.check.resource);
 }
 
 bool core_uses_count(struct core_call *call, const struct grant *grant)

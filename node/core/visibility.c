@@ -87,5 +87,6 @@ bool core_call_watches_lock(const struct core_call *call, struct slice resource)
 {
     if (!core_call_sees_all(call) && (call->roles & ROLE_ENFORCER) == 0)
         return false;
-    return resource.len == 0 || call->scan.scope.len == 0 || scope_overlaps(call->scan.scope, resource);
+    const struct slice scope = call->state.subscription.scope;
+    return resource.len == 0 || scope.len == 0 || scope_overlaps(scope, resource);
 }

@@ -45,6 +45,7 @@ struct core_call *edge_new_connection_call(enum core_op op, struct edge_connecti
     }
     const struct stream_peer *peer = grpc_connection_peer(connection->grpc);
     struct core_call *core_request = core_call_new(op, connection->principal, timeout_ms);
+    core_request->reply_to = &edge->mailbox;
     core_request->by_login = peer->login;
     core_request->certificate_issued_ms = peer->validity.from_s * 1000;
     core_request->certificate_expires_ms = peer->validity.until_s * 1000;
@@ -58,6 +59,7 @@ struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t
 {
     struct core_call *core_request = edge_new_connection_call(op, edge_connection_of(call), timeout_ms);
     core_request->method = grpc_call_method(call)->path;
+    core_request->open_ended = grpc_call_remaining_ms(call) == INT64_MAX;
     core_request->stale = grpc_call_is_flagged(call);
     core_request->requested_us = clock_boot_us();
     (void)snprintf(core_request->request_id, sizeof core_request->request_id, "%s", grpc_call_id(call));
@@ -458,8 +460,9 @@ static bool may_log_refusal(struct edge *edge, const char *principal, uint32_t *
 void edge_log_call(const struct core_call *call, const struct lapse_error *error)
 {
     struct edge *edge = CONTAINER_OF(call->reply_to, struct edge, mailbox);
-    const bool is_notable = error->code != LAPSE_OK || call->written != 0;
-    const bool has_changed = call->written != 0 && !call->repeated; /* A retry only replays an earlier outcome. */
+    const bool is_notable = error->code != LAPSE_OK || call->write.revision != 0;
+    const bool has_changed =
+        call->write.revision != 0 && !call->write.repeated; /* A retry only replays an earlier outcome. */
     const enum log_level level = is_notable ? LOG_INFO : LOG_DEBUG;
     uint32_t left_out = 0;
     if (!log_enabled(level) || (is_notable && !has_changed && !may_log_refusal(edge, call->principal, &left_out)))
@@ -472,10 +475,10 @@ void edge_log_call(const struct core_call *call, const struct lapse_error *error
                                    LOG_STR("method", method), LOG_STR("code", lapse_code_name(error->code)),
                                    LOG_I64("ms", (clock_boot_us() - call->requested_us) / 1000)};
     size_t n = 5;
-    if (call->written != 0)
-        fields[n++] = LOG_U64("revision", call->written);
-    if (call->written != 0 && !grant_id_is_zero(call->grant)) {
-        grant_id_format(call->grant, grant);
+    if (call->write.revision != 0)
+        fields[n++] = LOG_U64("revision", call->write.revision);
+    if (call->write.revision != 0 && !grant_id_is_zero(call->write.grant)) {
+        grant_id_format(call->write.grant, grant);
         fields[n++] = LOG_STR("grant", grant);
     }
     if (error->code != LAPSE_OK)

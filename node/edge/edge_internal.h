@@ -96,7 +96,7 @@ struct edge_connection *edge_connection_of(const struct grpc_call *call);
  * CALL_TIMEOUT_MS_DEFAULT if it has no deadline. */
 int64_t edge_timeout_of(const struct grpc_call *call);
 /* Creates a core call on behalf of the gRPC call's caller. The core call points to the edge's list of local domains,
- * with which its names are canonicalized. */
+ * with which its names are canonicalized. Its `on_response` runs on the edge's loop. */
 struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t timeout_ms);
 /* Returns a new random grant id. */
 struct grant_id edge_new_grant_id(const struct edge *edge);

@@ -106,7 +106,6 @@ static void look_up_roles(struct edge_connection *connection)
 {
     struct core_call *call = edge_new_connection_call(CORE_CALLER, connection, LOOKUP_TIMEOUT_MS);
     call->owner = connection;
-    call->reply_to = &connection->edge->mailbox;
     call->on_response = on_core_response;
     connection->role_lookup = call;
     connection->requested_ms = clock_boot_ms();

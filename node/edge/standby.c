@@ -106,7 +106,6 @@ static bool query_awaited(struct edge *edge, const struct standby *point)
     struct core_call *query =
         edge_new_connection_call(CORE_AWAITED_POINTS, edge_connection_of(point->call), QUERY_TIMEOUT_MS);
     query->owner = edge;
-    query->reply_to = &edge->mailbox;
     query->on_response = on_awaited_response;
     edge->standbys.is_querying = core_submit(edge->core, query);
     if (!edge->standbys.is_querying)

@@ -10,7 +10,6 @@
 
 /* Number of events read from the ring at a time. */
 #define PUMP_BATCH 64
-#define SNAPSHOT_PAGE 256
 #define CHECK_INTERVAL_MS 1000
 #define FELL_OFF "the events after the requested revision are no longer buffered on this node"
 #define STALE                                                                                                          \
@@ -66,7 +65,6 @@ lapse_result subscription_init(struct subscription *subscription, struct grpc_ca
                                           .holds = 1};
     subscription->core_request = edge_new_call(opening_op, grpc, CALL_TIMEOUT_MS_DEFAULT);
     subscription->core_request->owner = subscription;
-    subscription->core_request->reply_to = &subscription->edge->mailbox;
     subscription->core_request->on_response = on_core_response;
     subscription_scheduler_join(&subscription->edge->scheduler, subscription);
     lapse_result result = admission_begin(subscription->edge->admission, connection->entry, error);
@@ -140,9 +138,8 @@ void subscription_snapshot(struct subscription *subscription, const char *reason
     subscription->stage = SUBSCRIPTION_SNAPSHOT;
     subscription->since_us = INT64_MAX;
     subscription->snapshot_cursor = (struct store_scope_cursor){0};
-    subscription->core_request->scan.scope_cursor = &subscription->snapshot_cursor;
-    subscription->core_request->scan.page = SNAPSHOT_PAGE;
-    subscription->core_request->scan.after = slice_of(NULL, 0);
+    subscription_state(subscription)->grant_cursor = &subscription->snapshot_cursor;
+    subscription_state(subscription)->last_lock.len = 0;
     subscription->scans_locks = false;
     request_slice(subscription);
 }
@@ -160,7 +157,7 @@ static void send_slice(struct subscription *subscription)
     CHECK(!reader.failed);
     /* Most subscriptions never need this buffer again. */
     buf_free(&subscription->core_request->response);
-    if (subscription->core_request->more)
+    if (subscription_state(subscription)->has_more)
         return; /* subscription_pump requests the next slice when the connection is writable. */
     if (subscription->handler->locks && !subscription->scans_locks) {
         subscription->scans_locks = true;

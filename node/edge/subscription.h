@@ -92,6 +92,12 @@ struct subscription {
     int64_t due_ms; /* When the subscription is served even without new events. */
 };
 
+/* Returns the subscription's filter, and the results of its calls to the core. */
+static inline struct core_subscription *subscription_state(const struct subscription *subscription)
+{
+    return &subscription->core_request->state.subscription;
+}
+
 /* Initializes a subscription on a stream's first message. Returns RESOURCE_EXHAUSTED if the principal has too many
  * calls. Even then, the subscription exists and needs subscription_closed. */
 lapse_result subscription_init(struct subscription *subscription, struct grpc_call *grpc, enum core_op opening_op,

@@ -13,7 +13,7 @@ static lapse_result prepare_note(const struct unary_request *request, struct cor
     return parse_command(call, &command, "", NULL, error);
 }
 
-static const struct grpc_method note = UNARY_METHOD("/lapse.v1.Cluster/Note", CORE_SET_ROLES, prepare_note);
+static const struct grpc_method note = UNARY_METHOD("/lapse.v1.Cluster/Note", CORE_COMMIT, prepare_note);
 
 const struct grpc_method *__wrap_service_cluster_methods(size_t *n)
 {

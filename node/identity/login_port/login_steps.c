@@ -34,8 +34,8 @@ static lapse_result request_issuers(struct login_exchange *exchange, const char 
 {
     struct core_call *call = core_call_new(CORE_ISSUERS, "", TIMEOUT_MS);
     call->method = exchange->method->path;
-    call->scan.page = LIMIT_ISSUERS;
-    call->scan.prefix = core_call_keep(call, name, strlen(name));
+    call->state.objects.page_size = LIMIT_ISSUERS;
+    call->state.objects.prefix = core_call_keep(call, slice_str(name));
     return login_call_core(exchange, call, next);
 }
 
@@ -194,11 +194,10 @@ static lapse_result commit_command(struct login_exchange *exchange, struct comma
 {
     struct core_call *call = core_call_new(CORE_LOG_IN, "", TIMEOUT_MS);
     call->method = exchange->method->path;
-    call->login_facts.given = exchange->oidc_request.identity.given;
-    call->groups =
-        core_call_keep(call, (const char *)exchange->oidc_request.groups.data, exchange->oidc_request.groups.len);
+    call->state.login_facts.given = exchange->oidc_request.identity.given;
+    call->state.login_facts.groups = core_call_keep(call, exchange->oidc_request.groups);
     random_bytes(command->key.bytes, sizeof command->key.bytes);
-    CHECK(lapse_is_ok(command_encode(command, &call->command)));
+    CHECK(lapse_is_ok(command_encode(command, &call->write.command)));
     return login_call_core(exchange, call, next);
 }
 
@@ -367,7 +366,7 @@ static lapse_result begin_renew(struct login_exchange *exchange)
             "cannot renew the login because the issuer provided no refresh token: log in again (lapse login)");
     struct core_call *call = core_call_new(CORE_LOGIN, "", TIMEOUT_MS);
     call->method = exchange->method->path;
-    call->scan.prefix = core_call_keep(call, request->login, strlen(request->login));
+    call->state.login_name = core_call_keep(call, slice_str(request->login));
     return login_call_core(exchange, call, on_login);
 }
 
@@ -427,10 +426,11 @@ static lapse_result describe_cluster(struct login_exchange *exchange)
 {
     struct login_port *port = exchange->port;
     CHECK(pthread_mutex_lock(&port->lock) == 0);
-    lapse_result result = PROTO_ENCODE(
-        &exchange->response, describe_login_response, .endpoints = slice_str(port->config->login_endpoints),
-        .ca_certificates = buf_slice(&port->files.ca_certificates),
-        .login_addresses = exchange->call->scan.login_addresses, .trust_domain = slice_str(port->trust_domain));
+    lapse_result result = PROTO_ENCODE(&exchange->response, describe_login_response,
+                                       .endpoints = slice_str(port->config->login_endpoints),
+                                       .ca_certificates = buf_slice(&port->files.ca_certificates),
+                                       .login_addresses = exchange->call->state.objects.login_addresses,
+                                       .trust_domain = slice_str(port->trust_domain));
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     return result;
 }

@@ -45,8 +45,8 @@ static bool submit_once(struct core_request *request, struct lapse_error *error)
     struct core_call *call = core_call_new(request->command == NULL ? CORE_READ_STORE : CORE_SYSTEM_WRITE, "", CALL_MS);
     call->owner = request;
     call->on_response = on_core_response;
-    call->read_store = read_as_client;
-    CHECK(request->command == NULL || lapse_is_ok(command_encode(request->command, &call->command)));
+    call->state.read_store = read_as_client;
+    CHECK(request->command == NULL || lapse_is_ok(command_encode(request->command, &call->write.command)));
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     bool closed = port->closed, taken = !closed && core_submit(port->core, call);
     CHECK(pthread_mutex_unlock(&port->lock) == 0);

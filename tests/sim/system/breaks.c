@@ -134,13 +134,13 @@ static bool has_old_nodes(void)
 WRAP(bool, point_verify_history, (struct point_stream * stream))
 {
     struct subscription *subscription = &stream->subscription;
-    struct core_call *call = subscription->core_request;
+    struct core_registration *instance = &subscription_state(subscription)->registration;
     if (!__real_point_verify_history(stream))
         return false;
-    if (has_old_nodes() && subscription->revision != 0 && !call->registered && !call->superseded) {
+    if (has_old_nodes() && subscription->revision != 0 && !instance->registered && !instance->superseded) {
         subscription->revision = 0;
         subscription->epoch = UINT64_MAX; /* An unknown epoch causes the resync. */
-        call->synchronizing = false;
+        instance->synchronizing = false;
     }
     return true;
 }

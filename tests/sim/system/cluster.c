@@ -293,7 +293,7 @@ bool cluster_commit(enum core_op op, struct command *command)
     command->domains_revision = op != CORE_SYSTEM_WRITE ? domains.revision : 0;
     if (op != CORE_WRITE)
         random_bytes(command->key.bytes, sizeof command->key.bytes);
-    CHECK(lapse_is_ok(command_encode(command, &call->command)));
+    CHECK(lapse_is_ok(command_encode(command, &call->write.command)));
     const bool is_submitted = core_submit(node->core, call);
     process_leave(previous);
     if (!is_submitted || !thread_wait(call->owner, sim_now_us() + 2 * CALL_TIMEOUT_MS * MILLISECOND))

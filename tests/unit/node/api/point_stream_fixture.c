@@ -68,7 +68,10 @@ void edge_log_call(const struct core_call *call, const struct lapse_error *error
 
 struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t timeout_ms)
 {
-    return core_call_new(op, grpc_connection_peer(grpc_call_connection(call))->principal, timeout_ms);
+    struct core_call *request =
+        core_call_new(op, grpc_connection_peer(grpc_call_connection(call))->principal, timeout_ms);
+    request->reply_to = &edge_connection_of(call)->edge->mailbox;
+    return request;
 }
 
 struct ring *core_ring(struct core *core)
@@ -129,7 +132,7 @@ static void note_command(const struct core_call *call)
 {
     struct command *command = &f.written[f.n_written];
     CHECK(f.n_written < ASKED_MAX);
-    expect(lapse_is_ok(command_decode(buf_slice(&call->command), command)));
+    expect(lapse_is_ok(command_decode(buf_slice(&call->write.command), command)));
     /* The slices of the command become invalid when the call is freed. */
     struct slice text = command_get_reason(command);
     if (command->type == COMMAND_REGISTER_POINT) {
@@ -159,6 +162,7 @@ static void take_write(struct core_call *call)
 bool core_submit(struct core *core, struct core_call *call)
 {
     static const struct lapse_error ok;
+    struct core_subscription *state = &call->state.subscription;
     (void)core;
     if (f.is_busy)
         return false;
@@ -168,23 +172,23 @@ bool core_submit(struct core *core, struct core_call *call)
         take_write(call);
     } else if (call->op == CORE_GUARD_OPEN) {
         f.n_guard++;
-        expect(slice_to_cstr(call->scan.scope, f.scope, sizeof f.scope));
-        expect(slice_to_cstr(call->scan.point, f.asked_point, sizeof f.asked_point));
-        call->superseded = f.superseded;
-        call->registered = f.registered;
+        expect(slice_to_cstr(state->scope, f.scope, sizeof f.scope));
+        expect(slice_to_cstr(state->registration.previous_id, f.asked_point, sizeof f.asked_point));
+        state->registration.superseded = f.superseded;
+        state->registration.registered = f.registered;
         respond_to_call(call, &f.guard);
     } else if (call->op == CORE_SCAN_LOCKS) {
         expect_gt(f.n_scans, 0, "locks follow the grants");
-        expect_eq(call->scan.after.len, 0, "only the core advances the cursor");
+        expect_eq(state->last_lock.len, 0, "only the core advances the cursor");
         uint32_t i = f.n_lock_scans++ % ARRAY_LEN(f.locks);
         expect(lapse_is_ok(buf_append(&call->response, f.locks[i].data, f.locks[i].len)));
-        call->more = i + 1 < f.n_locks;
-        if (!call->more)
+        state->has_more = i + 1 < f.n_locks;
+        if (!state->has_more)
             f.n_lock_scans = 0;
         respond_to_call(call, &ok);
     } else {
         expect_eq(call->op, CORE_SCAN);
-        expect_eq(call->scan.filter.states, 1u << GRANT_ACTIVE);
+        expect_eq(state->filter.states, 1u << GRANT_ACTIVE);
         f.n_scans++;
         expect(lapse_is_ok(buf_append(&call->response, f.snapshot.data, f.snapshot.len)));
         respond_to_call(call, &ok);

@@ -319,7 +319,7 @@ Test(point_stream, G5_the_registration_of_a_resuming_instance_cannot_enter_the_l
 {
     f.holds_writes = true;
     resume_stream(EPOCH, 100);
-    expect(f.n_asked == 1 && f.asked[0]->repeat_only);
+    expect(f.n_asked == 1 && f.asked[0]->write.repeat_only);
     respond_to_call(f.asked[0], &(struct lapse_error){.code = LAPSE_ABORTED, .message = "retry"});
     fixture_run();
     assert_ended(LAPSE_ABORTED, "retry");

@@ -39,6 +39,7 @@ static lapse_result parse_request(enum core_op op, int wait, uint32_t wait_ms, s
     lapse_v1_EndRequest message = {.wait = (lapse_v1_WaitLevel)wait, .wait_ms = wait_ms};
     struct lapse_error error = {0};
     strcpy(message.grant_id, some_id);
+    call->state.wait.is_followed = op == CORE_REVOKE_FOLLOW;
     lapse_result result = parse_revoke(call, &message, &error);
     expect(lapse_is_ok(result) || strstr(error.message, "wait") != NULL, "%s", error.message);
     *copy = *call;
@@ -51,15 +52,15 @@ Test(service_parse, the_wait_level_is_validated)
     struct core_call call;
     int64_t before_us = clock_boot_us();
     expect_eq(parse_request(CORE_WRITE, ENFORCED, 0, &call).code, LAPSE_OK);
-    expect_eq(call.wait, ENFORCED);
-    expect_geq(call.wait_until_us, before_us + 950 * 1000);
+    expect_eq(call.state.wait.level, ENFORCED);
+    expect_geq(call.state.wait.until_us, before_us + 950 * 1000);
     expect_eq(parse_request(CORE_WRITE, 0, 0, &call).code, LAPSE_OK);
-    expect_eq(call.wait, 0);
+    expect_eq(call.state.wait.level, 0);
     expect_eq(parse_request(CORE_WRITE, 3, 0, &call).code, LAPSE_INVALID_ARGUMENT);
     expect_eq(parse_request(CORE_WRITE, -1, 0, &call).code, LAPSE_INVALID_ARGUMENT);
     expect_eq(parse_request(CORE_WRITE, 0, 5, &call).code, LAPSE_INVALID_ARGUMENT);
     expect_eq(parse_request(CORE_REVOKE_FOLLOW, 0, 5, &call).code, LAPSE_OK);
-    expect_eq(call.wait, ENFORCED, "a follower waits for the final outcome");
+    expect_eq(call.state.wait.level, ENFORCED, "a follower waits for the final outcome");
 }
 
 Test(service_parse, a_bulk_revocation_carries_its_filter)
@@ -74,7 +75,7 @@ Test(service_parse, a_bulk_revocation_carries_its_filter)
     expect_eq(parse_bulk_revoke(call, &message, NULL).code, LAPSE_INVALID_ARGUMENT, "all that are active");
     strcpy(message.filter.subject, "user:dev1");
     expect_eq(parse_bulk_revoke(call, &message, NULL).code, LAPSE_OK);
-    expect(lapse_is_ok(command_decode(buf_slice(&call->command), &command)));
+    expect(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
     expect_eq(command.type, COMMAND_BULK_REVOKE);
     expect(slice_equal(command.bulk_revoke.filter.subject, slice_str("user:dev1")));
     expect(slice_equal(command.bulk_revoke.reason, slice_str("left")));

@@ -81,11 +81,6 @@ const struct store *core_call_store(const struct core_call *call)
     return store;
 }
 
-struct response_position core_call_position(const struct core_call *call)
-{
-    return (struct response_position){call->epoch, call->revision, call->time_ms};
-}
-
 void core_call_set_now(struct core_call *call, int64_t time_ms)
 {
     call->epoch = store_epoch(store);
@@ -226,8 +221,9 @@ static struct core_call *new_call(enum core_op op, uint32_t wait, int64_t wait_m
     call->core = &core;
     call->owner = answered;
     call->on_response = on_answered;
-    call->wait = wait;
-    call->wait_until_us = now_us + wait_ms * MS;
+    call->state.wait.level = wait;
+    call->state.wait.is_followed = op == CORE_REVOKE_FOLLOW;
+    call->state.wait.until_us = now_us + wait_ms * MS;
     return call;
 }
 
@@ -236,7 +232,7 @@ static struct core_call *submit_revoke(struct store_outcome outcome, uint32_t wa
 {
     struct core_call *call = new_call(CORE_WRITE, wait, 1000, answered);
     call->revision = outcome.revision;
-    core_barrier_committed(call, &outcome);
+    core_barrier_on_mutation(call, &outcome);
     return call;
 }
 
@@ -374,7 +370,7 @@ Test(core_barrier, a_timeout_lists_the_pending_points)
     struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000),
                                             progress_point("edge-2", HAS_RECEIVED, 0)};
     report_progress(outcome.revision, points, 2, 0);
-    expect_leq(core_barriers_next_due_us(&core), call->wait_until_us);
+    expect_leq(core_barriers_next_due_us(&core), call->state.wait.until_us);
     advance_time(999);
     expect_not(answered);
     advance_time(1);
@@ -508,7 +504,7 @@ Test(core_barrier, a_bulk_revocation_completes_after_its_scan_and_its_points)
     struct store_outcome outcome = apply_command(&command);
     bool answered;
     struct core_call *call = new_call(CORE_BULK_REVOKE, ENFORCED, 1000, &answered);
-    core_barrier_committed(call, &outcome);
+    core_barrier_on_bulk_revocation(call, &outcome);
     expect_not(answered);
     record_receipt(outcome.revision, one, RECEIPT_ENFORCED);
     flush_barriers();
@@ -554,7 +550,7 @@ static void ask_on(struct core_call *call, bool *answered)
     call->op = CORE_FOLLOW;
     call->error.code = LAPSE_OK;
     buf_clear(&call->response);
-    core_barrier_follow(call);
+    core_barrier_wait(call);
 }
 
 Test(core_barrier, a_follower_receives_the_commit_then_changes_then_the_final_state)
@@ -564,7 +560,7 @@ Test(core_barrier, a_follower_receives_the_commit_then_changes_then_the_final_st
     struct counted counted;
     bool answered;
     struct core_call *call = new_call(CORE_REVOKE_FOLLOW, ENFORCED, 5000, &answered);
-    core_barrier_committed(call, &outcome);
+    core_barrier_on_followed_revocation(call, &outcome);
     expect(answered);
     lapse_v1_RevokeProgress message = progress_of(call, &counted);
     expect(message.committed && !message.last && !message.barrier.done);
@@ -585,7 +581,7 @@ Test(core_barrier, a_follower_receives_the_commit_then_changes_then_the_final_st
     fail_session(outcome.revision, two, "no");
     ask_on(call, &answered);
     expect(answered);
-    expect(call->last);
+    expect(call->state.wait.is_last);
     expect_error(call, LAPSE_ABORTED, "FAILED: edge-2: no");
     message = progress_of(call, &counted);
     expect(message.last && message.barrier.done);
@@ -601,7 +597,7 @@ Test(core_barrier, a_follower_that_is_slow_gets_the_latest_state_and_a_fast_one_
     bool answered;
     struct core_call *call = new_call(CORE_REVOKE_FOLLOW, ENFORCED, 5000, &answered);
     struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000)};
-    core_barrier_committed(call, &outcome);
+    core_barrier_on_followed_revocation(call, &outcome);
     ask_on(call, &answered);
     report_progress(outcome.revision, points, 1, 0);
     expect(answered);
@@ -627,7 +623,7 @@ Test(core_barrier, a_follower_that_is_slow_gets_the_latest_state_and_a_fast_one_
     ask_on(call, &answered);
     advance_time(5000);
     expect(answered);
-    expect(call->last);
+    expect(call->state.wait.is_last);
     expect_error(call, LAPSE_DEADLINE_EXCEEDED, "PENDING: ");
     advance_time(10000);
     expect_eq(follows, 0, "a barrier without waiters is no longer followed");
@@ -643,8 +639,8 @@ Test(core_barrier, a_client_that_disconnects_frees_its_wait)
     bool answered, other;
     struct core_call *call = submit_revoke(outcome, ENFORCED, &answered);
     struct core_call *stays = submit_revoke(outcome, ENFORCED, &other);
-    core_call_abandon(call);
-    core_call_abandon(call);
+    core_barrier_abandon(call);
+    core_barrier_abandon(call);
     CHECK(uv_run(&loop, UV_RUN_NOWAIT) != 0);
     flush_barriers();
     expect(answered);
@@ -661,8 +657,8 @@ Test(core_barrier, a_client_that_disconnected_before_the_commit_does_not_wait)
     struct store_outcome outcome = revoke_grant(active_grant());
     bool answered;
     struct core_call *call = new_call(CORE_WRITE, ENFORCED, 1000, &answered);
-    core_call_abandon(call);
-    core_barrier_committed(call, &outcome);
+    core_barrier_abandon(call);
+    core_barrier_on_mutation(call, &outcome);
     expect(answered);
     core_call_free(call);
 }

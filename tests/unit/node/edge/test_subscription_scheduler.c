@@ -58,7 +58,10 @@ void edge_log_call(const struct core_call *call, const struct lapse_error *error
 
 struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t timeout_ms)
 {
-    return core_call_new(op, grpc_connection_peer(grpc_call_connection(call))->principal, timeout_ms);
+    struct core_call *request =
+        core_call_new(op, grpc_connection_peer(grpc_call_connection(call))->principal, timeout_ms);
+    request->reply_to = &edge_connection_of(call)->edge->mailbox;
+    return request;
 }
 
 void core_points_wake(struct core *core)

@@ -1,0 +1,110 @@
+/* The table of operations, and the handlers that belong to no other file. */
+#include "node/core/core_barrier.h"
+#include "node/core/core_internal.h"
+#include "proto/api/codec.h"
+#include "proto/lapse/v1/cluster.pb.h"
+
+static void respond_with_commit(struct core_call *call, const struct store_outcome *outcome)
+{
+    const lapse_v1_CommitResponse message = {call->epoch, outcome->revision, outcome->time_ms};
+    core_call_finish(call, proto_encode(lapse_v1_CommitResponse_fields, &message, &call->response));
+}
+
+/* Writes as the first operator whose name has no asterisk. There is no such operator before INIT is applied. */
+static void begin_seed(struct core_call *call)
+{
+    struct role_binding binding;
+    for (uint32_t i = 0; store_role_at(core_call_store(call), i, &binding); i++) {
+        if ((binding.roles & ROLE_OPERATOR) != 0 && memchr(binding.member.data, '*', binding.member.len) == NULL) {
+            core_call_write_as(call, binding.member);
+            return;
+        }
+    }
+    core_call_refuse(call, LAPSE_UNAVAILABLE, "the cluster is not initialized yet");
+}
+
+static void begin_system_write(struct core_call *call)
+{
+    if (!core_has_quorum(call->core)) {
+        core_call_refuse(call, LAPSE_UNAVAILABLE, "this node has no quorum: use another node");
+        return;
+    }
+    core_call_write_as(call, (struct slice){0});
+}
+
+static void run_store_callback(struct core_call *call)
+{
+    call->state.read_store(call, core_call_store(call));
+    core_call_respond(call);
+}
+
+#define BACKUP_DENIAL "only operators may create backups, because a backup contains all data of the cluster"
+
+const struct core_op_spec core_ops[CORE_OPS] = {
+    [CORE_WRITE] = {.on_written = core_barrier_on_mutation, .abandon = core_barrier_abandon},
+    [CORE_BULK_REVOKE] = {.on_written = core_barrier_on_bulk_revocation, .abandon = core_barrier_abandon},
+    [CORE_CHANGE] = {.on_written = core_barrier_on_change, .abandon = core_barrier_abandon},
+    [CORE_REVOKE_FOLLOW] = {.on_written = core_barrier_on_followed_revocation, .abandon = core_barrier_abandon},
+    /* The revocation was already authorized. */
+    [CORE_FOLLOW] = {core_barrier_wait, .abandon = core_barrier_abandon, .is_internal = true},
+    [CORE_END_SESSION] = {.on_written = core_session_wait},
+    [CORE_COMMIT] = {.on_written = respond_with_commit},
+    [CORE_SEED_ROLES] = {begin_seed, .on_written = respond_with_commit, .is_internal = true},
+    [CORE_SYSTEM_WRITE] = {begin_system_write, .on_written = respond_with_commit, .is_internal = true},
+
+    [CORE_GET] = {core_grants_get, .quorum = true, .stale = true},
+    [CORE_LIST] = {core_grants_list, .quorum = true, .stale = true, .is_long = true, .is_page = true},
+    [CORE_CHECK] = {core_grants_check, .quorum = true},
+    [CORE_PREVIEW] = {core_grants_preview, .quorum = true, .is_long = true},
+    [CORE_OFFERS] = {core_offers_list, .quorum = true, .stale = true, .is_long = true},
+    [CORE_FIND_OFFER] = {core_offers_find, .quorum = true, .is_long = true},
+    [CORE_EXPLAIN] = {core_explain, .quorum = true, .is_long = true},
+    [CORE_OBJECTS] = {core_objects_list, .quorum = true, .stale = true, .is_long = true, .is_page = true},
+    [CORE_FIND] = {core_find, .quorum = true, .stale = true, .is_long = true},
+    /* Enforcers may call this, because enforcement points receive all locks anyway. */
+    [CORE_FIND_LEAVERS] =
+        {core_find_leavers, .quorum = true, .roles = ROLE_ENFORCER | ROLE_OPERATOR | ROLE_AUDITOR,
+         .denial = "only enforcement points, operators and auditors may query which users have left: ask an "
+                   "operator to assign the role"},
+    [CORE_READ_STORE] = {run_store_callback, .quorum = true, .is_internal = true, .is_long = true},
+
+    [CORE_POINTS] = {core_points_list, .quorum = true, .stale = true, .is_long = true, .is_page = true,
+                     .roles = ROLE_OPERATOR | ROLE_AUDITOR,
+                     .denial = "only operators and auditors may list enforcement points"},
+    [CORE_FIND_POINTS] = {core_points_find, .quorum = true, .is_long = true},
+    [CORE_EXPOSURES] = {core_exposures_list, .quorum = true, .is_long = true, .is_page = true},
+    [CORE_SESSIONS] = {core_sessions_list, .quorum = true, .stale = true, .is_long = true, .is_page = true},
+    [CORE_BARRIER] = {core_points_barrier, .quorum = true, .stale = true, .is_long = true, .is_page = true},
+    [CORE_AWAITED_POINTS] = {core_failover_list_awaited, .is_internal = true},
+
+    /* This lookup runs for each connection. If it is refused, the refusal of the client's next call is recorded. */
+    [CORE_CALLER] = {core_call_respond, .ignores_refusal = true},
+    [CORE_AUDIT_OPEN] = {core_call_respond, .quorum = true, .stale = true},
+    [CORE_WATCH_OPEN] = {core_subscriptions_open_watch, .quorum = true, .may_begin = core_may_subscribe},
+    [CORE_GUARD_OPEN] = {core_subscriptions_open_guard, .quorum = true},
+    [CORE_SCAN] = {core_subscriptions_scan, .is_long = true, .is_snapshot = true, .may_begin = core_may_subscribe},
+    [CORE_SCAN_LOCKS] = {core_subscriptions_scan_locks, .is_long = true, .is_snapshot = true,
+                         .may_begin = core_may_subscribe},
+
+    [CORE_STATUS] = {core_cluster_status},
+    [CORE_ROLES] = {core_cluster_roles, .quorum = true, .stale = true, .roles = ROLE_OPERATOR | ROLE_AUDITOR,
+                    .denial = "only operators and auditors may list roles"},
+    [CORE_MEMBERS] = {core_membership_list, .is_internal = true},
+    [CORE_MEMBERS_LINEARIZABLE] = {core_membership_list, .quorum = true, .is_internal = true},
+    [CORE_TRANSFER] = {core_cluster_transfer, .may_begin = core_may_change_cluster},
+    [CORE_PREFER] = {core_cluster_prefer, .on_written = respond_with_commit, .may_begin = core_may_change_cluster},
+    [CORE_ADD_NODE] = {core_cluster_add_node, .may_begin = core_may_change_members},
+    [CORE_REMOVE_NODE] = {core_cluster_remove_node, .may_begin = core_may_change_members},
+    [CORE_UPGRADE] = {core_upgrade, .may_begin = core_may_change_cluster},
+    [CORE_BACKUP] = {core_backup_begin, .quorum = true, .roles = ROLE_OPERATOR, .denial = BACKUP_DENIAL},
+    [CORE_BACKUP_READ] = {core_backup_read, .roles = ROLE_OPERATOR, .denial = BACKUP_DENIAL},
+    [CORE_BACKUP_CONFIRM] = {core_backup_confirm, .quorum = true, .roles = ROLE_OPERATOR, .denial = BACKUP_DENIAL},
+
+    [CORE_ISSUERS] = {core_issuers_list, .quorum = true, .is_internal = true},
+    [CORE_LOGIN] = {core_login_find, .quorum = true, .is_internal = true},
+    [CORE_LOG_IN] = {core_login_begin, .on_written = core_login_respond, .on_write_failed = core_login_refused,
+                     .is_internal = true},
+    /* Requires an operator, because other callers must not make nodes connect to addresses of their choice. */
+    [CORE_TRY_ISSUER] = {core_issuer_try, .roles = ROLE_OPERATOR,
+                         .denial = "only operators may test an issuer: ask an operator to assign the role"},
+};
