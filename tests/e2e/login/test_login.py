@@ -122,6 +122,8 @@ class Login(unittest.TestCase):
         self.assertIn("Groups: group:dba", dba.log_in("--issuer", "corp"))
         dba.lapse("approve", grant)
         self.assertIn("ACTIVE", dev.lapse("get", grant))
+        # A login's commit is timed from the start of its write, not from the machine's boot.
+        self.assertLess(self.cluster.nodes[0].metric("lapse_commit_seconds_sum"), time.monotonic())
 
     def test_groups_keep_their_directory_names(self):
         said, name = self.cluster.output, "Database Admins"
