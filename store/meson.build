@@ -23,7 +23,8 @@ store_sources = [
     'enforcement/apply_points.c', 'enforcement/barrier_steps.c', 'enforcement/catalogs.c', 'enforcement/exposure_evidence.c',
     'enforcement/exposure_match.c', 'enforcement/exposure_operations.c', 'enforcement/exposure_search.c',
     'enforcement/exposure_summary.c', 'enforcement/exposures.c', 'enforcement/point_owners.c',
-    'enforcement/probe_results.c', 'enforcement/standing_access.c', 'enforcement/use_records.c'),
+    'enforcement/probe_results.c', 'enforcement/standing_access.c', 'enforcement/use_records.c',
+    'enforcement/validate_points.c'),
   files(
     'grants/bulk_revocation_walk.c', 'grants/bulk_revocations.c', 'grants/families.c', 'grants/mover_queue.c',
     'grants/retention.c', 'grants/reviews.c', 'grants/task_end.c', 'grants/token_index.c', 'grants/tokens.c',
@@ -41,11 +42,12 @@ store_sources = [
   files(
     'cluster/cluster.c', 'cluster/cluster_time.c', 'cluster/epochs.c', 'cluster/feature_level.c', 'cluster/webhook_cursors.c'),
   files(
-    'operations/apply.c', 'operations/apply_approve.c', 'operations/apply_request.c', 'operations/binding.c',
-    'operations/change_sets.c', 'operations/command_validate.c', 'operations/decision.c', 'operations/dispatch.c',
+    'operations/apply.c', 'operations/apply_advance.c', 'operations/apply_approve.c', 'operations/apply_end.c',
+    'operations/apply_request.c', 'operations/apply_roles.c', 'operations/binding.c', 'operations/change_sets.c',
+    'operations/command_needs.c', 'operations/command_table.c', 'operations/command_validate.c', 'operations/decision.c',
     'operations/known_names.c', 'operations/object_kinds.c', 'operations/offers.c', 'operations/points.c',
-    'operations/presenters.c', 'operations/query.c', 'operations/remaining_access.c',
-    'operations/store.c', 'operations/waiting.c'),
+    'operations/presenters.c', 'operations/query.c', 'operations/remaining_access.c', 'operations/store.c',
+    'operations/waiting.c'),
   files(
     'snapshot/restore.c', 'snapshot/restore_points.c', 'snapshot/snapshot_grant.c', 'snapshot/view.c', 'snapshot/view_points.c')]
 store_lib = static_library('lapse-store', store_sources,

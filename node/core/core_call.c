@@ -13,6 +13,7 @@
 #include "node/core/core_internal.h"
 #include "node/core/core_refusals.h"
 #include "node/shared/metrics.h"
+#include "store/command_table.h"
 
 const struct store *core_call_store(const struct core_call *call)
 {
@@ -68,7 +69,7 @@ static bool may_write(const struct core_call *call)
     if (store_roles_bound(store, slice_str(call->principal)) == 0)
         return false;
     CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
-    return command.type == COMMAND_CANCEL || command.type == COMMAND_COMPLETE || command.type == COMMAND_REVOKE;
+    return (command_spec_of(command.type)->flags & CMD_WHILE_LOCKED) != 0;
 }
 
 static void on_write_done(struct replica_write *proposal, const struct store_outcome *outcome)

@@ -20,6 +20,7 @@
 
 #include "base/check.h"
 #include "proto/command/levels.h"
+#include "store/command_table.h"
 #include "store/operations/command_validate.h"
 
 /* Percentage of an entry's commands and bytes that commands that end access may use. The rest of the entry is left for
@@ -28,14 +29,6 @@
 _Static_assert(LIMIT_ENTRY_BYTES / 100 * (100 - ENDS_PERCENT) > LIMIT_COMMAND_BYTES, "the rest must hold any command");
 
 /* --- Commands from other nodes ------------------------------------------------------------------------------------ */
-
-static bool is_internal_command(enum command_type type)
-{
-    return type == COMMAND_ADVANCE || type == COMMAND_INIT || type == COMMAND_RECORD_RECEIPTS ||
-           type == COMMAND_DEREGISTER_POINT || type == COMMAND_BEGIN_EPOCH || type == COMMAND_MARK_TIME_UNVERIFIED ||
-           type == COMMAND_SET_WEBHOOK_CURSOR || type == COMMAND_ALLOW_DISTANT_NODES ||
-           type == COMMAND_RECORD_CLOCK_OFFSET;
-}
 
 /* Repeats all checks that the forwarding node has made, so that no node can bypass them. */
 static lapse_result check_forwarded(const struct replica *replica, struct slice bytes, enum write_lane *lane,
@@ -51,12 +44,10 @@ static lapse_result check_forwarded(const struct replica *replica, struct slice 
     const struct forwarded_list *list = &replica->batch.lanes[*lane];
     if (list->n >= replica->options.waiting_max || list->bytes + bytes.len > LIMIT_FORWARDED_BYTES)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the leader has too many commands waiting; try again later");
-    if (is_internal_command(command.type))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "only the cluster itself may issue this command");
-    /* Only the leader may issue these commands. It alone can verify that all nodes support a level
-     * (node/core/core_upgrade.c) and that their clocks agree with a proposed time (replica_clock_admits). */
-    if (command.type == COMMAND_SET_FEATURE_LEVEL || command.type == COMMAND_SET_TIME)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "only the leader may issue this command");
+    const struct command_spec *spec = command_spec_of(command.type);
+    if ((spec->flags & CMD_LEADER_ONLY) != 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "only the %s may issue this command",
+                          spec->callers.permitted == BY_CLUSTER ? "cluster itself" : "leader");
     /* The command needs a higher feature level than this leader has applied. If both nodes are correct, the sender has
      * applied more entries than the leader, and it will retry. */
     if (!lapse_is_ok(level_admits(store_level(replica->store), bytes, error)))

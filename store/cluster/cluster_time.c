@@ -55,7 +55,7 @@ lapse_result cluster_time_validate(const struct command *command, struct lapse_e
     return lapse_ok();
 }
 
-static lapse_result mark_unverified(struct apply *apply)
+lapse_result cluster_time_apply_unverified(struct apply *apply)
 {
     struct cluster_time time = apply->store->cluster_time;
     if (time.unverified)
@@ -130,7 +130,7 @@ static int64_t find_target_time(const struct apply *apply)
     return ends_outage && with_offset_ms > apply->now_ms ? with_offset_ms : time_ms;
 }
 
-static lapse_result correct_time(struct apply *apply)
+lapse_result cluster_time_apply_set(struct apply *apply)
 {
     struct store *store = apply->store;
     int64_t time_ms = find_target_time(apply), ahead_ms = apply->now_ms - time_ms;
@@ -151,12 +151,7 @@ static lapse_result correct_time(struct apply *apply)
     return lapse_ok();
 }
 
-lapse_result cluster_time_apply(struct apply *apply)
-{
-    return apply->command->type == COMMAND_MARK_TIME_UNVERIFIED ? mark_unverified(apply) : correct_time(apply);
-}
-
-lapse_result cluster_time_record_offset(struct apply *apply)
+lapse_result cluster_time_apply_offset(struct apply *apply)
 {
     const struct u48 ahead_ms = u48_of(apply->command->record_clock_offset.ahead_ms);
     if (apply_acts(apply, lapse_ok()))

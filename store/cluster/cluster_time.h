@@ -10,11 +10,13 @@
 
 /* Validates the clock object in a snapshot. Returns NULL, or a description of the defect. */
 const char *cluster_time_check(const struct store *store, struct slice value);
-/* Validates a command that corrects cluster time or marks it as unverified. */
+/* Validates a command that corrects cluster time. */
 lapse_result cluster_time_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
-/* Applies a command that corrects cluster time or marks it as unverified. */
-lapse_result cluster_time_apply(struct apply *apply) LAPSE_MUST_USE;
+/* Corrects cluster time. */
+lapse_result cluster_time_apply_set(struct apply *apply) LAPSE_MUST_USE;
+/* Marks cluster time as unverified. */
+lapse_result cluster_time_apply_unverified(struct apply *apply) LAPSE_MUST_USE;
 /* Applies RECORD_CLOCK_OFFSET, which emits no event. */
-lapse_result cluster_time_record_offset(struct apply *apply) LAPSE_MUST_USE;
+lapse_result cluster_time_apply_offset(struct apply *apply) LAPSE_MUST_USE;
 
 #endif

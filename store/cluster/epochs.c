@@ -35,18 +35,8 @@ lapse_result epochs_permit(struct apply *apply)
     const struct command *command = apply->command;
     if (command->principal.len == 0 || !store_is_closed(apply->store))
         return lapse_ok();
-    switch (command->type) {
-    case COMMAND_REQUEST:
-    case COMMAND_APPROVE:
-    case COMMAND_USE:
-    case COMMAND_SET_TOKEN:
-    case COMMAND_REGISTER_POINT:
-    case COMMAND_REPORT_SESSION_START:
-        break;
-    default:
-        if (store_serves(apply->store, command->principal))
-            return lapse_ok();
-    }
+    if ((apply->spec->flags & CMD_ADMITS_ACCESS) == 0 && store_serves(apply->store, command->principal))
+        return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, CLUSTER_IS_CLOSED);
 }
 
@@ -77,7 +67,7 @@ static void put_start(struct apply *apply, enum store_event_type type, const str
     objects_publish(apply, type, &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_EPOCH), buf_slice(scratch), 0});
 }
 
-static lapse_result begin_new_epoch(struct apply *apply)
+lapse_result epochs_apply_begin(struct apply *apply)
 {
     struct store *store = apply->store;
     const struct command *command = apply->command;
@@ -117,7 +107,7 @@ static lapse_result begin_new_epoch(struct apply *apply)
     return lapse_ok();
 }
 
-static lapse_result open_restored_cluster(struct apply *apply)
+lapse_result epochs_apply_open(struct apply *apply)
 {
     const struct command *command = apply->command;
     struct epoch_start start = {0};
@@ -136,9 +126,4 @@ static lapse_result open_restored_cluster(struct apply *apply)
     put_start(apply, STORE_EVENT_CLUSTER_OPENED, &start);
     apply->outcome->revision = apply->store->revision;
     return lapse_ok();
-}
-
-lapse_result epochs_apply(struct apply *apply)
-{
-    return apply->command->type == COMMAND_BEGIN_EPOCH ? begin_new_epoch(apply) : open_restored_cluster(apply);
 }

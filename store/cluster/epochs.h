@@ -11,7 +11,9 @@ const char *epoch_check(const struct store *store, struct slice value);
 lapse_result epochs_permit(struct apply *apply) LAPSE_MUST_USE;
 /* Validates a command that starts an epoch or opens the cluster. */
 lapse_result epochs_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
-/* Starts an epoch or opens the cluster. */
-lapse_result epochs_apply(struct apply *apply) LAPSE_MUST_USE;
+/* Starts an epoch, in which the cluster is closed. */
+lapse_result epochs_apply_begin(struct apply *apply) LAPSE_MUST_USE;
+/* Opens a restored cluster. */
+lapse_result epochs_apply_open(struct apply *apply) LAPSE_MUST_USE;
 
 #endif

@@ -21,7 +21,6 @@
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/permissions.h"
 #include "store/lookup/point_lookup.h"
-#include "store/lookup/rules.h"
 
 /* Reports success for a command whose result has been in the state since `revision`. */
 static lapse_result report_unchanged(struct apply *apply, uint64_t revision)
@@ -236,20 +235,18 @@ static lapse_result level_permits_point(struct apply *apply)
         apply->store->level);
 }
 
-lapse_result apply_register(struct apply *apply)
+lapse_result points_apply_register(struct apply *apply)
 {
     struct store *store = apply->store;
     const struct command *command = apply->command;
-    lapse_result result = apply_permit(apply);
-    if (lapse_is_ok(result) && !store_may_guard(store, command->principal, command->register_point.scope))
-        result = lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
-                            "the caller's enforcer role does not cover the whole scope; narrow the scope, or ask an "
-                            "operator to extend the role");
+    if (!store_may_guard(store, command->principal, command->register_point.scope))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "the caller's enforcer role does not cover the whole scope; narrow the scope, or ask an "
+                          "operator to extend the role");
     const struct object *lock = locks_of_point(store, command->register_point.point, apply->now_ms);
-    if (lapse_is_ok(result) && lock != NULL)
-        result = locks_refuse(lock, LAPSE_PERMISSION_DENIED, apply_error(apply));
-    if (lapse_is_ok(result))
-        result = level_permits_point(apply);
+    if (lock != NULL)
+        return locks_refuse(lock, LAPSE_PERMISSION_DENIED, apply_error(apply));
+    lapse_result result = level_permits_point(apply);
     if (!lapse_is_ok(result))
         return result;
     uint32_t known = points_find(&store->points, &command->register_point.instance);
@@ -266,7 +263,7 @@ lapse_result apply_register(struct apply *apply)
     return lapse_ok();
 }
 
-lapse_result apply_activate(struct apply *apply)
+lapse_result points_apply_activate(struct apply *apply)
 {
     struct store *store = apply->store;
     uint32_t item;
@@ -323,26 +320,22 @@ void points_register_unknown(struct apply *apply, struct slice principal)
 
 /* RECORD_RECEIPTS, DEREGISTER_POINT */
 
-lapse_result apply_receipts(struct apply *apply)
+lapse_result points_apply_receipts(struct apply *apply)
 {
     struct slice receipts = apply->command->record_receipts.receipts;
     struct receipt receipt;
-    lapse_result result = apply_permit(apply);
-    while (lapse_is_ok(result) && receipts_next(&receipts, &receipt)) {
+    while (receipts_next(&receipts, &receipt)) {
         do {
             uint32_t item = points_find(&apply->store->points, &receipt.instance);
             if (points_is_registered(apply->store, item))
                 barrier_receive(apply, &receipt, item);
         } while (receipt_next_instance(&receipt));
     }
-    return result;
+    return lapse_ok();
 }
 
-lapse_result apply_end_point(struct apply *apply)
+lapse_result points_apply_deregister(struct apply *apply)
 {
-    lapse_result result = apply_permit(apply);
-    if (!lapse_is_ok(result))
-        return result;
     uint32_t item = points_find(&apply->store->points, &apply->command->deregister_point.instance);
     if (!points_is_registered(apply->store, item))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
@@ -531,7 +524,7 @@ static lapse_result continue_session(struct apply *apply, uint32_t item, uint32_
     return lapse_ok();
 }
 
-lapse_result apply_session_begin(struct apply *apply)
+lapse_result sessions_apply_start(struct apply *apply)
 {
     const struct store *store = apply->store;
     uint32_t point;
@@ -567,7 +560,7 @@ static lapse_result end_forgotten_session(struct apply *apply, uint32_t point)
     return result;
 }
 
-lapse_result apply_session_end(struct apply *apply)
+lapse_result sessions_apply_end(struct apply *apply)
 {
     struct store *store = apply->store;
     uint32_t point;
@@ -592,7 +585,7 @@ lapse_result apply_session_end(struct apply *apply)
 
 /* Emits only an event, because the session stays open until its point reports the end. If the point misses the event,
  * the caller's node sends the request again. */
-lapse_result apply_end_session(struct apply *apply)
+lapse_result sessions_apply_terminate(struct apply *apply)
 {
     const struct store *store = apply->store;
     const struct command *command = apply->command;
@@ -602,8 +595,7 @@ lapse_result apply_end_session(struct apply *apply)
             apply_error(apply), LAPSE_NOT_FOUND,
             "no such session is open: it has ended, or the ID is wrong. `lapse sessions` lists the open sessions");
     uint32_t slot = slot_find(store, session_at(&store->sessions, item)->grant);
-    lapse_result result = transitions_permit(store, transitions_find(COMMAND_TERMINATE_SESSION, GRANT_NONE), command,
-                                             slot, apply_error(apply));
+    lapse_result result = apply_permit(apply, slot);
     if (!apply_acts(apply, result))
         return result;
     apply->outcome->grant = session_at(&store->sessions, item)->grant;

@@ -129,7 +129,7 @@ static lapse_result apply_node_batch(struct apply *apply, struct use_batch *batc
     return lapse_ok();
 }
 
-lapse_result apply_record_use(struct apply *apply)
+lapse_result use_records_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
     struct use_batch batch;

@@ -5,6 +5,6 @@
 #include "store/state/apply.h"
 
 /* Adds a batch of reported uses to the grants. */
-lapse_result apply_record_use(struct apply *apply) LAPSE_MUST_USE;
+lapse_result use_records_apply(struct apply *apply) LAPSE_MUST_USE;
 
 #endif

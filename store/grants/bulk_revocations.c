@@ -14,7 +14,6 @@
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/bulk_revocation_match.h"
 #include "store/lookup/grant_state.h"
-#include "store/lookup/permissions.h"
 #include "store/lookup/rules.h"
 #include "store/tasks/tasks.h"
 
@@ -220,14 +219,17 @@ void bulk_revocations_begin_as_lock(struct apply *apply, const struct bulk_revoc
                      &(struct selector){.kind = SELECT_SUBJECT_LOCK, .filter.person = requested->filter.responsible});
 }
 
+lapse_result bulk_revocations_validate(const struct command *command, struct lapse_error *error)
+{
+    return filter_validate(&command->bulk_revoke.filter, error);
+}
+
 lapse_result bulk_revocations_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
     const struct bulk_revocation bulk_revocation = {
         .filter = command->bulk_revoke.filter, .by = command->principal, .reason = command->bulk_revoke.reason};
-    lapse_result result = apply_permit(apply);
-    if (lapse_is_ok(result))
-        result = bulk_revocations_check_capacity(apply, &bulk_revocation.filter);
+    lapse_result result = bulk_revocations_check_capacity(apply, &bulk_revocation.filter);
     if (apply_acts(apply, result))
         bulk_revocations_begin(apply, &bulk_revocation, false);
     return result;

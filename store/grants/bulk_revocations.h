@@ -28,6 +28,8 @@ void bulk_revocations_begin(struct apply *apply, const struct bulk_revocation *b
 /* Starts the bulk revocation for a new lock on filter.responsible. The barrier also covers the access that the lock
  * denies. */
 void bulk_revocations_begin_as_lock(struct apply *apply, const struct bulk_revocation *bulk_revocation);
+/* Validates the filter of a bulk revocation. */
+lapse_result bulk_revocations_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 /* Applies the command that revokes all matching grants. */
 lapse_result bulk_revocations_apply(struct apply *apply) LAPSE_MUST_USE;
 /* Processes about `count` grants of the oldest bulk revocation. */

@@ -257,11 +257,14 @@ struct slice accounts_leave_group(struct apply *apply, struct slice name, struct
 
 /* --- ADD_ACCOUNT, REMOVE_ACCOUNT ---------------------------------------------------------------------------------- */
 
-lapse_result accounts_validate(const struct command *command, struct lapse_error *error)
+lapse_result accounts_validate_add(const struct command *command, struct lapse_error *error)
 {
     struct account account;
-    if (command->type == COMMAND_ADD_ACCOUNT)
-        return account_decode(command->add_account.account, false, &account, error);
+    return account_decode(command->add_account.account, false, &account, error);
+}
+
+lapse_result accounts_validate_remove(const struct command *command, struct lapse_error *error)
+{
     if (command->remove_account.name.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; the list of accounts shows the names");
     return printable_validate(command->remove_account.name, LIMIT_OBJECT_NAME, "name", error);
@@ -312,7 +315,7 @@ static lapse_result check_added(struct apply *apply, const struct account *accou
 static lapse_result add_by_operator(struct apply *apply, struct account *account)
 {
     char name[ACCOUNT_NAME_SIZE];
-    lapse_result result = apply_permit(apply);
+    lapse_result result = apply_permit(apply, 0);
     if (lapse_is_ok(result))
         result = check_added(apply, account);
     if (!apply_acts(apply, result))
@@ -430,7 +433,7 @@ static lapse_result check_removed(struct apply *apply, const struct account *acc
                       "a certificate, or ask another operator");
 }
 
-static lapse_result remove_one(struct apply *apply)
+lapse_result accounts_apply_remove(struct apply *apply)
 {
     const struct object *object =
         object_find(&apply->store->objects, OBJECT_ACCOUNT, apply->command->remove_account.name);
@@ -443,11 +446,9 @@ static lapse_result remove_one(struct apply *apply)
     return result;
 }
 
-lapse_result accounts_apply(struct apply *apply)
+lapse_result accounts_apply_add(struct apply *apply)
 {
     struct account account;
-    if (apply->command->type == COMMAND_REMOVE_ACCOUNT)
-        return remove_one(apply);
     lapse_result result = account_decode(apply->command->add_account.account, false, &account, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;

@@ -7,11 +7,9 @@
 #include "store/lookup/login_lookup.h"
 #include "store/lookup/scim_lookup.h"
 
-lapse_result issuers_validate(const struct command *command, struct lapse_error *error)
+lapse_result issuers_validate_put(const struct command *command, struct lapse_error *error)
 {
     struct issuer *issuer;
-    if (command->type == COMMAND_REMOVE_ISSUER)
-        return object_name_validate(command->remove_issuer.name, "issuer", error);
     lapse_result result = issuer_decode(command->put_issuer.issuer, &issuer, error);
     if (!lapse_is_ok(result))
         return result;
@@ -22,6 +20,11 @@ lapse_result issuers_validate(const struct command *command, struct lapse_error 
                        "issuer: the cluster sets version, applied_by, applied_ms, revision and removed; omit them");
     issuer_free(issuer);
     return result;
+}
+
+lapse_result issuers_validate_remove(const struct command *command, struct lapse_error *error)
+{
+    return object_name_validate(command->remove_issuer.name, "issuer", error);
 }
 
 static const struct object *find_issuer(const struct store *store, struct slice name)
@@ -92,7 +95,7 @@ static lapse_result object_of(struct apply *apply, const struct issuer *issuer, 
     return lapse_ok();
 }
 
-static lapse_result put_one(struct apply *apply)
+lapse_result issuers_apply_put(struct apply *apply)
 {
     struct issuer *issuer;
     struct object object;
@@ -111,7 +114,7 @@ static lapse_result put_one(struct apply *apply)
     return result;
 }
 
-static lapse_result remove_one(struct apply *apply)
+lapse_result issuers_apply_remove(struct apply *apply)
 {
     const struct command *command = apply->command;
     const struct object *was = find_issuer(apply->store, command->remove_issuer.name);
@@ -143,11 +146,6 @@ static lapse_result remove_one(struct apply *apply)
     objects_delete(apply, STORE_EVENT_ISSUER_REMOVED, OBJECT_ISSUER, was->name, lapse_is_ok(result) ? &last : NULL);
     issuer_free(issuer);
     return lapse_ok();
-}
-
-lapse_result issuers_apply(struct apply *apply)
-{
-    return apply->command->type == COMMAND_PUT_ISSUER ? put_one(apply) : remove_one(apply);
 }
 
 static const char *check_issuer(const struct store *store, const struct object *object)

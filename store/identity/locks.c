@@ -48,7 +48,7 @@ static lapse_result reason_validate(struct slice reason, struct lapse_error *err
 }
 
 /* The caller sets the target, the reason and the expiry. The store sets the other fields. */
-static lapse_result validate_lock(const struct command *command, struct lapse_error *error)
+lapse_result locks_validate_lock(const struct command *command, struct lapse_error *error)
 {
     struct lock lock;
     lapse_result result = lock_decode(command->lock.lock, &lock, error);
@@ -64,17 +64,17 @@ static lapse_result validate_lock(const struct command *command, struct lapse_er
     return reason_validate(lock.reason, error);
 }
 
-lapse_result locks_validate(const struct command *command, struct lapse_error *error)
+lapse_result locks_validate_unlock(const struct command *command, struct lapse_error *error)
 {
-    if (command->type == COMMAND_LOCK)
-        return validate_lock(command, error);
-    if (command->type == COMMAND_OFFBOARD) {
-        lapse_result result = principal_validate(command->offboard.subject, "subject", error);
-        return lapse_is_ok(result) ? reason_validate(command->offboard.reason, error) : result;
-    }
     if (command->unlock.name.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; the list of locks shows the names");
     return printable_validate(command->unlock.name, LIMIT_OBJECT_NAME, "name", error);
+}
+
+lapse_result locks_validate_offboard(const struct command *command, struct lapse_error *error)
+{
+    lapse_result result = principal_validate(command->offboard.subject, "subject", error);
+    return lapse_is_ok(result) ? reason_validate(command->offboard.reason, error) : result;
 }
 
 /* --- LOCK, UNLOCK ------------------------------------------------------------------------------------------------- */
@@ -142,7 +142,7 @@ static void lock_point(struct apply *apply, const struct lock *lock)
     points_fence(apply, lock->target);
 }
 
-static lapse_result apply_lock(struct apply *apply)
+lapse_result locks_apply_lock(struct apply *apply)
 {
     struct lock lock;
     lapse_result result = lock_decode(apply->command->lock.lock, &lock, apply_error(apply));
@@ -181,7 +181,7 @@ static lapse_result apply_lock(struct apply *apply)
     return lapse_ok();
 }
 
-static lapse_result apply_unlock(struct apply *apply)
+lapse_result locks_apply_unlock(struct apply *apply)
 {
     const struct object *object = object_find(&apply->store->objects, OBJECT_LOCK, apply->command->unlock.name);
     if (object == NULL)
@@ -236,7 +236,7 @@ static void offboard_subject(struct apply *apply, struct slice name)
     logins_end_all(apply, name);
 }
 
-static lapse_result apply_offboard(struct apply *apply)
+lapse_result locks_apply_offboard(struct apply *apply)
 {
     const struct command *command = apply->command;
     const struct lock lock = offboarding_of(apply, command->offboard.subject);
@@ -257,13 +257,6 @@ static lapse_result apply_offboard(struct apply *apply)
     /* Start the bulk revocation last, so that its barrier covers all changes of the offboarding. */
     bulk_revocations_begin(apply, &bulk_revocation, false);
     return lapse_ok();
-}
-
-lapse_result locks_apply(struct apply *apply)
-{
-    if (apply->command->type == COMMAND_LOCK)
-        return apply_lock(apply);
-    return apply->command->type == COMMAND_UNLOCK ? apply_unlock(apply) : apply_offboard(apply);
 }
 
 /* --- The object module -------------------------------------------------------------------------------------------- */

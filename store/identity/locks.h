@@ -4,12 +4,20 @@
 
 #include "store/changes/objects.h"
 
-/* Validates a command that locks, unlocks or offboards. */
-lapse_result locks_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 /* Removes the principal's eligibilities and the roles that are assigned to exactly this name. */
 void locks_strip(struct apply *apply, struct slice principal);
-/* Locks or unlocks a target, or offboards a person. */
-lapse_result locks_apply(struct apply *apply) LAPSE_MUST_USE;
+/* Validates a lock. */
+lapse_result locks_validate_lock(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
+/* Locks a target. */
+lapse_result locks_apply_lock(struct apply *apply) LAPSE_MUST_USE;
+/* Validates the name of the lock to lift. */
+lapse_result locks_validate_unlock(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
+/* Lifts a lock. */
+lapse_result locks_apply_unlock(struct apply *apply) LAPSE_MUST_USE;
+/* Validates the subject and the reason of an offboarding. */
+lapse_result locks_validate_offboard(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
+/* Offboards a person. */
+lapse_result locks_apply_offboard(struct apply *apply) LAPSE_MUST_USE;
 /* Validates locks in a snapshot, and removes them when they expire. */
 extern const struct object_module lock_module;
 

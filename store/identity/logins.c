@@ -26,23 +26,24 @@
 lapse_result logins_validate(const struct command *command, struct lapse_error *error)
 {
     struct login login;
-    switch (command->type) {
-    case COMMAND_LOG_IN:
-    case COMMAND_RENEW_LOGIN:
-        return login_decode(command_get_object(command), false, &login, error);
-    case COMMAND_RELEASE_NAME:
-        return principal_validate(command->release_name.name, "name", error);
-    default:
-        if ((command->log_out.name.len == 0) == (command->log_out.subject.len == 0))
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "specify either a subject or the name of one login");
-        return command->log_out.name.len > 0 ? lapse_ok()
-                                             : principal_validate(command->log_out.subject, "subject", error);
-    }
+    return login_decode(command_get_object(command), false, &login, error);
+}
+
+lapse_result logins_validate_log_out(const struct command *command, struct lapse_error *error)
+{
+    if ((command->log_out.name.len == 0) == (command->log_out.subject.len == 0))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "specify either a subject or the name of one login");
+    return command->log_out.name.len > 0 ? lapse_ok() : principal_validate(command->log_out.subject, "subject", error);
+}
+
+lapse_result logins_validate_release(const struct command *command, struct lapse_error *error)
+{
+    return principal_validate(command->release_name.name, "name", error);
 }
 
 /* --- RELEASE_NAME ------------------------------------------------------------------------------------------------- */
 
-static lapse_result free_name(struct apply *apply)
+lapse_result logins_apply_release(struct apply *apply)
 {
     struct slice name = apply->command->release_name.name;
     struct login login;
@@ -186,13 +187,25 @@ static lapse_result renew_one(struct apply *apply, const struct login *now)
     return lapse_ok();
 }
 
+lapse_result logins_apply(struct apply *apply)
+{
+    const struct command *command = apply->command;
+    struct login login;
+    lapse_result result = login_decode(command_get_object(command), false, &login, apply_error(apply));
+    if (!lapse_is_ok(result))
+        return result;
+    if (command->domains_revision != apply->store->local_domain_set.revision)
+        return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, LOCAL_DOMAINS_CHANGED);
+    return command->type == COMMAND_LOG_IN ? log_in(apply, &login) : renew_one(apply, &login);
+}
+
 /* --- LOG_OUT ------------------------------------------------------------------------------------------------------ */
 
-static lapse_result log_out(struct apply *apply)
+lapse_result logins_apply_log_out(struct apply *apply)
 {
     const struct command *command = apply->command;
     struct slice subject = logins_subject_of(command);
-    lapse_result result = slice_equal(subject, command->principal) ? lapse_ok() : apply_permit(apply);
+    lapse_result result = slice_equal(subject, command->principal) ? lapse_ok() : apply_permit(apply, 0);
     if (!lapse_is_ok(result))
         return result;
     const struct login_filter which = {.subject = subject, .name = command->log_out.name};
@@ -203,22 +216,6 @@ static lapse_result log_out(struct apply *apply)
         return result;
     logins_end_with_barrier(apply, &which);
     return lapse_ok();
-}
-
-lapse_result logins_apply(struct apply *apply)
-{
-    const struct command *command = apply->command;
-    struct login login;
-    if (command->type == COMMAND_LOG_OUT)
-        return log_out(apply);
-    if (command->type == COMMAND_RELEASE_NAME)
-        return free_name(apply);
-    lapse_result result = login_decode(command_get_object(command), false, &login, apply_error(apply));
-    if (!lapse_is_ok(result))
-        return result;
-    if (command->domains_revision != apply->store->local_domain_set.revision)
-        return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE, LOCAL_DOMAINS_CHANGED);
-    return command->type == COMMAND_LOG_IN ? log_in(apply, &login) : renew_one(apply, &login);
 }
 
 /* --- The object module -------------------------------------------------------------------------------------------- */

@@ -76,7 +76,7 @@ static uint32_t compute_permissions(const struct store *store, uint32_t requeste
     return held;
 }
 
-static lapse_result check_permission(const struct store *store, const struct transition *transition, uint32_t permitted,
+static lapse_result check_permission(const struct store *store, uint32_t permitted, const char *refusal,
                                      const struct command *command, uint32_t slot, struct lapse_error *error)
 {
     struct slice principal = command->principal;
@@ -91,14 +91,13 @@ static lapse_result check_permission(const struct store *store, const struct tra
     /* Truncate the name so that the advice after it always fits. */
     int len = principal.len > 100 ? 100 : (int)principal.len;
     return lapse_fail(error, LAPSE_PERMISSION_DENIED, "%.*s may not %s: %s", len,
-                      len == 0 ? "" : (const char *)principal.data, command_type_name(transition->command),
-                      transition->refusal);
+                      len == 0 ? "" : (const char *)principal.data, command_type_name(command->type), refusal);
 }
 
 lapse_result transitions_permit(const struct store *store, const struct transition *transition,
                                 const struct command *command, uint32_t slot, struct lapse_error *error)
 {
-    return check_permission(store, transition, transition->permitted, command, slot, error);
+    return check_permission(store, transition->permitted, transition->refusal, command, slot, error);
 }
 
 lapse_result transitions_permit_to_know(const struct store *store, const struct transition *transition,
@@ -106,7 +105,7 @@ lapse_result transitions_permit_to_know(const struct store *store, const struct 
 {
     uint32_t permitted =
         transition->permitted | ((transition->permitted & BY_OTHER_APPROVER) != 0 ? BY_ROLE_APPROVER : 0);
-    return check_permission(store, transition, permitted, command, slot, error);
+    return check_permission(store, permitted, transition->refusal, command, slot, error);
 }
 
 /* The permission is checked before the state, so that an error reveals nothing to an unauthorized caller. */
@@ -141,8 +140,9 @@ lapse_result apply_find(struct apply *apply, uint32_t *slot, const struct transi
     return transitions_permit(apply->store, *transition, command, *slot, apply_error(apply));
 }
 
-lapse_result apply_permit(struct apply *apply)
+lapse_result apply_permit(struct apply *apply, uint32_t slot)
 {
-    const struct transition *transition = transitions_find((int)apply->command->type, GRANT_NONE);
-    return transitions_permit(apply->store, transition, apply->command, 0, apply_error(apply));
+    const struct command_callers *callers = &apply->spec->callers;
+    return check_permission(apply->store, callers->permitted, callers->refusal, apply->command, slot,
+                            apply_error(apply));
 }

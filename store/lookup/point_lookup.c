@@ -1,7 +1,5 @@
 #include "store/lookup/point_lookup.h"
 
-#include "store/lookup/permissions.h"
-
 bool points_is_registered(const struct store *store, uint32_t item)
 {
     return item != 0 && point_is_registered(points_at(&store->points, item));
@@ -17,9 +15,6 @@ bool points_has_registered(const struct store *store, struct slice id)
 lapse_result points_find_reporter(struct apply *apply, uint32_t *point)
 {
     const struct store *store = apply->store;
-    lapse_result result = apply_permit(apply);
-    if (!lapse_is_ok(result))
-        return result;
     const struct random_id instance = command_get_instance(apply->command);
     *point = points_find(&store->points, &instance);
     if (!points_is_registered(store, *point))

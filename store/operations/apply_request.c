@@ -8,7 +8,9 @@
  * the parameters, and an eligibility is marked as used only after the grant exists. */
 #include "store/operations/apply_request.h"
 
+#include "base/sha256.h"
 #include "proto/command/levels.h"
+#include "proto/grant/terms.h"
 #include "store/grants/transition.h"
 #include "store/identity/responsible.h"
 #include "store/lookup/cluster_lookup.h"
@@ -26,6 +28,67 @@
 #include "store/policy/eligibility.h"
 #include "store/policy/policy_decision.h"
 #include "store/tasks/earlier_denials.h"
+
+/* Rejects parameters that the store derives from the policy rule. Callers must not set them. */
+static lapse_result validate_undecided(const struct grant *terms, struct lapse_error *error)
+{
+    const struct grant_basis *basis = &terms->basis;
+    bool decided = terms->policy_version != 0 || terms->rule.len > 0 || terms->n_steps > 0 || terms->automatic ||
+                   terms->self_approval || terms->needs_manual_approval || terms->delegation_depth != 0 ||
+                   terms->review_within_ms != 0 || terms->reviewers.len > 0 || terms->login_within_ms != 0 ||
+                   terms->login_by.len > 0 || terms->token_rule != 0 || terms->token_sha256.len > 0 ||
+                   terms->access_started_ms != 0 || basis->role.len > 0 || basis->role_group.len > 0 ||
+                   basis->group.len > 0 || basis->subject_group.len > 0 || basis->eligibility.len > 0 ||
+                   basis->outlives || terms->task_root || terms->manual_approval_reason.len > 0 ||
+                   terms->responsible_by != 0 || terms->n_claims > 0;
+    if (decided)
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "the cluster sets policy_version, rule, steps and the other decision fields; omit them from the request");
+    return lapse_ok();
+}
+
+static lapse_result validate_through(const struct command *command, struct lapse_error *error)
+{
+    const struct grant *terms = &command->request.terms;
+    const size_t login = command->request.presented_login.len, token = command->request.presented_token.len;
+    if (terms->requested_via.len == 0 && login == 0 && token == 0)
+        return lapse_ok();
+    if (!slice_equal(terms->requested_via, command->principal) || (login != 0 && login != LOGIN_KEY_BYTES) ||
+        (token != 0 && token != SHA256_BYTES))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "presenter: subject is required, and each hash must be empty or have %d bytes", SHA256_BYTES);
+    if (!grant_id_is_zero(terms->parent) || terms->break_glass)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "an enforcement point may request only a plain grant or an extension on behalf of its client "
+                          "(presenter); omit "
+                          "parent and break_glass");
+    if (!grant_id_is_zero(terms->extends) && terms->duration_ms == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "an extension on behalf of a client needs a duration; specify one");
+    return lapse_ok();
+}
+
+/* A request has either a duration or a deadline, never both. The store keeps the value that was requested. */
+lapse_result request_validate(const struct command *command, struct lapse_error *error)
+{
+    const struct grant *terms = &command->request.terms;
+    bool extends = !grant_id_is_zero(terms->extends), has_duration = terms->duration_ms > 0;
+    lapse_result result = extends ? terms_validate_extension(terms, error) : terms_validate(terms, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (terms->justification.len == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "justification is missing; state why you need the access");
+    /* An extension with neither a duration nor a deadline has the duration of the grant that it extends. */
+    if (has_duration == (terms->deadline_ms != 0) && (has_duration || !extends))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "specify either a duration or a deadline");
+    if (terms->deadline_ms > 0 && terms->deadline_ms <= terms->not_before_ms)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "deadline must be later than not_before");
+    if (grant_id_compare(terms->parent, command->request.grant) == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a grant cannot be its own parent");
+    result = validate_through(command, error);
+    return lapse_is_ok(result) ? validate_undecided(terms, error) : result;
+}
 
 /* --- Requester and subject ---------------------------------------------------------------------------------------- */
 

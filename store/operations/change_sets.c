@@ -16,10 +16,10 @@
 #include "store/lookup/eligibility_index.h"
 #include "store/lookup/permissions.h"
 #include "store/lookup/policy_index.h"
+#include "store/operations/apply.h"
+#include "store/operations/command_validate.h"
 #include "store/policy/policies.h"
 #include "store/policy/role_expiry.h"
-
-typedef lapse_result (*dispatch_fn)(struct apply *apply);
 
 /* Prefixes the error message with the item's name. */
 static lapse_result fail_for(const struct change_item *item, struct lapse_error *error, const struct lapse_error *cause)
@@ -29,7 +29,7 @@ static lapse_result fail_for(const struct change_item *item, struct lapse_error 
                       copy.message);
 }
 
-lapse_result change_sets_validate(const struct command *command, change_validate_fn validate, struct lapse_error *error)
+lapse_result change_sets_validate(const struct command *command, struct lapse_error *error)
 {
     struct change_set set;
     struct change_item item;
@@ -37,7 +37,7 @@ lapse_result change_sets_validate(const struct command *command, change_validate
     lapse_result result = change_set_decode(command->apply_changes.changes, &set, error);
     while (lapse_is_ok(result) && change_item_next(&set.items, &item)) {
         const struct command one = change_item_command(command, &set, &item);
-        if (!lapse_is_ok(validate(&one, &cause)))
+        if (!lapse_is_ok(command_validate(&one, &cause)))
             result = fail_for(&item, error, &cause);
     }
     return result;
@@ -111,7 +111,7 @@ static lapse_result check_items(struct apply *apply, struct slice items)
 /* Applies one item's command through the normal dispatch. Role assignments without an expiry get one only at the first
  * item that changes roles, because searching for them at each item would block a node for seconds. */
 static lapse_result apply_item(struct apply *whole, const struct change_set *set, const struct change_item *item,
-                               bool is_trial, bool *expiries_set, dispatch_fn dispatch)
+                               bool is_trial, bool *expiries_set)
 {
     struct command command = change_item_command(whole->command, set, item);
     struct apply apply = {whole->store, &command,       whole->now_ms,   whole->on_event,
@@ -121,7 +121,7 @@ static lapse_result apply_item(struct apply *whole, const struct change_set *set
         role_expiries_begin(&apply, item->name);
         *expiries_set = true;
     }
-    lapse_result result = dispatch(&apply);
+    lapse_result result = command_dispatch(&apply);
     whole->outcome->repeated = false;
     whole->outcome->time_ms = whole->now_ms;
     whole->outcome->revision = 0;
@@ -171,7 +171,7 @@ static void roll_back_items(struct store *store, struct before *before, struct o
     CHECK(memcmp(&store->sum, &before->sum, sizeof store->sum) == 0);
 }
 
-static lapse_result try_items(struct apply *apply, const struct change_set *set, dispatch_fn dispatch)
+static lapse_result try_items(struct apply *apply, const struct change_set *set)
 {
     struct store *store = apply->store;
     struct before before = {store->revision, store->sum, store->local_domain_set, store->movers.has_work};
@@ -185,8 +185,8 @@ static lapse_result try_items(struct apply *apply, const struct change_set *set,
     while (lapse_is_ok(result) && change_item_next(&items, &item)) {
         if (item.kind == ITEM_ROLES)
             save_binding(&before, &store->roles, item.name);
-        result = apply_item(apply, set, &item, true, &expiries_set, dispatch);
-        if (lapse_is_ok(result) && !lapse_is_ok(apply_permit(apply)))
+        result = apply_item(apply, set, &item, true, &expiries_set);
+        if (lapse_is_ok(result) && !lapse_is_ok(apply_permit(apply, 0)))
             result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                                 "you would no longer be an operator; keep that role, or ask another operator");
         if (!lapse_is_ok(result))
@@ -226,16 +226,14 @@ static void finish_change_set(struct apply *apply, struct change_set set)
     buf_free(&items);
 }
 
-lapse_result change_sets_apply(struct apply *apply, dispatch_fn dispatch)
+lapse_result change_sets_apply(struct apply *apply)
 {
     struct change_set set = {0};
     struct change_item item;
     CHECK(change_set_read(apply->command->apply_changes.changes, &set));
-    lapse_result result = apply_permit(apply);
+    lapse_result result = check_items(apply, set.items);
     if (lapse_is_ok(result))
-        result = check_items(apply, set.items);
-    if (lapse_is_ok(result))
-        result = try_items(apply, &set, dispatch);
+        result = try_items(apply, &set);
     if (lapse_is_ok(result) && apply->command->apply_changes.dry_run) {
         /* A dry run changes nothing, so it is not written to the log. */
         apply->outcome->repeated = true;
@@ -247,7 +245,7 @@ lapse_result change_sets_apply(struct apply *apply, dispatch_fn dispatch)
     set.first_revision = apply->store->revision + 1;
     bool expiries_set = false;
     for (struct slice items = set.items; change_item_next(&items, &item);)
-        CHECK(lapse_is_ok(apply_item(apply, &set, &item, false, &expiries_set, dispatch)));
+        CHECK(lapse_is_ok(apply_item(apply, &set, &item, false, &expiries_set)));
     finish_change_set(apply, set);
     return result;
 }

@@ -33,6 +33,12 @@ static struct object object_of(struct store *store, const struct campaign *campa
 
 /* --- Commands ----------------------------------------------------------------------------------------------------- */
 
+lapse_result campaigns_validate_start(const struct command *command, struct lapse_error *error)
+{
+    struct campaign campaign;
+    return campaign_decode(command->start_campaign.campaign, false, &campaign, error);
+}
+
 static lapse_result check_start(struct apply *apply, const struct campaign *campaign)
 {
     const struct object_table *objects = &apply->store->objects;
@@ -67,7 +73,7 @@ static uint32_t count_items(const struct store *store, const struct campaign *ca
     return items;
 }
 
-lapse_result campaign_start(struct apply *apply)
+lapse_result campaigns_apply_start(struct apply *apply)
 {
     struct store *store = apply->store;
     struct campaign campaign;
@@ -97,7 +103,7 @@ static void end_campaign(struct apply *apply, const struct object *object, struc
     objects_delete(apply, STORE_EVENT_CAMPAIGN_ENDED, OBJECT_CAMPAIGN, object->name, &last);
 }
 
-lapse_result campaign_close(struct apply *apply)
+lapse_result campaigns_apply_close(struct apply *apply)
 {
     const struct object *object =
         object_find(&apply->store->objects, OBJECT_CAMPAIGN, apply->command->close_campaign.name);

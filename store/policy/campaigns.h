@@ -5,10 +5,12 @@
 
 #include "store/changes/objects.h"
 
+/* Validates a campaign. */
+lapse_result campaigns_validate_start(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 /* Starts a campaign. */
-lapse_result campaign_start(struct apply *apply) LAPSE_MUST_USE;
+lapse_result campaigns_apply_start(struct apply *apply) LAPSE_MUST_USE;
 /* Closes a campaign before its deadline. */
-lapse_result campaign_close(struct apply *apply) LAPSE_MUST_USE;
+lapse_result campaigns_apply_close(struct apply *apply) LAPSE_MUST_USE;
 /* Validates campaigns in a snapshot, and completes them at their deadline. */
 extern const struct object_module campaign_module;
 

@@ -39,23 +39,22 @@ static bool is_expired(const struct store *store, const struct eligibility *elig
 
 /* --- Validation --------------------------------------------------------------------------------------------------- */
 
-lapse_result eligibility_validate(const struct command *command, struct lapse_error *error)
+lapse_result eligibility_validate_put(const struct command *command, struct lapse_error *error)
 {
     struct eligibility eligibility;
-    struct campaign campaign;
-    switch (command->type) {
-    case COMMAND_PUT_ELIGIBILITY:
-        return eligibility_decode(command->put_eligibility.eligibility, false, &eligibility, error);
-    case COMMAND_START_CAMPAIGN:
-        return campaign_decode(command->start_campaign.campaign, false, &campaign, error);
-    case COMMAND_CERTIFY_ELIGIBILITY:
-        if (command->certify_eligibility.expires_ms == 0)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "expires_ms is missing; specify when the eligibility expires");
-        return object_name_validate(command->certify_eligibility.name, "name", error);
-    default:
-        return object_name_validate(command_get_name(command), "name", error);
-    }
+    return eligibility_decode(command->put_eligibility.eligibility, false, &eligibility, error);
+}
+
+lapse_result eligibility_validate_name(const struct command *command, struct lapse_error *error)
+{
+    return object_name_validate(command_get_name(command), "name", error);
+}
+
+lapse_result eligibility_validate_certify(const struct command *command, struct lapse_error *error)
+{
+    if (command->certify_eligibility.expires_ms == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "expires_ms is missing; specify when the eligibility expires");
+    return eligibility_validate_name(command, error);
 }
 
 /* --- Commands ----------------------------------------------------------------------------------------------------- */
@@ -152,7 +151,7 @@ static lapse_result check_put(struct apply *apply, const struct eligibility *eli
     return result;
 }
 
-static lapse_result put_one(struct apply *apply)
+lapse_result eligibility_apply_put(struct apply *apply)
 {
     struct store *store = apply->store;
     struct eligibility eligibility;
@@ -192,7 +191,7 @@ static lapse_result find_eligibility(struct apply *apply, const struct object **
     return lapse_ok();
 }
 
-static lapse_result certify_one(struct apply *apply)
+lapse_result eligibility_apply_certify(struct apply *apply)
 {
     struct store *store = apply->store;
     const struct command *command = apply->command;
@@ -232,26 +231,13 @@ void eligibility_end(struct apply *apply, const struct object *object, const cha
     objects_delete(apply, STORE_EVENT_ELIGIBILITY_ENDED, OBJECT_ELIGIBILITY, object->name, &last);
 }
 
-static lapse_result remove_one(struct apply *apply)
+lapse_result eligibility_apply_remove(struct apply *apply)
 {
     const struct object *object;
     lapse_result result = find_eligibility(apply, &object);
     if (apply_acts(apply, result))
         eligibility_end(apply, object, "REMOVED", apply->command->remove_eligibility.reason);
     return result;
-}
-
-lapse_result eligibility_apply(struct apply *apply)
-{
-    switch (apply->command->type) {
-    case COMMAND_PUT_ELIGIBILITY:
-        return put_one(apply);
-    case COMMAND_REMOVE_ELIGIBILITY:
-        return remove_one(apply);
-    default:
-        CHECK(apply->command->type == COMMAND_CERTIFY_ELIGIBILITY);
-        return certify_one(apply);
-    }
 }
 
 /* --- Queries from other modules ----------------------------------------------------------------------------------- */

@@ -45,11 +45,9 @@ const struct object_module policy_module = {.check = check_policy_object};
 
 /* --- APPLY_POLICY, REMOVE_POLICY ---------------------------------------------------------------------------------- */
 
-lapse_result policies_validate(const struct command *command, struct lapse_error *error)
+lapse_result policies_validate_put(const struct command *command, struct lapse_error *error)
 {
     struct policy *policy;
-    if (command->type == COMMAND_REMOVE_POLICY)
-        return object_name_validate(command->remove_policy.name, "policy", error);
     lapse_result result = policy_decode(command->apply_policy.policy, &policy, error);
     if (!lapse_is_ok(result))
         return result;
@@ -60,6 +58,11 @@ lapse_result policies_validate(const struct command *command, struct lapse_error
                        "policy: the cluster sets version, applied_by, applied_ms, revision and removed; omit them");
     policy_free(policy);
     return result;
+}
+
+lapse_result policies_validate_remove(const struct command *command, struct lapse_error *error)
+{
+    return object_name_validate(command->remove_policy.name, "policy", error);
 }
 
 static lapse_result check_version(struct apply *apply, const struct policy *was)
@@ -199,7 +202,7 @@ static lapse_result store_policy(struct apply *apply, struct policy *policy)
     return result;
 }
 
-static lapse_result apply_policy(struct apply *apply)
+lapse_result policies_apply_put(struct apply *apply)
 {
     struct policy *policy;
     bool same = false;
@@ -218,7 +221,7 @@ static lapse_result apply_policy(struct apply *apply)
 
 /* Grants under the policy remain valid. After the last policy is removed, the built-in rule, which requires one
  * approver, applies again. */
-static lapse_result remove_policy(struct apply *apply)
+lapse_result policies_apply_remove(struct apply *apply)
 {
     const struct command *command = apply->command;
     const struct policy *was = policies_find(apply->store, command->remove_policy.name);
@@ -240,9 +243,4 @@ static lapse_result remove_policy(struct apply *apply)
     movers_lost(apply, slice_str("*"));
     buf_free(&bytes);
     return result;
-}
-
-lapse_result policies_apply(struct apply *apply)
-{
-    return apply->command->type == COMMAND_APPLY_POLICY ? apply_policy(apply) : remove_policy(apply);
 }

@@ -1,12 +1,10 @@
-/* The context of one command while the store applies it.
- *
- * Each command has two functions. X_validate() checks the command's syntax and limits without reading the store.
- * X_apply() checks the command against the state and, only if apply_acts() returns true, changes the state. A
- * rejected command changes nothing, and its error is in apply_error(). */
+/* The context of one command while the store applies it. A handler changes the state only if apply_acts() returns
+ * true. A rejected command changes nothing, and its error is in apply_error(). */
 #ifndef LAPSE_STORE_STATE_APPLY_H
 #define LAPSE_STORE_STATE_APPLY_H
 
 #include "proto/policy/policy.h"
+#include "store/command_table.h"
 #include "store/state/internal.h"
 
 /* A command that is being applied. */
@@ -17,10 +15,11 @@ struct apply {
     store_event_cb on_event;
     void *arg;
     struct store_outcome *outcome;
-    bool is_dry_run;          /* A dry run by store_would_change(): nothing may change. */
-    bool waits;               /* The request waits for its subject's first login. */
-    string_id arrived;        /* The person whose groups have just become known, or 0. */
-    struct slice eligibility; /* The name of the eligibility that satisfied the request's rule. */
+    const struct command_spec *spec; /* The command's row in the command table. Set by command_dispatch(). */
+    bool is_dry_run;                 /* A dry run by store_would_change(): nothing may change. */
+    bool waits;                      /* The request waits for its subject's first login. */
+    string_id arrived;               /* The person whose groups have just become known, or 0. */
+    struct slice eligibility;        /* The name of the eligibility that satisfied the request's rule. */
     /* For previews and requests by an enforcement point (store/operations/presenters.h). A slot of 0 means none. */
     uint32_t token_slot;   /* The grant whose token the requester presented. */
     uint32_t stopped_slot; /* An earlier grant for the same access that another principal denied or revoked. */

@@ -133,6 +133,21 @@ Test(store_rules, authorization_does_not_depend_on_the_state)
         }
         expect_not(grant_state_is_ended((enum grant_state)a->state), "nothing leads out of an ended state");
     }
+    /* Every command has a complete row, whose callers agree with the command's transitions. */
+    for (enum command_type type = COMMAND_REQUEST; type <= COMMAND_LAST; type++) {
+        const struct command_spec *spec = command_spec_of(type);
+        const char *name = command_type_name(type);
+        uint32_t permitted = 0;
+        for (size_t i = 0; (a = transitions_at(i)) != NULL; i++)
+            permitted |= a->command == (int)type ? a->permitted : 0;
+        expect(spec->apply != NULL, "%s has no row in the command table", name);
+        expect((spec->needs != 0) != (spec->classify != NULL), "%s must have either `needs` or `classify`", name);
+        if (spec->callers.permitted == 0)
+            expect(permitted != 0 && spec->callers.is_checked_by_handler, "%s has no callers", name);
+        else
+            expect(spec->callers.refusal != NULL && (permitted == 0 || permitted == spec->callers.permitted), "%s",
+                   name);
+    }
 }
 
 Test(store_rules, a_cluster_begins_with_its_recovery_key)
