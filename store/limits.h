@@ -38,6 +38,9 @@
 /* Maximum number of receipts (24 bytes each, plus reasons) that are kept for completed barriers. Open barriers may wait
  * for the same number of receipts, or for LIMIT_RECEIPTS_OPEN while few barriers are open. */
 #define LIMIT_RECEIPTS 1000000u
+/* Number of open barriers at which the limit on awaited receipts drops from LIMIT_RECEIPTS_OPEN to LIMIT_RECEIPTS.
+ * Each deregistration of an enforcement point may examine all open barriers. */
+#define LIMIT_BARRIERS_OPEN_FEW 512u
 /* Maximum number of open sessions in the cluster. One principal's enforcement points get at most half. At the limit, a
  * new session is rejected and its access is denied. */
 #define LIMIT_SESSIONS 262144u

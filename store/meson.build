@@ -16,11 +16,12 @@ store_sources = [
     'lookup/review_index.c', 'lookup/role_expiry_lookup.c', 'lookup/role_grants.c', 'lookup/role_lookup.c', 'lookup/rules.c',
     'lookup/scim_lookup.c'),
   files(
-    'changes/events.c', 'changes/objects.c'),
+    'changes/barrier_storage.c', 'changes/events.c', 'changes/objects.c'),
   files(
     'tasks/earlier_denials.c', 'tasks/task_requests.c', 'tasks/tasks.c'),
   files(
-    'enforcement/apply_points.c', 'enforcement/barrier_steps.c', 'enforcement/catalogs.c', 'enforcement/exposure_evidence.c',
+    'enforcement/apply_points.c', 'enforcement/barrier_queries.c', 'enforcement/barrier_steps.c',
+    'enforcement/catalogs.c', 'enforcement/exposure_evidence.c',
     'enforcement/exposure_match.c', 'enforcement/exposure_operations.c', 'enforcement/exposure_search.c',
     'enforcement/exposure_summary.c', 'enforcement/exposures.c', 'enforcement/point_owners.c',
     'enforcement/probe_results.c', 'enforcement/standing_access.c', 'enforcement/use_records.c',

@@ -5,8 +5,6 @@
 
 #include "store/state/apply.h"
 
-/* Removes at most `max` barriers whose retention period is over. */
-void barriers_evict(struct store *store, uint32_t max, int64_t now_ms);
 /* Prepares ("announces") a barrier: sets its ID and counts the enforcement points that must confirm. Call this function
  * before the first event of the revocation. All events contain the ID and the count until the barrier is opened or
  * finished. */

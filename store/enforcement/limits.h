@@ -48,9 +48,6 @@
 #define LIMIT_POINT_OWNED_MS (30LL * 24 * 3600 * 1000)
 /* Maximum number of catalogs of one principal. A catalog lists the resources that a proxy or provisioner serves. */
 #define LIMIT_CATALOGS_PER_PRINCIPAL 128u
-/* Number of open barriers at which the limit on awaited receipts drops from LIMIT_RECEIPTS_OPEN to LIMIT_RECEIPTS.
- * Each deregistration of an enforcement point may examine all open barriers. */
-#define LIMIT_BARRIERS_OPEN_FEW 512u
 /* Maximum number of barriers in which one command records the receipt of a deregistered enforcement point, from feature
  * level 2. Later commands record the remaining receipts. */
 #define LIMIT_DEPARTURE_RECEIPTS 512u

@@ -13,9 +13,9 @@
 
 #include "base/check.h"
 #include "proto/command/command_internal.h"
+#include "store/changes/barrier_storage.h"
 #include "store/cluster/cluster_time.h"
 #include "store/cluster/epochs.h"
-#include "store/enforcement/barrier_steps.h"
 #include "store/grants/retention.h"
 #include "store/lookup/login_lookup.h"
 #include "store/lookup/permissions.h"

@@ -1,4 +1,4 @@
-/* Queries about enforcement points and sessions. barrier_steps.c has the queries about barriers. */
+/* Queries about enforcement points and sessions. barrier_queries.c has the queries about barriers. */
 #include "store/lookup/lock_lookup.h"
 
 bool store_point_is_locked(const struct store *store, struct slice id)

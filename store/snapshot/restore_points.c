@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
+#include "store/changes/barrier_storage.h"
 #include "store/lifecycle/leavers.h"
 #include "store/lifecycle/movers.h"
 #include "store/snapshot/restore.h"
@@ -225,7 +226,7 @@ const char *restore_barrier(struct store *store, struct restored_points *read, s
 
 static bool is_receipt_entry_valid(const struct disk_receipt_entry *entry)
 {
-    bool waits = entry->level == 0;
+    bool waits = entry->level == NO_RECEIPT;
     return entry->level <= RECEIPT_RECEIVED && entry->time_ms <= LIMIT_TIME_MS_MAX &&
            lapse_is_ok(text_validate(entry->reason, LIMIT_RECEIPT_REASON, "reason", NULL)) &&
            (!waits || (entry->time_ms == 0 && entry->reason.len == 0 && !entry->not_ended && !entry->emitted));
@@ -250,29 +251,21 @@ static const char *insert_receipt_entry(struct store *store, const struct barrie
         (n > 0 && record->point <= u48_get(entries[n - 1].revision)))
         return "receipts out of order";
     struct point_item *point = points_at(&store->points, item);
-    if (record->level == 0 && (point->state == POINT_DEREGISTERED || u48_get(receipt_list->done_revision) != 0))
+    if (record->level == NO_RECEIPT &&
+        (point->state == POINT_DEREGISTERED || u48_get(receipt_list->done_revision) != 0))
         return "a barrier waits for a receipt that can never arrive";
     if (record->emitted && u48_get(receipt_list->done_revision) != 0)
         return "invalid receipt";
-    entries[n] = (struct receipt_entry){
-        .revision = u48_of(record->point),
-        .time_ms = u48_of(record->time_ms),
-        .point = item,
-        .reason = strings_intern(&store->strings, record->reason),
-        .level = (uint8_t)record->level,
-        .not_ended = record->not_ended,
-        .emitted = record->emitted,
-    };
-    receipt_list->members += receipt_member(record->point);
-    point->refs++;
-    if (record->level == RECEIPT_ENFORCED && u48_get(receipt_list->revision) > u48_get(point->confirmed))
-        point->confirmed = receipt_list->revision;
-    if (record->level == 0) {
-        point->waits++;
-        receipt_list->counts[0]++;
-    } else {
-        receipt_list_count(receipt_list, u48_get(barrier->id), n, store->strings.chunks, &store->sum);
-    }
+    receipt_list_add_point(store, receipt_list, n, item);
+    const struct receipt receipt = {.barrier = u48_get(barrier->id),
+                                    .level = (enum receipt_level)record->level,
+                                    .time_ms = (int64_t)record->time_ms,
+                                    .reason = record->reason,
+                                    .not_ended = record->not_ended};
+    if (record->level != NO_RECEIPT)
+        receipt_list_put(store, receipt_list, n, &receipt, record->emitted);
+    if (record->level == RECEIPT_ENFORCED)
+        point_note_confirmed(point, u48_get(receipt_list->revision));
     return NULL;
 }
 
@@ -376,7 +369,8 @@ static const char *check_receipt_list(const struct store *store, const struct ba
         return is_in_progress(store, u48_get(barrier->id)) ? NULL : "a barrier refers to a missing bulk revocation";
     }
     bool open = u48_get(receipt_list->done_revision) == 0;
-    return open == (receipt_list->counts[0] > 0) ? NULL : "a barrier's state does not match its outstanding receipts";
+    return open == (receipt_list->counts[NO_RECEIPT] > 0) ? NULL
+                                                          : "a barrier's state does not match its outstanding receipts";
 }
 
 static const char *check_barriers(struct store *store, struct completed_barrier *completed, uint32_t *n_completed)

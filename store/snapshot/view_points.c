@@ -100,14 +100,14 @@ static bool read_session(const struct points_view *view, const void *item, struc
     return session_is_live(session, frozen_at(&view->points, session->point));
 }
 
-static const struct receipt_list *receipt_list_of(const struct points_view *view, const struct barrier_item *barrier)
+static const struct receipt_list *frozen_receipts(const struct points_view *view, const struct barrier_item *barrier)
 {
     return barrier->receipt_list == 0 ? NULL : frozen_at(&view->receipt_lists, barrier->receipt_list);
 }
 
 static uint32_t count_entries(const struct points_view *view, uint32_t item)
 {
-    const struct receipt_list *receipt_list = receipt_list_of(view, frozen_at(&view->barriers, item));
+    const struct receipt_list *receipt_list = frozen_receipts(view, frozen_at(&view->barriers, item));
     return receipt_list == NULL || receipt_list->block == NULL ? 0 : receipt_list->block->n;
 }
 
@@ -174,7 +174,7 @@ void points_view_put_barrier(const struct points_view *view, uint32_t i, uint8_t
     static const struct receipt_list none;
     uint32_t item = view->sorted_barriers[i].item;
     const struct barrier_item *barrier = frozen_at(&view->barriers, item);
-    const struct receipt_list *receipt_list = barrier->receipt_list == 0 ? &none : receipt_list_of(view, barrier);
+    const struct receipt_list *receipt_list = barrier->receipt_list == 0 ? &none : frozen_receipts(view, barrier);
     disk_barrier_put(writer, DISK_SNAPSHOT_BARRIERS,
                      &(struct disk_barrier){
                          .id = u48_get(barrier->id),
@@ -198,8 +198,8 @@ void points_view_put_receipts(const struct points_view *view, uint32_t i, uint8_
 {
     const struct receipt_batch *batch = &view->batches[i];
     const struct barrier_item *barrier = frozen_at(&view->barriers, batch->barrier);
-    const struct receipt_block *block = receipt_list_of(view, barrier)->block;
-    const bool is_open = u48_get(receipt_list_of(view, barrier)->done_revision) == 0;
+    const struct receipt_block *block = frozen_receipts(view, barrier)->block;
+    const bool is_open = u48_get(frozen_receipts(view, barrier)->done_revision) == 0;
     size_t mark = wire_begin(writer, DISK_SNAPSHOT_RECEIPTS);
     wire_put_uint(writer, DISK_BARRIER_RECEIPTS_BARRIER, u48_get(barrier->id));
     for (uint32_t position = batch->first; position < block->n && position < batch->first + SNAPSHOT_RECEIPT_ENTRIES;

@@ -1,4 +1,4 @@
-/* The container for barriers: their items, lists and digests. barrier_steps.c opens and completes them. */
+/* The container for barriers: their items, lists and digests. store/changes/barrier_storage.c changes them. */
 #include "store/state/barriers.h"
 
 #include <stdlib.h>
@@ -110,8 +110,10 @@ struct receipt_block *receipt_block_new(const struct barriers *barriers, uint32_
     return block;
 }
 
-struct receipt_entry *receipt_find(const struct receipt_block *block, uint64_t revision)
+const struct receipt_entry *barrier_find_waiting(const struct barriers *barriers, uint32_t item, uint64_t revision)
 {
+    const struct receipt_list *receipts = receipt_list_of(barriers, item);
+    const struct receipt_block *block = receipts == NULL ? NULL : receipts->block;
     uint32_t low = 0, high = block == NULL ? 0 : block->n;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
@@ -122,39 +124,15 @@ struct receipt_entry *receipt_find(const struct receipt_block *block, uint64_t r
     }
     if (block == NULL || low == block->n || u48_get(block->entries[low].revision) != revision)
         return NULL;
-    return (struct receipt_entry *)&block->entries[low];
+    return block->entries[low].level == NO_RECEIPT ? &block->entries[low] : NULL;
 }
 
 uint32_t receipt_list_count_unemitted(const struct receipt_list *receipt_list)
 {
     uint32_t n = 0;
-    for (size_t level = 1; level < ARRAY_LEN(receipt_list->counts); level++)
+    for (size_t level = NO_RECEIPT + 1; level < ARRAY_LEN(receipt_list->counts); level++)
         n += receipt_list->counts[level];
     return n - receipt_list->emitted;
-}
-
-void receipt_list_count(struct receipt_list *receipt_list, uint64_t barrier, uint32_t position, uint8_t *const *chunks,
-                        struct store_digest *sum)
-{
-    const struct receipt_entry *entry = &receipt_list->block->entries[position];
-    const struct store_digest digest = receipt_digest(barrier, entry, chunks);
-    if (entry->emitted)
-        receipt_list->emitted++;
-    else if (receipt_list->unemitted != NULL)
-        receipt_list->unemitted[receipt_list_count_unemitted(receipt_list)] = position;
-    receipt_list->counts[entry->level]++;
-    receipt_list->not_ended += entry->not_ended;
-    digest_add(&receipt_list->receipts_sum, digest);
-    digest_add(sum, digest);
-}
-
-/* The finalizer of MurmurHash3. Unlike a sum of revisions, a sum of these hashes is almost certainly different for
- * different sets of points. */
-uint64_t receipt_member(uint64_t revision)
-{
-    revision = (revision ^ revision >> 33) * 0xFF51AFD7ED558CCDULL;
-    revision = (revision ^ revision >> 33) * 0xC4CEB9FE1A85EC53ULL;
-    return revision ^ revision >> 33;
 }
 
 static void read_receipt_list(const struct receipt_list *receipt_list, struct barrier *barrier)

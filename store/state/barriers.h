@@ -17,13 +17,16 @@
 #include "store/points.h"
 #include "store/state/digest.h"
 
+/* The level of an entry while the barrier waits for its point. */
+#define NO_RECEIPT 0
+
 /* The receipt of one enforcement point in a barrier's scope. */
 struct receipt_entry {
     struct u48 revision; /* Revision of the point's registration. */
     struct u48 time_ms;
     uint32_t point; /* Item in struct points. */
     string_id reason;
-    uint8_t level;  /* enum receipt_level, or 0 while the barrier waits for this point. */
+    uint8_t level;  /* enum receipt_level, or NO_RECEIPT. */
     bool not_ended; /* Sessions that the point had admitted may still be open. */
     bool emitted;   /* An event contains this receipt. Meaningful only while the barrier is open. */
 };
@@ -43,7 +46,7 @@ struct receipt_list {
     struct u48 revision; /* The revision that points must confirm; 0 while a bulk revocation is in progress. */
     struct u48 done_ms, done_revision;
     string_id selector; /* An encoded lapse.disk.v1.Selector, or 0 if the barrier selects its grant. */
-    uint32_t counts[RECEIPT_RECEIVED + 1]; /* Entries by level; index 0 counts those without a receipt. */
+    uint32_t counts[RECEIPT_RECEIVED + 1]; /* Number of entries of each level, including NO_RECEIPT. */
     uint32_t not_ended;                    /* Number of entries with `not_ended` set. */
     uint32_t emitted;                      /* Number of receipts already emitted; 0 once the barrier is complete. */
     uint64_t members; /* A hash of the set of points in scope, which stands for that set in the store's digest. */
@@ -105,21 +108,26 @@ static inline struct receipt_list *receipt_list_at(const struct barriers *barrie
 {
     return slabs_at(&barriers->receipt_lists, receipt_list);
 }
+/* Returns the barrier's receipt list, or NULL if it has none. */
+static inline struct receipt_list *receipt_list_of(const struct barriers *barriers, uint32_t item)
+{
+    const uint32_t receipt_list = barrier_at(barriers, item)->receipt_list;
+    return receipt_list == 0 ? NULL : receipt_list_at(barriers, receipt_list);
+}
+static inline bool barrier_is_open(const struct barriers *barriers, uint32_t item)
+{
+    const struct receipt_list *receipts = receipt_list_of(barriers, item);
+    return receipts != NULL && u48_get(receipts->done_revision) == 0;
+}
 /* Returns the item of the barrier with this ID, or 0. */
 uint32_t barriers_find(const struct barriers *barriers, uint64_t id);
 void barriers_index(struct barriers *barriers, uint32_t item);
 void barriers_append(struct barriers *barriers, struct barrier_list *list, uint32_t item);
 struct receipt_block *receipt_block_new(const struct barriers *barriers, uint32_t n);
-/* Returns the entry of the point that registered at `revision`, or NULL if the point is not in scope. */
-struct receipt_entry *receipt_find(const struct receipt_block *block, uint64_t revision);
+/* Returns the entry of the point that registered at `revision`, or NULL if the barrier does not wait for that point. */
+const struct receipt_entry *barrier_find_waiting(const struct barriers *barriers, uint32_t item, uint64_t revision);
 /* Returns the number of an open barrier's receipts that have not been emitted. */
 uint32_t receipt_list_count_unemitted(const struct receipt_list *receipt_list);
-/* Counts an entry that has just received its receipt, and adds the receipt to `sum`. The caller updates the receipt
- * list's `counts[0]`. */
-void receipt_list_count(struct receipt_list *receipt_list, uint64_t barrier, uint32_t position, uint8_t *const *chunks,
-                        struct store_digest *sum);
-/* Returns one point's contribution to receipt_list.members, the hash of the points in a barrier's scope. */
-uint64_t receipt_member(uint64_t revision);
 
 void barrier_read(const struct barriers *barriers, uint32_t item, uint8_t *const *chunks, struct barrier *barrier);
 struct store_digest barrier_digest(const struct barrier_item *item, const struct receipt_list *receipt_list,

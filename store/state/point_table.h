@@ -92,6 +92,13 @@ static inline struct point_item *points_at(const struct points *points, uint32_t
     return slabs_at(&points->items, item);
 }
 
+/* Records that the point has confirmed `revision`, unless it has confirmed a later one. */
+static inline void point_note_confirmed(struct point_item *point, uint64_t revision)
+{
+    if (revision > u48_get(point->confirmed))
+        point->confirmed = u48_of(revision);
+}
+
 static inline bool point_is_registered(const struct point_item *point)
 {
     return point->state == POINT_LIVE || point->state == POINT_FENCED;
