@@ -156,13 +156,13 @@ static bool has_old_revocations(const struct store *store, const struct reporter
 }
 
 /* Returns `after_revision` for the window of a registered instance whose sessions are accounted for up to `revision`.
- * Returns 0 if the exposure must cover the whole scope instead. */
+ * Returns NO_WINDOW if the exposure must cover the whole scope instead. */
 static uint64_t find_window_start(const struct store *store, const struct reporter *reporter, uint64_t revision)
 {
     const uint32_t point = points_find(&store->points, &reporter->point.instance);
-    if (store->level < LEVEL_SECOND || revision == 0 || has_old_revocations(store, reporter, point) ||
+    if (store->level < LEVEL_SECOND || revision == NO_WINDOW || has_old_revocations(store, reporter, point) ||
         may_miss_grants(store, point, revision))
-        return 0;
+        return NO_WINDOW;
     return revision;
 }
 
@@ -280,7 +280,7 @@ static bool inherit_exposures(const struct store *store, const struct reporter *
             truncated->after_revision = min_u64(truncated->after_revision, earlier->after_revision);
         /* No grant shows that a lock on another presenter covers the session. */
         if (earlier->session.presenter.len > 0 && !slice_equal(earlier->session.presenter, earlier->session.subject))
-            truncated->after_revision = 0;
+            truncated->after_revision = NO_WINDOW;
         for (struct slice rest = earlier->grants; exposed_grant_next(&rest, &exposed);) {
             const struct grant_period period = period_of_grant(store, slot_find(store, exposed.grant));
             truncated->after_revision = min_u64(truncated->after_revision, period.ended_revision - 1);
@@ -300,10 +300,10 @@ static void record_truncation(struct apply *apply, const struct reporter *report
     uint32_t i;
     const struct exposure *old = find_own(store, reporter, EXPOSURE_TRUNCATED, &i) ? exposure_at(store, i) : NULL;
     exposure.widened = true;
-    exposure.after_revision = reported == 0 ? 0 : max_u64(reported, reporter->point.revision);
+    exposure.after_revision = reported == NO_WINDOW ? NO_WINDOW : max_u64(reported, reporter->point.revision);
     /* Only the ABSENT exposure of an earlier instance describes the grants that ended before the registration. */
     if (!inherit_exposures(store, reporter, &exposure) && old == NULL && reported < reporter->point.revision)
-        exposure.after_revision = 0;
+        exposure.after_revision = NO_WINDOW;
     if (old == NULL || exposure.after_revision < old->after_revision)
         exposure.after_revision = find_window_start(store, reporter, exposure.after_revision);
     else
@@ -625,10 +625,10 @@ static void open_with_usable_grants(struct apply *apply, struct exposure *exposu
     const bool has_window = store->level >= LEVEL_SECOND && !is_unknown;
     exposure->widened = is_unknown || (has_window && is_losing_fleet(store, exposure->scope)) ||
                         !index_visit_scope(store, exposure->scope, LIMIT_EXPOSURE_SCAN, add_if_usable, usable);
-    exposure->after_revision = exposure->widened && has_window ? usable->after_revision : 0;
+    exposure->after_revision = exposure->widened && has_window ? usable->after_revision : NO_WINDOW;
     exposure->grants = buf_slice(&usable->grants);
-    if (exposure->after_revision != 0 ? exposure_may_have_grants(store, exposure, LIMIT_EXPOSURE_BRIEF_SCAN)
-                                      : exposure->widened || exposure->grants.len > 0)
+    if (exposure->after_revision != NO_WINDOW ? exposure_may_have_grants(store, exposure, LIMIT_EXPOSURE_BRIEF_SCAN)
+                                              : exposure->widened || exposure->grants.len > 0)
         exposure_open(apply, exposure);
     buf_free(&usable->grants);
 }
@@ -656,7 +656,8 @@ static void record_check_only(struct apply *apply, struct exposure *exposure, ui
                                (store_epoch_start(store, &start) && registered <= start.revision);
     for (uint32_t i = range.first; i < range.end; i++) {
         const struct exposure *old = exposure_at(store, i);
-        if (old->kind != EXPOSURE_CHECK_ONLY || old->after_revision == 0 || !slice_equal(old->scope, exposure->scope))
+        if (old->kind != EXPOSURE_CHECK_ONLY || old->after_revision == NO_WINDOW ||
+            !slice_equal(old->scope, exposure->scope))
             continue;
         exposure->instance = (struct random_id){{0}};
         exposure->since_ms = old->since_ms;
@@ -701,7 +702,7 @@ static void record_absence(struct apply *apply, uint32_t point, enum point_end e
         exposure_open(apply, &exposure);
     } else {
         const bool has_unknown_sessions =
-            truncated != NULL && (truncated->after_revision == 0 || may_have_old_grants(store, truncated));
+            truncated != NULL && (truncated->after_revision == NO_WINDOW || may_have_old_grants(store, truncated));
         open_with_usable_grants(apply, &exposure, &usable,
                                 has_unknown_sessions || has_old_revocations(store, &reporter, point) ||
                                     may_miss_grants(store, point, usable.after_revision));

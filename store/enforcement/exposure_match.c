@@ -310,8 +310,9 @@ static bool matches_point(const struct selector *selector, const struct exposure
  * grants that the store has removed early stop counting after LIMIT_CHECK_ONLY_MS. */
 static bool has_complete_window(const struct store *store, const struct exposure *exposure)
 {
-    return exposure->after_revision != 0 && !(exposure->kind == EXPOSURE_CHECK_ONLY && exposure->grants_dropped &&
-                                              store->time_ms < exposure->until_ms + LIMIT_CHECK_ONLY_MS);
+    return exposure->after_revision != NO_WINDOW &&
+           !(exposure->kind == EXPOSURE_CHECK_ONLY && exposure->grants_dropped &&
+             store->time_ms < exposure->until_ms + LIMIT_CHECK_ONLY_MS);
 }
 
 bool exposure_matches(const struct exposure_selection *selection, const struct exposure *exposure)

@@ -299,7 +299,8 @@ static void expire_exposure(struct apply *apply, const struct object *object)
         exposure_may_have_grants(store, &exposure, LIMIT_EXPOSURE_SCAN)) {
         exposure.attest_ms = apply->now_ms + LIMIT_CHECK_ONLY_MS;
         /* A merged record, or a record from feature level 1, gets its window now. */
-        exposure.after_revision += exposure.after_revision == 0;
+        if (exposure.after_revision == NO_WINDOW)
+            exposure.after_revision = 1;
         exposure.widened = true;
         exposure.grants = (struct slice){0};
         exposure_update(store, &exposure);
@@ -315,7 +316,7 @@ static const char *check_exposure(const struct store *store, const struct object
     char name[LIMIT_OBJECT_NAME];
     if (!exposure_read(object->value, &exposure) || exposure.kind < EXPOSURE_SESSION ||
         exposure.kind > EXPOSURE_CHECK_ONLY || exposure.id == 0 || exposure.id > store->revision ||
-        (exposure.after_revision != 0 && (store->level < LEVEL_SECOND || !exposure.widened)) ||
+        (exposure.after_revision != NO_WINDOW && (store->level < LEVEL_SECOND || !exposure.widened)) ||
         !lapse_is_ok(principal_validate(exposure.principal, "principal", NULL)) || exposure.scope.len == 0 ||
         !lapse_is_ok(scope_validate(exposure.scope, NULL)) ||
         !lapse_is_ok(locations_validate(exposure.locations, exposure.scope, NULL)) ||

@@ -86,7 +86,7 @@ static void set_window(struct exposure_index *index, const struct exposure *expo
 {
     struct window_entry key = {slice_str(""), exposure};
     struct slice rest = exposure->scope;
-    for (bool has_next = exposure->after_revision != 0; has_next; has_next = scope_next(&rest, &key.pattern)) {
+    for (bool has_next = exposure->after_revision != NO_WINDOW; has_next; has_next = scope_next(&rest, &key.pattern)) {
         uint32_t i = sorted_list_lower_bound(&index->windows, is_before_window, &key);
         if (is_present) {
             sorted_list_insert(&index->windows, i, (uintptr_t)memcpy(mem_alloc(sizeof key), &key, sizeof key));

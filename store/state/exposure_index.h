@@ -5,6 +5,10 @@
 #include "proto/command/exposure.h"
 #include "store/memory/sorted_list.h"
 
+/* The `after_revision` of an exposure without a window. If the exposure is widened, it covers its whole scope. The
+ * value is less than every revision, so the minimum of two values is the one that covers more. */
+#define NO_WINDOW 0u
+
 struct object;
 struct store;
 
