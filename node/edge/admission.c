@@ -56,7 +56,7 @@ struct admission_entry {
     uint32_t connections;
     uint32_t slot_pool; /* Number of this principal's connections that hold a slot. */
     uint32_t calls;
-    uint64_t held;
+    uint64_t held_bytes;
     struct bucket requests, writes;
     char principal[];
 };
@@ -66,7 +66,7 @@ struct admission {
     struct admission_limits limits;
     struct admission_entry *entries; /* Hash table by principal. */
     struct slot_pool slot_pool;
-    uint64_t held;
+    uint64_t held_bytes;
 };
 
 #define THOUSANDTHS 1000
@@ -187,7 +187,7 @@ bool admission_has_spare_connections(struct admission *admission, const struct a
 
 static void free_if_unused(struct admission *admission, struct admission_entry *entry)
 {
-    if (entry->connections > 0 || entry->held > 0)
+    if (entry->connections > 0 || entry->held_bytes > 0)
         return;
     CHECK(entry->calls == 0 && entry->slot_pool == 0);
     HASH_DEL(admission->entries, entry);
@@ -268,16 +268,16 @@ lapse_result admission_hold(struct admission *admission, struct admission_entry 
 {
     lapse_result result = lapse_ok();
     lock_admission(admission);
-    if (entry->held + bytes > admission->limits.held_per_principal)
+    if (entry->held_bytes + bytes > admission->limits.held_per_principal)
         result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                             "%s has too many unread responses on this node: read them before sending more requests",
                             entry->principal);
-    else if (admission->held + bytes > admission->limits.held_max)
+    else if (admission->held_bytes + bytes > admission->limits.held_max)
         result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                             "this node is buffering too many unread responses: retry later, or use another node");
     if (lapse_is_ok(result)) {
-        entry->held += bytes;
-        admission->held += bytes;
+        entry->held_bytes += bytes;
+        admission->held_bytes += bytes;
     }
     unlock_admission(admission);
     return result;
@@ -286,9 +286,9 @@ lapse_result admission_hold(struct admission *admission, struct admission_entry 
 void admission_unhold(struct admission *admission, struct admission_entry *entry, uint64_t bytes)
 {
     lock_admission(admission);
-    CHECK(bytes <= entry->held && bytes <= admission->held);
-    entry->held -= bytes;
-    admission->held -= bytes;
+    CHECK(bytes <= entry->held_bytes && bytes <= admission->held_bytes);
+    entry->held_bytes -= bytes;
+    admission->held_bytes -= bytes;
     free_if_unused(admission, entry);
     unlock_admission(admission);
 }

@@ -66,7 +66,7 @@ struct connection {
 };
 
 /* A copy of the connection's identity, because requests start and finish while it is being closed. */
-struct target {
+struct closing_connection {
     struct agent_connection where;
     uint64_t cookie;
     uint64_t binding_id;
@@ -94,7 +94,7 @@ struct connections {
     bool stopping;
     pthread_t thread;
     /* Multipath TCP connections of a previous agent that are not gone yet. Only `thread` changes them. */
-    struct target *leftovers;
+    struct closing_connection *leftovers;
     _Atomic(size_t) n_leftovers;
 };
 
@@ -513,7 +513,7 @@ static bool must_close(struct binding *binding)
     return false;
 }
 
-static void close_target(struct connections *connections, const struct target *target)
+static void close_target(struct connections *connections, const struct closing_connection *target)
 {
     struct lapse_error error;
     bool closed = lapse_is_ok(helper_close_connection(connections->helper, &target->where, target->cookie, &error));
@@ -536,7 +536,7 @@ static void close_leftovers(struct connections *connections)
     struct lapse_error error;
     size_t n = 0;
     for (size_t i = 0; i < connections->n_leftovers; i++) {
-        const struct target target = connections->leftovers[i];
+        const struct closing_connection target = connections->leftovers[i];
         if (!lapse_is_ok(helper_close_connection(connections->helper, &target.where, target.cookie, &error)))
             connections->leftovers[n++] = target;
     }
@@ -546,7 +546,7 @@ static void close_leftovers(struct connections *connections)
 static void *run_closing_thread(void *arg)
 {
     struct connections *connections = arg;
-    struct target target;
+    struct closing_connection target;
     bool is_retry;
     thread_set_name("connections");
     while (wait_for_ending(connections, &is_retry)) {
@@ -561,7 +561,8 @@ static void *run_closing_thread(void *arg)
         pthread_mutex_unlock(&connections->ending_lock);
         bool closes = binding != NULL && must_close(binding);
         if (closes)
-            target = (struct target){binding->connection->where, binding->connection->key.cookie, binding->id};
+            target =
+                (struct closing_connection){binding->connection->where, binding->connection->key.cookie, binding->id};
         pthread_mutex_unlock(&connections->lock);
         if (closes)
             close_target(connections, &target);
@@ -573,7 +574,7 @@ static void *run_closing_thread(void *arg)
 
 struct left_behind {
     const struct helper_ports *ports;
-    struct target *targets;
+    struct closing_connection *targets;
     size_t n, capacity;
 };
 
@@ -583,7 +584,7 @@ static void on_left_behind(void *arg, const struct agent_connection *where, uint
     if (!helper_has_port(left->ports, where->server_port))
         return;
     ARRAY_GROW(left->targets, left->n, left->capacity);
-    left->targets[left->n++] = (struct target){.where = *where, .cookie = cookie};
+    left->targets[left->n++] = (struct closing_connection){.where = *where, .cookie = cookie};
 }
 
 static lapse_result close_left_behind(struct connections *connections, struct lapse_error *error)
@@ -596,7 +597,7 @@ static lapse_result close_left_behind(struct connections *connections, struct la
     /* A closed Multipath TCP connection can linger for a minute, so the agent starts without waiting for it. */
     connections->leftovers = left.targets;
     for (size_t i = 0; i < left.n && lapse_is_ok(result); i++) {
-        const struct target target = left.targets[i];
+        const struct closing_connection target = left.targets[i];
         if (target.where.mptcp_token != 0)
             connections->leftovers[connections->n_leftovers++] = target;
         else

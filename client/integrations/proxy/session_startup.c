@@ -30,7 +30,7 @@ static void copy_value(char *out, size_t size, const char *value)
 }
 
 /* The database that a client requests. */
-struct target {
+struct requested_database {
     char database[LIMIT_RESOURCE + 1];
     char resource[LIMIT_RESOURCE + 1]; /* Restricts the connection to this resource; "" allows any. */
 };
@@ -92,7 +92,8 @@ static bool parse_options(struct proxy_session *session, const char *options)
 }
 
 /* Returns false if the session was refused. */
-static bool parse_parameter(struct proxy_session *session, const struct pg_parameter *parameter, struct target *target)
+static bool parse_parameter(struct proxy_session *session, const struct pg_parameter *parameter,
+                            struct requested_database *target)
 {
     const char *name = parameter->name, *value = parameter->value;
     if (strcmp(name, "user") == 0) {
@@ -127,7 +128,8 @@ static void request_token(struct proxy_session *session)
 
 /* Refuses a connection from `lapse connect` if the requested database does not belong to the resource that the
  * connection is limited to. If that database is unknown, the hint assumes a sibling resource. */
-static void refuse_other(struct proxy_session *session, const struct target *target, const struct proxy_database *other)
+static void refuse_other(struct proxy_session *session, const struct requested_database *target,
+                         const struct proxy_database *other)
 {
     char message[2 * LIMIT_RESOURCE + 100], hint[2 * LIMIT_RESOURCE + LIMIT_DATABASE_NAME + 100];
     const char *slash = strrchr(target->resource, '/');
@@ -141,7 +143,7 @@ static void refuse_other(struct proxy_session *session, const struct target *tar
 }
 
 /* Finds the requested database. Returns false if the session was refused. */
-static bool find_target(struct proxy_session *session, const struct target *target)
+static bool find_target(struct proxy_session *session, const struct requested_database *target)
 {
     char message[LIMIT_RESOURCE + 100];
     const char *name = *target->database == '\0' ? session->user : target->database;
@@ -164,7 +166,7 @@ static bool find_target(struct proxy_session *session, const struct target *targ
 
 static void on_startup(struct proxy_session *session, const struct pg_opening *opening)
 {
-    struct target target = {.database = ""};
+    struct requested_database target = {.database = ""};
     struct pg_parameter parameter;
     struct slice rest = opening->parameters;
     while (pg_parameter_next(&rest, &parameter))
