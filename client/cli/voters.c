@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "client/lib/membership.h"
 #include "client/rpc.h"
+#include "proto/command/levels.h"
 
 #define POLL_INTERVAL_MS 200
 /* Nodes report their log indexes to each other once a second, so a round of a healthy cluster takes up to that long. */
@@ -16,8 +17,6 @@
 /* The responding node needs up to this time to report a voter that had just frozen as unresponsive. */
 #define DETECTION_MS 1500
 #define NODE_TIMEOUT_MS 2000u
-/* Nodes that support this feature level report their log index and their audit records to each other. */
-#define AUDIT_LEVEL 3u
 /* The audit log is checked after the Raft log, and a restarted node keeps its audit records. */
 #define AUDIT_ADVICE ". It is safe to restart another node, but do not remove or erase one yet"
 
@@ -60,7 +59,7 @@ static void read_own_figures(struct lapse_client *client, const struct lapse_clu
     voter->audit_revision = own->audit_revision;
     voter->audit_missing_records = own->audit_missing_records;
     /* A node of 0.6.0 signs only the part of its audit log that precedes all gaps. */
-    if (own->level < AUDIT_LEVEL && lapse_is_ok(lapse_audit_head(client, NULL, NODE_TIMEOUT_MS, &newest, NULL))) {
+    if (own->level < LEVEL_THIRD && lapse_is_ok(lapse_audit_head(client, NULL, NODE_TIMEOUT_MS, &newest, NULL))) {
         voter->audit_revision = newest.head.revision;
         lapse_audit_head_free(&newest);
     }
@@ -110,7 +109,8 @@ static lapse_result list_voters(struct cli *cli, const struct lapse_cluster_stat
             continue;
         if (strcmp(node->condition, "unresponsive") == 0 || strcmp(node->condition, "disk_stalled") == 0)
             return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", node->problem);
-        const bool needs_query = responder == NULL || responder->level < AUDIT_LEVEL || node->level < AUDIT_LEVEL;
+        /* From feature level 3, nodes report their log index and their audit records to each other. */
+        const bool needs_query = responder == NULL || responder->level < LEVEL_THIRD || node->level < LEVEL_THIRD;
         voters->list[voters->n++] =
             (struct voter){node->id, node->log_index, node->audit_revision, node->audit_missing_records, needs_query};
         needs_queries |= needs_query;

@@ -71,6 +71,15 @@ lapse_result record_source_first(struct lapse_client *client, uint32_t timeout_m
     return result;
 }
 
+lapse_result record_source_oldest(struct lapse_client *client, uint32_t timeout_ms,
+                                  const struct lapse_audit_head *newest, uint64_t *revision, struct lapse_error *error)
+{
+    struct record_range range = {.first = newest != NULL ? newest->oldest_revision : 0};
+    const lapse_result result = range.first != 0 ? lapse_ok() : record_source_first(client, timeout_ms, &range, error);
+    *revision = range.first;
+    return result;
+}
+
 void record_source_describe_loss(const struct lapse_audit_head *newest, uint64_t first, char *description, size_t size)
 {
     size_t n = newest->n_lost;

@@ -189,25 +189,24 @@ static lapse_result find_begin(const struct archiving *archiving, uint64_t *from
     const struct lapse_audit_head *newest = &archiving->newest;
     *from = archiving->verdict.records > 0 ? archiving->verdict.last + 1 : archiving->latest_first;
     /* An existing archive must not wait for older records that the node still lacks. */
-    struct record_range retained = {.first = *from != 0 ? newest->oldest_revision : 0};
-    lapse_result result = lapse_ok();
-    if (retained.first == 0)
-        result = record_source_first(archiving->cli->client, archiving->cli->timeout_ms, &retained, error);
+    uint64_t oldest;
+    lapse_result result = record_source_oldest(archiving->cli->client, archiving->cli->timeout_ms,
+                                               *from != 0 ? newest : NULL, &oldest, error);
     if (!lapse_is_ok(result))
         return result;
-    *from = *from != 0 ? *from : retained.first;
+    *from = *from != 0 ? *from : oldest;
     for (size_t i = 0; i < newest->n_lost; i++)
         if (newest->lost[i].last >= *from)
             return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                               "cannot continue %s: audit records %" PRIu64 " to %" PRIu64
                               " are lost; keep the directory as evidence, and start a new archive in another directory",
                               archiving->directory, newest->lost[i].first, newest->lost[i].last);
-    if (retained.first > *from)
+    if (oldest > *from)
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
             "%s continues with record %" PRIu64 ", but the nodes' oldest record is %" PRIu64
             "; copy the missing records from another archive, or start a new archive in another directory",
-            archiving->directory, *from, retained.first);
+            archiving->directory, *from, oldest);
     return result;
 }
 
@@ -440,23 +439,22 @@ static lapse_result require_no_older_records(const struct archiving *archiving, 
     lapse_result result = lapse_audit_head(client, NULL, archiving->cli->timeout_ms, &own, error);
     if (!lapse_is_ok(result))
         return result;
-    struct record_range retained = {.first = own.oldest_revision};
-    if (retained.first == 0) /* The node runs 0.6.0. */
-        result = record_source_first(client, archiving->cli->timeout_ms, &retained, error);
+    uint64_t oldest;
+    result = record_source_oldest(client, archiving->cli->timeout_ms, &own, &oldest, error);
     size_t i = 0;
-    for (; i < own.n_lost && own.lost[i].first <= retained.first; i++)
-        retained.first = own.lost[i].last + 1;
+    for (; i < own.n_lost && own.lost[i].first <= oldest; i++)
+        oldest = own.lost[i].last + 1;
     if (lapse_is_ok(result) && i < own.n_lost && own.lost[i].last < archiving->first)
         result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                             "the node may have records %" PRIu64 " to %" PRIu64
                             ", which a new backup omits because they precede a loss; save them with `lapse audit "
                             "export`, and set audit.require-backup = no until retention has deleted them",
-                            retained.first, own.lost[i].first - 1);
-    else if (lapse_is_ok(result) && retained.first < archiving->first)
+                            oldest, own.lost[i].first - 1);
+    else if (lapse_is_ok(result) && oldest < archiving->first)
         result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                             "the node's oldest record is %" PRIu64 ", but %s starts with %" PRIu64
                             "; restore the missing files, or move the directory aside and back up from this node",
-                            retained.first, archiving->directory, archiving->first);
+                            oldest, archiving->directory, archiving->first);
     lapse_audit_head_free(&own);
     return result;
 }

@@ -291,10 +291,10 @@ static int parse_range(struct cli *cli, const struct lapse_audit_head *newest, s
     /* Lost records stay in the range, so that the verification of the export reports them. An explicit range must not
      * wait for older records that the node still lacks. */
     const bool uses_head = newest->n_lost > 0 || cli_given(cli, "from-revision");
-    struct record_range retained = {.first = uses_head ? newest->oldest_revision : 0};
-    if (retained.first == 0 && !lapse_is_ok(record_source_first(cli->client, cli->timeout_ms, &retained, &error)))
+    const uint64_t last = newest->head.revision;
+    uint64_t first;
+    if (!lapse_is_ok(record_source_oldest(cli->client, cli->timeout_ms, uses_head ? newest : NULL, &first, &error)))
         return cli_fail(&error);
-    const uint64_t first = retained.first, last = newest->head.revision;
     export->from = cli_given(cli, "from-revision") ? (uint64_t)cli_number(cli, "from-revision") : first;
     export->to = cli_given(cli, "to-revision") ? (uint64_t)cli_number(cli, "to-revision") : last;
     if (export->from >= first && export->from <= export->to && export->to <= last)
