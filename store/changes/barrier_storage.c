@@ -43,13 +43,13 @@ static void drop_oldest(struct store *store, struct barrier_list *list)
     struct barriers *barriers = &store->barriers;
     uint32_t item = list->oldest;
     const struct barrier_item *stored = barrier_at(barriers, item);
-    digest_sub(&store->sum, digest_of_barrier(store, item));
+    digest_sub(&store->digest, digest_of_barrier(store, item));
     list->oldest = stored->newer;
     list->n--;
     if (stored->receipt_list != 0) {
         const struct receipt_list *receipts = receipt_list_at(barriers, stored->receipt_list);
         barriers->n_entries -= receipt_list_weight(receipts);
-        digest_sub(&store->sum, receipts->receipts_sum);
+        digest_sub(&store->digest, receipts->receipts_sum);
         for (uint32_t i = 0; receipts->block != NULL && i < receipts->block->n; i++) {
             const struct receipt_entry *entry = &receipts->block->entries[i];
             struct point_item *point = points_at(&store->points, entry->point);
@@ -57,7 +57,7 @@ static void drop_oldest(struct store *store, struct barrier_list *list)
             strings_unref(&store->strings, entry->reason);
             /* A deregistered point remains in the table until the last of its receipts is removed. */
             if (--point->refs == 0 && point->state == POINT_DEREGISTERED) {
-                digest_sub(&store->sum, point_digest(point, store->strings.chunks));
+                digest_sub(&store->digest, point_digest(point, store->strings.chunks));
                 strings_unref(&store->strings, point->id);
                 points_erase(&store->points, entry->point);
             }
@@ -201,7 +201,7 @@ bool barrier_set_points(struct store *store, uint32_t item, uint64_t grants, uin
 {
     struct barriers *barriers = &store->barriers;
     CHECK(barrier_is_open(barriers, item) && u48_get(receipt_list_of(barriers, item)->revision) == 0);
-    digest_sub(&store->sum, digest_of_barrier(store, item));
+    digest_sub(&store->digest, digest_of_barrier(store, item));
     struct barrier_item *stored = edit_barrier(barriers, item);
     struct receipt_list *receipts = edit_receipts(barriers, item);
     /* The empty receipt list has counted as one entry. */
@@ -240,14 +240,14 @@ void receipt_list_put(struct store *store, struct receipt_list *receipts, uint32
     instance->waits--;
     const struct store_digest digest = receipt_digest(receipt->barrier, entry, store->strings.chunks);
     digest_add(&receipts->receipts_sum, digest);
-    digest_add(&store->sum, digest);
+    digest_add(&store->digest, digest);
 }
 
 void barrier_put_receipt(struct store *store, uint32_t item, const struct receipt_entry *waiting,
                          const struct receipt *receipt)
 {
     struct barriers *barriers = &store->barriers;
-    digest_sub(&store->sum, digest_of_barrier(store, item));
+    digest_sub(&store->digest, digest_of_barrier(store, item));
     struct receipt_list *receipts = edit_receipts(barriers, item);
     struct receipt_block *block = receipts->block;
     const uint32_t position = (uint32_t)(waiting - block->entries);
@@ -322,5 +322,5 @@ void barrier_commit(struct store *store, uint32_t item, enum outcome outcome)
         receipts->unemitted = NULL;
         receipts->emitted = 0;
     }
-    digest_add(&store->sum, digest_of_barrier(store, item));
+    digest_add(&store->digest, digest_of_barrier(store, item));
 }

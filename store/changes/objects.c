@@ -69,7 +69,7 @@ static void unindex_login(struct store *store, const struct object *object)
 void objects_discard(struct store *store, enum object_kind kind, struct slice name)
 {
     if (store_object(store, kind, name) != NULL)
-        object_remove(&store->objects, &store->sum, kind, name);
+        object_remove(&store->objects, &store->digest, kind, name);
 }
 
 /* The indexes that are derived from objects. A changed object is removed and added again. */
@@ -106,7 +106,7 @@ static const struct object *replace_object(struct store *store, const struct obj
     const struct object *was = object_find(&store->objects, object->kind, object->name);
     if (was != NULL)
         remove_from_index(store, was);
-    const struct object *now = object_put(&store->objects, &store->sum, object);
+    const struct object *now = object_put(&store->objects, &store->digest, object);
     objects_add_to_index(store, now);
     return now;
 }
@@ -130,7 +130,7 @@ void objects_delete(struct apply *apply, enum store_event_type type, enum object
     CHECK(was != NULL);
     remove_from_index(store, was);
     events_emit(apply, &(struct store_event){.type = type, .object = last != NULL ? last : was});
-    object_remove(&store->objects, &store->sum, kind, was->name);
+    object_remove(&store->objects, &store->digest, kind, was->name);
 }
 
 void objects_roll_back(struct store *store, const struct object_journal *journal)
@@ -141,7 +141,7 @@ void objects_roll_back(struct store *store, const struct object_journal *journal
             (void)replace_object(store, object);
         } else {
             remove_from_index(store, object_find(&store->objects, object->kind, object->name));
-            object_remove(&store->objects, &store->sum, object->kind, object->name);
+            object_remove(&store->objects, &store->digest, object->kind, object->name);
         }
     }
 }

@@ -85,11 +85,11 @@ lapse_result epochs_apply_begin(struct apply *apply)
     store->epoch = command->begin_epoch.epoch;
     /* Remove the leader preference, because it names the node IDs of the cluster before the restore. */
     if (store_preference(store).set_ms != 0)
-        object_remove(&store->objects, &store->sum, OBJECT_CLUSTER, slice_str(CLUSTER_PREFERENCE));
+        object_remove(&store->objects, &store->digest, OBJECT_CLUSTER, slice_str(CLUSTER_PREFERENCE));
     if (command->begin_epoch.recovery_operator.len > 0)
         roles_set(&store->roles, command->begin_epoch.recovery_operator,
                   roles_bound(&store->roles, command->begin_epoch.recovery_operator) | ROLE_OPERATOR,
-                  roles_scope(&store->roles, command->begin_epoch.recovery_operator), &store->sum);
+                  roles_scope(&store->roles, command->begin_epoch.recovery_operator), &store->digest);
     /* The logins of earlier epochs are invalid, so their tokens are too, even if the grants are kept. */
     tokens_expire_logins(store, apply->now_ms);
     put_start(apply, STORE_EVENT_EPOCH_STARTED, &start);

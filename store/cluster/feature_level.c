@@ -21,8 +21,8 @@ void level_set(struct store *store, uint32_t level)
 {
     const uint32_t was = store->level;
     if (was != 0)
-        digest_sub(&store->sum, digest_of(DIGEST_LEVEL, &was, sizeof was));
-    digest_add(&store->sum, digest_of(DIGEST_LEVEL, &level, sizeof level));
+        digest_sub(&store->digest, digest_of(DIGEST_LEVEL, &was, sizeof was));
+    digest_add(&store->digest, digest_of(DIGEST_LEVEL, &level, sizeof level));
     store->level = level;
 }
 

@@ -50,7 +50,7 @@ static void emit_point_event(struct apply *apply, enum store_event_type type, ui
 static void retire_point(struct store *store, uint32_t item)
 {
     struct points *points = &store->points;
-    digest_sub(&store->sum, point_digest(points_at(points, item), store->strings.chunks));
+    digest_sub(&store->digest, point_digest(points_at(points, item), store->strings.chunks));
     struct point_item *point = slabs_edit(&points->items, item);
     strings_unref(&store->strings, point->principal);
     strings_unref(&store->strings, point->scope);
@@ -60,7 +60,7 @@ static void retire_point(struct store *store, uint32_t item)
     point->level = 0;
     point->state = POINT_DEREGISTERED;
     if (point->refs > 0) {
-        digest_add(&store->sum, point_digest(point, store->strings.chunks));
+        digest_add(&store->digest, point_digest(point, store->strings.chunks));
         return;
     }
     strings_unref(&store->strings, point->id);
@@ -71,7 +71,7 @@ static void retire_point(struct store *store, uint32_t item)
 static void remove_point(struct store *store, uint32_t item, enum receipt_level level)
 {
     struct points *points = &store->points;
-    digest_sub(&store->sum, points_at(points, item)->sessions_sum);
+    digest_sub(&store->digest, points_at(points, item)->sessions_sum);
     sessions_leave(&store->sessions, points_at(points, item));
     points_unlist(points, store->strings.chunks, item);
     if (points_at(points, item)->waits == 0) {
@@ -79,9 +79,9 @@ static void remove_point(struct store *store, uint32_t item, enum receipt_level 
         return;
     }
     struct point_item *point = slabs_edit(&points->items, item);
-    digest_sub(&store->sum, point_digest(point, store->strings.chunks));
+    digest_sub(&store->digest, point_digest(point, store->strings.chunks));
     point->state = level == RECEIPT_LEFT ? POINT_DEPARTING_LEFT : POINT_DEPARTING_EXPIRED;
-    digest_add(&store->sum, point_digest(point, store->strings.chunks));
+    digest_add(&store->digest, point_digest(point, store->strings.chunks));
     points_list_departing(points, item, true);
 }
 
@@ -186,9 +186,9 @@ void points_fence(struct apply *apply, struct slice id)
         const struct point_item *item = points_at(points, at);
         if (item->state != POINT_LIVE)
             continue;
-        digest_sub(&store->sum, point_digest(item, chunks));
+        digest_sub(&store->digest, point_digest(item, chunks));
         ((struct point_item *)slabs_edit(&points->items, at))->state = POINT_FENCED;
-        digest_add(&store->sum, point_digest(points_at(points, at), chunks));
+        digest_add(&store->digest, point_digest(points_at(points, at), chunks));
         emit_point_event(apply, STORE_EVENT_POINT_FENCED, at, 0);
     }
 }
@@ -218,7 +218,7 @@ static void insert_point(struct apply *apply, const struct command *command)
         .address = strings_intern(&store->strings, registration->address),
     };
     uint32_t item = points_insert(&store->points, store->strings.chunks, &point);
-    digest_add(&store->sum, point_digest(&point, store->strings.chunks));
+    digest_add(&store->digest, point_digest(&point, store->strings.chunks));
     point_owner_follow(store, registration->point);
     emit_point_event(apply, STORE_EVENT_POINT_REGISTERED, item, 0);
 }
@@ -278,11 +278,11 @@ lapse_result points_apply_activate(struct apply *apply)
                           "cannot activate this enforcement point instance, because it was replaced or locked");
     if (!apply_acts(apply, result))
         return result;
-    digest_sub(&store->sum, point_digest(before, store->strings.chunks));
+    digest_sub(&store->digest, point_digest(before, store->strings.chunks));
     struct point_item *point = slabs_edit(&store->points.items, item);
     point->synchronizing = false;
     point->activation_revision = u48_of(store->revision + 1);
-    digest_add(&store->sum, point_digest(point, store->strings.chunks));
+    digest_add(&store->digest, point_digest(point, store->strings.chunks));
     emit_point_event(apply, STORE_EVENT_POINT_ACTIVATED, item, 0);
     return result;
 }
@@ -473,7 +473,7 @@ static void drop_session(struct store *store, uint32_t session)
     const struct session_item *item = session_at(sessions, session);
     const struct point_item *point = points_at(&store->points, item->point);
     struct store_digest digest = session_digest(item, point, store->strings.chunks);
-    digest_sub(&store->sum, digest);
+    digest_sub(&store->digest, digest);
     strings_unref(&store->strings, item->description);
     sessions_erase(sessions, &store->points, session, digest);
 }
@@ -491,7 +491,7 @@ static void insert_session(struct apply *apply, uint32_t point, int64_t started_
     };
     struct store_digest digest = session_digest(&session, points_at(&store->points, point), store->strings.chunks);
     uint32_t item = sessions_insert(&store->sessions, &store->points, &session, digest);
-    digest_add(&store->sum, digest);
+    digest_add(&store->digest, digest);
     emit_stored_session(apply, STORE_EVENT_SESSION_STARTED, item, other);
 }
 

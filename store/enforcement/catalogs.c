@@ -81,7 +81,7 @@ lapse_result catalogs_apply(struct apply *apply)
 void catalogs_forget(struct store *store, struct slice id)
 {
     if (object_find(&store->objects, OBJECT_CATALOG, id) != NULL)
-        object_remove(&store->objects, &store->sum, OBJECT_CATALOG, id);
+        object_remove(&store->objects, &store->digest, OBJECT_CATALOG, id);
 }
 
 static const char *check_catalog(const struct store *store, const struct object *object)

@@ -485,9 +485,9 @@ lapse_result exposures_apply_report(struct apply *apply)
         apply->outcome->revision = store->revision;
     if (apply->outcome->repeated || !apply_acts(apply, result))
         return result;
-    digest_sub(&store->sum, point_digest(point, store->strings.chunks));
+    digest_sub(&store->digest, point_digest(point, store->strings.chunks));
     ((struct point_item *)slabs_edit(&store->points.items, item))->report_version = report.version;
-    digest_add(&store->sum, point_digest(points_at(&store->points, item), store->strings.chunks));
+    digest_add(&store->digest, point_digest(points_at(&store->points, item), store->strings.chunks));
 
     /* Open new exposures before resolving old ones, so that unverified access is covered by an exposure at every
      * revision. */

@@ -116,7 +116,7 @@ void exposure_remove(struct store *store, uint32_t i)
 {
     const struct object *object = object_at(&store->objects, OBJECT_EXPOSURE, i);
     exposure_index_remove(store, object);
-    object_remove(&store->objects, &store->sum, OBJECT_EXPOSURE, object->name);
+    object_remove(&store->objects, &store->digest, OBJECT_EXPOSURE, object->name);
 }
 
 void exposure_resolve(struct apply *apply, uint32_t i, enum resolution resolution, const char *reason)

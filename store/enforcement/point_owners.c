@@ -38,7 +38,7 @@ static void release_id(struct store *store, const struct object *owner)
 {
     catalogs_forget(store, owner->name);
     point_owner_index_remove(store, owner);
-    object_remove(&store->objects, &store->sum, OBJECT_POINT_OWNER, owner->name);
+    object_remove(&store->objects, &store->digest, OBJECT_POINT_OWNER, owner->name);
 }
 
 /* Returns true if another ID can be reserved. If the principal is at its limit, its oldest ID without an instance is

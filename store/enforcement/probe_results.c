@@ -90,7 +90,7 @@ static const char *check_report(const struct store *store, const struct object *
 
 static void expire_report(struct apply *apply, const struct object *object)
 {
-    object_remove(&apply->store->objects, &apply->store->sum, OBJECT_PROBE_REPORT, object->name);
+    object_remove(&apply->store->objects, &apply->store->digest, OBJECT_PROBE_REPORT, object->name);
 }
 
 const struct object_module probe_results_module = {.check = check_report, .due = expire_report};

@@ -75,7 +75,7 @@ static void change_finding(struct apply *apply, struct slice scan, struct standi
     finding->first_seen_ms = was != NULL ? stored.first_seen_ms : apply->now_ms;
     if (finding->gone) {
         if (was != NULL)
-            object_remove(&store->objects, &store->sum, OBJECT_STANDING_FINDING, name);
+            object_remove(&store->objects, &store->digest, OBJECT_STANDING_FINDING, name);
         return;
     }
     stored = *finding;
@@ -199,11 +199,11 @@ static void expire_scan(struct apply *apply, const struct object *object)
     CHECK(standing_scan_read(object->value, &scan));
     for (uint32_t n = 0; n < LIMIT_STANDING_BATCH && scan.findings > 0; n++, scan.findings--) {
         const uint32_t last = end_of(store, OBJECT_STANDING_FINDING, object->name) - 1;
-        object_remove(&store->objects, &store->sum, OBJECT_STANDING_FINDING,
+        object_remove(&store->objects, &store->digest, OBJECT_STANDING_FINDING,
                       object_at(&store->objects, OBJECT_STANDING_FINDING, last)->name);
     }
     if (scan.findings == 0) {
-        object_remove(&store->objects, &store->sum, OBJECT_STANDING_SCAN, object->name);
+        object_remove(&store->objects, &store->digest, OBJECT_STANDING_SCAN, object->name);
         return;
     }
     char name[STANDING_SCAN_LEN];

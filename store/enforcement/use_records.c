@@ -69,13 +69,13 @@ static void record_use(struct apply *apply, uint32_t slot, struct grant_use use,
     int64_t to_ms = min_i64(apply->now_ms, (int64_t)u48_get(record->deadline_ms));
     use.first_ms = min_i64(max_i64(use.first_ms, from_ms), to_ms);
     use.last_ms = min_i64(max_i64(use.last_ms, from_ms), to_ms);
-    digest_sub(&store->sum, digest_grant_use(record));
+    digest_sub(&store->digest, digest_grant_use(record));
     if (record->times_used == 0 || use.first_ms < (int64_t)u48_get(record->first_use_ms))
         record->first_use_ms = u48_of((uint64_t)use.first_ms);
     if (use.last_ms > (int64_t)u48_get(record->last_use_ms))
         record->last_use_ms = u48_of((uint64_t)use.last_ms);
     record->times_used = (uint32_t)min_i64(record->times_used + (int64_t)use.count, UINT32_MAX);
-    digest_add(&store->sum, digest_grant_use(record));
+    digest_add(&store->digest, digest_grant_use(record));
     grant_id_format(record->id, id);
     use.grant_id = slice_str(id);
     use.point = point;
@@ -103,14 +103,14 @@ static void apply_point_batch(struct apply *apply, uint32_t item, struct use_bat
     int64_t now_ms = apply->now_ms, each_ms = max_i64(LIMIT_USE_RECORD_MS, store->points.n);
     record_all(apply, batch, store_string(store, points_at(&store->points, item)->id));
     struct point_item *point = slabs_edit(&store->points.items, item);
-    digest_sub(&store->sum, point_digest(point, store->strings.chunks));
+    digest_sub(&store->digest, point_digest(point, store->strings.chunks));
     point->use = (struct point_use){
         .sequence = batch->sequence,
         .through_ms = (uint64_t)max_i64((int64_t)point->use.through_ms, min_i64(batch->through_ms, now_ms)),
         .lost_ms = (uint64_t)max_i64((int64_t)point->use.lost_ms, min_i64(batch->lost_ms, now_ms)),
         .paid_ms = (uint64_t)(paid_ms(point, now_ms) + (batch->n_uses + 1) * each_ms),
         .complete = batch->last};
-    digest_add(&store->sum, point_digest(point, store->strings.chunks));
+    digest_add(&store->digest, point_digest(point, store->strings.chunks));
 }
 
 /* Rejects a batch that would emit no event, because the store remembers an idempotency key only for a command with an

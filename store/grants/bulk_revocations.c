@@ -84,7 +84,7 @@ static void remove_entry(struct store *store, struct bulk_revocation_entry *entr
         strings_unref(&store->strings, ids[i]);
     release_names(store, &entry->person_names);
     release_names(store, &entry->responsible_names);
-    digest_sub(&store->sum, entry->sum);
+    digest_sub(&store->digest, entry->sum);
     bulk_revocations->n--;
     memmove(entry, entry + 1, (size_t)(bulk_revocations->entries + bulk_revocations->n - entry) * sizeof *entry);
 }
@@ -115,9 +115,9 @@ static void update_digest(struct store *store, struct bulk_revocation_entry *ent
     buf_clear(&store->scratch);
     bulk_revocation_encode(&writer, store, entry);
     CHECK(!writer.failed);
-    digest_sub(&store->sum, entry->sum);
+    digest_sub(&store->digest, entry->sum);
     entry->sum = digest_of(DIGEST_BULK_REVOCATION, store->scratch.data, store->scratch.len);
-    digest_add(&store->sum, entry->sum);
+    digest_add(&store->digest, entry->sum);
 }
 
 static void emit_bulk_event(struct apply *apply, enum store_event_type type, const struct bulk_revocation_entry *entry)

@@ -29,7 +29,7 @@ void movers_put(struct store *store, struct slice name, const struct movers_work
 
 void movers_remove_at(struct store *store, enum object_kind kind, uint32_t i)
 {
-    object_remove(&store->objects, &store->sum, kind, object_at(&store->objects, kind, i)->name);
+    object_remove(&store->objects, &store->digest, kind, object_at(&store->objects, kind, i)->name);
 }
 
 void movers_remove_all(struct store *store, struct slice word)

@@ -13,7 +13,7 @@ uint32_t transition_drop(struct store *store, uint32_t slot)
 {
     const uint32_t cost = summary_add_grant(store, slot);
     const struct grant_record *record = store_record(store, slot);
-    digest_sub(&store->sum, digest_grant(record, store->strings.chunks));
+    digest_sub(&store->digest, digest_grant(record, store->strings.chunks));
     store->states[record->state]--;
     timers_disarm(store, slot);
     bulk_revocations_forget(store, slot);

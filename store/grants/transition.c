@@ -55,7 +55,7 @@ static void move_grant(struct apply *apply, uint32_t slot, const struct transiti
         requesters_end(store, slot);
     }
     if (stays)
-        digest_add(&store->sum, digest_grant_numbers(record));
+        digest_add(&store->digest, digest_grant_numbers(record));
     if (stays && before != next)
         timers_arm(store, slot);
     if (before == GRANT_NONE)
@@ -89,7 +89,7 @@ void transition_activate(struct apply *apply, uint32_t slot)
 struct grant_record *transition_edit(struct apply *apply, uint32_t slot)
 {
     struct grant_record *record = record_edit(&apply->store->records, slot);
-    digest_sub(&apply->store->sum, digest_grant_numbers(record));
+    digest_sub(&apply->store->digest, digest_grant_numbers(record));
     return record;
 }
 
@@ -101,7 +101,7 @@ void transition_end(struct apply *apply, uint32_t slot, const struct transition 
     tokens_forget(store, slot);
     transition_edit(apply, slot);
     slot_set_ending(store, slot, by, reason);
-    digest_add(&store->sum, digest_grant_ending(store_record(store, slot), store->strings.chunks));
+    digest_add(&store->digest, digest_grant_ending(store_record(store, slot), store->strings.chunks));
     parent_index_child_ended(store, slot);
     transition_move(apply, slot, transition);
     tasks_grant_ended(apply, slot);

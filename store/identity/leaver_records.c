@@ -106,7 +106,8 @@ void leavers_put(struct apply *apply, enum store_event_type type, struct leaver 
     forget_key(store, leaver->name);
     if (type != 0)
         leaver->revision = store->revision + 1;
-    const struct object object = encode_leaver(apply, leaver), *now = object_put(&store->objects, &store->sum, &object);
+    const struct object object = encode_leaver(apply, leaver),
+                        *now = object_put(&store->objects, &store->digest, &object);
     *leaver = leavers_read(now);
     const struct slice key = key_of(leaver, key_buf);
     if (key.len > 0)

@@ -242,7 +242,7 @@ static void expire_login(struct apply *apply, const struct object *object)
     else { /* The login's LOGIN_ENDED event has already been emitted. */
         login_quotas_remove(apply->store, object);
         object_orders_remove_login(apply->store, object);
-        object_remove(&apply->store->objects, &apply->store->sum, OBJECT_LOGIN, object->name);
+        object_remove(&apply->store->objects, &apply->store->digest, OBJECT_LOGIN, object->name);
     }
 }
 

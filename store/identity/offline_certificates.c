@@ -38,7 +38,7 @@ lapse_result certificates_apply(struct apply *apply)
     if (!apply_acts(apply, result))
         return result;
     groups_arrive(apply, command->principal);
-    roles_set_certificate(&store->roles, command->principal, command->register_certificate.expires_ms, &store->sum);
+    roles_set_certificate(&store->roles, command->principal, command->register_certificate.expires_ms, &store->digest);
     events_emit(apply, &(struct store_event){.type = STORE_EVENT_ROLES_CHANGED,
                                              .member = command->principal,
                                              .roles = roles_bound(&store->roles, command->principal),

@@ -50,7 +50,7 @@ lapse_result holds_apply(struct apply *apply)
      * the table. */
     uint32_t first, n = holds_people(store, command_get_name(command), &first);
     while (n > 0)
-        object_remove(&store->objects, &store->sum, OBJECT_HELD,
+        object_remove(&store->objects, &store->digest, OBJECT_HELD,
                       object_at(&store->objects, OBJECT_HELD, first + --n)->name);
     return result;
 }

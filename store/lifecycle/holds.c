@@ -30,7 +30,7 @@ void holds_remove_person(struct apply *apply, struct slice hold, struct slice pe
 {
     const struct object *object = holds_find_person(apply->store, hold, person);
     if (object != NULL)
-        object_remove(&apply->store->objects, &apply->store->sum, OBJECT_HELD, object->name);
+        object_remove(&apply->store->objects, &apply->store->digest, OBJECT_HELD, object->name);
 }
 
 /* --- Holds -------------------------------------------------------------------------------------------------------- */
@@ -94,7 +94,7 @@ static void person_due(struct apply *apply, const struct object *object)
     struct hold hold;
     struct slice name = holds_first_word(object->name);
     name = slice_of(memcpy(name_buf, name.data, name.len), name.len);
-    object_remove(&apply->store->objects, &apply->store->sum, OBJECT_HELD, object->name);
+    object_remove(&apply->store->objects, &apply->store->digest, OBJECT_HELD, object->name);
     if (holds_find(apply->store, name, &hold))
         holds_update(apply, hold.kind, name, hold.reason);
 }

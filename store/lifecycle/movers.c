@@ -431,7 +431,7 @@ void movers_advance(struct apply *apply, uint32_t count)
         const struct slice name = object_at(&store->objects, OBJECT_MOVER, first)->name;
         run.person = name_after(name, MOVERS_QUEUED);
         if (run_person_round(&run))
-            object_remove(&store->objects, &store->sum, OBJECT_MOVER, name);
+            object_remove(&store->objects, &store->digest, OBJECT_MOVER, name);
     }
     if (work->walk == 0 && work->wanted) {
         *work = (struct movers_work){.round = work->round + 1, .walk = work->round + 1, .revision = store->revision};
@@ -554,7 +554,7 @@ static void expire_mover_object(struct apply *apply, const struct object *object
 {
     if (slice_equal(object->name, MOVERS_AGAIN))
         movers_request_round(apply->store);
-    object_remove(&apply->store->objects, &apply->store->sum, OBJECT_MOVER, object->name);
+    object_remove(&apply->store->objects, &apply->store->digest, OBJECT_MOVER, object->name);
 }
 
 const struct object_module mover_module = {.check = check_mover_object, .due = expire_mover_object};

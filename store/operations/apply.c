@@ -103,8 +103,8 @@ static lapse_result apply_once(struct apply *apply, struct command_paths *paths)
         .time_ms = u48_of((uint64_t)apply->now_ms),
         .revision = u48_of(outcome_revision(apply)),
     };
-    keys_evict(&store->keys, 1, 0, apply->now_ms, &store->sum);
-    keys_append(&store->keys, &entry, &store->sum);
+    keys_evict(&store->keys, 1, 0, apply->now_ms, &store->digest);
+    keys_append(&store->keys, &entry, &store->digest);
     return result;
 }
 
@@ -174,7 +174,7 @@ void store_apply(struct store *store, const struct command *command, int64_t tim
     /* Remove some sessions of removed points, and some expired request keys and barriers. */
     for (uint32_t n = 0; n < SESSIONS_PER_APPLY && store->sessions.n_gone > 0; n++)
         strings_unref(&store->strings, sessions_reap(&store->sessions));
-    keys_evict(&store->keys, 0, KEYS_PER_APPLY, apply.now_ms, &store->sum);
+    keys_evict(&store->keys, 0, KEYS_PER_APPLY, apply.now_ms, &store->digest);
     barriers_evict(store, BARRIERS_PER_APPLY, apply.now_ms);
 
     (void)run_command(&apply);

@@ -298,7 +298,7 @@ static uint32_t insert_grant(struct apply *apply, const struct grant *terms, uin
     const struct command *command = apply->command;
     uint32_t slot = slot_acquire(store, command->request.grant);
     slot_set_terms(store, slot, terms, command->principal);
-    digest_add(&store->sum, digest_grant_terms(store_record(store, slot), store->strings.chunks));
+    digest_add(&store->digest, digest_grant_terms(store_record(store, slot), store->strings.chunks));
     for (int kind = 0; kind < INDEX_APPROVER; kind++)
         index_add(store, slot, (enum index_kind)kind);
     if (parent != 0)

@@ -132,7 +132,7 @@ static lapse_result apply_item(struct apply *whole, const struct change_set *set
  * trial run. */
 struct before {
     uint64_t revision;
-    struct store_digest sum;
+    struct store_digest digest;
     struct local_domain_set local_domain_set;
     bool movers_had_work;
     /* The previous role assignments of the members that the items change. An entry without roles means that the member
@@ -158,9 +158,9 @@ static void roll_back_items(struct store *store, struct before *before, struct o
     object_journal_free(journal);
     while (before->n_bindings > 0) {
         struct role_entry *was = &before->bindings[--before->n_bindings];
-        roles_set(&store->roles, role_member(was), was->roles, role_scope(was), &store->sum);
+        roles_set(&store->roles, role_member(was), was->roles, role_scope(was), &store->digest);
         if (was->roles != 0)
-            roles_set_certificate(&store->roles, role_member(was), was->certificate_expires_ms, &store->sum);
+            roles_set_certificate(&store->roles, role_member(was), was->certificate_expires_ms, &store->digest);
         free(was->member);
         free(was->scope);
     }
@@ -168,13 +168,13 @@ static void roll_back_items(struct store *store, struct before *before, struct o
     store->revision = before->revision;
     store->local_domain_set = before->local_domain_set;
     store->movers.has_work = before->movers_had_work;
-    CHECK(memcmp(&store->sum, &before->sum, sizeof store->sum) == 0);
+    CHECK(memcmp(&store->digest, &before->digest, sizeof store->digest) == 0);
 }
 
 static lapse_result try_items(struct apply *apply, const struct change_set *set)
 {
     struct store *store = apply->store;
-    struct before before = {store->revision, store->sum, store->local_domain_set, store->movers.has_work};
+    struct before before = {store->revision, store->digest, store->local_domain_set, store->movers.has_work};
     const bool had_policy = store->objects.kinds[OBJECT_POLICY].n > 0;
     struct object_journal journal = {0};
     struct slice items = set->items;

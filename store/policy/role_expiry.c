@@ -197,7 +197,7 @@ static void set_binding(struct apply *apply, enum store_event_type type, struct 
     const struct object *was = find_in_force(store, member);
     if (((roles_bound(&store->roles, member) ^ roles) & ROLE_REQUESTER) != 0)
         movers_lost(apply, member);
-    roles_set(&store->roles, member, roles, slice_str(scope_buf), &store->sum);
+    roles_set(&store->roles, member, roles, slice_str(scope_buf), &store->digest);
     if ((roles & ADMIN_ROLE_MASK) != 0 && type != STORE_EVENT_INITIALIZED) {
         struct role_expiry expiry = next_expiry(apply, member, was);
         if ((roles & ROLE_OPERATOR) == 0) /* Only the last operator's role assignment is kept past its expiry. */
@@ -208,7 +208,7 @@ static void set_binding(struct apply *apply, enum store_event_type type, struct 
         expiry.ended = slice_str(ended);
         const struct object last = object_of(store, &expiry);
         emit_roles_event(apply, type, member, &last);
-        object_remove(&store->objects, &store->sum, OBJECT_ROLE_EXPIRY, member);
+        object_remove(&store->objects, &store->digest, OBJECT_ROLE_EXPIRY, member);
     } else {
         emit_roles_event(apply, type, member, NULL);
     }

@@ -115,9 +115,9 @@ static const char *read_role(struct store_restore *restore, struct slice bytes)
         return "too many role bindings";
     if (roles->n > 0 && slice_compare(role_member(&roles->entries[roles->n - 1]), binding.member) >= 0)
         return "role bindings out of order";
-    roles_set(roles, binding.member, binding.roles, binding.scope, &restore->store->sum);
+    roles_set(roles, binding.member, binding.roles, binding.scope, &restore->store->digest);
     if (binding.certificate_expires_ms != 0)
-        roles_set_certificate(roles, binding.member, binding.certificate_expires_ms, &restore->store->sum);
+        roles_set_certificate(roles, binding.member, binding.certificate_expires_ms, &restore->store->digest);
     restore->n_roles++;
     return NULL;
 }
@@ -168,7 +168,7 @@ static const char *read_key(struct store_restore *restore, struct slice bytes)
                                       u48_get(newest->time_ms) <= u48_get(entry.time_ms));
     if (!ascends || u48_get(entry.revision) > store->revision || (int64_t)u48_get(entry.time_ms) > store->time_ms)
         return "request keys out of order";
-    keys_append(&store->keys, &entry, &store->sum);
+    keys_append(&store->keys, &entry, &store->digest);
     restore->n_keys++;
     return NULL;
 }
@@ -218,7 +218,7 @@ static const char *read_record(struct store_restore *restore, uint32_t number, s
         return restore_session(restore->store, &restore->points, bytes);
     case DISK_SNAPSHOT_OBJECTS:
         restore->n_objects++;
-        return object_read(&restore->store->objects, &restore->store->sum, bytes);
+        return object_read(&restore->store->objects, &restore->store->digest, bytes);
     case DISK_SNAPSHOT_TRAILER:
         return read_trailer(restore, bytes);
     default:

@@ -68,7 +68,7 @@ static void insert_point(struct store *store, const struct disk_point *point)
         .address = strings_intern(&store->strings, point->address),
     };
     (void)points_insert(&store->points, store->strings.chunks, &item);
-    digest_add(&store->sum, point_digest(&item, store->strings.chunks));
+    digest_add(&store->digest, point_digest(&item, store->strings.chunks));
 }
 
 const char *restore_point(struct store *store, struct restored_points *read, struct slice bytes)
@@ -318,7 +318,7 @@ const char *restore_session(struct store *store, struct restored_points *read, s
     };
     struct store_digest digest = session_digest(&item, points_at(&store->points, point), store->strings.chunks);
     (void)sessions_insert(&store->sessions, &store->points, &item, digest);
-    digest_add(&store->sum, digest);
+    digest_add(&store->digest, digest);
     read->session = session.id;
     read->n_sessions++;
     return NULL;
@@ -386,7 +386,7 @@ static const char *check_barriers(struct store *store, struct completed_barrier 
             return reason;
         if (receipt_list != NULL && u48_get(receipt_list->done_revision) != 0)
             completed[(*n_completed)++] = (struct completed_barrier){u48_get(receipt_list->done_revision), item};
-        digest_add(&store->sum, barrier_digest(barrier, receipt_list, store->strings.chunks));
+        digest_add(&store->digest, barrier_digest(barrier, receipt_list, store->strings.chunks));
     }
     return n_in_progress == store->bulk_revocations.n + movers_confirmed(store, 0) + leavers_confirmed(store, 0)
                ? NULL

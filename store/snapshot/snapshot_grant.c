@@ -137,13 +137,13 @@ void snapshot_grant_insert(struct store *store, const struct grant *grant)
     key_index_add(store, slot);
     if (!grant_state_is_ended(grant->state))
         slot_mark_live(store, slot, true);
-    digest_add(&store->sum, digest_grant(record, store->strings.chunks));
+    digest_add(&store->digest, digest_grant(record, store->strings.chunks));
     /* The numeric fields are subtracted from the digest and added again, because n_approvals is one of them. */
     bool only = grant->n_approvals == 1 && grant->approvals[0].revision == grant->approved_revision;
-    digest_sub(&store->sum, digest_grant_numbers(store_record(store, slot)));
+    digest_sub(&store->digest, digest_grant_numbers(store_record(store, slot)));
     for (uint32_t i = 0; i < grant->n_approvals; i++)
         approvals_add(store, slot, &grant->approvals[i], only);
-    digest_add(&store->sum, digest_grant_numbers(store_record(store, slot)));
+    digest_add(&store->digest, digest_grant_numbers(store_record(store, slot)));
     if (grant->token_sha256.len > 0)
         extra_approvals_set_token(store, slot, grant->token_sha256, grant->token_login_key, grant->token_until_ms);
 }

@@ -48,7 +48,7 @@ struct store_digest store_digest_of(const struct store_digest *sum, uint64_t rev
 
 struct store_digest store_digest(const struct store *store)
 {
-    return store_digest_of(&store->sum, store->revision, store->epoch, store->time_ms, store_cluster(store),
+    return store_digest_of(&store->digest, store->revision, store->epoch, store->time_ms, store_cluster(store),
                            &store->chain);
 }
 

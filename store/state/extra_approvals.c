@@ -102,7 +102,7 @@ static struct extra_approvals *begin_edit(struct store *store, uint32_t slot)
 {
     uint32_t item = find_item(store, slot);
     if (item != 0) {
-        digest_sub(&store->sum, digest_extra_approvals(store, item_at(store, item)));
+        digest_sub(&store->digest, digest_extra_approvals(store, item_at(store, item)));
         return slabs_edit(&store->extra_approvals.items, item);
     }
     item = slabs_acquire(&store->extra_approvals.items);
@@ -116,7 +116,7 @@ static struct extra_approvals *begin_edit(struct store *store, uint32_t slot)
 
 static void end_edit(struct store *store, const struct extra_approvals *extra)
 {
-    digest_add(&store->sum, digest_extra_approvals(store, extra));
+    digest_add(&store->digest, digest_extra_approvals(store, extra));
 }
 
 void extra_approvals_drop(struct store *store, uint32_t slot)
@@ -125,7 +125,7 @@ void extra_approvals_drop(struct store *store, uint32_t slot)
     if (item == 0)
         return;
     const struct extra_approvals *extra = item_at(store, item);
-    digest_sub(&store->sum, digest_extra_approvals(store, extra));
+    digest_sub(&store->digest, digest_extra_approvals(store, extra));
     for (uint32_t i = 1; i < store_record(store, slot)->n_approvals; i++) {
         strings_unref(&store->strings, extra->more[i - 1].approver);
         strings_unref(&store->strings, extra->more[i - 1].comment);
@@ -144,7 +144,7 @@ static void add_first(struct store *store, uint32_t slot, const struct grant_app
     record->comment = strings_intern(&store->strings, approval->comment);
     record->approval_ms = u48_of((uint64_t)approval->time_ms);
     record->n_approvals = 1;
-    digest_add(&store->sum, digest_grant_approval(record, store->strings.chunks));
+    digest_add(&store->digest, digest_grant_approval(record, store->strings.chunks));
     if (last)
         return; /* A sole approval needs no extra entry, because its revision is the record's approved_revision. */
     struct extra_approvals *extra = begin_edit(store, slot);

@@ -128,8 +128,8 @@ struct store {
     struct session_table sessions;
     struct bulk_revocations bulk_revocations;
     struct object_table objects;
-    struct chain_head chain; /* The head of the audit chain at `revision`. */
-    struct store_digest sum; /* The digest, excluding the values that store_digest_of() adds. */
+    struct chain_head chain;    /* The head of the audit chain at `revision`. */
+    struct store_digest digest; /* The digest, excluding the values that store_digest_of() adds. */
 
     /* Derived data. */
     struct item_pool links; /* By slot. */

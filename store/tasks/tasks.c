@@ -474,8 +474,8 @@ void tasks_clean_up(struct apply *apply, const struct object *object)
     struct slice member;
     char name[NAME_SIZE];
     if (second_at(store, OBJECT_TASK_MEMBER, object->name, 0, &member)) {
-        object_remove(&store->objects, &store->sum, OBJECT_TASK_CARRIED, join_names(member, object->name, name));
-        object_remove(&store->objects, &store->sum, OBJECT_TASK_MEMBER, join_names(object->name, member, name));
+        object_remove(&store->objects, &store->digest, OBJECT_TASK_CARRIED, join_names(member, object->name, name));
+        object_remove(&store->objects, &store->digest, OBJECT_TASK_MEMBER, join_names(object->name, member, name));
     } else if (apply->now_ms < retained_until(&task)) {
         objects_write(store, &(struct object){OBJECT_TASK, object->name, object->value, retained_until(&task)});
     } else if (exposure_index_pins(&store->exposures, task.id) ||
@@ -484,10 +484,10 @@ void tasks_clean_up(struct apply *apply, const struct object *object)
         objects_write(store,
                       &(struct object){OBJECT_TASK, object->name, object->value, apply->now_ms + LIMIT_PINNED_TASK_MS});
     } else {
-        object_remove(&store->objects, &store->sum, OBJECT_TASK_CARRIED,
+        object_remove(&store->objects, &store->digest, OBJECT_TASK_CARRIED,
                       requested_name(task.requester, object->name, name));
         object_orders_remove_task(store, object);
-        object_remove(&store->objects, &store->sum, OBJECT_TASK, object->name);
+        object_remove(&store->objects, &store->digest, OBJECT_TASK, object->name);
     }
 }
 

@@ -561,7 +561,7 @@ Test(store_exposure_windows, E6_a_full_bucket_of_the_summary_loses_no_grant)
         char name[8];
         (void)snprintf(name, sizeof name, "%04x", i);
         (void)object_put(
-            &store->objects, &store->sum,
+            &store->objects, &store->digest,
             &(struct object){OBJECT_EXPOSURE_SUMMARY, S(name), slice_of(entries, sizeof entries), T0 + DAY_MS});
     }
     outlast_retention(store, MINUTE_MS);
