@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Checks that each link in the Markdown files points to an existing file and heading, using GitHub's rules for anchors.
-Also checks the references to documents in source files."""
+Also checks the references to documents in source files, and the files and functions in docs/ARCHITECTURE.md."""
 
 import pathlib
 import re
@@ -49,10 +49,23 @@ def source_faults(source):
             yield f"{source.relative_to(ROOT)}: {name}#{anchor}: heading not found"
 
 
+def architecture_faults():
+    """Yields an error for each missing file, and for each `function()` that the preceding file does not define."""
+    page, path, code = "docs/ARCHITECTURE.md", None, ""
+    for name, function in re.findall(r"`(\w+/[\w/]+\.\w+)`|`(\w+)\(\)`", without_code_blocks(ROOT / page)):
+        if function and not re.search(rf"^\w[^\n;(]*\b{function}\([^;{{]*\)\n{{", code, flags=re.M):
+            yield f"{page}: {path} does not define {function}"
+        elif name.partition("/")[0] in SOURCE_DIRECTORIES:
+            path, code = name, (ROOT / name).read_text(encoding="utf-8") if (ROOT / name).exists() else ""
+            if not code:
+                yield f"{page}: {name}: file not found"
+
+
 sources = sorted(
     path for directory in SOURCE_DIRECTORIES for path in (ROOT / directory).rglob("*") if path.suffix in SOURCE_SUFFIXES
 )
 wrong = [fault for pattern in PAGES for page in sorted(ROOT.glob(pattern)) for fault in faults(page)]
 wrong += [fault for source in sources for fault in source_faults(source)]
+wrong += architecture_faults()
 print("\n".join(wrong) or "all links are valid")
 sys.exit(1 if wrong else 0)
