@@ -1,6 +1,6 @@
 /* Limits that several top-level directories or the generated codecs use (guarantee G8). Changing this file recompiles
  * most of the project, so any other limit belongs in the limits.h of the directory that uses it.
- * docs/reference/limits.md lists all limits. Sizes are in bytes and exclude the terminating NUL. */
+ * docs/reference/limits.md lists those that users can reach. Sizes are in bytes and exclude the terminating NUL. */
 #ifndef LAPSE_BASE_LIMITS_H
 #define LAPSE_BASE_LIMITS_H
 

@@ -1,4 +1,4 @@
-/* Limits that only client/point/ uses. docs/reference/limits.md lists all limits. */
+/* Limits that only client/point/ uses. docs/reference/limits.md lists those that users can reach. */
 #ifndef LAPSE_CLIENT_POINT_LIMITS_H
 #define LAPSE_CLIENT_POINT_LIMITS_H
 

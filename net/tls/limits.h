@@ -1,4 +1,4 @@
-/* Limits that only net/tls/ uses. docs/reference/limits.md lists all limits. */
+/* Limits that only net/tls/ uses. docs/reference/limits.md lists those that users can reach. */
 #ifndef LAPSE_NET_TLS_LIMITS_H
 #define LAPSE_NET_TLS_LIMITS_H
 

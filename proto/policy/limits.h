@@ -1,4 +1,4 @@
-/* Limits that only proto/policy/ uses. docs/reference/limits.md lists all limits. */
+/* Limits that only proto/policy/ uses. docs/reference/limits.md lists those that users can reach. */
 #ifndef LAPSE_PROTO_POLICY_LIMITS_H
 #define LAPSE_PROTO_POLICY_LIMITS_H
 

@@ -1,4 +1,4 @@
-/* Limits that only raft/replica/ uses. docs/reference/limits.md lists all limits. */
+/* Limits that only raft/replica/ uses. docs/reference/limits.md lists those that users can reach. */
 #ifndef LAPSE_RAFT_REPLICA_LIMITS_H
 #define LAPSE_RAFT_REPLICA_LIMITS_H
 

@@ -1,4 +1,4 @@
-/* Limits of store/grants/. docs/reference/limits.md lists all limits. */
+/* Limits of store/grants/. docs/reference/limits.md lists those that users can reach. */
 #ifndef LAPSE_STORE_GRANTS_LIMITS_H
 #define LAPSE_STORE_GRANTS_LIMITS_H
 

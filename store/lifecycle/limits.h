@@ -1,4 +1,4 @@
-/* Limits of store/lifecycle/. docs/reference/limits.md lists all limits. */
+/* Limits of store/lifecycle/. docs/reference/limits.md lists those that users can reach. */
 #ifndef LAPSE_STORE_LIFECYCLE_LIMITS_H
 #define LAPSE_STORE_LIFECYCLE_LIMITS_H
 

@@ -1,4 +1,4 @@
-/* Limits that only store/operations/ uses. docs/reference/limits.md lists all limits. */
+/* Limits that only store/operations/ uses. docs/reference/limits.md lists those that users can reach. */
 #ifndef LAPSE_STORE_OPERATIONS_LIMITS_H
 #define LAPSE_STORE_OPERATIONS_LIMITS_H
 

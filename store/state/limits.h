@@ -1,4 +1,4 @@
-/* Limits that only store/state/ uses. docs/reference/limits.md lists all limits. */
+/* Limits that only store/state/ uses. docs/reference/limits.md lists those that users can reach. */
 #ifndef LAPSE_STORE_STATE_LIMITS_H
 #define LAPSE_STORE_STATE_LIMITS_H
 

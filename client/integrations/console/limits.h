@@ -1,4 +1,4 @@
-/* Limits that only client/integrations/console/ uses. docs/reference/limits.md lists all limits. */
+/* Limits that only client/integrations/console/ uses. docs/reference/limits.md lists those that users can reach. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_CONSOLE_LIMITS_H
 #define LAPSE_CLIENT_INTEGRATIONS_CONSOLE_LIMITS_H
 

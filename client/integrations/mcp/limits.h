@@ -1,4 +1,4 @@
-/* Limits that only client/integrations/mcp/ uses. docs/reference/limits.md lists all limits. */
+/* Limits that only client/integrations/mcp/ uses. docs/reference/limits.md lists those that users can reach. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_MCP_LIMITS_H
 #define LAPSE_CLIENT_INTEGRATIONS_MCP_LIMITS_H
 

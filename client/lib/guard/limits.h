@@ -1,4 +1,4 @@
-/* Limits that only client/lib/guard/ uses. docs/reference/limits.md lists all limits. */
+/* Limits that only client/lib/guard/ uses. docs/reference/limits.md lists those that users can reach. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_LIMITS_H
 #define LAPSE_CLIENT_LIB_GUARD_LIMITS_H
 

@@ -1,4 +1,4 @@
-/* Limits that only node/identity/scim/ uses. docs/reference/limits.md lists all limits. */
+/* Limits that only node/identity/scim/ uses. docs/reference/limits.md lists those that users can reach. */
 #ifndef LAPSE_NODE_IDENTITY_SCIM_LIMITS_H
 #define LAPSE_NODE_IDENTITY_SCIM_LIMITS_H
 
