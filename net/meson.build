@@ -2,7 +2,7 @@
 net_deps = [base_dep, uv_dep, ssl_dep, nghttp2_dep]
 net_lib = static_library('lapse-net',
   files(
-  'host_port.c', 'listen.c', 'peer_network.c', 'peer_user.c', 'proxy_protocol.c', 'resolver.c', 'round_trip.c', 'stream_pair.c', 'tcp_socket.c', 'tcp_stream.c', 'connection_limiter.c'),
+  'host_port.c', 'listen.c', 'peer_network.c', 'peer_user.c', 'proxy_protocol.c', 'resolver.c', 'round_trip.c', 'tcp_socket.c', 'tcp_stream.c', 'connection_limiter.c'),
   files(
   'tls/certificate.c', 'tls/login_uri.c', 'tls/pem_file.c', 'tls/revocations.c', 'tls/revocations_log.c', 'tls/spiffe.c',
   'tls/tls_adopt.c', 'tls/tls_bio.c', 'tls/tls_connect.c', 'tls/tls_error.c', 'tls/tls_handshakes.c', 'tls/tls_identity.c',

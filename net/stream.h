@@ -1,6 +1,6 @@
 /* A connected, ordered byte stream on a libuv loop. Implementations include TLS over TCP (net/tls/tls.h) and an
- * in-memory pair for tests and fuzzers (net/stream_pair.h). Protocols such as HTTP/2 and the peer protocol depend only
- * on this header.
+ * in-memory pair for tests and fuzzers (tests/support/stream_pair.h). Protocols such as HTTP/2 and the peer protocol
+ * depend only on this header.
  *
  *   opening --> open --> closing --> closed
  *       \________________/

@@ -5,6 +5,7 @@ checked = []
 unit_programs = {}
 fuzz_targets = {}
 fuzz_directories = {} # The directory of each target that is not in fuzz/.
+stream_pair = files('support/stream_pair.c')
 seed_writer = files('fuzz/seeds/seed_writer.c')
 # Most tests of real clusters need the optional features of the core. Those of the integrations need all features, because they
 # use several integrations together.

@@ -5,7 +5,7 @@
 #include <uv.h>
 
 #include "base/check.h"
-#include "net/stream_pair.h"
+#include "tests/support/stream_pair.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

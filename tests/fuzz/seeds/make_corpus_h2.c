@@ -5,11 +5,11 @@
 
 #include "base/check.h"
 #include "net/grpc/grpc_client.h"
-#include "net/stream_pair.h"
 #include "proto/api/encode.h"
 #include "proto/api/reflection.h"
 #include "tests/e2e/grpc_echo/echo_service.h"
 #include "tests/fuzz/seeds/make_corpus.h"
+#include "tests/support/stream_pair.h"
 
 #define CALLS_MAX 4
 #define CLIENT_PREFACE_BYTES 24 /* RFC 9113, section 3.4 */

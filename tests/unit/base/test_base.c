@@ -20,8 +20,8 @@
 #include "base/sha256.h"
 #include "base/thread.h"
 #include "base/wire.h"
-#include "net/stream_pair.h"
 #include "net/tls/tls.h"
+#include "tests/support/stream_pair.h"
 #include "tests/unit/unit.h"
 
 /* ---- result ---- */

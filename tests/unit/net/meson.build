@@ -3,7 +3,7 @@ unit_programs += {
   'net': [files(
     'grpc/test_grpc.c', 'grpc/test_grpc_hostile.c', 'pki/test_pki.c', 'pki/test_recovery_key.c',
     'test_connection_limiter.c', 'test_peer_user.c', 'test_proxy_protocol.c', 'test_tcp_stream.c',
-    'tls/test_tls_watch.c') + echo_service, proto_dep],
+    'tls/test_tls_watch.c') + echo_service + stream_pair, proto_dep],
   'tls': [files(
     'tls/test_revocations.c', 'tls/test_tls.c', 'tls/test_tls_anchors.c', 'tls/test_tls_renew.c', 'tls/test_tls_stream.c', 'tls_harness.c'),
     proto_dep],

@@ -15,9 +15,9 @@ unit_programs += {
   'shell': [files('config/test_config.c', 'shared/test_metrics.c', 'test_http.c'), node_dep, version_args],
   # Tests an enforcement point's stream on its edge thread. This program and the following ones replace the core with a fake.
   'point-stream': [files(
-    'api/point_stream_fixture.c', 'api/test_point_heads.c', 'api/test_point_reports.c', 'api/test_point_stream.c'),
-    node_dep],
-  'subscription-scheduler': [files('edge/test_subscription_scheduler.c'), node_dep],
+    'api/point_stream_fixture.c', 'api/test_point_heads.c', 'api/test_point_reports.c', 'api/test_point_stream.c'
+    ) + stream_pair, node_dep],
+  'subscription-scheduler': [files('edge/test_subscription_scheduler.c') + stream_pair, node_dep],
   'edge-reload': [files('edge/test_edge_reload.c'), node_dep],
   'visibility': [files('core/test_visibility.c') + store_fixture, node_dep],
   'core-barrier': [files(

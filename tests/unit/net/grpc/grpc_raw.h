@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "net/stream_pair.h"
+#include "tests/support/stream_pair.h"
 #include "tests/unit/unit.h"
 
 enum {

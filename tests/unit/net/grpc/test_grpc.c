@@ -12,8 +12,8 @@
 #include "net/grpc/grpc_server.h"
 #include "net/grpc/grpc_trace.h"
 #include "net/grpc/grpc_wire.h"
-#include "net/stream_pair.h"
 #include "tests/e2e/grpc_echo/echo_service.h"
+#include "tests/support/stream_pair.h"
 #include "tests/unit/unit.h"
 
 /* --- client and server -------------------------------------------------------------------------------------------- */

@@ -4,10 +4,10 @@
 #include "base/check.h"
 #include "base/wire.h"
 #include "net/grpc/grpc_client.h"
-#include "net/stream_pair.h"
 #include "proto/api/descriptors_index.h"
 #include "proto/api/health.h"
 #include "proto/api/reflection.h"
+#include "tests/support/stream_pair.h"
 #include "tests/unit/unit.h"
 
 /* --- descriptors -------------------------------------------------------------------------------------------------- */

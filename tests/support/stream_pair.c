@@ -4,7 +4,7 @@
  *
  * One idle handle drives both ends. It is active only while there is work, so uv_run returns when both ends are idle.
  * Each chunk is delivered in a heap block of its exact size, so that a sanitizer detects reads past its end. */
-#include "net/stream_pair.h"
+#include "tests/support/stream_pair.h"
 
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* Two streams that are connected in memory, for tests and fuzzers. The loop delivers the writes of each to the
  * other. */
-#ifndef LAPSE_NET_STREAM_PAIR_H
-#define LAPSE_NET_STREAM_PAIR_H
+#ifndef LAPSE_TESTS_SUPPORT_STREAM_PAIR_H
+#define LAPSE_TESTS_SUPPORT_STREAM_PAIR_H
 
 #include <uv.h>
 
