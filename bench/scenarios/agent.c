@@ -30,7 +30,6 @@
 #define TIMEOUT_MS 60000
 #define POLL_MS 20
 #define TEXT_MAX 8192
-#define REQUEST_SIZE 512
 #define LARGE (4LL << 30) /* Size of the sparse file that is downloaded. It is so large that no download completes. */
 #define DOWNLOADS 50
 

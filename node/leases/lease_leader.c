@@ -438,7 +438,6 @@ void lease_leader_get_status(const struct lease_leader *leader, int64_t now_us, 
                                            .receipts_left = leader->decided_levels[RECEIPT_LEFT]};
     if (!leader->leading)
         return;
-    status->barriers_open = store_barriers_open(leader->store);
     if (leader->n_barriers > 0)
         status->oldest_barrier_ms = (now_us - leader->barriers[0].opened_us) / 1000;
 }

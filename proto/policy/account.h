@@ -53,10 +53,4 @@ lapse_result account_decode(struct slice bytes, bool stored, struct account *acc
 /* Appends an encoded account. Returns RESOURCE_EXHAUSTED if the buffer is full. */
 lapse_result account_encode(const struct account *account, struct buf *out) LAPSE_MUST_USE;
 
-/* Returns the groups that the issuer last reported for the account. */
-static inline struct groups account_groups(const struct account *account)
-{
-    return (struct groups){.names = account->groups, .n = account->n_groups, .unknown = account->confirmed_ms == 0};
-}
-
 #endif

@@ -46,17 +46,6 @@ bool snapshot_name_parse(const char *name, uint64_t *index, uint64_t *term)
            strcmp(name + 2 * DIGITS + 1, ".snapshot") == 0;
 }
 
-bool name_is_temporary(const char *name)
-{
-    static const char *const names[] = {NAME_IDENTITY_TMP,  NAME_FORMAT_TMP,  NAME_NEXT_TMP,  NAME_SAVING_TMP,
-                                        NAME_RECEIVING_TMP, NAME_RESERVE_TMP, NAME_BACKUP_TMP};
-    for (size_t i = 0; i < ARRAY_LEN(names); i++) {
-        if (strcmp(name, names[i]) == 0)
-            return true;
-    }
-    return false;
-}
-
 void identity_encode(struct buf *out, const struct log_identity *identity)
 {
     BODY_ENCODE(out, disk_identity, (&(struct disk_identity){slice_str(identity->cluster), identity->node_id}));

@@ -28,7 +28,6 @@ void segment_name(uint64_t first, char name[LOG_NAME_SIZE]);
 void snapshot_name(uint64_t index, uint64_t term, char name[LOG_NAME_SIZE]);
 bool segment_name_parse(const char *name, uint64_t *first);
 bool snapshot_name_parse(const char *name, uint64_t *index, uint64_t *term);
-bool name_is_temporary(const char *name);
 
 /* A multi-step change that recovery must complete after a crash. See log_watermark.c. */
 enum log_intent { INTENT_NONE, INTENT_TRUNCATE, INTENT_INSTALL };

@@ -176,7 +176,6 @@ struct name_list {
     struct snapshot_id *snapshots; /* In ascending order. */
     size_t n_snapshots, snapshots_capacity;
     bool identity, format_tmp, any; /* `any` is set if any file of a log exists. */
-    bool temporaries[8];
 };
 
 struct log_recovery_state {

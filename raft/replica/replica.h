@@ -323,7 +323,7 @@ struct replica_status {
     uint64_t stored_index; /* The index up to which the local log is durable. */
     int64_t time_ms;       /* Upper bound of cluster time, or 0 if it is not known yet. */
     int64_t reached_ms;    /* The cluster time that this or an earlier process has reached, or 0. */
-    uint64_t writes_waiting, reads_waiting;
+    uint64_t writes_waiting;
     int64_t disk_stalled_ms; /* Time for which pending log writes have made no progress, or 0. */
     /* The disk is hung. A leader then transfers leadership, and a follower cannot acknowledge entries. */
     bool disk_hangs;

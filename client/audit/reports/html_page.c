@@ -82,18 +82,6 @@ void html_end(FILE *out, const char *footer)
 
 /* --- Page elements ------------------------------------------------------------------------------------------------ */
 
-void html_section(FILE *out, const char *title)
-{
-    fputs("<section>\n<h2>", out);
-    html_text(out, title);
-    fputs("</h2>\n", out);
-}
-
-void html_section_end(FILE *out)
-{
-    fputs("</section>\n", out);
-}
-
 void html_paragraph(FILE *out, const char *text)
 {
     fputs("<p>", out);

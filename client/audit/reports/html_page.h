@@ -16,9 +16,6 @@ void html_begin(FILE *out, const char *title);
 const char *html_style(void);
 void html_end(FILE *out, const char *footer);
 
-/* Starts a section with a heading. Close it with html_section_end. */
-void html_section(FILE *out, const char *title);
-void html_section_end(FILE *out);
 void html_paragraph(FILE *out, const char *text);
 
 /* Starts a list of names and values. Call html_fact for each pair, and then html_facts_end. Empty values are

@@ -23,7 +23,7 @@ struct relay {
     uv_timer_t timer;
     struct async_notify stop;
     struct tcp_listener *listeners[LISTENERS_MAX];
-    size_t n_listeners, n_connections;
+    size_t n_listeners;
     struct relay_shared shared;
     pthread_t thread;
 };

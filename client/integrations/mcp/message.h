@@ -19,7 +19,6 @@ enum mcp_error_code {
     MCP_INVALID_REQUEST = -32600,
     MCP_METHOD_NOT_FOUND = -32601,
     MCP_INVALID_PARAMS = -32602,
-    MCP_INTERNAL_ERROR = -32603,
     MCP_HEADER_MISMATCH = -32020,
     MCP_UNSUPPORTED_VERSION = -32022,
     MCP_REFUSED = -32000 /* Refused by the gateway, for lack of access or at a limit. */

@@ -132,15 +132,6 @@ lapse_result sqlite_file_quarantine(const char *path, int64_t stamp, struct laps
     return lapse_ok();
 }
 
-void sqlite_file_remove(const char *path)
-{
-    for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
-        char part[PATH_SIZE];
-        (void)snprintf(part, sizeof part, "%s%s", path, parts[i]);
-        (void)unlink(part);
-    }
-}
-
 /* --- Statements --------------------------------------------------------------------------------------------------- */
 
 lapse_result sqlite_execute(struct sqlite_file *file, const char *sql, struct lapse_error *error)

@@ -41,8 +41,6 @@ lapse_result sqlite_file_open(const char *path, enum sqlite_use use, struct sqli
 void sqlite_file_close(struct sqlite_file *file);
 /* Renames a file that is not open, and its auxiliary files, to PATH.bad-`stamp`. A missing file is not an error. */
 lapse_result sqlite_file_quarantine(const char *path, int64_t stamp, struct lapse_error *error) LAPSE_MUST_USE;
-/* Removes the file, with its auxiliary files. */
-void sqlite_file_remove(const char *path);
 
 /* Runs one or more statements that have no parameters and return no rows. */
 lapse_result sqlite_execute(struct sqlite_file *file, const char *sql, struct lapse_error *error) LAPSE_MUST_USE;
