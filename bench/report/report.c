@@ -4,6 +4,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/arrays.h"
 #include "base/bytes.h"
 #include "base/check.h"
 #include "bench/harness/system.h"
@@ -23,12 +24,6 @@ void samples_free(struct samples *samples)
     *samples = (struct samples){0};
 }
 
-static int compare_samples(const void *a, const void *b)
-{
-    int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
-    return (x > y) - (x < y);
-}
-
 static bool is_sorted(const struct samples *samples)
 {
     for (size_t i = 1; i < samples->n; i++)
@@ -42,7 +37,7 @@ int64_t samples_percentile(struct samples *samples, double percent)
     if (samples->n == 0)
         return 0;
     if (!is_sorted(samples))
-        qsort(samples->ns, samples->n, sizeof *samples->ns, compare_samples);
+        qsort(samples->ns, samples->n, sizeof *samples->ns, compare_i64);
     /* The nearest rank is percent * n / 100, rounded up. The tolerance keeps 99% of 1,000 at rank 990. */
     double exact = percent / 100 * (double)samples->n;
     size_t rank = (size_t)exact;

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/random.h"
@@ -83,17 +84,11 @@ lapse_result parse_nested(struct slice bytes, uint32_t number, const char *name,
                                name);
 }
 
-static int compare_patterns(const void *a, const void *b)
-{
-    const struct slice *left = a, *right = b;
-    return slice_compare(*left, *right);
-}
-
 /* Sorts the patterns and removes duplicates. Returns the new count. */
 static uint32_t sort_patterns(struct slice *patterns, uint32_t n)
 {
     uint32_t n_retained = 0;
-    qsort(patterns, n, sizeof patterns[0], compare_patterns);
+    qsort(patterns, n, sizeof patterns[0], compare_slices);
     for (uint32_t i = 0; i < n; i++)
         if (n_retained == 0 || !slice_equal(patterns[n_retained - 1], patterns[i]))
             patterns[n_retained++] = patterns[i];

@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "node/audit/audit_internal.h"
 #include "node/audit/limits.h"
@@ -292,18 +293,12 @@ static lapse_result note_end(struct finding *finding, const uint8_t grant[16], b
 
 /* --- Complete evidence -------------------------------------------------------------------------------------------- */
 
-static int by_revision(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return x < y ? -1 : x > y;
-}
-
 static void sort_once(struct revisions *revisions)
 {
     uint32_t n_retained = 0;
     if (revisions->n == 0)
         return;
-    qsort(revisions->items, revisions->n, sizeof *revisions->items, by_revision);
+    qsort(revisions->items, revisions->n, sizeof *revisions->items, compare_u64);
     for (uint32_t i = 0; i < revisions->n; i++)
         if (n_retained == 0 || revisions->items[i] != revisions->items[n_retained - 1])
             revisions->items[n_retained++] = revisions->items[i];

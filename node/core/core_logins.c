@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "base/log.h"
 #include "base/sha256.h"
@@ -94,11 +95,6 @@ static void begin_login(struct core_call *call, const struct login *login)
 
 /* --- Groups beyond the limit of a login --------------------------------------------------------------------------- */
 
-static int by_name(const void *a, const void *b)
-{
-    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
-}
-
 /* Splits `joined` into a sorted array without duplicates. The caller frees it. */
 static struct slice *groups_of(struct slice joined, uint32_t *n)
 {
@@ -106,7 +102,7 @@ static struct slice *groups_of(struct slice joined, uint32_t *n)
     uint32_t capacity = 0, n_unique = 0;
     for (*n = 0; scope_next(&joined, &group); groups[(*n)++] = group)
         ARRAY_GROW(groups, *n, capacity);
-    qsort(groups, *n, sizeof *groups, by_name);
+    qsort(groups, *n, sizeof *groups, compare_slices);
     for (uint32_t i = 0; i < *n; i++)
         if (n_unique == 0 || !slice_equal(groups[n_unique - 1], groups[i]))
             groups[n_unique++] = groups[i];
@@ -147,7 +143,7 @@ static bool keep_groups(const struct core_call *call, struct login *login)
     struct slice *groups = groups_of(call->state.login_facts.groups, &n);
     login->n_groups = 0;
     for (uint32_t i = 0; i < live_login.n_groups; i++) {
-        const struct slice *still = bsearch(&live_login.groups[i], groups, n, sizeof *groups, by_name);
+        const struct slice *still = bsearch(&live_login.groups[i], groups, n, sizeof *groups, compare_slices);
         if (still != NULL)
             login->groups[login->n_groups++] = *still;
     }

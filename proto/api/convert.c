@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "proto/api/codec.h"
 #include "proto/command/event.h"
@@ -67,11 +68,6 @@ lapse_result proto_filter_borrow(const lapse_v1_Filter *message, struct store_fi
 }
 
 /* --- Requests ----------------------------------------------------------------------------------------------------- */
-
-static int compare_slices(const void *a, const void *b)
-{
-    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
-}
 
 static int compare_label_keys(const void *a, const void *b)
 {

@@ -6,6 +6,7 @@
 
 #include <endian.h>
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "proto/grant/network.h"
 
@@ -168,14 +169,6 @@ bool scope_overlaps(struct slice scope, struct slice resource)
     return false;
 }
 
-static bool is_action_listed(const struct grant *grant, struct slice action)
-{
-    for (uint32_t i = 0; i < grant->n_actions; i++)
-        if (slice_equal(grant->actions[i], action))
-            return true;
-    return false;
-}
-
 static bool is_address_admitted(const struct grant_binding *binding, struct slice text)
 {
     struct network address;
@@ -206,7 +199,7 @@ enum grant_verdict grant_allows(const struct grant *grant, const struct grant_qu
         return GRANT_OTHER_SUBJECT;
     if (!resource_covers(grant->resource, query->resource))
         return GRANT_OTHER_RESOURCE;
-    if (!is_action_listed(grant, query->action))
+    if (!slices_contain(grant->actions, grant->n_actions, query->action))
         return GRANT_OTHER_ACTION;
     if (!is_binding_satisfied(&grant->binding, query))
         return GRANT_BINDING_MISSING;

@@ -1,5 +1,6 @@
 #include "proto/grant/lock.h"
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
@@ -19,10 +20,7 @@ bool lock_names_principal(const struct lock *lock, struct slice principal)
 {
     if (lock->kind != LOCK_SUBJECT || principal.len == 0)
         return false;
-    for (uint32_t i = 0; i < lock->n_other_names; i++)
-        if (slice_equal(lock->other_names[i], principal))
-            return true;
-    return slice_equal(lock->target, principal);
+    return slices_contain(lock->other_names, lock->n_other_names, principal) || slice_equal(lock->target, principal);
 }
 
 /* Returns true if a login lock's target is `key` in hexadecimal. */

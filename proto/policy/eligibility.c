@@ -1,5 +1,6 @@
 #include "proto/policy/eligibility.h"
 
+#include "base/arrays.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 
@@ -144,14 +145,6 @@ lapse_result campaign_encode(const struct campaign *c, struct buf *out)
 
 /* --- Matching ----------------------------------------------------------------------------------------------------- */
 
-static bool is_listed(const struct slice *items, uint32_t n, struct slice item)
-{
-    for (uint32_t i = 0; i < n; i++)
-        if (slice_equal(items[i], item))
-            return true;
-    return false;
-}
-
 bool eligibility_covers(const struct eligibility *e, struct slice resource, const struct slice *actions,
                         uint32_t n_actions)
 {
@@ -159,7 +152,7 @@ bool eligibility_covers(const struct eligibility *e, struct slice resource, cons
     for (uint32_t i = 0; i < e->n_resources && !covered; i++)
         covered = resource_covers(e->resources[i], resource);
     for (uint32_t i = 0; i < n_actions && covered && e->n_actions > 0; i++)
-        covered = is_listed(e->actions, e->n_actions, actions[i]);
+        covered = slices_contain(e->actions, e->n_actions, actions[i]);
     return covered;
 }
 

@@ -10,6 +10,7 @@
  *
  * A fallback rule does not apply to a resource that an ordinary rule overlaps. Otherwise a request that fails the
  * ordinary rule would fall through to the fallback rule. */
+#include "base/arrays.h"
 #include "proto/policy/limits.h"
 #include "proto/policy/policy_internal.h"
 
@@ -63,19 +64,11 @@ static bool is_lenient(const struct query *query)
     return query->request->long_ago || query->request->granted;
 }
 
-static bool action_in(const struct policy_patterns *actions, struct slice action)
-{
-    for (uint32_t i = 0; i < actions->n; i++)
-        if (slice_equal(actions->items[i], action))
-            return true;
-    return false;
-}
-
 static uint32_t actions_in(const struct policy_patterns *actions, const struct grant *terms)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < terms->n_actions; i++)
-        n += action_in(actions, terms->actions[i]);
+        n += slices_contain(actions->items, actions->n, terms->actions[i]);
     return n;
 }
 

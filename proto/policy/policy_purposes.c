@@ -1,5 +1,6 @@
 /* Determines whether resources serve the same purpose according to the rules. Tasks use this after a refusal
  * (docs/design/ai-agents.md#tasks). */
+#include "base/arrays.h"
 #include "proto/policy/limits.h"
 #include "proto/policy/policy.h"
 
@@ -7,14 +8,6 @@ struct purposes {
     struct slice names[LIMIT_PURPOSES];
     uint32_t n;
 };
-
-static bool has_purpose(const struct purposes *purposes, struct slice name)
-{
-    for (uint32_t i = 0; i < purposes->n; i++)
-        if (slice_equal(purposes->names[i], name))
-            return true;
-    return false;
-}
 
 /* Collects the purposes of all rules that overlap the resource. Returns false if the purposes are unknown, because no
  * such rule covers the resource or there are too many. */
@@ -27,7 +20,7 @@ static bool find_purposes(const struct policy *const *policies, uint32_t n, stru
             const struct policy_rule *rule = &policies[p]->rules[r];
             for (uint32_t i = 0; rule->purpose.len > 0 && i < rule->resources.n; i++) {
                 covered = covered || resource_covers(rule->resources.items[i], resource);
-                if (!resource_overlaps(rule->resources.items[i], resource) || has_purpose(found, rule->purpose))
+                if (!resource_overlaps(rule->resources.items[i], resource) || slices_contain(found->names, found->n, rule->purpose))
                     continue;
                 if (found->n == LIMIT_PURPOSES)
                     return false;
@@ -43,7 +36,7 @@ bool policy_purposes_differ(const struct policy *const *policies, uint32_t n, st
     if (!find_purposes(policies, n, a, &of_a) || !find_purposes(policies, n, b, &of_b))
         return false;
     for (uint32_t i = 0; i < of_a.n; i++)
-        if (has_purpose(&of_b, of_a.names[i]))
+        if (slices_contain(of_b.names, of_b.n, of_a.names[i]))
             return false;
     return true;
 }

@@ -3,6 +3,7 @@
  * Each check records the field and item (struct policy_position), so that the author can locate the error. Rules are
  * checked individually first, and then against each other (policy_cover.c). A rule that can never apply is also
  * rejected, because it cannot be what its author intended. */
+#include "base/arrays.h"
 #include "proto/policy/limits.h"
 #include "proto/policy/policy_internal.h"
 
@@ -92,14 +93,6 @@ static lapse_result resource_pattern(struct slice pattern, struct lapse_error *e
 
 typedef lapse_result (*pattern_fn)(struct slice pattern, struct lapse_error *error);
 
-static bool listed_before(const struct policy_patterns *patterns, uint32_t i)
-{
-    for (uint32_t before = 0; before < i; before++)
-        if (slice_equal(patterns->items[before], patterns->items[i]))
-            return true;
-    return false;
-}
-
 static lapse_result check_patterns(struct site *site, const char *member, const struct policy_patterns *patterns,
                                    pattern_fn check)
 {
@@ -110,7 +103,7 @@ static lapse_result check_patterns(struct site *site, const char *member, const 
         lapse_result result = prefix_error(site, check(patterns->items[i], error_at(site, member, (int)i)));
         if (!lapse_is_ok(result))
             return result;
-        if (listed_before(patterns, i))
+        if (slices_contain(patterns->items, i, patterns->items[i]))
             return REFUSE(site, member, (int)i, "\"%.*s\" is listed twice", (int)patterns->items[i].len,
                           (const char *)patterns->items[i].data);
     }
@@ -169,15 +162,6 @@ static lapse_result check_text(struct site *site, const char *member, const stru
 
 /* --- Approvals ---------------------------------------------------------------------------------------------------- */
 
-/* Returns true if `pattern` is already among the first `n` entries of `persons`. */
-static bool named_before(struct slice pattern, const struct slice *persons, uint32_t n)
-{
-    for (uint32_t i = 0; i < n; i++)
-        if (slice_equal(persons[i], pattern))
-            return true;
-    return false;
-}
-
 /* Returns true if the step accepts an unknown number of approvers: it lists none, a pattern or a group. */
 static bool is_open(const struct policy_step *step)
 {
@@ -209,7 +193,7 @@ static bool has_enough_people(const struct policy_rule *rule, uint32_t chosen)
         needed += step->count == 0 ? 1 : step->count;
         for (uint32_t i = 0; i < step->approvers.n; i++)
             if (!slice_equal(requester, step->approvers.items[i]) &&
-                !named_before(step->approvers.items[i], persons, n))
+                !slices_contain(persons, n, step->approvers.items[i]))
                 persons[n++] = step->approvers.items[i];
     }
     return n >= needed;

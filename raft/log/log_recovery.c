@@ -10,19 +10,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "raft/log/log_internal.h"
-
-static int compare_numbers(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return x < y ? -1 : x > y;
-}
 
 static int compare_snapshots(const void *a, const void *b)
 {
     const struct snapshot_id *x = a, *y = b;
-    return x->index != y->index ? compare_numbers(&x->index, &y->index) : compare_numbers(&x->term, &y->term);
+    return x->index != y->index ? compare_u64(&x->index, &y->index) : compare_u64(&x->term, &y->term);
 }
 
 static void *grow_array(void *array, size_t n, size_t *capacity, size_t size)
@@ -60,7 +55,7 @@ lapse_result names_list(struct disk *disk, struct name_list *names, struct lapse
     *names = (struct name_list){0};
     lapse_result result = disk->ops->list(disk, classify_name, names, error);
     if (names->n_segments > 0)
-        qsort(names->segments, names->n_segments, sizeof *names->segments, compare_numbers);
+        qsort(names->segments, names->n_segments, sizeof *names->segments, compare_u64);
     if (names->n_snapshots > 0)
         qsort(names->snapshots, names->n_snapshots, sizeof *names->snapshots, compare_snapshots);
     return result;

@@ -11,6 +11,7 @@
  * evade a deny rule by choosing the account that they log in with. */
 #include "store/lookup/groups.h"
 
+#include "base/arrays.h"
 #include "proto/policy/issuer.h"
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/accounts_index.h"
@@ -29,14 +30,6 @@ static bool last_groups(const struct store *store, struct slice name, struct log
     memcpy(buf->groups, account.groups, account.n_groups * sizeof buf->groups[0]);
     *groups = (struct groups){.names = buf->groups, .n = account.n_groups};
     return true;
-}
-
-static bool is_among(const struct groups *groups, struct slice name)
-{
-    for (uint32_t i = 0; i < groups->n; i++)
-        if (slice_equal(groups->names[i], name))
-            return true;
-    return false;
 }
 
 bool groups_remove(struct slice *groups, uint32_t *n, struct slice group)
@@ -64,7 +57,7 @@ static void add_past(const struct store *store, struct slice name, bool with_lef
         for (uint32_t i = 0; with_left && i < account.n_left_groups; i++)
             account.groups[account.n_groups++] = account.left_groups[i];
         for (uint32_t i = 0; i < account.n_groups; i++)
-            if (is_among(groups, account.groups[i]))
+            if (slices_contain(groups->names, groups->n, account.groups[i]))
                 continue;
             else if (groups->n < LIMIT_LOGIN_GROUPS)
                 buf->groups[groups->n++] = account.groups[i];
@@ -156,7 +149,7 @@ struct groups groups_of_token_holder(const struct store *store, struct slice nam
     for (uint32_t i = 0; i < n && !groups.unknown; i++) {
         const struct login login = logins_read(store_object_at(store, OBJECT_LOGIN, first + i));
         for (uint32_t g = 0; g < login.n_groups; g++)
-            if (is_among(&groups, login.groups[g]))
+            if (slices_contain(groups.names, groups.n, login.groups[g]))
                 continue;
             else if (groups.n < LIMIT_LOGIN_GROUPS)
                 buf->groups[groups.n++] = login.groups[g];

@@ -11,6 +11,7 @@
 
 #include <stdio.h>
 
+#include "base/arrays.h"
 #include "proto/model.h"
 #include "proto/policy/hold_name.h"
 #include "store/lookup/accounts_index.h"
@@ -50,10 +51,7 @@ static bool has_left(const struct principal *principal, struct slice group)
 {
     if (group.len == 0 || principal->groups.unknown)
         return false;
-    for (uint32_t i = 0; i < principal->groups.n; i++)
-        if (slice_equal(principal->groups.names[i], group))
-            return false;
-    return true;
+    return !slices_contain(principal->groups.names, principal->groups.n, group);
 }
 
 static bool may_request(const struct store *store, struct slice member)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/arrays.h"
 #include "base/bytes.h"
 #include "base/check.h"
 #include "client/audit/auditor/audit_event.h"
@@ -12,12 +13,6 @@
 #define BUCKETS_MAX 48
 
 /* --- Distributions ------------------------------------------------------------------------------------------------ */
-
-static int compare_numbers(const void *a, const void *b)
-{
-    int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
-    return (x > y) - (x < y);
-}
 
 struct bound {
     int64_t below_ms;
@@ -48,7 +43,7 @@ static json_t *histogram_json(const struct numbers *numbers, const struct bound 
 static json_t *numbers_json(struct numbers *numbers, const struct bound *bounds, size_t n)
 {
     if (numbers->n > 0)
-        qsort(numbers->values, numbers->n, sizeof *numbers->values, compare_numbers);
+        qsort(numbers->values, numbers->n, sizeof *numbers->values, compare_i64);
     return json_pack("{s:I, s:I, s:I, s:I, s:I, s:o}", "count", (json_int_t)numbers->n, "p50_ms",
                      (json_int_t)report_percentile(numbers->values, numbers->n, 50), "p90_ms",
                      (json_int_t)report_percentile(numbers->values, numbers->n, 90), "p99_ms",

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/arrays.h"
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/clock.h"
@@ -86,12 +87,6 @@ static lapse_result read_unverified(struct timeline *timeline, struct lapse_erro
     return lapse_audit_evidence(source->client, &args, LIMIT_CALL_MS, &callbacks, timeline, error);
 }
 
-static int compare_revisions(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
-}
-
 /* Adds the revisions of lock events. Locks also affect other grants, so a node does not return them with this grant's
  * records. */
 static lapse_result add_locks(struct timeline *timeline, uint64_t first, uint64_t newest, struct lapse_error *error)
@@ -102,7 +97,7 @@ static lapse_result add_locks(struct timeline *timeline, uint64_t first, uint64_
         {.types = types, .n_types = ARRAY_LEN(types)}, first, timeline->ended != 0 ? timeline->ended : newest};
     lapse_result result =
         record_source_read(timeline->source.client, timeline->source.timeout_ms, &locks, &callbacks, timeline, error);
-    qsort(timeline->revisions, timeline->n, sizeof *timeline->revisions, compare_revisions);
+    qsort(timeline->revisions, timeline->n, sizeof *timeline->revisions, compare_u64);
     return result;
 }
 

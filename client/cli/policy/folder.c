@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "base/time_parse.h"
 #include "client/cli/policy/issuer_yaml.h"
@@ -57,11 +58,6 @@ static const struct yaml_key file_keys[] = {
 static struct slice copy_slice(struct folder *folder, struct slice text)
 {
     return text.len == 0 ? (struct slice){0} : arena_copy(&folder->arena, text);
-}
-
-static int compare_slices(const void *a, const void *b)
-{
-    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
 }
 
 struct member_roles folder_roles(struct folder *folder, uint32_t bits, const struct slice *scope, uint32_t n_scope)

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "proto/policy/names.h"
 #include "client/lib/text/value.h"
@@ -231,11 +232,6 @@ lapse_result policy_case_name(struct policy_case *test_request, struct slice own
                                : result;
 }
 
-static int by_text(const void *a, const void *b)
-{
-    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
-}
-
 /* Converts the request as the store does: sorts actions, fills in the subject. */
 static void fill_grant(const struct policy_case *test_request, uint8_t thumbprint[32], struct grant *terms)
 {
@@ -259,7 +255,7 @@ static void fill_grant(const struct policy_case *test_request, uint8_t thumbprin
     }
     for (; terms->n_actions < test_request->actions.n; terms->n_actions++)
         terms->actions[terms->n_actions] = test_request->actions.items[terms->n_actions];
-    qsort(terms->actions, terms->n_actions, sizeof terms->actions[0], by_text);
+    qsort(terms->actions, terms->n_actions, sizeof terms->actions[0], compare_slices);
     for (; terms->binding.n_networks < test_request->networks.n; terms->binding.n_networks++)
         terms->binding.networks[terms->binding.n_networks] = test_request->networks.items[terms->binding.n_networks];
     if (test_request->certificate.len > 0) {

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "base/clock.h"
 #include "client/limits.h"
@@ -525,12 +526,6 @@ static lapse_result terminate_accesses(struct server *server, bool is_primary, c
     "-1))))), p.user, p.command = 'Killed' FROM information_schema.processlist p%s ORDER BY p.id"
 #define LOGGED_IN " LEFT JOIN performance_schema.threads t ON t.PROCESSLIST_ID = p.id"
 
-static int compare_ids(const void *a, const void *b)
-{
-    int64_t first = *(const int64_t *)a, second = *(const int64_t *)b;
-    return first < second ? -1 : first > second;
-}
-
 static lapse_result query_connections(struct server *server, MYSQL_RES **rows, struct lapse_error *error)
 {
     lapse_result result = connect_server(server, error);
@@ -556,7 +551,7 @@ static lapse_result list_connections(struct server *server, server_connection_cb
     while ((row = mysql_fetch_row(rows)) != NULL) {
         int64_t id = strtoll(row[1], NULL, 10);
         bool is_certain = *row[2] == '0' || (server->n_certain > 0 && bsearch(&id, server->certain, server->n_certain,
-                                                                              sizeof id, compare_ids) != NULL);
+                                                                              sizeof id, compare_i64) != NULL);
         (void)snprintf(what, sizeof what,
                        "connection %s, which may be in a routine or a change of user and is listed as %s,", row[1],
                        row[3]);

@@ -1,0 +1,34 @@
+/* Sorts and searches arrays of numbers and of slices. */
+#ifndef LAPSE_BASE_ARRAYS_H
+#define LAPSE_BASE_ARRAYS_H
+
+#include "base/bytes.h"
+
+/* The compare_* functions are callbacks for qsort and bsearch. They define an ascending order. */
+static inline int compare_i64(const void *a, const void *b)
+{
+    int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static inline int compare_u64(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static inline int compare_slices(const void *a, const void *b)
+{
+    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
+}
+
+/* Returns true if one of the first `n` items equals `wanted`. The items need not be sorted. */
+static inline bool slices_contain(const struct slice *items, size_t n, struct slice wanted)
+{
+    for (size_t i = 0; i < n; i++)
+        if (slice_equal(items[i], wanted))
+            return true;
+    return false;
+}
+
+#endif
