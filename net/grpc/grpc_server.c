@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "net/grpc/grpc_call.h"
 #include "net/grpc/limits.h"
 
@@ -167,11 +168,6 @@ static void on_deferred(struct h2 *h2)
     }
 }
 
-static int64_t min_ms(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* Handles the connection's own timeouts and returns the time of the next one. */
 static int64_t handle_connection_timeouts(struct grpc_connection *connection, int64_t now_ms)
 {
@@ -185,13 +181,13 @@ static int64_t handle_connection_timeouts(struct grpc_connection *connection, in
         int64_t preface_due_ms = connection->opened_ms + connection->limits.request_timeout_ms;
         if (preface_due_ms <= now_ms)
             (void)h2_refuse(h2, H2_REFUSED_PROTOCOL, "no HTTP/2 preface");
-        due_ms = min_ms(due_ms, preface_due_ms);
+        due_ms = min_i64(due_ms, preface_due_ms);
     }
     if (connection->n_calls == 0) {
         int64_t idle_ms = h2->last_frame_ms + connection->limits.idle_timeout_ms;
         if (idle_ms <= now_ms)
             h2_end(h2, NGHTTP2_NO_ERROR, LAPSE_OK, "idle");
-        due_ms = min_ms(due_ms, idle_ms);
+        due_ms = min_i64(due_ms, idle_ms);
     }
     return due_ms;
 }
@@ -206,7 +202,7 @@ static int64_t on_timer(struct h2 *h2, int64_t now_ms)
     for (struct grpc_call *call = LIST_FIRST(&connection->calls); call != NULL && h2->state == H2_OPEN; call = next) {
         next = LIST_NEXT(call, link); /* It stays valid, because calls are never freed inside the timer callback. */
         if (grpc_call_handle_timeouts(call, now_ms))
-            due_ms = min_ms(due_ms, grpc_call_due_ms(call));
+            due_ms = min_i64(due_ms, grpc_call_due_ms(call));
     }
     return h2->state == H2_OPEN ? due_ms : INT64_MAX;
 }
@@ -306,7 +302,7 @@ void grpc_connection_shutdown(struct grpc_connection *connection, uint32_t grace
     if (h2->state != H2_OPEN)
         return;
     bool begun = connection->shutdown_at_ms != INT64_MAX;
-    connection->shutdown_at_ms = min_ms(connection->shutdown_at_ms, h2_now(h2) + grace_ms);
+    connection->shutdown_at_ms = min_i64(connection->shutdown_at_ms, h2_now(h2) + grace_ms);
     h2_timer_at(h2, connection->shutdown_at_ms);
     if (begun)
         return;

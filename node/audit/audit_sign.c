@@ -15,6 +15,7 @@
 #include "base/private_file.h"
 #include "base/replace_file.h"
 #include "base/wire.h"
+#include "net/tls/pem_file.h"
 #include "proto/lapse/v1/audit.pb.h"
 
 struct audit_key {
@@ -65,13 +66,6 @@ static lapse_result generate_key(const char *path, EVP_PKEY **pair, struct lapse
     return result;
 }
 
-/* Never prompts for a passphrase, because a daemon would wait indefinitely. */
-static int no_passphrase(char *out, int size, int writing, void *arg)
-{
-    (void)out, (void)size, (void)writing, (void)arg;
-    return -1;
-}
-
 /* Rejects a key that other users can access, because they could sign heads as this node. */
 static lapse_result check_mode(FILE *file, const char *path, struct lapse_error *error)
 {
@@ -91,7 +85,7 @@ static lapse_result read_key(FILE *file, const char *path, EVP_PKEY **pair, stru
 {
     lapse_result result = check_mode(file, path, error);
     if (lapse_is_ok(result))
-        *pair = PEM_read_PrivateKey(file, NULL, no_passphrase, NULL);
+        *pair = PEM_read_PrivateKey(file, NULL, pem_no_passphrase, NULL);
     (void)fclose(file); /* The file was only read. */
     ERR_clear_error();  /* A NULL `*pair` reports an invalid key. */
     return result;
@@ -102,7 +96,7 @@ static lapse_result read_key(FILE *file, const char *path, EVP_PKEY **pair, stru
 static bool is_public_of(const char *path, const EVP_PKEY *pair)
 {
     FILE *file = fopen(path, "re");
-    EVP_PKEY *there = file == NULL ? NULL : PEM_read_PUBKEY(file, NULL, no_passphrase, NULL);
+    EVP_PKEY *there = file == NULL ? NULL : PEM_read_PUBKEY(file, NULL, pem_no_passphrase, NULL);
     bool same = there != NULL && EVP_PKEY_eq(there, pair) == 1;
     EVP_PKEY_free(there);
     ERR_clear_error();

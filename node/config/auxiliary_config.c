@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/private_file.h"
+#include "net/tls/pem_file.h"
 
 lapse_result setting_duration(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
@@ -61,16 +62,10 @@ lapse_result private_file_read(const char *file, uint8_t *bytes, size_t size, si
                  : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is longer than %zu bytes", file, size - 1);
 }
 
-int no_passphrase(char *buffer, int size, int writing, void *arg)
-{
-    (void)buffer, (void)size, (void)writing, (void)arg;
-    return -1;
-}
-
 lapse_result setting_ca_file(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
     FILE *stream = fopen(value, "re");
-    X509 *first = stream == NULL ? NULL : PEM_read_X509(stream, NULL, no_passphrase, NULL);
+    X509 *first = stream == NULL ? NULL : PEM_read_X509(stream, NULL, pem_no_passphrase, NULL);
     bool ok = first != NULL;
     X509_free(first);
     if (stream != NULL)

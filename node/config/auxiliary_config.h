@@ -21,8 +21,5 @@ lapse_result private_file_open(const char *file, FILE **stream, struct lapse_err
 /* Reads the text of a file that satisfies file_is_private, without trailing newlines. */
 lapse_result private_file_read(const char *file, uint8_t *bytes, size_t size, size_t *len,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* A password callback for PEM_read_* that always fails, so that an encrypted key cannot make the daemon prompt on its
- * terminal. */
-int no_passphrase(char *buffer, int size, int writing, void *arg);
 
 #endif

@@ -40,8 +40,7 @@ void lease_barriers_clear(struct lease_leader *leader)
 static void open_barrier(struct lease_leader *leader, const struct barrier *from, int64_t now_us)
 {
     uint32_t given = barrier_receipts(from);
-    leader->barriers =
-        lease_grow(leader->barriers, leader->n_barriers, &leader->barriers_capacity, sizeof *leader->barriers);
+    ARRAY_GROW(leader->barriers, leader->n_barriers, leader->barriers_capacity);
     leader->barriers[leader->n_barriers++] = (struct lease_barrier){
         .id = from->id, .revision = from->revision, .opened_us = now_us, .needed = from->points - given};
     int64_t due_us = HASH_COUNT(leader->points) <= FEW_POINTS ? now_us : now_us + BARRIER_SCAN_AGE_US;
@@ -218,8 +217,7 @@ static void add_receipt(struct lease_leader *leader, struct lease_barrier *barri
                         enum receipt_level level, int64_t now_us)
 {
     CHECK((level == RECEIPT_ENFORCED ? point->enforced : point->received) >= barrier->revision);
-    leader->receipts =
-        lease_grow(leader->receipts, leader->n_receipts, &leader->receipts_capacity, sizeof *leader->receipts);
+    ARRAY_GROW(leader->receipts, leader->n_receipts, leader->receipts_capacity);
     if (leader->time_read_us != now_us) /* The receipts of one report get the same time, so that they can be merged. */
         leader->time_ms = leader->io.time_ms(leader->arg);
     leader->time_read_us = now_us;

@@ -178,8 +178,7 @@ static void handle_item(struct lease_leader *leader, struct lease_slot *slot, co
     }
     if (item->request > 0 && !(point->admission_pending & 1u << i)) {
         point->admission_pending |= (uint16_t)(1u << i);
-        leader->requests =
-            lease_grow(leader->requests, leader->n_requests, &leader->requests_capacity, sizeof *leader->requests);
+        ARRAY_GROW(leader->requests, leader->n_requests, leader->requests_capacity);
         leader->requests[leader->n_requests++] = (struct admission_request){point->instance, i};
     }
 }
@@ -273,8 +272,7 @@ static void decide_admission(struct lease_leader *leader, const struct admission
     } else {
         CHECK(slot->reported); /* An admission belongs to a report session whose complete report has arrived. */
         point->admitted |= (uint16_t)(1u << i);
-        slot->admissions =
-            lease_grow(slot->admissions, slot->n_admissions, &slot->admissions_capacity, sizeof *slot->admissions);
+        ARRAY_GROW(slot->admissions, slot->n_admissions, slot->admissions_capacity);
         slot->admissions[slot->n_admissions++] = (struct lease_admission){point->instance, point->request[i]};
         point->granted[i] = point->request[i];
         point->request[i] = 0;

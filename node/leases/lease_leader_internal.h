@@ -301,7 +301,4 @@ void lease_progress_follow(struct lease_leader *leader, uint64_t node, uint64_t 
 void lease_progress_unfollow(struct lease_leader *leader, uint64_t node, uint64_t barrier /* 0 for all */);
 void lease_progress_tick(struct lease_leader *leader, int64_t now_us);
 
-/* Grows an array, if necessary, so that it can hold one more element. */
-void *lease_grow(void *array, uint32_t n, uint32_t *capacity, size_t size);
-
 #endif

@@ -9,14 +9,6 @@
 #include "base/check.h"
 #include "base/minmax.h"
 
-void *lease_grow(void *array, uint32_t n, uint32_t *capacity, size_t size)
-{
-    if (n < *capacity)
-        return array;
-    *capacity = *capacity == 0 ? 64 : 2 * *capacity;
-    return mem_realloc(array, *capacity * size);
-}
-
 /* --- Slots --- */
 
 struct lease_slot *lease_slot_of(struct lease_leader *leader, uint64_t node)
@@ -42,7 +34,7 @@ void lease_slot_clear(struct lease_slot *slot)
 
 void lease_slot_add_end(struct lease_slot *slot, const struct random_id *instance, enum lease_end reason)
 {
-    slot->ends = lease_grow(slot->ends, slot->n_ends, &slot->ends_capacity, sizeof *slot->ends);
+    ARRAY_GROW(slot->ends, slot->n_ends, slot->ends_capacity);
     slot->ends[slot->n_ends++] = (struct lease_ending){*instance, reason};
     slot->response_due = true;
 }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "node/shared/heap.h"
 
 #define KIB 1024u
@@ -120,14 +121,9 @@ static void consider_limit(struct memory_use *least, uint64_t max, uint64_t used
     (void)snprintf(least->bound, sizeof least->bound, "%s", bound);
 }
 
-static uint64_t pick_smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static void check_cgroup(const char *path, bool unified, struct memory_use *least)
 {
-    uint64_t max = unified ? pick_smaller(read_number(path, "memory.max", "", UINT64_MAX),
+    uint64_t max = unified ? min_u64(read_number(path, "memory.max", "", UINT64_MAX),
                                           read_number(path, "memory.high", "", UINT64_MAX))
                            : read_number(path, "memory.limit_in_bytes", "", UINT64_MAX);
     /* Version 1 represents "no limit" by a huge number. */
@@ -200,7 +196,7 @@ void memory_measure(const struct memory *memory, struct memory_use *use)
     (void)snprintf(proc, sizeof proc, "%s/proc", memory->root);
     uint64_t total = read_number(proc, "meminfo", "MemTotal:", UINT64_MAX / KIB) * KIB;
     uint64_t available = read_number(proc, "meminfo", "MemAvailable:", total / KIB) * KIB;
-    *use = (struct memory_use){.max = total, .used = total - pick_smaller(available, total), .bound = "the machine"};
+    *use = (struct memory_use){.max = total, .used = total - min_u64(available, total), .bound = "the machine"};
     if (memory->setting > 0)
         consider_limit(use, memory->setting, memory_of_process(memory), "limits.memory-bytes");
     check_rlimit(RLIMIT_AS, pages.size, "RLIMIT_AS", use);

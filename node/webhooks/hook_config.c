@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "net/tls/pem_file.h"
 #include "node/config/auxiliary_config.h"
 #include "node/webhooks/hook_note.h"
 #include "proto/grant/identifiers.h"
@@ -139,7 +140,7 @@ static lapse_result read_signing_key(const struct setting *setting, const char *
     lapse_result result = private_file_open(value, &stream, error);
     if (!lapse_is_ok(result))
         return result;
-    hook->signing_key = PEM_read_PrivateKey(stream, NULL, no_passphrase, NULL);
+    hook->signing_key = PEM_read_PrivateKey(stream, NULL, pem_no_passphrase, NULL);
     (void)fclose(stream);
     return hook->signing_key != NULL && EVP_PKEY_is_a(hook->signing_key, "ED25519")
                ? lapse_ok()

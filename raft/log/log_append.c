@@ -14,10 +14,7 @@ struct histogram log_sync_times;
 
 void segments_push(struct log *log, uint64_t first)
 {
-    if (log->n_segments == log->segments_capacity) {
-        log->segments_capacity = log->segments_capacity == 0 ? 8 : 2 * log->segments_capacity;
-        log->segments = mem_realloc(log->segments, log->segments_capacity * sizeof *log->segments);
-    }
+    ARRAY_GROW(log->segments, log->n_segments, log->segments_capacity);
     log->segments[log->n_segments++] = first;
 }
 

@@ -20,24 +20,16 @@ static int compare_snapshots(const void *a, const void *b)
     return x->index != y->index ? compare_u64(&x->index, &y->index) : compare_u64(&x->term, &y->term);
 }
 
-static void *grow_array(void *array, size_t n, size_t *capacity, size_t size)
-{
-    if (n < *capacity)
-        return array;
-    *capacity = *capacity == 0 ? 16 : 2 * *capacity;
-    return mem_realloc(array, *capacity * size);
-}
-
 static void classify_name(void *arg, const char *name)
 {
     struct name_list *names = arg;
     struct snapshot_id id;
     uint64_t first;
     if (segment_name_parse(name, &first)) {
-        names->segments = grow_array(names->segments, names->n_segments, &names->segments_capacity, sizeof first);
+        ARRAY_GROW(names->segments, names->n_segments, names->segments_capacity);
         names->segments[names->n_segments++] = first;
     } else if (snapshot_name_parse(name, &id.index, &id.term)) {
-        names->snapshots = grow_array(names->snapshots, names->n_snapshots, &names->snapshots_capacity, sizeof id);
+        ARRAY_GROW(names->snapshots, names->n_snapshots, names->snapshots_capacity);
         names->snapshots[names->n_snapshots++] = id;
     } else if (strcmp(name, NAME_IDENTITY) == 0) {
         names->identity = true;
@@ -211,7 +203,7 @@ static void collect_entry(void *arg, uint64_t offset, const struct entry_record 
     struct collector *collector = arg;
     struct log_state *state = collector->state;
     CHECK(state->n_entries < UINT32_MAX);
-    state->entries = grow_array(state->entries, state->n_entries, &collector->capacity, sizeof *state->entries);
+    ARRAY_GROW(state->entries, state->n_entries, collector->capacity);
     state->entries[state->n_entries++] = segment_entry(offset, record);
 }
 

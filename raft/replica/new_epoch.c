@@ -9,6 +9,7 @@
 #include "raft/consensus/members.h"
 #include "raft/log/backup_file.h"
 #include "raft/replica/entry.h"
+#include "raft/replica/replica_internal.h"
 #include "store/operations/command_validate.h"
 
 /* Runs one job synchronously and frees it. */
@@ -22,13 +23,6 @@ static lapse_result execute_job(struct log *log, struct storage_job *job, struct
     return result;
 }
 
-static struct storage_job *job_new(enum storage_job_type type)
-{
-    struct storage_job *job = mem_calloc(1, sizeof *job);
-    job->type = type;
-    return job;
-}
-
 /* --- Installing a backup on an empty node, like a snapshot from a leader ------------------------------------------ */
 
 static lapse_result receive_piece(struct log *log, struct disk *from, struct disk_file *file, uint64_t offset,
@@ -38,7 +32,7 @@ static lapse_result receive_piece(struct log *log, struct disk *from, struct dis
     uint8_t *bytes = mem_alloc(len);
     lapse_result result = from->ops->read(from, file, offset, bytes, len, error);
     if (lapse_is_ok(result)) {
-        struct storage_job *job = job_new(STORAGE_RECEIVE);
+        struct storage_job *job = replica_job(STORAGE_RECEIVE);
         job->offset = offset;
         job->chunk = blob_new(slice_of(bytes, len));
         job->last = offset + len == size;
@@ -78,12 +72,12 @@ lapse_result epoch_install(struct disk *disk, uint64_t node_id, struct disk *fro
     if (lapse_is_ok(result))
         result = copy_backup(log, from, name, error);
     if (lapse_is_ok(result)) { /* A node's term is never below that of its snapshot. */
-        struct storage_job *job = job_new(STORAGE_VOTE);
+        struct storage_job *job = replica_job(STORAGE_VOTE);
         job->term = meta.term;
         result = execute_job(log, job, error);
     }
     if (lapse_is_ok(result)) {
-        struct storage_job *job = job_new(STORAGE_SNAPSHOT_INSTALL);
+        struct storage_job *job = replica_job(STORAGE_SNAPSHOT_INSTALL);
         job->meta = (struct snapshot_meta){.index = meta.index, .term = meta.term};
         result = execute_job(log, job, error);
     }
@@ -197,7 +191,7 @@ static lapse_result append_epoch_entries(struct epoch_base *base, const struct m
                                          struct lapse_error *error)
 {
     const struct log_state *state = &base->state;
-    struct storage_job *vote = job_new(STORAGE_VOTE), *append = job_new(STORAGE_APPEND);
+    struct storage_job *vote = replica_job(STORAGE_VOTE), *append = replica_job(STORAGE_APPEND);
     vote->term = state->term + 1;
     append->index = state->first_index + state->n_entries;
     append->entries = mem_calloc(2, sizeof append->entries[0]);

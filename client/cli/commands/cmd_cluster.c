@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "base/check.h"
+#include "base/clock.h"
 #include "base/duration.h"
 #include "base/time_parse.h"
 #include "client/cli/command.h"
@@ -217,17 +218,10 @@ static int print_time(struct cli *cli)
  * a mistyped year could not be corrected. */
 #define TYPED_DIFFERS_MS (24ll * 3600 * 1000)
 
-static int64_t now_ms(void)
-{
-    struct timespec now;
-    (void)clock_gettime(CLOCK_REALTIME, &now); /* Cannot fail. */
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
-
 static int cmd_set_time(struct cli *cli)
 {
     struct lapse_set_time_args args = {.request_id = cli_text(cli, "request-id"),
-                                       .time_ms = now_ms(),
+                                       .time_ms = clock_wall_ms(),
                                        .keep_grants = cli_given(cli, "keep-grants"),
                                        .revoke_grants = cli_given(cli, "revoke-grants")};
     struct lapse_roles_change change;
@@ -235,7 +229,7 @@ static int cmd_set_time(struct cli *cli)
     if (strcmp(cli->operands[0], "now") != 0 &&
         (!time_parse_moment(cli->operands[0], '+', &args.time_ms) || args.time_ms <= 0))
         return cli_usage_error(cli, "\"%s\" is not a time: use now, or 2026-01-31T18:00:00Z", cli->operands[0]);
-    if (llabs(args.time_ms - now_ms()) > TYPED_DIFFERS_MS)
+    if (llabs(args.time_ms - clock_wall_ms()) > TYPED_DIFFERS_MS)
         return cli_usage_error(
             cli, "the time differs from this machine's clock by more than a day; correct the clock, then use \"now\"");
     if (args.keep_grants && args.revoke_grants)
