@@ -219,7 +219,7 @@ static lapse_result quorum_syncs(struct floor_run *run, struct lapse_error *erro
     return result;
 }
 
-lapse_result floor_syncs(struct floor_run *run, struct lapse_error *error)
+static lapse_result floor_syncs(struct floor_run *run, struct lapse_error *error)
 {
     progress("syncs", 0, 0);
     lapse_result result = single_syncs(run, true, error);
@@ -250,7 +250,7 @@ static void run_echo(void *arg, int unused)
         ;
 }
 
-lapse_result floor_round_trips(struct floor_run *run, struct lapse_error *error)
+static lapse_result floor_round_trips(struct floor_run *run, struct lapse_error *error)
 {
     struct samples *samples = report_samples(run->bench->report, "round_trip", "a round trip over loopback");
     struct floor_child child = {0};

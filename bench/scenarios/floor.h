@@ -33,8 +33,6 @@ void floor_pause(void);
  * There must be no other threads. */
 lapse_result floor_measure_commit(struct bench *bench, double *ms, struct lapse_error *error) LAPSE_MUST_USE;
 
-lapse_result floor_syncs(struct floor_run *run, struct lapse_error *error) LAPSE_MUST_USE;
-lapse_result floor_round_trips(struct floor_run *run, struct lapse_error *error) LAPSE_MUST_USE;
 /* Measures the fan-out to `n` connections, from three processes to one thread of this process. */
 lapse_result floor_fanout(struct floor_run *run, uint32_t n, bool tls, struct lapse_error *error) LAPSE_MUST_USE;
 

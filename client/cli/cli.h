@@ -128,9 +128,6 @@ enum cli_output cli_output(const struct cli *cli);
 
 /* Connects `cli->client`, and keeps a login renewed until cli_disconnect. Prints any error and returns an exit code. */
 int cli_connect(struct cli *cli);
-/* Creates the user's cache directory for Lapse, and writes its path. Returns false if the user has no home
- * directory. */
-bool cli_cache_directory(char directory[CLI_CACHE_PATH_SIZE]);
 /* Returns the file that stores the membership of this command's cluster, or NULL. `cli` owns the string. */
 const char *cli_membership_file(struct cli *cli);
 /* Reads the cluster's membership, which the command's calls have stored. The result has no nodes if --endpoints was

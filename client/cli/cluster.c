@@ -46,7 +46,9 @@ static lapse_result keep_login(struct cli *cli, struct lapse_error *error)
     return result;
 }
 
-bool cli_cache_directory(char directory[CLI_CACHE_PATH_SIZE])
+/* Creates the user's cache directory for Lapse, and writes its path. Returns false if the user has no home
+ * directory. */
+static bool cli_cache_directory(char directory[CLI_CACHE_PATH_SIZE])
 {
     const char *cache = getenv("XDG_CACHE_HOME"), *home = getenv("HOME");
     const bool has_cache = cache != NULL && *cache == '/';

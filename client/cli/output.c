@@ -324,7 +324,8 @@ void output_grant_view(FILE *out, const struct lapse_grant_view *view)
         output_line(out, "use", "no use on record");
 }
 
-void output_task_ended(FILE *out, const char *id, const struct lapse_barrier *barrier)
+/* Prints that a task has ended. `barrier` belongs to the revocation that ended it. */
+static void output_task_ended(FILE *out, const char *id, const struct lapse_barrier *barrier)
 {
     fprintf(out, "task %s has ended, with %" PRIu64 " %s\n", id, barrier->grants,
             barrier->grants == 1 ? "grant or request" : "grants and requests");

@@ -52,8 +52,6 @@ const char *output_outcome(enum lapse_outcome outcome);
 bool output_has_exposures(const struct lapse_barrier *barrier);
 /* Prints a revocation's outcome, and how many enforcement points have confirmed it. */
 void output_barrier(FILE *out, const struct lapse_barrier *barrier);
-/* Prints that a task has ended. `barrier` belongs to the revocation that ended it. */
-void output_task_ended(FILE *out, const char *id, const struct lapse_barrier *barrier);
 /* Prints an event as one line. */
 void output_event(FILE *out, const struct lapse_event *event);
 /* Joins words with `between`, as in "read,connect". Group names may contain a comma, but no space. */

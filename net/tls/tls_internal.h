@@ -234,7 +234,6 @@ void tls_stream_step_handshake(struct tls_stream *stream);
 void tls_stream_start(struct tls_stream *stream);
 /* Closes the stream immediately. The code and the message are stored only if no reason has been recorded yet. */
 void tls_stream_abort(struct tls_stream *stream, enum lapse_code code, const char *format, ...) LAPSE_PRINTF(3, 4);
-void tls_stream_handle_closed(struct tls_stream *stream);
 void tls_stream_set_deadline(struct tls_stream *stream, uint64_t delay_ms); /* A delay of 0 clears the deadline. */
 
 /* tls_socket.c */

@@ -32,7 +32,7 @@ static void set_reading(struct tls_stream *stream);
 
 /* --- Closing ------------------------------------------------------------------------------------------------------ */
 
-void tls_stream_handle_closed(struct tls_stream *stream)
+static void tls_stream_handle_closed(struct tls_stream *stream)
 {
     CHECK(stream->handles > 0);
     if (--stream->handles > 0 || stream->state != TLS_CLOSED)

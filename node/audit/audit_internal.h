@@ -306,6 +306,5 @@ lapse_result audit_put_record(const struct audit_record *record, struct buf *out
 /* Appends a newly signed head of `revision` to the job's response. */
 lapse_result audit_put_head_of(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                                uint64_t revision, struct audit_job *job) LAPSE_MUST_USE;
-lapse_result audit_put_head(struct slice signed_head, struct buf *out) LAPSE_MUST_USE;
 
 #endif

@@ -381,7 +381,7 @@ lapse_result audit_put_record(const struct audit_record *record, struct buf *out
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : result;
 }
 
-lapse_result audit_put_head(struct slice signed_head, struct buf *out)
+static lapse_result audit_put_head(struct slice signed_head, struct buf *out)
 {
     struct wire_writer writer = wire_writer(out);
     size_t mark = wire_begin(&writer, 1);

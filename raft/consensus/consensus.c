@@ -137,7 +137,7 @@ bool consensus_is_sole_voter(const struct members *members, uint64_t id)
 
 /* --- Steps and their effects -------------------------------------------------------------------------------------- */
 
-lapse_result consensus_fail_internal(struct consensus *core, const char *what, int rv, struct lapse_error *error)
+static lapse_result consensus_fail_internal(struct consensus *core, const char *what, int rv, struct lapse_error *error)
 {
     return lapse_fail(error, LAPSE_INTERNAL, "consensus failed on %s at term %llu, index %llu: %s (%d)", what,
                       (unsigned long long)consensus_term(core), (unsigned long long)tail_last(&core->tail),
@@ -210,7 +210,8 @@ static void refresh_members(struct consensus *core, bool changed)
     core->effects->members(core->arg);
 }
 
-int consensus_step(struct consensus *core, int64_t now_ms, struct raft_event *event, struct raft_update *update)
+/* Runs one step and carries out its update. Returns libraft's code, because some errors are expected. */
+static int consensus_step(struct consensus *core, int64_t now_ms, struct raft_event *event, struct raft_update *update)
 {
     *update = (struct raft_update){0};
     event->time = (raft_time)now_ms;

@@ -85,16 +85,12 @@ struct consensus {
 };
 
 /* --- consensus.c --- */
-/* Runs one step and carries out its update. Returns libraft's code, because some errors are expected. */
-int consensus_step(struct consensus *core, int64_t now_ms, struct raft_event *event, struct raft_update *update);
 /* Runs a step that must not fail. A configuration that the step commits is reported to libraft immediately instead of
  * when it is applied. Otherwise a later step could find two uncommitted configurations and revert to an older one. */
 lapse_result consensus_run(struct consensus *core, int64_t now_ms, struct raft_event *event, struct raft_update *update,
                            const char *what, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result consensus_commit_configuration(struct consensus *core, int64_t now_ms,
                                             struct lapse_error *error) LAPSE_MUST_USE;
-lapse_result consensus_fail_internal(struct consensus *core, const char *what, int rv,
-                                     struct lapse_error *error) LAPSE_MUST_USE;
 bool consensus_is_sole_voter(const struct members *members, uint64_t id);
 /* Validates an encoded configuration and converts it to libraft's form. */
 lapse_result consensus_load_configuration(struct slice bytes, struct raft_configuration *configuration,

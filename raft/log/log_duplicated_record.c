@@ -12,7 +12,8 @@ struct copy {
     size_t len;
 };
 
-void duplicated_record_copy_name(const struct duplicated_record *record, int which, char *name, size_t size)
+/* Writes the file name of copy `which`, such as "vote-0". */
+static void duplicated_record_copy_name(const struct duplicated_record *record, int which, char *name, size_t size)
 {
     (void)snprintf(name, size, "%s-%d", record->name, which);
 }

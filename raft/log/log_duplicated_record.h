@@ -38,9 +38,6 @@ struct duplicated_record {
     size_t value_len;
 };
 
-/* Writes the file name of copy `which`, such as "vote-0". */
-void duplicated_record_copy_name(const struct duplicated_record *record, int which, char *name, size_t size);
-
 /* Creates and syncs both files with an initial value. Their names are durable after sync_directory. */
 lapse_result duplicated_record_create(struct duplicated_record *record, struct disk *disk, const char *name,
                                       struct slice value, struct lapse_error *error) LAPSE_MUST_USE;

@@ -9,11 +9,6 @@
  * command without a grant. */
 lapse_result transitions_permit(const struct store *store, const struct transition *transition,
                                 const struct command *command, uint32_t slot, struct lapse_error *error) LAPSE_MUST_USE;
-/* Returns PERMISSION_DENIED if the caller may not receive an error that reveals the grant's state. Unlike in
- * transitions_permit(), the approver role is sufficient even for the grant's requester, subject or earlier approver. */
-lapse_result transitions_permit_to_know(const struct store *store, const struct transition *transition,
-                                        const struct command *command, uint32_t slot,
-                                        struct lapse_error *error) LAPSE_MUST_USE;
 /* Finds the grant that the command names, and the transition that the caller may use on it. Returns NOT_FOUND,
  * PERMISSION_DENIED, or FAILED_PRECONDITION if the grant's state does not allow the command. */
 lapse_result apply_find(struct apply *apply, uint32_t *slot, const struct transition **transition) LAPSE_MUST_USE;

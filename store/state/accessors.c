@@ -32,7 +32,7 @@ int64_t store_time_ms(const struct store *store)
     return store->time_ms;
 }
 
-struct store_digest store_digest_of(const struct store_digest *sum, uint64_t revision, uint64_t epoch, int64_t time_ms,
+static struct store_digest store_digest_of(const struct store_digest *sum, uint64_t revision, uint64_t epoch, int64_t time_ms,
                                     struct slice cluster, const struct chain_head *chain)
 {
     uint8_t bytes[3 * 8 + LIMIT_CLUSTER + CHAIN_HASH_BYTES];

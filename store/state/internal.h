@@ -225,8 +225,6 @@ void slot_read_shared(const struct store *store, uint32_t slot, struct grant *te
 struct slice slot_responsible(const struct store *store, uint32_t slot);
 uint32_t store_live(const struct store *store);
 uint32_t store_ended(const struct store *store);
-struct store_digest store_digest_of(const struct store_digest *sum, uint64_t revision, uint64_t epoch, int64_t time_ms,
-                                    struct slice cluster, const struct chain_head *chain);
 
 /* index.c */
 void index_init(struct store *store);

@@ -134,7 +134,7 @@ const struct key_entry *keys_newest(const struct keys *keys)
     return &keys->segments[segment_number(keys, position / KEY_SEGMENT)]->entries[position % KEY_SEGMENT];
 }
 
-struct store_digest keys_digest(const struct key_entry *entry)
+static struct store_digest keys_digest(const struct key_entry *entry)
 {
     struct key_entry copy = *entry;
     copy.next = 0;

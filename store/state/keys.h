@@ -65,7 +65,6 @@ void keys_evict(struct keys *keys, uint32_t n_free, uint32_t extra, int64_t now_
 struct key_segment **keys_freeze(struct keys *keys);
 void keys_thaw(struct keys *keys);
 
-struct store_digest keys_digest(const struct key_entry *entry);
 size_t keys_bytes(const struct keys *keys);
 
 #endif

@@ -14,7 +14,8 @@
 #define LABEL 190.0   /* Space for the labels to the left of spans. */
 #define ROW 24.0
 
-void plot_begin(FILE *out, const char *title, double height)
+/* These start and finish a custom plot with a height of `height` pixels. `title` is for screen readers. */
+static void plot_begin(FILE *out, const char *title, double height)
 {
     fprintf(out,
             "<div class=\"plot\" tabindex=\"0\"><svg viewBox=\"0 0 %.0f %.0f\" width=\"%.0f\" height=\"%.0f\" "
@@ -24,12 +25,13 @@ void plot_begin(FILE *out, const char *title, double height)
     fputs("</title>\n", out);
 }
 
-void plot_end(FILE *out)
+static void plot_end(FILE *out)
 {
     fputs("</svg></div>\n", out);
 }
 
-void plot_text(FILE *out, double x, double y, const char *anchor, const char *text)
+/* Draws a label. `anchor` is "start", "middle" or "end". */
+static void plot_text(FILE *out, double x, double y, const char *anchor, const char *text)
 {
     fprintf(out, "<text x=\"%.1f\" y=\"%.1f\" text-anchor=\"%s\">", x, y, anchor);
     html_text(out, text);

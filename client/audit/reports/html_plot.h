@@ -8,12 +8,6 @@
 
 #define PLOT_WIDTH 900
 
-/* These start and finish a custom plot with a height of `height` pixels. `title` is for screen readers. */
-void plot_begin(FILE *out, const char *title, double height);
-void plot_end(FILE *out);
-/* Draws a label. `anchor` is "start", "middle" or "end". */
-void plot_text(FILE *out, double x, double y, const char *anchor, const char *text);
-
 struct plot_bar {
     const char *label;
     int64_t value;

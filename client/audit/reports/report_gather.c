@@ -71,7 +71,8 @@ bool report_in_period(const struct report *report, int64_t time_ms)
     return time_ms >= report->from_ms && time_ms < report->to_ms;
 }
 
-struct grant_history *report_find(const struct report *report, const char *grant_id)
+/* Returns the history of a grant, or NULL if it is unknown. */
+static struct grant_history *report_find(const struct report *report, const char *grant_id)
 {
     const json_t *position = json_object_get(report->by_id, grant_id);
     return position == NULL ? NULL : &report->histories[json_integer_value(position)];

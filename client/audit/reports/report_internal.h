@@ -60,8 +60,6 @@ struct report {
 };
 
 bool report_in_period(const struct report *report, int64_t time_ms);
-/* Returns the history of a grant, or NULL if it is unknown. */
-struct grant_history *report_find(const struct report *report, const char *grant_id);
 /* Increments a counter. */
 void report_increment(json_t *counts, const char *name);
 /* Records a session that an auditor should check. `what` names its counter, and `late_ms` is how long it outlived its

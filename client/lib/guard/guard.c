@@ -76,7 +76,8 @@ static struct guard_view *view_new(const struct lapse_guard *guard)
 }
 
 /* Entries that were removed from the cache become invisible to checks before the guard sends its next message. */
-void guard_publish(struct lapse_guard *guard)
+/* Publishes a new view (the state, locks and cache that checks read). Checks that start afterwards use it. */
+static void guard_publish(struct lapse_guard *guard)
 {
     if (guard_state_phase(&guard->state, guard_now_us(guard)) == GUARD_DECIDING)
         guard->lease_expiry_us = guard->state.valid_until_us;

@@ -265,8 +265,6 @@ static inline const struct guard_view *guard_view(const struct lapse_guard *guar
 
 /* --- guard.c: the guard's thread ---------------------------------------------------------------------------------- */
 
-/* Publishes a new view (the state, locks and cache that checks read). Checks that start afterwards use it. */
-void guard_publish(struct lapse_guard *guard);
 /* Publishes a new list of local trust domains. The cached names stay canonical, because none of them is in a newly
  * added domain. */
 void guard_publish_domains(struct lapse_guard *guard, const char *domains);

@@ -177,7 +177,9 @@ struct oidc *oidc_new(const struct oidc_config *config, const char *trust_domain
     return oidc;
 }
 
-void oidc_break_off(struct oidc *oidc)
+/* Cancels running and later requests at shutdown. They complete with CANCELLED within about a second. Returns at once,
+ * and may be called repeatedly. Accepts NULL. */
+static void oidc_break_off(struct oidc *oidc)
 {
     if (oidc == NULL)
         return;

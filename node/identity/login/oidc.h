@@ -98,9 +98,6 @@ struct oidc;
 /* Creates the module. `config` (which may be empty) and `trust_domain` (the domain of workloads) must outlive it. Call
  * it at startup before any thread exists, because it also initializes libcurl. */
 struct oidc *oidc_new(const struct oidc_config *config, const char *trust_domain);
-/* Cancels running and later requests at shutdown. They complete with CANCELLED within about a second. Returns at once,
- * and may be called repeatedly. Accepts NULL. */
-void oidc_break_off(struct oidc *oidc);
 /* Cancels all requests, joins the threads and frees the module. All responses are posted on return, so the mailboxes
  * must still be open. Accepts NULL. */
 void oidc_free(struct oidc *oidc);
