@@ -270,8 +270,6 @@ uint32_t store_objects_count(const struct store *store, enum object_kind kind, s
 /* Returns true if the principal is the AI agent, the subject of another grant, the requester or the responsible person
  * of an OBJECT_TASK. */
 bool store_task_concerns(const struct store *store, const struct object *task, struct slice principal);
-/* Returns true if a lock denies the query. */
-bool store_locked(const struct store *store, const struct grant_query *query, int64_t now_ms);
 
 struct store_counts {
     uint64_t live, ended, pending, active, request_ids, roles;

@@ -2,13 +2,6 @@
 
 #include "base/check.h"
 
-lapse_result proto_encode_grant(const struct grant *grant, struct buf *out)
-{
-    struct wire_writer writer = wire_writer(out);
-    grant_write(&writer, grant);
-    return proto_written(&writer);
-}
-
 /* --- Watches ------------------------------------------------------------------------------------------------------ */
 
 /* Events, progress reports, snapshots and resyncs are encoded once for both watches and enforcement points, so the two

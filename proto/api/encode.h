@@ -43,8 +43,6 @@ static inline lapse_result proto_written(const struct wire_writer *writer)
         proto_written(&writer);                                                                                        \
     })
 
-lapse_result proto_encode_grant(const struct grant *grant, struct buf *out) LAPSE_MUST_USE;
-
 /* The following functions encode the kinds of lapse.v1.WatchResponse. The functions with a `position` argument encode
  * its revision and time. */
 /* `event` is a lapse.v1.Event as the store encoded it (proto/command/event.h), and `hash` is the audit chain's hash

@@ -70,11 +70,6 @@ const struct object *leavers_of(const struct store *store, struct slice person)
     return found;
 }
 
-bool leavers_is_disabled(const struct store *store, struct slice name)
-{
-    return leavers_of(store, accounts_person(store, name)) != NULL;
-}
-
 lapse_result leavers_refuse(const struct object *object, enum lapse_code code, struct lapse_error *error)
 {
     const struct leaver leaver = leavers_read(object);

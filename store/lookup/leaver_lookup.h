@@ -26,8 +26,6 @@ struct slice leavers_key_at_revision(char mark, struct slice client, uint64_t re
 bool leavers_name_is_free(const struct store *store, const struct leaver *leaver);
 /* Returns the leaver that disables the person with this primary name, or NULL. */
 const struct object *leavers_of(const struct store *store, struct slice person);
-/* Returns true if the person with this name, which need not be the primary name, is disabled. */
-bool leavers_is_disabled(const struct store *store, struct slice name);
 /* Returns an error with this code that names the disabled person and the next step. */
 lapse_result leavers_refuse(const struct object *leaver, enum lapse_code code, struct lapse_error *error);
 /* Returns true if the confirmed mass disabling with this barrier has, or may have, disabled the person with this name.

@@ -252,8 +252,3 @@ bool store_holds_much(const struct store *store, struct slice requester)
     uint64_t bytes = one == NULL ? 0 : one->live_bytes + one->ended_bytes;
     return bytes > LIMIT_MEMORY_SHARE_MIN && bytes > (all->live_bytes + all->ended_bytes) / LIMIT_MEMORY_SHARE;
 }
-
-bool store_locked(const struct store *store, const struct grant_query *query, int64_t now_ms)
-{
-    return locks_deny(store, query, now_ms);
-}

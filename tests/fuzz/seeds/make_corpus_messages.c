@@ -6,6 +6,7 @@
 #include "proto/lapse/v1/enforcement.pb.h"
 #include "tests/fuzz/fuzz_messages.h"
 #include "tests/fuzz/seeds/make_corpus.h"
+#include "tests/support/encode_grant.h"
 #include "tests/unit/watch_event.h"
 
 #define GRANT_ID "01KDVM8W0001000000000000G0"
@@ -186,7 +187,7 @@ static void seed_answers(void)
     struct grant grant = sample_grant();
     struct buf out;
     buf_init(&out, SEED_BYTES_MAX);
-    seed_encoded(FUZZ_Grant, "grant", &out, proto_encode_grant(&grant, &out));
+    seed_encoded(FUZZ_Grant, "grant", &out, encode_grant(&grant, &out));
     seed_encoded(
         FUZZ_MutationResponse, "mutation-answer", &out,
         PROTO_ENCODE(&out, mutation_response, PROTO_POINT(point), .grant = &grant, .replayed = true, .barrier = NULL));

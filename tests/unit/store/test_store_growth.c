@@ -12,6 +12,7 @@
 #include "proto/command/levels.h"
 #include "proto/model.h"
 #include "store/exposures.h"
+#include "store/lookup/lock_lookup.h"
 #include "store/points.h"
 #include "store/remaining_access.h"
 #include "tests/unit/store/admin_roles_fixture.h"
@@ -384,7 +385,7 @@ static void query_grants(struct run *run)
     struct lapse_error error;
     bool is_found;
     QUERY_AS("allowed", store_check(store, &query, now_ms, &grant, &is_found));
-    QUERY(store_locked(store, &query, now_ms));
+    QUERY(locks_deny(store, &query, now_ms));
     query.action = S("write");
     QUERY_AS("denied", store_check(store, &query, now_ms, &grant, &is_found));
     QUERY(store_confirm_denial(store, &query, now_ms, &error).code);

@@ -7,6 +7,7 @@
 #include "proto/lapse/v1/enforcement.pb.h"
 #include "proto/limits.h"
 #include "store/store.h"
+#include "tests/support/encode_grant.h"
 #include "tests/unit/watch_event.h"
 #include "tests/unit/proto/api/convert_fixture.h"
 
@@ -19,7 +20,7 @@ Test(convert, grants_are_encoded_according_to_the_schema)
         struct grant grant = some_grant();
         fill(&grant, message);
         encode(lapse_v1_Grant_fields, message);
-        expect_same_bytes(proto_encode_grant(&grant, &by_hand));
+        expect_same_bytes(encode_grant(&grant, &by_hand));
     }
     free(message);
 }
@@ -359,6 +360,6 @@ Test(convert, a_full_buffer_is_reported)
     struct grant grant = full_grant();
     struct buf small;
     buf_init(&small, 100);
-    expect_eq(proto_encode_grant(&grant, &small).code, LAPSE_RESOURCE_EXHAUSTED);
+    expect_eq(encode_grant(&grant, &small).code, LAPSE_RESOURCE_EXHAUSTED);
     buf_free(&small);
 }

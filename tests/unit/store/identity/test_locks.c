@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "proto/grant/lock.h"
 #include "store/identity/limits.h"
+#include "store/lookup/lock_lookup.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -100,7 +101,7 @@ Test(locks, a_locked_presenter_of_a_grant_is_denied)
                                 .action = slice_str("read"),
                                 .spiffe_id = slice_str("spiffe://example.org/ci/deploy")};
     expect_eq(store_check(store, &query, T0, &grant, &found), GRANT_LOCKED);
-    expect(store_locked(store, &query, T0));
+    expect(locks_deny(store, &query, T0));
     query.spiffe_id = slice_str("spiffe://example.org/ci/test");
     expect_eq(store_check(store, &query, T0, &grant, &found), GRANT_ALLOWS);
     points_finish(store);
@@ -546,7 +547,7 @@ Test(locks, lookups_agree_with_a_check_of_each_lock)
                                               .resource = slice_str(resource),
                                               .spiffe_id = slice_str(i % 3 == 0 ? spiffe_id : "")};
             int64_t now_ms = T0 + fixture_pick(&random, 1100);
-            expect_eq(store_locked(store, &query, now_ms), any_denies(store, &query, now_ms), "round %u: %s %s %s",
+            expect_eq(locks_deny(store, &query, now_ms), any_denies(store, &query, now_ms), "round %u: %s %s %s",
                       round, subject, spiffe_id, resource);
         }
         store_free(store);

@@ -7,9 +7,11 @@
 #include "store/changes/objects.h"
 #include "store/lifecycle/limits.h"
 #include "store/limits.h"
+#include "store/lookup/account_lookup.h"
 #include "store/lookup/groups.h"
 #include "store/lookup/hold_lookup.h"
 #include "store/lookup/leaver_lookup.h"
+#include "store/lookup/lock_lookup.h"
 #include "store/lookup/scim_lookup.h"
 #include "store/state/limits.h"
 #include "tests/unit/store/logins_fixture.h"
@@ -146,7 +148,7 @@ static struct leaver leaver_of(const struct store *store, const char *id)
 
 static bool is_disabled(const struct store *store, const char *name)
 {
-    return leavers_is_disabled(store, slice_str(name));
+    return leavers_of(store, accounts_person(store, slice_str(name))) != NULL;
 }
 
 /* Logs in the users p`first` to p`last`, and disables each through the SCIM client. */
@@ -199,7 +201,7 @@ Test(store_leavers, a_disabled_user_is_denied_under_every_name)
     expect_refused(store, by_dev1, LAPSE_PERMISSION_DENIED, "is disabled");
     expect_refused(store, fixture_request(3), LAPSE_FAILED_PRECONDITION, "is disabled");
     expect_refused(store, fixture_about(COMMAND_APPROVE, 1, DEV1), LAPSE_PERMISSION_DENIED, "is disabled");
-    expect(store_locked(store, &(struct grant_query){.subject = slice_str("user:spare")}, T0));
+    expect(locks_deny(store, &(struct grant_query){.subject = slice_str("user:spare")}, T0));
     expect_eq(store->locked_subjects, 0, "it is a state, not a lock");
     expect(store_login_is_live(store, slice_str("user:dev2"), key(2)));
     points_finish(store);
