@@ -474,7 +474,7 @@ int main(int argc, char **argv)
 
     run_for(TURN_MS);
     struct lease_leader_status status;
-    lease_leader_get_status(world.leader->leader, world.now_us, &status);
+    lease_leader_get_status(world.leader->leader, &status);
     const struct store_digest a = store_digest(world.nodes[1].store), b = store_digest(world.nodes[2].store);
     CHECK(status.points == 0 && memcmp(&a, &b, sizeof a) == 0);
     return 0;

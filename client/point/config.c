@@ -202,3 +202,10 @@ lapse_result point_config_check(const struct point_config *config, struct lapse_
     return lapse_fail(error, result.code == LAPSE_UNAUTHENTICATED ? LAPSE_UNAUTHENTICATED : LAPSE_FAILED_PRECONDITION,
                       "[cluster] %s", inner.message);
 }
+
+lapse_result point_set_action(const struct setting *setting, const char *value, void *config,
+                               struct lapse_error *error)
+{
+    lapse_result result = action_validate(slice_str(value), error);
+    return lapse_is_ok(result) ? setting_text(setting, value, config, error) : result;
+}

@@ -89,14 +89,7 @@ static int on_send_data(nghttp2_session *session, nghttp2_frame *frame, const ui
     struct grpc_request *request = request_of(session, frame->hd.stream_id);
     (void)source;
     CHECK(request != NULL); /* on_read has just returned data for this request. */
-    h2_put(&channel->h2, slice_of(header, 9));
-    for (size_t left = len; left > 0;) {
-        uint8_t prefix[GRPC_PREFIX_SIZE];
-        struct slice bytes = grpc_outbox_next(&request->outbox, left, prefix);
-        h2_put(&channel->h2, bytes);
-        grpc_outbox_consume(&request->outbox, bytes.len);
-        left -= bytes.len;
-    }
+    grpc_outbox_send(&request->outbox, &channel->h2, header, len);
     grpc_request_on_data_sent(request);
     return h2_put_done(&channel->h2);
 }

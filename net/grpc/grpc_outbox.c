@@ -58,7 +58,9 @@ void grpc_outbox_push(struct grpc_outbox *outbox, struct blob *message)
     outbox->bytes += prefix_size(outbox) + message->len;
 }
 
-struct slice grpc_outbox_next(const struct grpc_outbox *outbox, size_t max, uint8_t prefix[GRPC_PREFIX_SIZE])
+/* Returns up to `max` contiguous bytes to send, or an empty slice if there are none. The result may point into the
+ * scratch buffer `prefix`. */
+static struct slice next_bytes(const struct grpc_outbox *outbox, size_t max, uint8_t prefix[GRPC_PREFIX_SIZE])
 {
     if (outbox->count == 0)
         return slice_of(NULL, 0);
@@ -76,7 +78,8 @@ struct slice grpc_outbox_next(const struct grpc_outbox *outbox, size_t max, uint
     return slice_of(rest.data, rest.len < max ? rest.len : max);
 }
 
-void grpc_outbox_consume(struct grpc_outbox *outbox, size_t len)
+/* Removes `len` bytes from the front, at most as many as next_bytes returned. */
+static void consume_bytes(struct grpc_outbox *outbox, size_t len)
 {
     CHECK(outbox->count > 0 && len <= outbox->bytes);
     outbox->sent += (uint32_t)len;
@@ -85,4 +88,16 @@ void grpc_outbox_consume(struct grpc_outbox *outbox, size_t len)
     CHECK(outbox->sent <= whole);
     if (outbox->sent == whole)
         drop_first(outbox);
+}
+
+void grpc_outbox_send(struct grpc_outbox *outbox, struct h2 *h2, const uint8_t *header, size_t len)
+{
+    h2_put(h2, slice_of(header, 9));
+    for (size_t left = len; left > 0;) {
+        uint8_t prefix[GRPC_PREFIX_SIZE];
+        struct slice bytes = next_bytes(outbox, left, prefix);
+        h2_put(h2, bytes);
+        consume_bytes(outbox, bytes.len);
+        left -= bytes.len;
+    }
 }

@@ -1,13 +1,14 @@
 /* The outgoing messages of one call: a ring of shared blobs, each sent with or without the gRPC length prefix.
  *
  * nghttp2 frames the number of bytes in `bytes`. The payload is then copied directly from the blobs to the connection's
- * output (grpc_outbox_next, grpc_outbox_consume), so an event for thousands of calls is not copied per call while it is
- * queued. A message is released when its last byte has been consumed. */
+ * output (grpc_outbox_send), so an event for thousands of calls is not copied per call while it is queued. A message is
+ * released when its last byte has been consumed. */
 #ifndef LAPSE_NET_GRPC_GRPC_OUTBOX_H
 #define LAPSE_NET_GRPC_GRPC_OUTBOX_H
 
 #include "base/bytes.h"
 #include "net/grpc/grpc_wire.h"
+#include "net/http2/h2.h"
 
 #define GRPC_OUTBOX_INLINE 4
 
@@ -26,10 +27,7 @@ void grpc_outbox_init(struct grpc_outbox *outbox);
 void grpc_outbox_clear(struct grpc_outbox *outbox);
 /* Appends a message and takes over the caller's reference. */
 void grpc_outbox_push(struct grpc_outbox *outbox, struct blob *message);
-/* Returns up to `max` contiguous bytes to send, or an empty slice if there are none. The result may point into the
- * scratch buffer `prefix`. */
-struct slice grpc_outbox_next(const struct grpc_outbox *outbox, size_t max, uint8_t prefix[GRPC_PREFIX_SIZE]);
-/* Removes `len` bytes from the front, at most as many as grpc_outbox_next returned. */
-void grpc_outbox_consume(struct grpc_outbox *outbox, size_t len);
+/* Writes a DATA frame to `h2`: nghttp2's frame `header`, and the next `len` bytes of the outbox. */
+void grpc_outbox_send(struct grpc_outbox *outbox, struct h2 *h2, const uint8_t *header, size_t len);
 
 #endif

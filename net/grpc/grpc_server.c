@@ -111,14 +111,7 @@ static int on_send_data(nghttp2_session *session, nghttp2_frame *frame, const ui
     struct grpc_connection *connection = user_data;
     struct grpc_call *call = source->ptr;
     (void)session, (void)frame; /* Frames are never padded. */
-    h2_put(&connection->h2, slice_of(header, 9));
-    for (size_t left = len; left > 0;) {
-        uint8_t prefix[GRPC_PREFIX_SIZE];
-        struct slice bytes = grpc_outbox_next(&call->outbox, left, prefix);
-        h2_put(&connection->h2, bytes);
-        grpc_outbox_consume(&call->outbox, bytes.len);
-        left -= bytes.len;
-    }
+    grpc_outbox_send(&call->outbox, &connection->h2, header, len);
     grpc_call_on_data_sent(call, len);
     return h2_put_done(&connection->h2);
 }

@@ -325,7 +325,7 @@ void core_lease_set_gauges(struct core *core)
     const struct store *store = replica_store(core->replica);
     int64_t now_us = clock_boot_us();
     lease_node_get_status(core->lease->node, now_us, &node);
-    lease_leader_get_status(core->lease->leader, now_us, &leader);
+    lease_leader_get_status(core->lease->leader, &leader);
     log_missing_lease(core, &node, now_us);
     metric_set(METRIC_NODE_LEASE, node.holds_lease);
     metric_set(METRIC_POINTS, store_points(store));

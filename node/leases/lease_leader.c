@@ -427,15 +427,11 @@ int64_t lease_leader_next_due_us(const struct lease_leader *leader)
     return TAILQ_EMPTY(&leader->followers) ? due : min_i64(due, leader->progress_due_us);
 }
 
-void lease_leader_get_status(const struct lease_leader *leader, int64_t now_us, struct lease_leader_status *status)
+void lease_leader_get_status(const struct lease_leader *leader, struct lease_leader_status *status)
 {
     *status = (struct lease_leader_status){.points = HASH_COUNT(leader->points),
                                            .receipts_enforced = leader->decided_levels[RECEIPT_ENFORCED],
                                            .receipts_failed = leader->decided_levels[RECEIPT_FAILED],
                                            .receipts_lease_expired = leader->decided_levels[RECEIPT_LEASE_EXPIRED],
                                            .receipts_left = leader->decided_levels[RECEIPT_LEFT]};
-    if (!leader->leading)
-        return;
-    if (leader->n_barriers > 0)
-        status->oldest_barrier_ms = (now_us - leader->barriers[0].opened_us) / 1000;
 }

@@ -61,10 +61,9 @@ void lease_leader_tick(struct lease_leader *leader, int64_t now_us);
 int64_t lease_leader_next_due_us(const struct lease_leader *leader);
 
 struct lease_leader_status {
-    int64_t oldest_barrier_ms; /* Age of the oldest open barrier. */
     uint32_t points;
     uint64_t receipts_enforced, receipts_failed, receipts_lease_expired, receipts_left; /* Proposed by this process. */
 };
-void lease_leader_get_status(const struct lease_leader *leader, int64_t now_us, struct lease_leader_status *status);
+void lease_leader_get_status(const struct lease_leader *leader, struct lease_leader_status *status);
 
 #endif

@@ -159,7 +159,7 @@ void replica_free(struct replica *replica)
     replica_finish(replica);
     replica_batch_clear(replica);
     replica_sending_abort(replica);
-    replica_receiving_free(replica);
+    replica_receiving_reset(replica);
     outbox_free(&replica->outbox);
     outbox_free(&replica->loopback.frames);
     blob_unref(replica->configuration);

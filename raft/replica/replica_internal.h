@@ -486,7 +486,7 @@ lapse_result replica_receiving_chunk(struct replica *replica, uint64_t from, con
 void replica_receiving_done(struct replica *replica, struct storage_job *job);
 void replica_receiving_installed(struct replica *replica, struct storage_job *job);
 bool replica_receiving_busy(const struct replica *replica);
-void replica_receiving_free(struct replica *replica);
+void replica_receiving_reset(struct replica *replica);
 void replica_receiving_tick(struct replica *replica);
 
 /* --- replica_members.c --- */

@@ -3,7 +3,7 @@
 
 #include "base/check.h"
 
-static void reset_transfer(struct replica *replica)
+void replica_receiving_reset(struct replica *replica)
 {
     struct transfer_receive *receive = &replica->receiving;
     replica_meta_free(&receive->meta);
@@ -16,11 +16,6 @@ bool replica_receiving_busy(const struct replica *replica)
     return replica->receiving.state != RECEIVE_IDLE;
 }
 
-void replica_receiving_free(struct replica *replica)
-{
-    reset_transfer(replica);
-}
-
 void replica_receiving_tick(struct replica *replica)
 {
     const struct transfer_receive *receive = &replica->receiving;
@@ -29,7 +24,7 @@ void replica_receiving_tick(struct replica *replica)
         return;
     if (idle_us >= TRANSFER_STALL_US || receive->term != replica->term || replica->applied >= receive->meta.index ||
         !replica_has_contact(replica, receive->from, TRANSFER_SILENCE_US))
-        reset_transfer(replica);
+        replica_receiving_reset(replica);
 }
 
 static void send_ack(struct replica *replica, uint64_t to, uint64_t id, uint64_t offset, bool busy)
@@ -52,7 +47,7 @@ static bool chunk_is_possible(const struct message_chunk *chunk, uint64_t term)
 
 static void begin_transfer(struct replica *replica, uint64_t from, const struct message_chunk *chunk)
 {
-    reset_transfer(replica);
+    replica_receiving_reset(replica);
     replica->receiving = (struct transfer_receive){.state = RECEIVE_RECEIVING,
                                                    .from = from,
                                                    .id = chunk->sequence,
@@ -155,7 +150,7 @@ static void on_store_restored(struct replica *replica, struct storage_job *job)
         return;
     replica_watch(replica);
     if (!wanted) {
-        reset_transfer(replica);
+        replica_receiving_reset(replica);
         return;
     }
     receive->state = RECEIVE_INSTALLING;
@@ -174,7 +169,7 @@ void replica_receiving_done(struct replica *replica, struct storage_job *job)
         job->store = NULL;
     } else if (!lapse_is_ok(job->result)) {
         replica_warn(replica, &job->error);
-        reset_transfer(replica);
+        replica_receiving_reset(replica);
     } else if (job->type == STORAGE_RECEIVE)
         on_chunk_written(replica, job);
     else
@@ -193,6 +188,6 @@ void replica_receiving_installed(struct replica *replica, struct storage_job *jo
     receive->store = NULL;
     replica->snapshots_installed++;
     replica_swap_store(replica, store, &receive->meta);
-    reset_transfer(replica);
+    replica_receiving_reset(replica);
     replica_watch(replica);
 }

@@ -14,7 +14,7 @@
 #define LABEL 190.0   /* Space for the labels to the left of spans. */
 #define ROW 24.0
 
-/* These start and finish a custom plot with a height of `height` pixels. `title` is for screen readers. */
+/* Starts a plot with a height of `height` pixels. `title` is for screen readers. */
 static void plot_begin(FILE *out, const char *title, double height)
 {
     fprintf(out,

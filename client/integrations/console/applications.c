@@ -7,6 +7,7 @@
 #include "base/settings.h"
 #include "base/url.h"
 #include "client/integrations/console/limits.h"
+#include "client/point/config.h"
 #include "proto/grant/grant.h"
 
 #define NAME_SIZE 33
@@ -35,18 +36,11 @@ static lapse_result set_resource(const struct setting *setting, const char *valu
     return lapse_is_ok(result) ? setting_text(setting, value, config, error) : result;
 }
 
-static lapse_result set_action(const struct setting *setting, const char *value, void *config,
-                               struct lapse_error *error)
-{
-    lapse_result result = action_validate(slice_str(value), error);
-    return lapse_is_ok(result) ? setting_text(setting, value, config, error) : result;
-}
-
 static const struct setting settings[] = {
     {NULL, "url", set_url, SETTING_MEMBER(struct application, url),
      .accepted = "an HTTP or HTTPS URL without credentials, such as https://prometheus.example.org/"},
     {NULL, "resource", set_resource, SETTING_MEMBER(struct application, resource)},
-    {NULL, "action", set_action, SETTING_MEMBER(struct application, action)},
+    {NULL, "action", point_set_action, SETTING_MEMBER(struct application, action)},
     {.key = NULL},
 };
 

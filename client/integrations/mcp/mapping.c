@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/text.h"
 #include "client/integrations/mcp/limits.h"
+#include "client/point/config.h"
 #include "proto/grant/grant.h"
 
 #define LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
@@ -92,20 +93,13 @@ static lapse_result add_suffix(const struct setting *setting, const char *value,
     return lapse_ok();
 }
 
-static lapse_result set_action(const struct setting *setting, const char *value, void *config,
-                               struct lapse_error *error)
-{
-    lapse_result result = action_validate(slice_str(value), error);
-    return lapse_is_ok(result) ? setting_text(setting, value, config, error) : result;
-}
-
 static const struct setting mapping_settings[] = {
     {NULL, "resource-suffix", add_suffix, SETTING_MEMBER(struct mcp_mapping, below), .fallback = "", .live = true,
      .repeats = true,
      .accepted = "slash-separated segments, each a literal word or ${ARGUMENT}; the last one may be ${ARGUMENT:path}, "
                  "and one may be an array, as in ${ARGUMENT[]}",
      .example = "${database}/${table}", .help = "Segments that are appended to the tool's name in the resource name"},
-    {NULL, "action", set_action, SETTING_MEMBER(struct mcp_mapping, action), .fallback = "call", .live = true,
+    {NULL, "action", point_set_action, SETTING_MEMBER(struct mcp_mapping, action), .fallback = "call", .live = true,
      .help = "Action that a call of this tool requires"},
     {.key = NULL},
 };

@@ -37,13 +37,6 @@ static lapse_result add_header(const struct setting *setting, const char *value,
     return setting_take_text(value, target->headers[target->n_headers++], sizeof target->headers[0], error);
 }
 
-static lapse_result set_action(const struct setting *setting, const char *value, void *config,
-                               struct lapse_error *error)
-{
-    lapse_result result = action_validate(slice_str(value), error);
-    return lapse_is_ok(result) ? setting_text(setting, value, config, error) : result;
-}
-
 const char *const probe_kinds[] = {"http", "postgresql", "mariadb", "exec", "ssh", "sudo", NULL}; /* enum probe_kind */
 
 static const struct setting of_target[] = {
@@ -51,7 +44,7 @@ static const struct setting of_target[] = {
 #define MS(fallback_, min_, max_) .fallback = fallback_, .min = min_, .max = max_
     {NULL, "kind", setting_word, MEMBER(kind), .words = probe_kinds},
     {NULL, "resource", databases_set_resource, MEMBER(resource)},
-    {NULL, "action", set_action, MEMBER(action)},
+    {NULL, "action", point_set_action, MEMBER(action)},
     {NULL, "url", setting_text, MEMBER(address)},
     {NULL, "server", setting_text, MEMBER(address)},
     {NULL, "command", setting_text, MEMBER(address)},

@@ -75,8 +75,8 @@ static struct guard_view *view_new(const struct lapse_guard *guard)
     return view;
 }
 
-/* Entries that were removed from the cache become invisible to checks before the guard sends its next message. */
-/* Publishes a new view (the state, locks and cache that checks read). Checks that start afterwards use it. */
+/* Publishes a new view (the state, locks and cache that checks read). Checks that start afterwards use it. Entries that
+ * were removed from the cache become invisible to checks before the guard sends its next message. */
 static void guard_publish(struct lapse_guard *guard)
 {
     if (guard_state_phase(&guard->state, guard_now_us(guard)) == GUARD_DECIDING)

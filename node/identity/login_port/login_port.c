@@ -245,8 +245,7 @@ static void exchange_free(struct login_exchange *exchange)
     struct buf *secrets[] = {&exchange->body, &exchange->message, &exchange->login, &exchange->response};
     core_call_free(exchange->call);
     oidc_request_clear(&exchange->oidc_request);
-    if (exchange->issuer != NULL)
-        issuer_free(exchange->issuer);
+    issuer_free(exchange->issuer);
     for (size_t i = 0; i < ARRAY_LEN(secrets); i++)
         buf_wipe(secrets[i]);
     if (exchange->request != NULL)

@@ -23,11 +23,6 @@
 #define TIMEOUT_MS 10000
 #define HOUR_MS (3600LL * 1000)
 
-static struct slice bytes_of(const pb_byte_t *bytes, size_t len)
-{
-    return slice_of(bytes, len);
-}
-
 /* --- The issuer's document ---------------------------------------------------------------------------------------- */
 
 static lapse_result request_issuers(struct login_exchange *exchange, const char *name, login_step next)
@@ -266,7 +261,7 @@ static lapse_result take_request(struct login_exchange *exchange, struct slice r
 static lapse_result begin_log_in(struct login_exchange *exchange)
 {
     const lapse_v1_LogInRequest *request = exchange->request;
-    lapse_result result = take_request(exchange, bytes_of(request->request.bytes, request->request.size));
+    lapse_result result = take_request(exchange, slice_of(request->request.bytes, request->request.size));
     if (lapse_is_ok(result) && request->code[0] == '\0' && request->device_code[0] == '\0' && request->token[0] == '\0')
         return lapse_fail(&exchange->error, LAPSE_INVALID_ARGUMENT,
                           "the request must contain an authorization code, a device code or a token");
@@ -357,7 +352,7 @@ static lapse_result on_login(struct login_exchange *exchange)
 static lapse_result begin_renew(struct login_exchange *exchange)
 {
     const lapse_v1_RenewLoginRequest *request = exchange->request;
-    lapse_result result = take_request(exchange, bytes_of(request->request.bytes, request->request.size));
+    lapse_result result = take_request(exchange, slice_of(request->request.bytes, request->request.size));
     if (!lapse_is_ok(result))
         return result;
     if (request->refresh_token[0] == '\0')
@@ -400,7 +395,7 @@ static lapse_result request_device_code(struct login_exchange *exchange)
 static lapse_result begin_device(struct login_exchange *exchange)
 {
     const lapse_v1_BeginDeviceRequest *request = exchange->request;
-    lapse_result result = take_request(exchange, bytes_of(request->request.bytes, request->request.size));
+    lapse_result result = take_request(exchange, slice_of(request->request.bytes, request->request.size));
     return lapse_is_ok(result) ? request_issuers(exchange, request->issuer, request_device_code) : result;
 }
 
