@@ -1,4 +1,4 @@
-/* Sorts and searches arrays of numbers and of slices. */
+/* Sorts and searches arrays of numbers and of slices, and joins slices. */
 #ifndef LAPSE_BASE_ARRAYS_H
 #define LAPSE_BASE_ARRAYS_H
 
@@ -29,6 +29,17 @@ static inline bool slices_contain(const struct slice *items, size_t n, struct sl
         if (slice_equal(items[i], wanted))
             return true;
     return false;
+}
+
+/* Writes `first`, `separator` and `second` to `out`, which must be large enough, and returns the result. It has no
+ * terminating NUL. With an empty `second`, the result is the prefix of all results for that `first`. */
+static inline struct slice slice_join(struct slice first, char separator, struct slice second, char *out)
+{
+    memcpy(out, first.data, first.len);
+    out[first.len] = separator;
+    if (second.len > 0)
+        memcpy(out + first.len + 1, second.data, second.len);
+    return slice_of(out, first.len + 1 + second.len);
 }
 
 #endif

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "base/wire.h"
 #include "proto/api/descriptors_index.h"
@@ -43,12 +44,7 @@ static void *grow_array(void *array, size_t *n, size_t size)
 /* Joins a scope and a name, such as "lapse.v1.PointEnded" and "Cause", with a dot. The result is never freed. */
 static struct slice name_within(struct slice scope, struct slice name)
 {
-    size_t len = scope.len + 1 + name.len;
-    uint8_t *full = mem_alloc(len);
-    memcpy(full, scope.data, scope.len);
-    full[scope.len] = '.';
-    memcpy(full + scope.len + 1, name.data, name.len);
-    return slice_of(full, len);
+    return slice_join(scope, '.', name, mem_alloc(scope.len + 1 + name.len));
 }
 
 /* --- Enums -------------------------------------------------------------------------------------------------------- */

@@ -1,5 +1,6 @@
 #include "proto/policy/account.h"
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
@@ -7,11 +8,7 @@
 struct slice account_name(struct slice issuer, struct slice id, char name[ACCOUNT_NAME_SIZE])
 {
     CHECK(issuer.len <= LIMIT_POLICY && id.len <= LIMIT_PRINCIPAL);
-    memcpy(name, issuer.data, issuer.len);
-    name[issuer.len] = ' ';
-    if (id.len > 0)
-        memcpy(name + issuer.len + 1, id.data, id.len);
-    return slice_of(name, issuer.len + 1 + id.len);
+    return slice_join(issuer, ' ', id, name);
 }
 
 struct slice account_expected_name(struct slice key, char name[ACCOUNT_NAME_SIZE])

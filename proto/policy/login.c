@@ -1,5 +1,6 @@
 #include "proto/policy/login.h"
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
@@ -10,10 +11,7 @@ struct slice login_name(struct slice subject, struct slice key, char name[LOGIN_
     char hex[2 * LOGIN_KEY_BYTES + 1];
     CHECK(subject.len <= LIMIT_PRINCIPAL && key.len == LOGIN_KEY_BYTES);
     slice_to_hex(key, hex);
-    memcpy(name, subject.data, subject.len);
-    name[subject.len] = ' ';
-    memcpy(name + subject.len + 1, hex, sizeof hex - 1);
-    return slice_of(name, subject.len + sizeof hex);
+    return slice_join(subject, ' ', slice_of(hex, sizeof hex - 1), name);
 }
 
 static lapse_result validate_groups(const struct login *login, struct lapse_error *error)

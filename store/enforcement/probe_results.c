@@ -6,6 +6,7 @@
  * The reports of each prober are independent. Another prober can neither replace nor block a prober's reports. */
 #include "store/enforcement/probe_results.h"
 
+#include "base/arrays.h"
 #include "proto/grant/probe_report.h"
 #include "store/enforcement/limits.h"
 
@@ -15,11 +16,7 @@ _Static_assert(REPORT_NAME_SIZE <= LIMIT_OBJECT_NAME, "the name must fit in an o
 /* Returns the name "PROBER TARGET". With an empty target, the result is the prefix of all of the prober's names. */
 static struct slice format_report_name(struct slice prober, struct slice target, char name[REPORT_NAME_SIZE])
 {
-    memcpy(name, prober.data, prober.len);
-    name[prober.len] = ' ';
-    if (target.len > 0)
-        memcpy(name + prober.len + 1, target.data, target.len);
-    return slice_of(name, prober.len + 1 + target.len);
+    return slice_join(prober, ' ', target, name);
 }
 
 static uint32_t count_targets(const struct store *store, struct slice prober)

@@ -5,6 +5,7 @@
  */
 #include "store/lifecycle/scim_clients.h"
 
+#include "base/arrays.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 #include "store/lifecycle/leavers.h"
@@ -129,9 +130,7 @@ static void delete_client_data(struct apply *apply, const struct object *object)
 {
     static const enum object_kind kinds[] = {OBJECT_SCIM_MEMBER, OBJECT_SCIM_KEY, OBJECT_SCIM_RESOURCE};
     char prefix_buf[LIMIT_POLICY + 1];
-    memcpy(prefix_buf, object->name.data, object->name.len);
-    prefix_buf[object->name.len] = ' ';
-    const struct slice start = slice_of(prefix_buf, object->name.len + 1);
+    const struct slice start = slice_join(object->name, ' ', (struct slice){0}, prefix_buf);
     uint32_t left = DELETE_BATCH;
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
         uint32_t first = store_object_from(apply->store, kinds[i], start);

@@ -1,15 +1,12 @@
 #include "store/lookup/hold_lookup.h"
 
+#include "base/arrays.h"
 #include "proto/model.h"
 
 struct slice holds_join(struct slice first, struct slice second, char buf[LIMIT_OBJECT_NAME])
 {
     CHECK(first.len > 0 && first.len + 1 + second.len <= LIMIT_OBJECT_NAME);
-    memcpy(buf, first.data, first.len);
-    buf[first.len] = ' ';
-    if (second.len > 0)
-        memcpy(buf + first.len + 1, second.data, second.len);
-    return slice_of(buf, first.len + 1 + second.len);
+    return slice_join(first, ' ', second, buf);
 }
 
 uint32_t holds_range(const struct store *store, enum object_kind kind, struct slice word, uint32_t *first)

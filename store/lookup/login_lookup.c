@@ -1,5 +1,6 @@
 #include "store/lookup/login_lookup.h"
 
+#include "base/arrays.h"
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/object_orders.h"
 
@@ -27,9 +28,7 @@ bool logins_is_live(const struct store *store, const struct login *login)
 uint32_t logins_first(const struct store *store, struct slice subject)
 {
     char name[LOGIN_NAME_SIZE];
-    memcpy(name, subject.data, subject.len);
-    name[subject.len] = ' ';
-    return object_lower_bound(&store->objects, OBJECT_LOGIN, slice_of(name, subject.len + 1));
+    return object_lower_bound(&store->objects, OBJECT_LOGIN, slice_join(subject, ' ', (struct slice){0}, name));
 }
 
 bool logins_at(const struct store *store, uint32_t i, struct slice subject, struct login *login)

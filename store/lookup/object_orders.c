@@ -1,5 +1,6 @@
 #include "store/lookup/object_orders.h"
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "proto/model.h"
 #include "proto/policy/login.h"
@@ -83,9 +84,7 @@ const struct object *logins_with_token_at(const struct store *store, struct slic
                                           uint32_t i)
 {
     char buf[LOGIN_NAME_SIZE];
-    memcpy(buf, subject.data, subject.len);
-    buf[subject.len] = ' ';
-    const struct order_key first = {token, slice_of(buf, subject.len + 1)};
+    const struct order_key first = {token, slice_join(subject, ' ', (struct slice){0}, buf)};
     const struct object *object = object_in(&store->logins_by_token, find_position(&store->logins_by_token, first) + i);
     return object != NULL && slice_starts_with(object->name, first.name) && slice_equal(key_of(object).token, token)
                ? object

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "proto/grant/hash.h"
 #include "store/state/internal.h"
@@ -45,11 +46,7 @@ static uint64_t label_key(const struct grant_label *label)
 {
     char text[LIMIT_LABEL_KEY + 1 + LIMIT_LABEL_VALUE];
     CHECK(label->key.len + 1 + label->value.len <= sizeof text);
-    memcpy(text, label->key.data, label->key.len);
-    text[label->key.len] = '=';
-    if (label->value.len > 0)
-        memcpy(text + label->key.len + 1, label->value.data, label->value.len);
-    return grant_key(KEY_LABEL, slice_of(text, label->key.len + 1 + label->value.len));
+    return grant_key(KEY_LABEL, slice_join(label->key, '=', label->value, text));
 }
 
 /* Writes the keys that the index has for a grant, and returns their number. */

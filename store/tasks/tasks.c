@@ -7,6 +7,7 @@
  * barrier also waits for their grants. Otherwise the next ADVANCE ends the stopped tasks. */
 #include "store/tasks/tasks.h"
 
+#include "base/arrays.h"
 #include "proto/command/filter.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
@@ -127,21 +128,11 @@ void tasks_update(struct store *store, const struct task *task)
 
 /* --- Members ------------------------------------------------------------------------------------------------------ */
 
-/* Returns "FIRST SECOND". With an empty second part, the result is the prefix of all names with that first part. */
-static struct slice join_names(struct slice first, struct slice second, char *name)
-{
-    memcpy(name, first.data, first.len);
-    name[first.len] = ' ';
-    if (second.len > 0)
-        memcpy(name + first.len + 1, second.data, second.len);
-    return slice_of(name, first.len + 1 + second.len);
-}
-
 /* Returns " REQUESTER TASK". Objects with these names serve only to count a requester's tasks. */
 static struct slice requested_name(struct slice requester, struct slice id, char name[NAME_SIZE])
 {
     name[0] = ' ';
-    return slice_of(name, 1 + join_names(requester, id, name + 1).len);
+    return slice_of(name, 1 + slice_join(requester, ' ', id, name + 1).len);
 }
 
 /* Returns object `i` among those whose names begin with `first` and a space, or NULL. Sets `*second` to the rest of its
@@ -150,7 +141,7 @@ static const struct object *second_at(const struct store *store, enum object_kin
                                       struct slice *second)
 {
     char name[NAME_SIZE];
-    const struct slice start = join_names(first, (struct slice){0}, name);
+    const struct slice start = slice_join(first, ' ', (struct slice){0}, name);
     const struct object *object =
         object_at(&store->objects, kind, object_lower_bound(&store->objects, kind, start) + i);
     if (object == NULL || !slice_starts_with(object->name, start))
@@ -162,7 +153,7 @@ static const struct object *second_at(const struct store *store, enum object_kin
 bool tasks_have_member(const struct store *store, struct grant_id id, struct slice principal)
 {
     char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
-    return object_find(&store->objects, OBJECT_TASK_MEMBER, join_names(id_text(id, text), principal, name)) != NULL;
+    return object_find(&store->objects, OBJECT_TASK_MEMBER, slice_join(id_text(id, text), ' ', principal, name)) != NULL;
 }
 
 bool tasks_involve(const struct store *store, const struct task *task, struct slice principal)
@@ -197,7 +188,7 @@ lapse_result tasks_check_capacity(struct apply *apply, const struct task *task, 
     const struct slice none = {0};
     const uint32_t tasks = store->objects.kinds[OBJECT_TASK].n, members = store->objects.kinds[OBJECT_TASK_MEMBER].n;
     char name[NAME_SIZE];
-    if (store_objects_count(store, OBJECT_TASK_CARRIED, join_names(member, none, name)) >= LIMIT_TASKS_CARRIED)
+    if (store_objects_count(store, OBJECT_TASK_CARRIED, slice_join(member, ' ', none, name)) >= LIMIT_TASKS_CARRIED)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%.*s has reached the limit of %u tasks, including ended tasks whose pause (the waiting time "
                           "after a task) has not elapsed; give each AI agent a name of its own, or set a shorter pause",
@@ -221,9 +212,9 @@ void tasks_put_member(struct store *store, struct grant_id id, struct slice memb
 {
     char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
     objects_write(store,
-                  &(struct object){.kind = OBJECT_TASK_MEMBER, .name = join_names(id_text(id, text), member, name)});
+                  &(struct object){.kind = OBJECT_TASK_MEMBER, .name = slice_join(id_text(id, text), ' ', member, name)});
     objects_write(store, &(struct object){.kind = OBJECT_TASK_CARRIED,
-                                          .name = join_names(member, id_text(id, text), name),
+                                          .name = slice_join(member, ' ', id_text(id, text), name),
                                           .value = slice_str(carries ? "" : ONLY_REQUESTED)});
 }
 
@@ -474,8 +465,8 @@ void tasks_clean_up(struct apply *apply, const struct object *object)
     struct slice member;
     char name[NAME_SIZE];
     if (second_at(store, OBJECT_TASK_MEMBER, object->name, 0, &member)) {
-        object_remove(&store->objects, &store->digest, OBJECT_TASK_CARRIED, join_names(member, object->name, name));
-        object_remove(&store->objects, &store->digest, OBJECT_TASK_MEMBER, join_names(object->name, member, name));
+        object_remove(&store->objects, &store->digest, OBJECT_TASK_CARRIED, slice_join(member, ' ', object->name, name));
+        object_remove(&store->objects, &store->digest, OBJECT_TASK_MEMBER, slice_join(object->name, ' ', member, name));
     } else if (apply->now_ms < retained_until(&task)) {
         objects_write(store, &(struct object){OBJECT_TASK, object->name, object->value, retained_until(&task)});
     } else if (exposure_index_pins(&store->exposures, task.id) ||
@@ -539,8 +530,8 @@ static const char *check_member(const struct store *store, const struct object *
     else if (is_valid)
         is_valid =
             is_principal(member) &&
-            (is_carried ? object_find(&store->objects, OBJECT_TASK_MEMBER, join_names(id, member, name))
-                        : object_find(&store->objects, OBJECT_TASK_CARRIED, join_names(member, id, name))) != NULL;
+            (is_carried ? object_find(&store->objects, OBJECT_TASK_MEMBER, slice_join(id, ' ', member, name))
+                        : object_find(&store->objects, OBJECT_TASK_CARRIED, slice_join(member, ' ', id, name))) != NULL;
     return is_valid ? NULL : "a task member refers to a missing task";
 }
 
