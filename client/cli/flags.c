@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "client/cli/command.h"
 
 void cli_filter_parse(const struct cli *cli, struct cli_filter *out)
 {
@@ -96,3 +97,18 @@ enum lapse_wait cli_wait(const struct cli *cli)
         return LAPSE_WAIT_COMMITTED;
     return strcmp(level, "received") == 0 ? LAPSE_WAIT_RECEIVED : LAPSE_WAIT_ENFORCED;
 }
+
+const struct cli_flag period_report_flags[] = {
+    {
+        .name = "from",
+        .value = "TIME",
+        .kind = CLI_TIME_PAST,
+        .help = "the start of the period (default: the first record)",
+    },
+    {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "the end of the period (default: the last record)"},
+    DOCUMENT_FLAG,
+    EXPORT_FLAG,
+    ARCHIVE_FLAG,
+    KEYS_FLAG,
+    END,
+};

@@ -27,6 +27,8 @@ struct cli_period {
 /* Parses --from and --to. Relative times ("-7d") are based on cluster time. An export has no clock, so it requires
  * absolute times. Prints any error and returns an exit code. */
 int cli_period_parse(struct cli *cli, struct cli_period *period);
+/* The flags of a command that prints a document about a period of the audit log. */
+extern const struct cli_flag period_report_flags[];
 
 /* --- EXPORT_FLAG, ARCHIVE_FLAG and KEYS_FLAG: the source of records, and their signing keys ----------------------- */
 

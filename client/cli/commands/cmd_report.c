@@ -162,20 +162,6 @@ static int cmd_report(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-static const struct cli_flag report_flags[] = {
-    {
-        .name = "from",
-        .value = "TIME",
-        .kind = CLI_TIME_PAST,
-        .help = "the start of the period (default: the first record)",
-    },
-    {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "the end of the period (default: the last record)"},
-    DOCUMENT_FLAG,
-    EXPORT_FLAG,
-    ARCHIVE_FLAG,
-    KEYS_FLAG,
-    END,
-};
 EXAMPLES(report_examples) = {
     {.what = "print a report on the entire audit log", .text = "lapse report", .as = OPERATOR, .grant = "REVOKED"},
     {
@@ -198,7 +184,7 @@ const struct cli_command command_report = {
                "The exit code is 7 if an exposure is open, if sessions at a check-only point may have outlived a "
                "revocation, or if a probe found a violation. An exposure that was resolved by evidence or by an "
                "attestation does not affect the exit code.",
-    .flags = report_flags,
+    .flags = period_report_flags,
     .examples = report_examples,
     .run = cmd_report,
     .remote = true,

@@ -274,20 +274,6 @@ static int cmd_audit_who(struct cli *cli)
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
-static const struct cli_flag audit_who_flags[] = {
-    {
-        .name = "from",
-        .value = "TIME",
-        .kind = CLI_TIME_PAST,
-        .help = "the start of the period (default: the first record)",
-    },
-    {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "the end of the period (default: the last record)"},
-    DOCUMENT_FLAG,
-    EXPORT_FLAG,
-    ARCHIVE_FLAG,
-    KEYS_FLAG,
-    END,
-};
 EXAMPLES(audit_who_examples) = {
     {
         .what = "list the users who have had access to a database since the start of the year",
@@ -316,7 +302,7 @@ const struct cli_command command_audit_who = {
                "--keys, the result relies on one node's records. With --keys, all records are read and verified.\n\n"
                "The exit code is 0 if any principal had access, and 6 if none had. It is 5 if records that could show "
                "more access are missing; the output identifies them.",
-    .flags = audit_who_flags,
+    .flags = period_report_flags,
     .examples = audit_who_examples,
     .run = cmd_audit_who,
     .remote = true,
