@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "client/cli/policy/policy_test.h"
+#include "tests/support/policy_text.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

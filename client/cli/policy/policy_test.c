@@ -178,7 +178,7 @@ static lapse_result parse_tests(struct policy_tests *tests, struct lapse_error *
     return result;
 }
 
-static lapse_result tree_to_tests(struct yaml_tree *tree, struct policy_tests *tests, struct lapse_error *error)
+lapse_result policy_tests_from_tree(struct yaml_tree *tree, struct policy_tests *tests, struct lapse_error *error)
 {
     struct policy_tests taken = {.tree = tree};
     lapse_result result = parse_tests(&taken, error);
@@ -189,19 +189,11 @@ static lapse_result tree_to_tests(struct yaml_tree *tree, struct policy_tests *t
     return result;
 }
 
-lapse_result policy_tests_parse(struct slice bytes, const char *path, struct policy_tests *tests,
-                                struct lapse_error *error)
-{
-    struct yaml_tree *tree;
-    lapse_result result = yaml_parse(bytes, path, &tree, error);
-    return lapse_is_ok(result) ? tree_to_tests(tree, tests, error) : result;
-}
-
 lapse_result policy_tests_read(const char *path, struct policy_tests *tests, struct lapse_error *error)
 {
     struct yaml_tree *tree;
     lapse_result result = yaml_read_file(path, &tree, error);
-    return lapse_is_ok(result) ? tree_to_tests(tree, tests, error) : result;
+    return lapse_is_ok(result) ? policy_tests_from_tree(tree, tests, error) : result;
 }
 
 void policy_tests_free(struct policy_tests *tests)

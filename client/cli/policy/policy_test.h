@@ -52,7 +52,8 @@ struct policy_tests {
 
 /* Reads a test file. Fails as policy_yaml_read does. An invalid request is reported as an error in the file. */
 lapse_result policy_tests_read(const char *path, struct policy_tests *tests, struct lapse_error *error) LAPSE_MUST_USE;
-lapse_result policy_tests_parse(struct slice bytes, const char *path, struct policy_tests *tests,
+/* Works like policy_tests_read for a parsed file. Takes ownership of `tree`, also on failure. */
+lapse_result policy_tests_from_tree(struct yaml_tree *tree, struct policy_tests *tests,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 void policy_tests_free(struct policy_tests *tests); /* Accepts a zeroed struct. */
 

@@ -187,7 +187,7 @@ static lapse_result validate_file(struct policy_file *file, struct lapse_error *
     return lapse_is_ok(result) ? result : fail_with_key(file, &position, found.message, error);
 }
 
-static lapse_result tree_to_policy(struct yaml_tree *tree, struct policy_file *file, struct lapse_error *error)
+lapse_result policy_yaml_from_tree(struct yaml_tree *tree, struct policy_file *file, struct lapse_error *error)
 {
     struct policy_file taken = {.tree = tree};
     lapse_result result = yaml_decode(tree, yaml_root(tree), policy_keys, &taken.policy, error);
@@ -202,19 +202,11 @@ static lapse_result tree_to_policy(struct yaml_tree *tree, struct policy_file *f
     return result;
 }
 
-lapse_result policy_yaml_parse(struct slice bytes, const char *path, struct policy_file *file,
-                               struct lapse_error *error)
-{
-    struct yaml_tree *tree;
-    lapse_result result = yaml_parse(bytes, path, &tree, error);
-    return lapse_is_ok(result) ? tree_to_policy(tree, file, error) : result;
-}
-
 lapse_result policy_yaml_read(const char *path, struct policy_file *file, struct lapse_error *error)
 {
     struct yaml_tree *tree;
     lapse_result result = yaml_read_file(path, &tree, error);
-    return lapse_is_ok(result) ? tree_to_policy(tree, file, error) : result;
+    return lapse_is_ok(result) ? policy_yaml_from_tree(tree, file, error) : result;
 }
 
 void policy_file_free(struct policy_file *file)

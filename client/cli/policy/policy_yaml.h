@@ -20,7 +20,8 @@ struct policy_file {
 /* Reads a policy. Returns INVALID_ARGUMENT with "FILE:LINE:COLUMN: ...", or NOT_FOUND if the file is missing. `file` is
  * unchanged on failure. */
 lapse_result policy_yaml_read(const char *path, struct policy_file *file, struct lapse_error *error) LAPSE_MUST_USE;
-lapse_result policy_yaml_parse(struct slice bytes, const char *path, struct policy_file *file,
+/* Works like policy_yaml_read for a parsed file. Takes ownership of `tree`, also on failure. */
+lapse_result policy_yaml_from_tree(struct yaml_tree *tree, struct policy_file *file,
                                struct lapse_error *error) LAPSE_MUST_USE;
 void policy_file_free(struct policy_file *file); /* Accepts a zeroed struct. */
 

@@ -8,6 +8,7 @@
 #include "client/cli/policy/limits.h"
 #include "client/cli/policy/policy_diff.h"
 #include "client/cli/policy/policy_test.h"
+#include "tests/support/policy_text.h"
 #include "tests/unit/unit.h"
 
 static struct policy_file parse_policy(const char *text)
