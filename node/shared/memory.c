@@ -124,7 +124,7 @@ static void consider_limit(struct memory_use *least, uint64_t max, uint64_t used
 static void check_cgroup(const char *path, bool unified, struct memory_use *least)
 {
     uint64_t max = unified ? min_u64(read_number(path, "memory.max", "", UINT64_MAX),
-                                          read_number(path, "memory.high", "", UINT64_MAX))
+                                     read_number(path, "memory.high", "", UINT64_MAX))
                            : read_number(path, "memory.limit_in_bytes", "", UINT64_MAX);
     /* Version 1 represents "no limit" by a huge number. */
     if (max >= INT64_MAX / 2)

@@ -20,7 +20,8 @@ static bool find_purposes(const struct policy *const *policies, uint32_t n, stru
             const struct policy_rule *rule = &policies[p]->rules[r];
             for (uint32_t i = 0; rule->purpose.len > 0 && i < rule->resources.n; i++) {
                 covered = covered || resource_covers(rule->resources.items[i], resource);
-                if (!resource_overlaps(rule->resources.items[i], resource) || slices_contain(found->names, found->n, rule->purpose))
+                if (!resource_overlaps(rule->resources.items[i], resource) ||
+                    slices_contain(found->names, found->n, rule->purpose))
                     continue;
                 if (found->n == LIMIT_PURPOSES)
                     return false;

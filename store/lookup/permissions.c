@@ -103,7 +103,7 @@ lapse_result transitions_permit(const struct store *store, const struct transiti
 /* Returns PERMISSION_DENIED if the caller may not receive an error that reveals the grant's state. Unlike in
  * transitions_permit(), the approver role is sufficient even for the grant's requester, subject or earlier approver. */
 static lapse_result transitions_permit_to_know(const struct store *store, const struct transition *transition,
-                                        const struct command *command, uint32_t slot, struct lapse_error *error)
+                                               const struct command *command, uint32_t slot, struct lapse_error *error)
 {
     uint32_t permitted =
         transition->permitted | ((transition->permitted & BY_OTHER_APPROVER) != 0 ? BY_ROLE_APPROVER : 0);

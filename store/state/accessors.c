@@ -32,8 +32,8 @@ int64_t store_time_ms(const struct store *store)
     return store->time_ms;
 }
 
-static struct store_digest store_digest_of(const struct store_digest *sum, uint64_t revision, uint64_t epoch, int64_t time_ms,
-                                    struct slice cluster, const struct chain_head *chain)
+static struct store_digest store_digest_of(const struct store_digest *sum, uint64_t revision, uint64_t epoch,
+                                           int64_t time_ms, struct slice cluster, const struct chain_head *chain)
 {
     uint8_t bytes[3 * 8 + LIMIT_CLUSTER + CHAIN_HASH_BYTES];
     uint64_t numbers[3] = {revision, epoch, (uint64_t)time_ms};

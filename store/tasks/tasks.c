@@ -153,7 +153,8 @@ static const struct object *second_at(const struct store *store, enum object_kin
 bool tasks_have_member(const struct store *store, struct grant_id id, struct slice principal)
 {
     char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
-    return object_find(&store->objects, OBJECT_TASK_MEMBER, slice_join(id_text(id, text), ' ', principal, name)) != NULL;
+    return object_find(&store->objects, OBJECT_TASK_MEMBER, slice_join(id_text(id, text), ' ', principal, name)) !=
+           NULL;
 }
 
 bool tasks_involve(const struct store *store, const struct task *task, struct slice principal)
@@ -211,8 +212,8 @@ lapse_result tasks_check_capacity(struct apply *apply, const struct task *task, 
 void tasks_put_member(struct store *store, struct grant_id id, struct slice member, bool carries)
 {
     char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
-    objects_write(store,
-                  &(struct object){.kind = OBJECT_TASK_MEMBER, .name = slice_join(id_text(id, text), ' ', member, name)});
+    objects_write(
+        store, &(struct object){.kind = OBJECT_TASK_MEMBER, .name = slice_join(id_text(id, text), ' ', member, name)});
     objects_write(store, &(struct object){.kind = OBJECT_TASK_CARRIED,
                                           .name = slice_join(member, ' ', id_text(id, text), name),
                                           .value = slice_str(carries ? "" : ONLY_REQUESTED)});
@@ -465,7 +466,8 @@ void tasks_clean_up(struct apply *apply, const struct object *object)
     struct slice member;
     char name[NAME_SIZE];
     if (second_at(store, OBJECT_TASK_MEMBER, object->name, 0, &member)) {
-        object_remove(&store->objects, &store->digest, OBJECT_TASK_CARRIED, slice_join(member, ' ', object->name, name));
+        object_remove(&store->objects, &store->digest, OBJECT_TASK_CARRIED,
+                      slice_join(member, ' ', object->name, name));
         object_remove(&store->objects, &store->digest, OBJECT_TASK_MEMBER, slice_join(object->name, ' ', member, name));
     } else if (apply->now_ms < retained_until(&task)) {
         objects_write(store, &(struct object){OBJECT_TASK, object->name, object->value, retained_until(&task)});

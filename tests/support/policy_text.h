@@ -5,14 +5,16 @@
 #include "client/cli/policy/policy_test.h"
 #include "client/cli/policy/policy_yaml.h"
 
-static inline lapse_result policy_yaml_parse(struct slice bytes, const char *path, struct policy_file *file, struct lapse_error *error)
+static inline lapse_result policy_yaml_parse(struct slice bytes, const char *path, struct policy_file *file,
+                                             struct lapse_error *error)
 {
     struct yaml_tree *tree;
     lapse_result result = yaml_parse(bytes, path, &tree, error);
     return lapse_is_ok(result) ? policy_yaml_from_tree(tree, file, error) : result;
 }
 
-static inline lapse_result policy_tests_parse(struct slice bytes, const char *path, struct policy_tests *tests, struct lapse_error *error)
+static inline lapse_result policy_tests_parse(struct slice bytes, const char *path, struct policy_tests *tests,
+                                              struct lapse_error *error)
 {
     struct yaml_tree *tree;
     lapse_result result = yaml_parse(bytes, path, &tree, error);

@@ -54,7 +54,7 @@ struct policy_tests {
 lapse_result policy_tests_read(const char *path, struct policy_tests *tests, struct lapse_error *error) LAPSE_MUST_USE;
 /* Works like policy_tests_read for a parsed file. Takes ownership of `tree`, also on failure. */
 lapse_result policy_tests_from_tree(struct yaml_tree *tree, struct policy_tests *tests,
-                                struct lapse_error *error) LAPSE_MUST_USE;
+                                    struct lapse_error *error) LAPSE_MUST_USE;
 void policy_tests_free(struct policy_tests *tests); /* Accepts a zeroed struct. */
 
 struct policy_outcome {

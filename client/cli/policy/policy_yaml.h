@@ -22,7 +22,7 @@ struct policy_file {
 lapse_result policy_yaml_read(const char *path, struct policy_file *file, struct lapse_error *error) LAPSE_MUST_USE;
 /* Works like policy_yaml_read for a parsed file. Takes ownership of `tree`, also on failure. */
 lapse_result policy_yaml_from_tree(struct yaml_tree *tree, struct policy_file *file,
-                               struct lapse_error *error) LAPSE_MUST_USE;
+                                   struct lapse_error *error) LAPSE_MUST_USE;
 void policy_file_free(struct policy_file *file); /* Accepts a zeroed struct. */
 
 /* Appends the policy as a file. The fields that the store adds (version, applied by, ...) become a leading comment. */

@@ -547,8 +547,8 @@ Test(locks, lookups_agree_with_a_check_of_each_lock)
                                               .resource = slice_str(resource),
                                               .spiffe_id = slice_str(i % 3 == 0 ? spiffe_id : "")};
             int64_t now_ms = T0 + fixture_pick(&random, 1100);
-            expect_eq(locks_deny(store, &query, now_ms), any_denies(store, &query, now_ms), "round %u: %s %s %s",
-                      round, subject, spiffe_id, resource);
+            expect_eq(locks_deny(store, &query, now_ms), any_denies(store, &query, now_ms), "round %u: %s %s %s", round,
+                      subject, spiffe_id, resource);
         }
         store_free(store);
     }
