@@ -8,7 +8,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/check.h"
 #include "base/log_queue.h"
 
 struct exposition exposition_begin(struct buf *out)

@@ -1,5 +1,4 @@
 /* Reads a settings file: maps each section to its struct settings_part, and detects duplicate and missing settings. */
-#include <stdio.h>
 #include <string.h>
 
 #include "base/check.h"

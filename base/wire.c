@@ -1,7 +1,5 @@
 #include "base/wire.h"
 
-#include "base/check.h"
-
 #define VARINT_BYTES_MAX 10
 
 static inline size_t varint_encode(uint64_t value, uint8_t out[VARINT_BYTES_MAX])

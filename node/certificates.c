@@ -1,6 +1,5 @@
 #include "node/certificates.h"
 
-#include "base/check.h"
 #include "base/log.h"
 #include "net/tls/revocations.h"
 

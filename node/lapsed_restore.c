@@ -6,7 +6,6 @@
 #include <sys/stat.h>
 #include <sysexits.h>
 
-#include "base/check.h"
 #include "base/clock.h"
 #include "base/random.h"
 #include "node/audit/db/audit_db.h"

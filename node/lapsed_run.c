@@ -2,7 +2,6 @@
 #include "node/lapsed.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <sysexits.h>
 #include <unistd.h>
 

@@ -13,7 +13,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/check.h"
 #include "base/limits.h"
 #include "base/log_queue.h"
 #include "base/notify.h"

@@ -3,7 +3,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/check.h"
 #include "bench/databases/databases.h"
 
 #define FEW "20"

@@ -1,5 +1,4 @@
 /* A link's connection and its calls; see grpc_link.h. Frames: grpc_frames.c. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"

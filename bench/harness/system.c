@@ -2,7 +2,6 @@
 #include "bench/harness/system.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/bytes.h"
 #include "bench/harness/progress.h"

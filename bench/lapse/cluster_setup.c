@@ -1,7 +1,6 @@
 /* Prepares a cluster that was just started: waits until it accepts writes, sets roles and the policy. */
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "base/check.h"

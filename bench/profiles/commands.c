@@ -10,7 +10,6 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
-#include "bench/harness/progress.h"
 #include "bench/profiles/row.h"
 #include "bench/profiles/verdict.h"
 #include "bench/report/page.h"

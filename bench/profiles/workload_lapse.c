@@ -13,7 +13,6 @@
 #include "base/check.h"
 #include "bench/harness/pacer.h"
 #include "bench/profiles/workload.h"
-#include "client/lib/api.h"
 
 /* Number of clients that send the revocations in turn. Each knows all endpoints and selects its own node, so a node's
  * failure also affects some of the callers. */

@@ -11,7 +11,6 @@
  * The load is a closed loop: each connection sends its next request when it receives the previous response. */
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -19,7 +18,6 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "bench/harness/progress.h"
-#include "bench/harness/writer_pool.h"
 #include "bench/lapse/cluster.h"
 #include "bench/scenarios/downloads.h"
 #include "bench/scenarios/http_load.h"

@@ -5,9 +5,7 @@
  * a different path, and ratios are computed within a round, because the machine's speed varies from minute to
  * minute. */
 #include <stdio.h>
-#include <string.h>
 
-#include "base/bytes.h"
 #include "base/check.h"
 #include "bench/databases/databases.h"
 #include "bench/harness/progress.h"

@@ -2,8 +2,6 @@
 
 #include <stdio.h>
 
-#include "base/bytes.h"
-#include "base/check.h"
 #include "bench/databases/connections.h"
 #include "bench/harness/progress.h"
 #include "bench/lapse/cluster.h"

@@ -19,7 +19,6 @@
 #include <time.h>
 
 #include "base/bytes.h"
-#include "base/check.h"
 #include "base/minmax.h"
 #include "bench/harness/progress.h"
 #include "bench/harness/watcher_times.h"

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
-#include "base/check.h"
 #include "bench/harness/pacer.h"
 #include "bench/harness/progress.h"
 #include "bench/harness/writer_pool.h"

@@ -2,7 +2,6 @@
 #include "client/cli/cluster_check.h"
 
 #include <stdarg.h>
-#include <string.h>
 
 #include "base/check.h"
 #include "client/cli/output.h"

@@ -1,7 +1,6 @@
 /* Checks when certificates and administrative roles expire. Only the node to which an enforcement point is connected
  * knows that point's certificate, so each node is queried. */
 #include <inttypes.h>
-#include <string.h>
 
 #include "base/limits.h"
 #include "base/minmax.h"

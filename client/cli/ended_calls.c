@@ -1,6 +1,5 @@
 #include "client/cli/ended_calls.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>

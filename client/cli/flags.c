@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/check.h"
 #include "client/cli/command.h"
 
 void cli_filter_parse(const struct cli *cli, struct cli_filter *out)

@@ -4,7 +4,6 @@
 
 #include "base/check.h"
 #include "base/suggest.h"
-#include "client/cli/output.h"
 #include "client/rpc.h"
 #include "proto/policy/login.h"
 

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
-#include "base/check.h"
 #include "client/cli/known_name.h"
 #include "client/rpc.h"
 

@@ -8,7 +8,6 @@
 #include "base/limits.h"
 #include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
-#include "client/cli/output.h"
 #include "client/cli/flags.h"
 #include "client/cli/lists.h"
 #include "client/cli/policies.h"

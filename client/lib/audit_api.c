@@ -2,7 +2,6 @@
  *
  * call.c restarts a broken stream from its first record. This file skips the revisions that were already delivered, so
  * that the application receives each record once. */
-#include "base/check.h"
 #include "client/lib/api.h"
 #include "client/lib/call.h"
 

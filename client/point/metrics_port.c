@@ -1,6 +1,5 @@
 #include "client/point/metrics_port.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"

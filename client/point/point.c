@@ -1,6 +1,5 @@
 #include "client/point/point.h"
 
-#include <inttypes.h>
 #include <signal.h>
 #include <unistd.h>
 

@@ -23,7 +23,6 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
-#include "base/check.h"
 #include "net/pki/pki_authority.h"
 #include "net/pki/pki_certificate.h"
 #include "net/pki/pki_file.h"

@@ -12,7 +12,6 @@
 #include "net/tls/tls_internal.h"
 
 #include <arpa/inet.h>
-#include <stdio.h>
 
 #include <openssl/err.h>
 #include <openssl/x509v3.h>

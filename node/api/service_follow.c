@@ -15,7 +15,6 @@
 #include "node/api/service_parse.h"
 #include "node/api/services.h"
 #include "node/edge/edge_internal.h"
-#include "proto/api/codec.h"
 
 struct follow {
     struct edge *edge;

@@ -14,7 +14,6 @@
 #include "proto/lapse/v1/governance.pb.h"
 #include "proto/lapse/v1/grants.pb.h"
 #include "proto/lapse/v1/login.pb.h"
-#include "store/operations/command_validate.h"
 
 /* Field numbers in ApplyPolicyRequest, PutIssuerRequest and others, which the generated code omits. */
 enum { APPLY_POLICY = 2, PUT_ISSUER = 2, TRY_ISSUER = 1, ADD_ACCOUNT = 2, PUT_SCIM_CLIENT = 2, APPLY_CHANGES = 2 };

@@ -1,6 +1,5 @@
 /* The unary methods of lapse.v1.Grants. Each converts its message into a call to the core. Watch and RevokeAndFollow
  * have their own files. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"

@@ -8,7 +8,6 @@
 #include "node/api/service_parse.h"
 #include "node/api/services.h"
 #include "node/edge/subscription.h"
-#include "proto/api/codec.h"
 #include "proto/api/convert.h"
 
 #define PROGRESS_MS_DEFAULT 5000

@@ -8,13 +8,11 @@
  *
  * These records are in the segments from the grant's request until TIMELINE_MS later. A grant can have any number
  * of sessions, so the grants' own records are found and sent one segment at a time. */
-#include <inttypes.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/arrays.h"
-#include "base/check.h"
 #include "node/audit/audit_internal.h"
 #include "node/audit/limits.h"
 #include "proto/grant/grant.h"

@@ -1,6 +1,5 @@
 #include "node/audit/audit_frame.h"
 
-#include "base/check.h"
 #include "base/wire.h"
 
 lapse_result audit_frame_encode(const struct audit_frame *frame, struct buf *out)

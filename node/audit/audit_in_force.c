@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/check.h"
 #include "store/store.h"
 
 bool audit_in_force_add(struct audit_in_force *in_force, const struct audit_record *record, struct slice grant)

@@ -8,7 +8,6 @@
 #include <inttypes.h>
 #include <sqlite3.h>
 
-#include "base/check.h"
 #include "node/audit/audit_internal.h"
 
 #define SLICE_RECORDS 2048

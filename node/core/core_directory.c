@@ -1,9 +1,7 @@
 /* Checks that the data directory is not a copy, and tracks its log's position, which is sent to the other nodes.
  * raft/peers/directory_ids.h describes how they use the position, and
  * docs/design/replication.md#lost-and-copied-data-directories explains why. */
-#include <inttypes.h>
 
-#include "base/check.h"
 #include "base/clock.h"
 #include "node/core/core_internal.h"
 

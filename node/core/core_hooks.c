@@ -1,7 +1,6 @@
 #include "node/core/core_hooks.h"
 
 #include <curl/curl.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -9,7 +8,6 @@
 #include "base/clock.h"
 #include "base/wire.h"
 #include "node/audit/audit.h"
-#include "node/core/core_audit.h"
 #include "node/shared/metrics.h"
 #include "node/webhooks/hook_body.h"
 #include "node/webhooks/hook_chat.h"

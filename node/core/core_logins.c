@@ -5,7 +5,6 @@
 #include "base/arrays.h"
 #include "base/check.h"
 #include "base/log.h"
-#include "base/sha256.h"
 #include "node/core/core_internal.h"
 #include "proto/api/codec.h"
 #include "proto/lapse/v1/login.pb.h"

@@ -1,6 +1,5 @@
 #include "node/core/core_refusals.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/check.h"

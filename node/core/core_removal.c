@@ -7,7 +7,6 @@
  * removal. A single voter may lag, lie or be down. */
 #include <inttypes.h>
 
-#include "base/check.h"
 #include "node/core/core_internal.h"
 #include "proto/command/levels.h"
 

@@ -6,7 +6,6 @@
  *
  * A node that has not connected since this node started also blocks the upgrade, because it may be an old node that is
  * down. */
-#include "base/check.h"
 #include "node/core/core_internal.h"
 #include "proto/command/levels.h"
 

@@ -7,7 +7,6 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "base/check.h"
 #include "base/minmax.h"
 #include "node/shared/heap.h"
 

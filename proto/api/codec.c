@@ -7,7 +7,6 @@
 #include <pb_decode.h>
 #include <pb_encode.h>
 
-#include "base/check.h"
 #include "proto/api/decode_fault.h"
 
 static bool message_is_text(const pb_msgdesc_t *type, const void *message);

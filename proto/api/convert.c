@@ -5,10 +5,8 @@
 #include <stdlib.h>
 
 #include "base/arrays.h"
-#include "base/check.h"
 #include "proto/api/codec.h"
 #include "proto/command/event.h"
-#include "proto/grant/terms.h"
 
 /* --- IDs, bindings and filters ------------------------------------------------------------------------------------ */
 

@@ -1,7 +1,6 @@
 /* Converts JSON to an encoded message. Fields are written in ascending order regardless of their order in the JSON, so
  * each message has exactly one encoding. */
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/base64.h"

@@ -2,7 +2,6 @@
 
 #include <strings.h>
 
-#include "base/check.h"
 #include "base/limits.h"
 #include "proto/api/authzen.h"
 #include "proto/api/json_call.h"

@@ -1,7 +1,6 @@
 #include "proto/command/exposure.h"
 
 #include "base/check.h"
-#include "proto/command/command_internal.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 

@@ -1,8 +1,6 @@
 #include "proto/command/filter.h"
 
-#include "base/check.h"
 #include "proto/grant/identifiers.h"
-#include "proto/grant/terms.h"
 #include "proto/limits.h"
 
 #define STATES_LIVE (1u << GRANT_PENDING | 1u << GRANT_APPROVED | 1u << GRANT_ACTIVE)

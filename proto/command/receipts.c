@@ -3,7 +3,6 @@
 #include "proto/command/receipts.h"
 
 #include "base/check.h"
-#include "proto/command/command_internal.h"
 #include "proto/model.h"
 
 enum { RECEIPTS_RECEIPT = 1 };

@@ -5,7 +5,6 @@
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"
 
-#include "base/check.h"
 #include "base/text.h"
 #include "proto/grant/network.h"
 

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "proto/grant/identifiers.h"
 #include "proto/grant/principal.h"
 #include "proto/policy/identity_template.h"

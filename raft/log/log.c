@@ -1,5 +1,4 @@
 /* Creates, opens and closes a node's log. Repairs are made here, after recovery has verified everything. */
-#include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <zlib.h>
 
-#include "base/check.h"
 #include "base/limits.h"
 #include "raft/log/log_internal.h"
 

@@ -1,6 +1,5 @@
 #include "raft/peers/message.h"
 
-#include "base/check.h"
 #include "base/wire.h"
 #include "raft/limits.h"
 

@@ -17,7 +17,6 @@
  * that offset in the store (RECORD_CLOCK_OFFSET). See docs/design/time.md#cold-start. */
 #include <raft.h>
 
-#include "base/check.h"
 #include "proto/command/levels.h"
 #include "raft/replica/replica_internal.h"
 

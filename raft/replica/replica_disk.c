@@ -13,8 +13,6 @@
  * least confirm reads and leases. */
 #include "raft/replica/replica_internal.h"
 
-#include "base/check.h"
-
 /* A longer gap between two checks is a pause of the whole process, including its disk threads, and is not attributed to
  * the disk. */
 #define GAP_US_MAX (100ll * 1000)

@@ -16,10 +16,6 @@
  * its disk was full. */
 #include "raft/replica/replica_internal.h"
 
-#include <stdio.h>
-
-#include "base/check.h"
-
 #define REPORT_VALID_US (1000ll * 1000)
 /* Time without a frame after which a member counts as having no space. A node that is merely restarted returns within
  * this time. */

@@ -1,7 +1,5 @@
 #include "raft/replica/sender.h"
 
-#include "base/check.h"
-
 #define PIECE_BYTES (1024u * 1024)
 #define PIECE_ENTRIES 4096u
 /* Maximum size of the entries that a follower has not acknowledged, which it must hold in memory until they are

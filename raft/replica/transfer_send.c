@@ -6,7 +6,6 @@
  *   follower that already has this byte ignores it, so a slow link or disk costs only one byte per probe. */
 #include "raft/replica/replica_internal.h"
 
-#include "base/check.h"
 #include "base/minmax.h"
 
 #define PROBE_INTERVAL_US (500ll * 1000)

@@ -5,8 +5,6 @@
  * support the level (node/core/core_upgrade.c). */
 #include "store/cluster/feature_level.h"
 
-#include <stdio.h>
-
 #include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "store/changes/events.h"

@@ -2,7 +2,6 @@
 
 #include "proto/command/levels.h"
 #include "proto/grant/hash.h"
-#include "proto/grant/terms.h"
 #include "store/lookup/grant_state.h"
 #include "store/lookup/limits.h"
 #include "store/lookup/rules.h"

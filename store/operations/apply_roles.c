@@ -3,7 +3,6 @@
 #include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "store/changes/objects.h"
-#include "store/cluster/epochs.h"
 #include "store/cluster/feature_level.h"
 #include "store/identity/local_domains.h"
 #include "store/policy/role_expiry.h"

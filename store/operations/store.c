@@ -11,7 +11,6 @@
 #include "store/grants/token_index.h"
 #include "store/lookup/accounts_index.h"
 #include "store/lookup/eligibility_index.h"
-#include "store/lookup/lock_lookup.h"
 #include "store/lookup/login_quotas.h"
 #include "store/lookup/object_orders.h"
 #include "store/lookup/policy_index.h"

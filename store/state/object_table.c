@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "proto/command/command_internal.h"
 #include "proto/model.h"
 #include "store/limits.h"
 #include "store/state/digest.h"

@@ -13,7 +13,6 @@
 #include <endian.h>
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "base/minmax.h"
 #include "proto/command/levels.h"
 #include "store/limits.h"

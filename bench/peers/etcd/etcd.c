@@ -2,7 +2,6 @@
  * deadline. Maintenance.Status reports a member's leader and revision. */
 #include "bench/peers/etcd/etcd.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

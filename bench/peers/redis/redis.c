@@ -9,7 +9,6 @@
 
 #include <hiredis/adapters/libuv.h>
 #include <hiredis/hiredis.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,14 +1,12 @@
 /* The agent's settings: lapse-agent(5). */
 #include "client/agent/config/config.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/url.h"
 #include "client/agent/limits.h"
 #include "proto/grant/grant.h"
-#include "proto/grant/identifiers.h"
 
 #define SYSTEM_ACCOUNTS "system"
 #define HEADER_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"

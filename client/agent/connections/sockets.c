@@ -13,7 +13,6 @@
 /* This header must follow the C library's network headers. */
 #include <linux/mptcp.h>
 
-#include "base/check.h"
 #include "client/agent/limits.h"
 
 #define ANY_COOKIE UINT64_MAX

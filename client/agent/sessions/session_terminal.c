@@ -6,7 +6,6 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "base/check.h"
 #include "base/duration.h"
 #include "base/text.h"
 #include "client/limits.h"

@@ -1,5 +1,4 @@
 /* Builds the report's JSON document from the collected counts. */
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 

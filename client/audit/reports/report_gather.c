@@ -6,7 +6,6 @@
 
 #include "base/check.h"
 #include "base/wire.h"
-#include "client/audit/auditor/audit_match.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/limits.h"
 #include "client/audit/reports/exposure_trail.h"

@@ -4,7 +4,6 @@
  * A record contains only the changes and the resulting number of findings. The list is therefore rebuilt from all
  * records, and the number reveals whether any are missing. A database is reported as having no findings only after a
  * recent, complete scan. */
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 

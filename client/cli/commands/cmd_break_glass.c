@@ -1,6 +1,4 @@
 /* lapse break-glass: reviews of break-glass grants. */
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "client/cli/command.h"

@@ -1,6 +1,5 @@
 /* lapse campaign show: lists the eligibility that still needs certification in a campaign, starting with unused
  * entries. */
-#include <inttypes.h>
 #include <string.h>
 
 #include "client/audit/auditor/audit_event.h"

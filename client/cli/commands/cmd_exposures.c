@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/limits.h"
 #include "client/cli/command.h"
 #include "client/cli/exposures.h"
 #include "client/cli/known_name.h"

@@ -1,7 +1,6 @@
 /* lapse issuer: manages the OpenID providers through which people and workloads log in. */
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include <jansson.h>
 

@@ -1,6 +1,5 @@
 /* Commands that need no cluster: pki, help, completion, version. */
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"

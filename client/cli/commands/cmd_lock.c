@@ -1,5 +1,4 @@
 /* lapse lock, unlock, locks: denies subjects, resources and enforcement points. */
-#include <inttypes.h>
 #include <string.h>
 
 #include "base/limits.h"

@@ -4,7 +4,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/bytes.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 

@@ -1,11 +1,9 @@
 /* lapse review: gathers eligibility, roles, active grants and the grants that ended in the period, and prints the
  * findings of review_analysis.c. */
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/check.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"

@@ -1,7 +1,5 @@
 /* lapse sessions: lists open sessions, and terminates a session. */
-#include <string.h>
 
-#include "base/bytes.h"
 #include "base/limits.h"
 #include "client/cli/command.h"
 #include "client/cli/ended_calls.h"

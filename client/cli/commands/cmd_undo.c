@@ -1,6 +1,5 @@
 /* lapse audit undo: prints the commands that undo a person's changes. */
 #include <inttypes.h>
-#include <string.h>
 
 #include "base/check.h"
 #include "client/audit/auditor/audit_event.h"

@@ -10,7 +10,6 @@
 #include "client/lib/link.h"
 #include "client/lib/postgres/pg_message.h"
 #include "net/tcp_socket.h"
-#include "net/tcp_stream.h"
 
 #define SCHEME "postgresql://"
 #define PASSWORD_REQUEST 3u /* AuthenticationCleartextPassword */

@@ -2,8 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/check.h"
-
 /* Maximum size, in bytes, of the lines of one key. */
 #define LINES_MAX (64u * 1024)
 

@@ -5,7 +5,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/check.h"
 #include "proto/grant/principal.h"
 #include "proto/policy/names.h"
 

@@ -1,10 +1,8 @@
 /* Writes YAML using a table of keys; see yaml_keys.h. */
 #include "client/cli/policy/yaml_keys.h"
-#include "client/lib/text/value.h"
 
 #include <ctype.h>
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/check.h"
 

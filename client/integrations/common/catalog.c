@@ -1,6 +1,5 @@
 #include "client/integrations/common/catalog.h"
 
-#include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "client/limits.h"

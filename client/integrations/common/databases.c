@@ -5,7 +5,6 @@
 #include "base/check.h"
 #include "client/limits.h"
 #include "proto/grant/grant.h"
-#include "proto/grant/identifiers.h"
 
 static void *find_database(const struct databases *databases, const char *name)
 {

@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "base/limits.h"
 #include "client/integrations/console/browser_address.h"
 #include "client/integrations/console/feed.h"

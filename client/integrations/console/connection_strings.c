@@ -3,11 +3,9 @@
  * PowerShell interprets between double quotes. */
 #include "client/integrations/console/connection_strings.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/check.h"
 #include "base/limits.h"
 #include "base/url.h"
 #include "net/host_port.h"

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "base/base64.h"
-#include "base/check.h"
 #include "base/limits.h"
 #include "base/sha256.h"
 #include "client/integrations/console/internal.h"

@@ -7,9 +7,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "client/integrations/console/internal.h"
 #include "client/integrations/console/sessions.h"
-#include "client/lib/api.h"
 #include "proto/policy/login.h"
 
 /* Timeout of an attempt. It is longer than a default lease, so that it covers an enforcement point that has failed. */

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "base/check.h"
 #include "base/text.h"
 #include "client/integrations/mcp/limits.h"
 #include "client/point/config.h"

@@ -8,7 +8,6 @@
 #include "client/limits.h"
 #include "client/integrations/provisioner/limits.h"
 #include "proto/grant/grant.h"
-#include "proto/grant/identifiers.h"
 
 /* ---- Settings of a database */
 

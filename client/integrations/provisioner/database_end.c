@@ -10,7 +10,6 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "base/check.h"
 #include "base/clock.h"
 #include "client/limits.h"
 #include "client/integrations/provisioner/database_internal.h"

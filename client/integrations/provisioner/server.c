@@ -1,7 +1,5 @@
 #include "client/integrations/provisioner/server.h"
 
-#include <stdio.h>
-
 #include "base/sha256.h"
 #include "base/text.h"
 

@@ -6,7 +6,6 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/duration.h"
-#include "base/log.h"
 #include "base/minmax.h"
 #include "client/integrations/proxy/limits.h"
 #include "client/integrations/proxy/session_internal.h"

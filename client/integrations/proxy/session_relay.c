@@ -1,6 +1,5 @@
 /* The state OPEN: relays data between client and server, and logs statements. */
 #include <fcntl.h>
-#include <stdio.h>
 #include <unistd.h>
 
 #include "base/check.h"

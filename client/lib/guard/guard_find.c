@@ -4,9 +4,7 @@
  *                        hash(subject, "" below)
  *
  * All hashes are computed first and their buckets are prefetched, so that the CPU cache misses overlap. */
-#include "client/lib/guard/guard_locks.h"
 #include "client/lib/guard/guard_table.h"
-#include "proto/grant/identifiers.h"
 
 /* Maximum number of patterns that cover a path of LIMIT_PATH bytes. */
 #define PATTERNS_MAX (LIMIT_PATH / 2 + 2)

@@ -2,7 +2,6 @@
  *
  * guard_state.c implements the rule. This file verifies signatures, provides the messages for the operator, and passes
  * the position to the application, which stores it for the next process. */
-#include "base/check.h"
 #include "client/lib/guard/guard_internal.h"
 #include "net/pki/recovery_key.h"
 #include "proto/command/epoch.h"

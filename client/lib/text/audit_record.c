@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/base64.h"
-#include "base/check.h"
 #include "client/limits.h"
 #include "client/rpc.h"
 #include "proto/api/json.h"

@@ -2,7 +2,6 @@
 
 #include <inttypes.h>
 
-#include "base/check.h"
 #include "node/audit/limits.h"
 
 #define VERSION 3

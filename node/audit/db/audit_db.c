@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "base/log.h"
 #include "node/audit/limits.h"
 
 #define CATALOG_NAME "catalog.db"

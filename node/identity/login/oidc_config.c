@@ -3,9 +3,7 @@
 #include <openssl/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
-#include "base/check.h"
 #include "node/config/auxiliary_config.h"
 #include "proto/grant/identifiers.h"
 

@@ -1,7 +1,5 @@
 #include "node/identity/login/provider.h"
 
-#include <stdlib.h>
-
 #include "base/bom.h"
 #include "base/check.h"
 #include "base/clock.h"

@@ -2,7 +2,6 @@
  * attribute each. A PUT replaces each attribute that it contains, like a PATCH without a path. */
 #include <strings.h>
 
-#include "base/check.h"
 #include "node/identity/scim/limits.h"
 #include "node/identity/scim/scim_message.h"
 

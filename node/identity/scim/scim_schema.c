@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <strings.h>
 
-#include "base/check.h"
 #include "node/limits.h"
 #include "node/identity/scim/scim_message.h"
 

@@ -4,7 +4,6 @@
 #include <mysqld_error.h>
 #include <stdio.h>
 
-#include "base/check.h"
 #include "client/limits.h"
 #include "client/integrations/provisioner/scanner/servers.h"
 
