@@ -301,9 +301,13 @@ bool cluster_clock_measure_ahead(const struct cluster_clock *clock, const struct
     int64_t sorted[LIMIT_PEERS];
     CHECK(clock->leading && clock->offset != CLOCK_NONE);
     uint32_t count = wall_offsets(clock, voters, boot_us, sorted);
-    if (2 * count <= voters->n || clock->offset - sorted[count / 2] > CLOCK_GAP_US_MAX)
+    if (2 * count <= voters->n)
         return false;
-    *ahead_us = max_i64(0, clock->offset - sorted[count / 2]);
+    /* With an even number of clocks, either of the middle two may be the wrong one, so both must show a change. */
+    const int64_t least_us = clock->offset - sorted[count / 2], most_us = clock->offset - sorted[(count - 1) / 2];
+    if (least_us > CLOCK_GAP_US_MAX)
+        return false;
+    *ahead_us = max_i64(max_i64(0, least_us), min_i64(voters->ahead_us, most_us));
     return true;
 }
 

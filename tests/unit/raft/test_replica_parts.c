@@ -311,6 +311,38 @@ Test(cluster_clock, the_later_of_two_wall_clocks_counts_so_that_no_grant_is_prol
     expect_eq(cluster_clock_now(&clock, 8 * SECOND), WALL);
 }
 
+Test(cluster_clock, G3_one_of_two_wall_clocks_cannot_change_the_recorded_offset)
+{
+    struct cluster_clock clock;
+    struct clock_voters voters = {.self = 3, .ids = trio, .n = 3, .wall_us = WALL, .ahead_us = 60 * SECOND};
+    int64_t ahead_us = -1;
+    cluster_clock_init(&clock);
+    cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
+    deliver_sample(&clock, 1, false, 0, 0, WALL, 6 * SECOND - 1000, 6 * SECOND);
+    expect(cluster_clock_establish(&clock, &voters, 6 * SECOND, 0));
+    expect_eq(cluster_clock_now(&clock, 6 * SECOND), WALL + 60 * SECOND);
+    for (int64_t step_us = -60 * SECOND; step_us <= 60 * SECOND; step_us += 120 * SECOND) {
+        voters.wall_us = WALL + step_us;
+        expect(cluster_clock_measure_ahead(&clock, &voters, 6 * SECOND, &ahead_us));
+        expect_eq(ahead_us, 60 * SECOND);
+    }
+    deliver_sample(&clock, 1, false, 0, 0, WALL + 50 * SECOND, 6 * SECOND - 1000, 6 * SECOND);
+    expect(cluster_clock_measure_ahead(&clock, &voters, 6 * SECOND, &ahead_us));
+    expect_eq(ahead_us, 10 * SECOND);
+}
+
+Test(cluster_clock, a_cold_start_during_a_correction_counts_the_outage_at_half_speed)
+{
+    struct cluster_clock clock;
+    const int64_t last_us = WALL + 3600 * SECOND;
+    const struct clock_voters voters = {3, &alone, 1, WALL + 600 * SECOND, 3600 * SECOND, last_us + 3600 * SECOND};
+    cluster_clock_init(&clock);
+    cluster_clock_applied(&clock, last_us / 1000, 5 * SECOND);
+    cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
+    expect(cluster_clock_establish(&clock, &voters, 6 * SECOND, 0));
+    expect_eq(cluster_clock_now(&clock, 6 * SECOND), last_us + 300 * SECOND);
+}
+
 Test(cluster_clock, a_cold_start_never_begins_before_what_was_applied)
 {
     struct cluster_clock clock;

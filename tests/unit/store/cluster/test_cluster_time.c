@@ -2,6 +2,7 @@
  * and durations are preserved. */
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "store/cluster/cluster_time.h"
 #include "store/lookup/cluster_lookup.h"
 #include "tests/unit/store/store_fixture.h"
@@ -61,6 +62,19 @@ Test(store_cluster_time, a_clock_that_is_ahead_runs_slower_and_durations_stay_co
     expect_eq(cluster_time_after(store, T0, 1800000), T0 + 900000);
     expect_eq(cluster_time_after(store, T0, 3 * 3600000), T0 + 2 * 3600000);
     expect_eq(cluster_time_after(store, T0 + 3600000, 1800000), T0 + 3600000 + 1800000);
+    store_free(store);
+}
+
+Test(store_cluster_time, a_correction_continues_after_the_leader_has_verified_the_time)
+{
+    struct store *store = fixture_store(NULL);
+    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
+    raise.set_feature_level.feature_level = LEVEL_THIRD;
+    fixture_must(store, raise, T0);
+    fixture_must(store, set_time_command(T0 - 3600000, "user:ops"), T0);
+    fixture_must(store, (struct command){.type = COMMAND_MARK_TIME_UNVERIFIED}, T0);
+    fixture_must(store, set_time_command(T0 + 60000, ""), T0);
+    expect_eq(store_cluster_time(store)->slow_until_ms, T0 + 3600000);
     store_free(store);
 }
 
