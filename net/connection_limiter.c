@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "net/peer_user.h"
 
 struct limited_connection {
@@ -12,6 +13,7 @@ struct limited_connection {
     uint32_t network;
     bool has_uid;
     uid_t uid;
+    int64_t active_ms; /* Boot time at which the connection was added, or at which its activity was last recorded. */
     struct limited_connection_pool *pool; /* NULL after the connection has been evicted. */
     TAILQ_ENTRY(limited_connection) entry;
 };
@@ -62,6 +64,7 @@ struct limited_connection *connection_limiter_add(struct connection_limiter *lim
 {
     struct limited_connection *connection = mem_calloc(1, sizeof *connection);
     connection->socket = socket;
+    connection->active_ms = clock_boot_ms();
     connection->network = peer_network(client);
     if (limiter->waiting.n >= limiter->waiting.max)
         evict_connection(&limiter->waiting);
@@ -73,6 +76,7 @@ void connection_limiter_record_activity(struct connection_limiter *limiter, stru
 {
     if (connection->pool == NULL)
         return;
+    connection->active_ms = clock_boot_ms();
     remove_connection(connection);
     if (limiter->waiting.n >= limiter->waiting.max)
         evict_connection(&limiter->waiting);
@@ -89,6 +93,11 @@ bool connection_limiter_protect(struct connection_limiter *limiter, struct limit
     remove_connection(connection);
     append_connection(working, connection);
     return true;
+}
+
+int64_t limited_connection_inactive_ms(const struct limited_connection *connection)
+{
+    return clock_boot_ms() - connection->active_ms;
 }
 
 uint32_t limited_connection_network(const struct limited_connection *connection)

@@ -300,7 +300,7 @@ static void close_after_pause(struct h2 *h2)
     if (h2->pause_timeout_ms == 0 || h2->state != H2_OPEN)
         return;
     const int64_t now_ms = clock_boot_ms();
-    if (h2->running_ms != 0 && now_ms - h2->running_ms > h2->pause_timeout_ms)
+    if (now_ms - h2->running_ms > h2->pause_timeout_ms)
         h2_end(h2, NGHTTP2_NO_ERROR, LAPSE_OK, "closed after a long pause of the server");
     h2->running_ms = now_ms;
     h2_timer_at(h2, h2_now(h2) + h2->pause_timeout_ms / 3);
@@ -512,6 +512,7 @@ void h2_init(struct h2 *h2, uv_loop_t *loop, struct stream *stream, const struct
         .skip = config->server ? NGHTTP2_CLIENT_MAGIC_LEN : 0,
         .header_bytes_max = config->header_bytes_max,
         .pause_timeout_ms = config->pause_timeout_ms,
+        .running_ms = clock_boot_ms(),
         .last_input_ms = -1,
         .timer_at_ms = INT64_MAX,
     };

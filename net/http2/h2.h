@@ -82,7 +82,7 @@ struct h2 {
     int64_t last_frame_ms;    /* Time at which a frame last began. */
     int64_t timer_at_ms;
     uint32_t pause_timeout_ms;
-    int64_t running_ms; /* Boot time at which the event loop last served this connection, if pauses are limited. */
+    int64_t running_ms; /* Boot time at which the event loop last served this connection. */
     uv_idle_t deferred;
     uv_timer_t timer;
     struct lapse_error close_reason; /* The first reason for closing. */

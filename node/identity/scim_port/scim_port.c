@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
+#include "net/grpc/limits.h"
 #include "net/listen.h"
 #include "node/identity/login_port/login_files.h"
 #include "node/shared/metrics.h"
@@ -247,6 +248,12 @@ static enum MHD_Result begin_exchange(struct scim_exchange *exchange)
     exchange->begun = true;
     if (exchange->oversize) {
         scim_fail(&exchange->error, 413, NULL, "the request body exceeds the limit of %zu bytes", exchange->body_max);
+        return send_error(exchange);
+    }
+    /* Only a pause of the node outlasts the idle timeout this much. The provider has then retried the request at
+     * another node, and applying it now could undo a later change. */
+    if (limited_connection_inactive_ms(http1_limited_connection(exchange->connection)) > LIMIT_CONNECTION_PAUSE_MS) {
+        scim_fail(&exchange->error, 503, NULL, "this node was paused while the request waited: send it again");
         return send_error(exchange);
     }
     CHECK(pthread_mutex_lock(&port->lock) == 0);

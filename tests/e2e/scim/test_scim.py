@@ -8,11 +8,14 @@ import shlex
 import signal
 import socket
 import ssl
+import unittest
+
+import pytest
 
 from tests.e2e.scim.scim_case import ScimCase
-from tests.e2e.scim.senders import GROUP, PROVIDERS, Authentik, Entra, Okta, OktaWizard
+from tests.e2e.scim.senders import GROUP, PROVIDERS, Authentik, Entra, Issuer, Okta, OktaWizard, ScimCluster
 from tests.support import documents
-from tests.support.harness import eventually, messages, rounds
+from tests.support.harness import FAKETIME, eventually, messages, rounds
 from tests.support.point import Point
 from tests.support.subscriber import Subscriber
 
@@ -407,3 +410,33 @@ class Scim(ScimCase):
             new.replace(old)
         node.process.send_signal(signal.SIGHUP)
         eventually("the port presents the new certificate", lambda: shown() != before)
+
+
+@pytest.mark.no_sanitizer
+@unittest.skipUnless(FAKETIME, "faketime is not installed")
+class PausedNode(unittest.TestCase):
+    def test_a_request_that_waited_during_a_long_pause_is_not_applied(self):
+        with Issuer() as issuer, ScimCluster() as cluster:
+            cluster.apply_issuer(issuer)
+            node, clock = cluster.nodes[0], cluster.dir / "clock"
+            clock.write_text("+0\n")
+            node.kill()
+            node.place = ["env", f"LD_PRELOAD={FAKETIME}", f"FAKETIME_TIMESTAMP_FILE={clock}", "FAKETIME_NO_CACHE=1"]
+            node.start()
+            cluster.wait_ready()
+            okta = cluster.sender(Okta, "okta")
+            user = okta.create("dev1")
+            self.assertEqual(okta.set_active(user, False).status, 200)
+
+            node.pause()
+            body = json.dumps(okta.user("dev1"))
+            headers = {"Authorization": okta.authorization(), "Content-Type": okta.content_type}
+            okta.connection.request("PUT", f"/scim/v2/Users/{user}", body, headers)
+            clock.write_text("+600\n")
+            node.resume()
+            # The idle timeout may close the connection first.
+            with contextlib.suppress(OSError):
+                self.assertEqual(okta.connection.getresponse().status, 503)
+            okta.close()
+            self.assertFalse(okta.must("GET", f"/Users/{user}").body["active"])
+            self.assertTrue(okta.must("PUT", f"/Users/{user}", body).body["active"])
