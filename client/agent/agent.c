@@ -177,8 +177,8 @@ static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCA
     return point_location(agent->directory, detail, name, error);
 }
 
-/* Names this agent's location, which identifies where a later agent can find its sessions (common/location.h). Leaves
- * `name` empty if no later agent could find them. */
+/* Names this agent's location, which identifies where a later agent can find its sessions (client/point/location.h).
+ * Leaves `name` empty if no later agent could find them. */
 static lapse_result locate_work(struct agent *agent, char name[POINT_LOCATION_SIZE], struct lapse_error *error)
 {
     const struct agent_config *config = agent->config;

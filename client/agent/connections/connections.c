@@ -267,7 +267,7 @@ static void hash_query(const struct lapse_guard_query *query, bool is_wide, uint
 
 /* Handles a request whose connection the agent could not close. Denies it with `cause` and returns NULL, unless the
  * configuration allows it. In that case, returns the grant's placeholder, and discards this agent's location
- * (common/location.h), because a later agent's scan cannot find the request. */
+ * (client/point/location.h), because a later agent's scan cannot find the request. */
 static struct connection *get_untracked(struct connections *connections, const struct admission *admission,
                                         const char *cause)
 {
