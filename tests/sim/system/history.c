@@ -36,6 +36,7 @@ static struct {
         const struct known_grant *grant; /* NULL unless the event changes a grant. */
         enum grant_state state;
         int bulk_revocations; /* Number of bulk revocations in progress after this event. */
+        bool is_unverified;   /* Cluster time is unverified after this event. */
     } events[REVISIONS_MAX];
     uint64_t epoch, revision;
     int64_t raised_us; /* When `has_newest_level` was set. */
@@ -187,13 +188,16 @@ static void record_event(const struct store_event *event, int64_t now_ms)
     CHECK(event->revision == history.revision + 1 && event->revision < REVISIONS_MAX);
     const int change =
         (event->type == STORE_EVENT_BULK_REVOCATION_STARTED) - (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED);
+    const bool is_unverified = event->type == STORE_EVENT_TIME_UNVERIFIED ||
+                               (history.events[history.revision].is_unverified && event->type != STORE_EVENT_TIME_SET);
     const int bulk_revocations = history.events[history.revision++].bulk_revocations + change;
     history.events[event->revision] = (struct recorded_event){.head = *event->head,
                                                               .type = event->type,
                                                               .time_ms = event->time_ms,
                                                               .applied_ms = max_i64(now_ms, event->time_ms),
                                                               .applied_us = sim_now_us(),
-                                                              .bulk_revocations = bulk_revocations};
+                                                              .bulk_revocations = bulk_revocations,
+                                                              .is_unverified = is_unverified};
     history.time_ms = max_i64(history.time_ms, event->time_ms);
     if (event->grant != NULL && availability_owns_subject(event->grant->subject))
         return;
@@ -333,7 +337,8 @@ static void on_progress(void *arg, uint64_t epoch, uint64_t revision, int64_t ti
     if (history.is_frozen || epoch != history.epoch || subscriber.revision >= history.revision)
         return;
     const int64_t age_ms = time_ms - history.events[subscriber.revision + 1].applied_ms;
-    if (age_ms > UNDELIVERED_MS_MAX)
+    /* The nodes need not agree on an unverified time. The check in simulated time below still applies. */
+    if (age_ms > UNDELIVERED_MS_MAX && !history.events[subscriber.revision + 1].is_unverified)
         oracle_report(GAPLESS_WATCH, "a progress message omits revision %" PRIu64 ", committed %" PRId64 " ms earlier",
                       subscriber.revision + 1, age_ms);
     const int64_t age_us = sim_now_us() - history.events[subscriber.revision + 1].applied_us;
