@@ -42,6 +42,7 @@ static struct {
     int64_t raised_us; /* When `has_newest_level` was set. */
     bool has_newest_level;
     int64_t time_ms, elected_us;
+    int64_t ahead_ms; /* The amount by which cluster time was ahead of the wall clock at the latest event. */
     struct random_id expired_leases[1024];
     uint32_t n_expired_leases;
     bool is_frozen;
@@ -199,6 +200,7 @@ static void record_event(const struct store_event *event, int64_t now_ms)
                                                               .bulk_revocations = bulk_revocations,
                                                               .is_unverified = is_unverified};
     history.time_ms = max_i64(history.time_ms, event->time_ms);
+    history.ahead_ms = max_i64(0, history.events[event->revision].applied_ms - clock_wall_ms());
     if (event->grant != NULL && availability_owns_subject(event->grant->subject))
         return;
     if (event->grant != NULL && event->type != STORE_EVENT_BARRIER_COMPLETED) {
@@ -241,6 +243,15 @@ WRAP(void, core_audit_event, (struct core * core, const struct store_event *even
     }
 }
 
+/* Returns the longest part of an outage that a cold start may not count, because cluster time was ahead of the wall
+ * clocks. This is a known defect below feature level 3 (docs/guarantees.md). */
+static int64_t estimate_uncounted_outage_us(void)
+{
+    const bool is_possible = feature_is_enabled(WITH_AGEING) && feature_is_enabled(WITH_NODE_POWER_LOSS) &&
+                             feature_is_enabled(WITH_LEVEL_CHANGES) && !history.has_newest_level;
+    return is_possible ? history.ahead_ms * MILLISECOND : 0;
+}
+
 /* Extends the oracle's deadlines if a majority has restarted since it last had a leader. A new leader may then continue
  * from a saved clock, and cluster time falls behind by the drift between the nodes since that clock was saved (G3 in
  * docs/guarantees.md). */
@@ -255,7 +266,7 @@ static void allow_for_saved_clocks(void)
     }
     if (restarted < cluster.quorum)
         return;
-    const int64_t late_us = sim_now_us() * (fastest_ppm - slowest_ppm) / 1000000;
+    const int64_t late_us = sim_now_us() * (fastest_ppm - slowest_ppm) / 1000000 + estimate_uncounted_outage_us();
     for (uint32_t i = 0; i < world.n_grants; i++)
         world.grants[i]->deadline_us += late_us;
 }
