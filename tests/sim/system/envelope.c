@@ -2,6 +2,7 @@
 
 #include "base/limits.h"
 #include "base/minmax.h"
+#include "node/core/core_internal.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/history.h"
@@ -101,6 +102,18 @@ static bool is_link_usable(const struct host *a, const struct host *b, int64_t r
            (!must_be_open || (network_is_open(a, b) && network_is_open(b, a)));
 }
 
+/* Returns whether a running node has not become a voter of a restored cluster yet. It does not count for a majority. */
+static bool is_joining(const struct cluster_node *node)
+{
+    const struct replica_member *members;
+    if (!feature_is_enabled(WITH_RESTORE))
+        return false;
+    for (uint32_t i = 0, n = replica_members(node->core->replica, &members); i < n; i++)
+        if (members[i].id == node->id)
+            return members[i].role != REPLICA_VOTER;
+    return true;
+}
+
 /* Returns whether all nodes of the bit set `members` run, and have usable links to each other and to `host`. */
 static bool can_serve(uint32_t members, const struct host *host, bool must_be_open)
 {
@@ -109,7 +122,7 @@ static bool can_serve(uint32_t members, const struct host *host, bool must_be_op
         if ((members & 1u << i) == 0)
             continue;
         if (node->node == NULL || node->process->state != PROCESS_RUNNING || node->host->sync_us > MEAN_SYNC_US_MAX ||
-            !is_link_usable(node->host, host, POINT_ROUND_TRIP_US_MAX, must_be_open))
+            is_joining(node) || !is_link_usable(node->host, host, POINT_ROUND_TRIP_US_MAX, must_be_open))
             return false;
         for (uint32_t k = 0; k < i; k++)
             if ((members & 1u << k) != 0 &&
