@@ -172,10 +172,10 @@ class WithAgent(unittest.TestCase):
         question = dict(self.question(), subject={"type": "x", "id": spiffe_id("dev1")})
         eventually("the agent allows access", lambda: self.agent_verdict(question) == (True, "ALLOWS"))
         for node in self.cluster.nodes:
-            node.process.send_signal(signal.SIGSTOP)  # The node is stopped so that the copy is consistent.
+            node.pause()  # The node is stopped so that the copy is consistent.
         for node in self.cluster.nodes:
             shutil.copytree(node.dir, self.cluster.dir / f"backup-{node.id}")
-            node.process.send_signal(signal.SIGCONT)
+            node.resume()
         self.cluster.wait_ready()
         revoked = self.cluster.grants("operator", "Revoke", grant_id=first.id, reason="over", wait="RECEIVED")
         self.assertFalse(self.agent_verdict(question)[0])
