@@ -1,0 +1,412 @@
+"""The reference client of Lapse's revocation stream, for Python 3.11 or later. Copy this file into your program.
+
+    async with lapse_session.Agent("gateway") as agent:
+        async with agent.session(subject="user:dev1", resource="web/reports", action="read") as session:
+            session.attach(writer)
+            ...  # A revocation resets the connection, cancels this block, and raises Terminated.
+
+The client implements docs/reference/agent-protocol.md, and its comments name the rules of that page. It fails closed.
+Use it from the thread of one event loop.
+
+    no run --register--> connected --the stream breaks--> resuming --status 410--> all sessions terminated --> no run
+                             ^----------Last-Event-ID--------'
+"""
+
+import asyncio
+import contextlib
+import itertools
+import json
+import logging
+import os
+import signal
+import socket
+import struct
+import time
+import urllib.parse
+
+SILENCE_TIMEOUT_S = 5  # The agent sends a keepalive twice a second.
+REQUEST_TIMEOUT_S = 15  # A check can wait for the cluster.
+SHUTDOWN_TIMEOUT_S = 10
+IDLE_TIMEOUT_S = 30  # The agent closes an idle connection after 75 s.
+RETRY_INTERVAL_S = 0.2
+CONCURRENT_CHECKS = 32
+BATCH_SIZE = 200  # This many session names fit into the 16 KiB that the agent accepts.
+ADDRESS_LENGTH_MAX = 45
+
+# The reasons for a denial that describe the state of Lapse, and not the client's access.
+UNAVAILABLE_REASONS = {"STARTING", "STALE", "FENCED", "FAILED", "BUSY", "BEHIND", "CLUSTER_TIMEOUT", "NO_CONNECTION"}
+# The errors of an unreachable agent, an interrupted response and a malformed response.
+TRANSPORT_ERRORS = (OSError, EOFError, ValueError)
+
+log = logging.getLogger("lapse")
+
+
+class Error(Exception):
+    """The base class of this module's errors. `reason` is a stable code such as "NO_GRANT", and `detail` is prose."""
+
+    def __init__(self, reason, detail=""):
+        super().__init__(f"{reason}: {detail}" if detail else reason)
+        self.reason, self.detail = reason, detail
+
+
+class Denied(Error):
+    """The client has no access. An HTTP server responds with 403."""
+
+
+class Unavailable(Error):
+    """Access cannot be checked at present. An HTTP server responds with 503."""
+
+
+class Terminated(Error):
+    """The session has lost its access. The reason comes from the agent, or is "AGENT_LOST" or "SHUTDOWN"."""
+
+
+class Session:
+    """An allowed access that is in progress. `subject` and `grant` identify the user and the grant."""
+
+    def __init__(self, agent, name):
+        self.name, self.subject, self.grant = name, None, None
+        self._agent = agent
+        self._task = asyncio.current_task()  # None after the session's block has exited.
+        self._sockets = {}  # Maps each attached StreamWriter to its socket.
+        self._termination = None
+
+    def attach(self, writer):
+        """Takes ownership of a StreamWriter. A termination resets its connection, and the block's exit closes it."""
+        self._sockets[writer] = writer.get_extra_info("socket")
+        if self._termination:
+            self._reset_sockets()
+
+    async def relay(self, reader, writer, host, port, preface=b""):
+        """Connects to an upstream server, sends `preface`, and copies data both ways until either side closes."""
+        self.attach(writer)
+        upstream_reader, upstream = await asyncio.open_connection(host, port)
+        self.attach(upstream)
+        upstream.write(preface)
+        await asyncio.gather(_copy(reader, upstream), _copy(upstream_reader, writer), return_exceptions=True)
+
+    async def record(self):
+        """Records the session in the audit log, however short it is. Raises Unavailable."""
+        async with self._agent._check_slots:
+            status, response = await self._agent._post("/v1/connections", {"record": self.name})
+        if status != 200:
+            raise Unavailable(response["code"], response["message"])
+
+    def _terminate(self, reason, detail):
+        if self._termination:
+            return
+        self._termination = Terminated(reason, detail)
+        # Rule "Discard buffered data". Reset first, because a cancelled task could close a socket normally.
+        self._reset_sockets()
+        if self._task:
+            self._task.cancel()
+
+    def _reset_sockets(self):
+        for writer, sock in self._sockets.items():
+            if sock is not None and sock.fileno() != -1:
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                writer.transport.abort()
+
+    async def _close_sockets(self):
+        for writer in self._sockets:
+            _close(writer)
+        await asyncio.gather(*(writer.wait_closed() for writer in self._sockets), return_exceptions=True)
+
+
+class Agent:
+    """A program's connection to `lapse agent`, as an asynchronous context manager.
+
+    Entering it registers the program, and retries until that succeeds. Exiting it terminates and reports all sessions.
+    `program` must be unique at the agent and stable across restarts. The registration confirms that the previous
+    process of that name has no connections, so bind the listening port first, as `serve` does.
+    `address` is "http://HOST:PORT" or "unix:/PATH". The default is $LAPSE_AGENT, or else http://127.0.0.1:7480.
+    """
+
+    def __init__(self, program, address=None):
+        self._program = program
+        self._address = address or os.environ.get("LAPSE_AGENT") or "http://127.0.0.1:7480"
+        self._url = urllib.parse.urlsplit(self._address)
+        if self._url.scheme != "unix" and (self._url.scheme != "http" or not self._url.port):
+            raise ValueError(f"invalid agent address {self._address!r}; use http://HOST:PORT or unix:/PATH")
+        self._run_id = None
+        self._stream = None  # The StreamWriter of the latest event stream.
+        self._last_contact = time.monotonic()
+        self._is_connected = asyncio.Event()
+        self._is_closing = False
+        self._sessions = {}  # The sessions that are not closed yet, by name.
+        self._sequence = itertools.count(1)
+        self._unreported = []  # The names of closed sessions, until the agent has accepted their report.
+        self._has_unreported = asyncio.Event()
+        self._check_slots = asyncio.Semaphore(CONCURRENT_CHECKS)  # Reports need no slot, so no check delays them.
+        self._idle_connections = []
+        self._tasks = set()
+
+    async def __aenter__(self):
+        for task in (self._maintain_stream(), self._detect_silence(), self._send_reports()):
+            self._spawn(task)
+        try:
+            await self._is_connected.wait()
+        except asyncio.CancelledError:
+            await self._disconnect()
+            raise
+        return self
+
+    async def __aexit__(self, *_):
+        # Rule "Shut down cleanly": the stream stays open until the last report has been accepted.
+        self._is_closing = True
+        self._terminate_all("SHUTDOWN", "the program is stopping")
+        try:
+            async with asyncio.timeout(SHUTDOWN_TIMEOUT_S):
+                while self._sessions or self._unreported:
+                    await asyncio.sleep(0.01)
+        except TimeoutError:
+            log.warning("cannot report all closed sessions; their revocations fail until this program restarts")
+        finally:
+            await self._disconnect()
+
+    @contextlib.asynccontextmanager
+    async def session(self, **request):
+        """Checks an access, and runs the block as its Session. Raises Denied, Unavailable or Terminated.
+
+        The arguments are the fields of POST /v1/check: `resource`, `action`, one of `subject`, `token` and
+        `certificate`, and optionally `address`. The program must have authenticated a subject or a certificate.
+        A termination cancels the block. All of the session's work must have stopped when the block exits.
+        """
+        if not self._is_connected.is_set() or self._is_closing:
+            raise Unavailable("AGENT_LOST", "the program is not connected to the agent")
+        name = f"{request.get('address', '')[:ADDRESS_LENGTH_MAX]} #{next(self._sequence)}".strip()
+        # Rule "Register before you check": an event can name the session before the response to its check arrives.
+        session = self._sessions[name] = Session(self, name)
+        # A cancellation must not interrupt the check, because the session's report could then overtake it.
+        check = self._spawn(self._check(session, request))
+        try:
+            await asyncio.shield(check)
+            yield session
+        except asyncio.CancelledError:
+            if session._termination is None or session._task.uncancel() > 0:
+                raise
+            raise session._termination from None
+        finally:
+            session._task = None
+            self._spawn(self._close_session(session, check))
+
+    async def _check(self, session, request):
+        # Rule "Check every connection": only an explicit permit allows access.
+        async with self._check_slots:
+            if session._termination:
+                raise session._termination
+            status, response = await self._post("/v1/check", request | {"connection": session.name})
+        if status in (400, 413):
+            raise Denied("BAD_REQUEST", response["message"])
+        if status != 200:
+            raise Unavailable(response["code"], response["message"])
+        if response["permit"] is not True:
+            error = Unavailable if response["reason"] in UNAVAILABLE_REASONS else Denied
+            raise error(response["reason"], response["detail"])
+        session.subject, session.grant = response["subject"], response["grant"]
+
+    async def _close_session(self, session, check):
+        # Rule "Close before you report". A termination can still reset the sockets while they flush their data.
+        await session._close_sockets()
+        (outcome,) = await asyncio.gather(check, return_exceptions=True)
+        del self._sessions[session.name]
+        # Rule "Report every closed connection". A check without a response may have started a session at the agent.
+        if not isinstance(outcome, Denied):
+            self._queue_report(session.name)
+
+    def _terminate_all(self, reason, detail):
+        for session in self._sessions.values():
+            session._terminate(reason, detail)
+
+    # The event stream
+
+    async def _maintain_stream(self):
+        logged = None
+        while True:
+            # Rule "Start a new run only without connections".
+            while self._run_id is None and self._sessions:
+                await asyncio.sleep(0.01)
+            try:
+                await self._read_stream()
+            except (Error, *TRANSPORT_ERRORS) as error:
+                if repr(error) != logged or self._is_connected.is_set():
+                    log.warning("no event stream from the agent at %s; retrying: %r", self._address, error)
+                logged = repr(error)
+            if self._is_connected.is_set():
+                self._is_connected.clear()
+            else:
+                await asyncio.sleep(RETRY_INTERVAL_S)
+
+    async def _read_stream(self):
+        """Opens or resumes the event stream, and handles its events. Raises the error that closes the stream."""
+        async with asyncio.timeout(SILENCE_TIMEOUT_S):
+            reader, self._stream = await self._connect()
+        with contextlib.closing(self._stream):
+            query = urllib.parse.urlencode({"version": 2, "program": self._program})
+            # Rule "Resume an interrupted stream". With HTTP/1.0, the response is not chunked.
+            resume = f"Last-Event-ID: {self._run_id}\r\n" if self._run_id else ""
+            self._stream.write(f"GET /v1/connections?{query} HTTP/1.0\r\nHost: localhost\r\n{resume}\r\n".encode())
+            status, length = await _read_head(reader)
+            if status == 410:  # Rule "Close everything when the run is lost".
+                self._run_id = None
+                self._terminate_all("AGENT_LOST", "the agent has restarted")
+            if status != 200:
+                response = await _read_body(reader, status, length)
+                raise Unavailable(response["code"], response["message"])
+            while (line := await reader.readline()).endswith(b"\n"):
+                self._last_contact = time.monotonic()
+                if line.startswith(b"data:"):
+                    self._handle_event(json.loads(line.removeprefix(b"data:")))
+            raise EOFError("the stream was closed")
+
+    def _handle_event(self, event):
+        if "program" in event:
+            self._run_id = event["program"]
+            self._is_connected.set()
+        for name in event.get("connections", []):
+            if name in self._sessions:  # Rule "Close every named connection".
+                self._sessions[name]._terminate(event["reason"], event["detail"])
+            else:  # Rule "Report unknown names".
+                self._queue_report(name)
+
+    async def _detect_silence(self):
+        # Rule "Close everything after silence". The timeout continues while the stream is being resumed.
+        while True:
+            contact = self._last_contact
+            await asyncio.sleep(contact + SILENCE_TIMEOUT_S - time.monotonic())
+            # If this program was busy or suspended, the agent's keepalives are still in the socket's buffer.
+            await asyncio.sleep(RETRY_INTERVAL_S)
+            if self._last_contact == contact:
+                self._terminate_all("AGENT_LOST", f"the agent was silent for {SILENCE_TIMEOUT_S} s")
+                self._last_contact = time.monotonic()
+                if self._stream:
+                    self._stream.close()
+
+    # Reports
+
+    def _queue_report(self, name):
+        self._unreported.append(name)
+        self._has_unreported.set()
+
+    async def _send_reports(self):
+        """Sends one report at a time. The sessions that close meanwhile form the next batch."""
+        while await self._has_unreported.wait():
+            batch = self._unreported[:BATCH_SIZE]
+            if self._run_id is None or await self._report(batch):  # The next run confirms the sessions of a lost run.
+                del self._unreported[: len(batch)]
+            else:
+                await asyncio.sleep(RETRY_INTERVAL_S)
+            if not self._unreported:
+                self._has_unreported.clear()
+
+    async def _report(self, names):
+        """Returns true if the report needs no retry."""
+        with contextlib.suppress(Unavailable):
+            status, _ = await self._post("/v1/connections", {"ended": names})
+            return status in (200, 410)
+        return False
+
+    # HTTP
+
+    async def _post(self, path, message):
+        """Sends a message of the current run, and returns the status and the JSON response. Raises Unavailable."""
+        if self._run_id is None:
+            raise Unavailable("AGENT_LOST", "the agent has restarted")
+        body = json.dumps(message | {"program": self._run_id}).encode()
+        head = f"POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
+        try:
+            async with asyncio.timeout(REQUEST_TIMEOUT_S), self._borrow_connection() as (reader, writer):
+                writer.write(f"{head}Content-Length: {len(body)}\r\n\r\n".encode() + body)
+                status, length = await _read_head(reader)
+                return status, await _read_body(reader, status, length)
+        except TRANSPORT_ERRORS as error:
+            raise Unavailable("AGENT_LOST", f"POST {path} failed: {error!r}") from error
+
+    @contextlib.asynccontextmanager
+    async def _borrow_connection(self):
+        """Provides an idle or a new connection, and keeps it for the next request unless the block fails."""
+        while self._idle_connections:
+            reader, writer, idle_since = self._idle_connections.pop()
+            if not reader.at_eof() and not writer.is_closing() and time.monotonic() - idle_since < IDLE_TIMEOUT_S:
+                break
+            writer.close()
+        else:
+            reader, writer = await self._connect()
+        try:
+            yield reader, writer
+        except BaseException:
+            writer.close()
+            raise
+        self._idle_connections.append((reader, writer, time.monotonic()))
+
+    async def _connect(self):
+        if self._url.scheme == "unix":
+            return await asyncio.open_unix_connection(self._address.removeprefix("unix:"))
+        return await asyncio.open_connection(self._url.hostname, self._url.port)
+
+    def _spawn(self, coroutine):
+        task = asyncio.create_task(coroutine)
+        self._tasks.add(task)  # The event loop keeps only a weak reference.
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    async def _disconnect(self):
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+        for _, writer, _ in self._idle_connections:
+            writer.close()
+
+
+async def serve(program, handler, host, port, **options):
+    """Calls `await handler(agent, reader, writer)` for each client, until SIGTERM or SIGINT. Then shuts down cleanly.
+
+    `options` are passed to asyncio.start_server. The client's connection is closed when its handler returns.
+    """
+    agent = Agent(program)
+
+    async def handle_client(reader, writer):
+        try:
+            await handler(agent, reader, writer)
+        except (Error, OSError, EOFError) as error:
+            log.warning("closed the connection of a client: %s: %s", type(error).__name__, error)
+        finally:
+            _close(writer)
+
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, asyncio.current_task().cancel)
+    # Rule "Start a new run only without connections": the bind fails until the previous process has reported its
+    # sessions or has exited.
+    server = await asyncio.start_server(handle_client, host, port, start_serving=False, **options)
+    with contextlib.suppress(asyncio.CancelledError), contextlib.closing(server):
+        async with agent:
+            await server.start_serving()
+            await asyncio.Event().wait()
+
+
+async def _read_head(reader):
+    """Returns the status and the Content-Length of a response."""
+    status_line, *lines = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1").lower().split("\r\n")
+    headers = dict(line.split(":", 1) for line in lines if line)
+    return int(status_line.partition(" ")[2][:3]), int(headers.get("content-length", 0))
+
+
+async def _read_body(reader, status, length):
+    body = await reader.readexactly(length)
+    if status == 200 or body.startswith(b"{"):
+        return json.loads(body)
+    return {"code": "unknown", "message": body.decode().strip()}  # An agent of release 0.6.0 sends errors as text.
+
+
+async def _copy(reader, writer):
+    try:
+        while data := await reader.read(65536):
+            writer.write(data)
+            await writer.drain()
+    finally:
+        _close(writer)
+
+
+def _close(writer):
+    if not writer.is_closing():  # After a second close(), asyncio can no longer abort a TLS connection.
+        writer.close()

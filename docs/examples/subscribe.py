@@ -1,0 +1,23 @@
+#!/usr/bin/python3
+"""Usage: subscribe.py SUBJECT RESOURCE ACTION
+
+Opens a session, and prints its termination when it arrives on the revocation stream."""
+import asyncio
+import sys
+
+import lapse_session
+
+
+async def main(subject, resource, action):
+    async with lapse_session.Agent("subscribe") as agent:
+        try:
+            async with agent.session(subject=subject, resource=resource, action=action) as session:
+                print(f"{subject} is allowed by grant {session.grant}; waiting for a revocation", flush=True)
+                await asyncio.Event().wait()
+        except lapse_session.Error as error:
+            print(f"{type(error).__name__}: {error}", flush=True)
+
+
+if len(sys.argv) != 4:
+    sys.exit(__doc__)
+asyncio.run(main(*sys.argv[1:]))
