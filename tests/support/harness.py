@@ -202,6 +202,16 @@ def _is_free(port):
             return False
 
 
+def copy_live_directory(source, target):
+    """Copies a directory that a running program writes. Skips temporary files that the program removes meanwhile."""
+
+    def copy(file, destination):
+        with contextlib.suppress(FileNotFoundError):
+            shutil.copy2(file, destination)
+
+    shutil.copytree(source, target, copy_function=copy)
+
+
 def free_ports(n):
     """Returns `n` free ports below the ephemeral range, so that no outgoing connection can occupy a node's port while
     the node restarts."""

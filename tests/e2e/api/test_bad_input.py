@@ -10,6 +10,7 @@ import ssl
 import subprocess
 import unittest
 
+from tests.support import harness
 from tests.support.harness import (
     DOMAIN,
     LAPSE,
@@ -250,7 +251,7 @@ class BadSetups(unittest.TestCase):
     def test_two_nodes_cannot_share_one_identity(self):
         with Cluster() as cluster:
             twin_dir = cluster.dir / "twin"
-            shutil.copytree(cluster.nodes[0].dir, twin_dir)
+            harness.copy_live_directory(cluster.nodes[0].dir, twin_dir)
             run(LAPSED, "confirm-move", "--data-dir", twin_dir)
             flags = [f for f in cluster.nodes[0].flags() if not f.startswith(("--data-dir", "--listen"))]
             twin = subprocess.Popen(

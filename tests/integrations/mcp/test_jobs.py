@@ -7,7 +7,6 @@ import itertools
 import json
 import os
 import pathlib
-import shutil
 import signal
 import ssl
 import subprocess
@@ -20,6 +19,7 @@ import pytest
 
 from tests.integrations.mcp.gateway import Gateway, Raw
 from tests.integrations.mcp.peers import HERE, Server, is_alive, text_of
+from tests.support import harness
 from tests.support.harness import DOMAIN, LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, kill_at_once
 
 AGENTS = f"spiffe://{DOMAIN}/agent/*"
@@ -269,7 +269,7 @@ class Containers(WithServer):
 
     def test_G5_a_recreated_container_verifies_the_exit_of_the_old_one_but_not_from_a_copy_of_its_state(self):
         old = self.start("recreated", "first")
-        shutil.copytree(self.directory / "state", self.directory / "copy")
+        harness.copy_live_directory(self.directory / "state", self.directory / "copy")
         agent = self.start_job(old)
         self.kill(old)
         self.start("recreated", "copied", state="copy")
