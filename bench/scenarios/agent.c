@@ -3,8 +3,13 @@
  *
  *   this program --HTTP--> nginx --auth_request--> lapse agent (its cache)        "proxy"
  *                            '--> a small file
+ *   this program --HTTP--> nginx --auth_request--> nginx that returns 204         "trivial"
+ *   this program --HTTP--> nginx that serves the file without a check             "bare"
  *   this program --HTTP--> lapse agent                                            "direct"
- *   this program --HTTP--> nginx without a check, as a baseline                   "bare"
+ *   this program --HTTP--> nginx that returns 204                                 "empty"
+ *
+ * "trivial" is the baseline of "proxy", and "empty" is that of "direct". Like the agent's HTTP server, the nginx that
+ * returns 204 has one thread. The other nginx has one process per CPU.
  *
  * It then measures how revocations terminate downloads through nginx; see downloads.h.
  *
@@ -33,7 +38,7 @@
 
 #define PROXIES_MAX 4
 
-enum { PORT_AGENT, PORT_CHECKED, PORT_BARE, PORTS };
+enum { PORT_AGENT, PORT_CHECKED, PORT_BARE, PORT_TRIVIAL, PORT_EMPTY, PORTS };
 
 struct web {
     struct bench *bench;
@@ -41,7 +46,7 @@ struct web {
     char lapse[PROCESS_PATH_SIZE], nginx[PROCESS_PATH_SIZE];
     uint16_t ports[PORTS];
     /* Each nginx is a child process without a master, because workers would outlive a killed master. */
-    struct process agent, proxies[PROXIES_MAX];
+    struct process agent, empty, proxies[PROXIES_MAX];
     uint32_t n_proxies;
 };
 
@@ -72,19 +77,29 @@ static lapse_result agent_config(const struct web *web, struct lapse_error *erro
     return result;
 }
 
-#define CHECKED_LOCATION                                                                                               \
-    "location = /.lapse/auth { internal; proxy_pass http://lapse_agent/auth; proxy_http_version 1.1;\n"                \
-    "proxy_pass_request_headers off; proxy_pass_request_body off; proxy_set_header Content-Length \"\";\n"             \
-    "proxy_set_header Connection \"\"; proxy_set_header Host localhost; proxy_set_header X-Original-URI "              \
-    "$request_uri;\n"                                                                                                  \
-    "proxy_set_header X-Original-Method $request_method; proxy_set_header X-Original-Host bench;\n"                    \
-    "proxy_set_header X-Client-Connection \"$realip_remote_addr $realip_remote_port $server_addr $server_port "        \
-    "$server_protocol\";\n"                                                                                            \
-    "proxy_set_header X-Real-IP $remote_addr; proxy_connect_timeout 1s; proxy_read_timeout 15s; }\n"
+/* Appends a server on `port` that checks each request with the server on `check_port`. It is configured as in
+ * dist/nginx/lapse.conf, but without passwords, whose hashing would dominate the result. */
+static lapse_result append_checked_server(const struct web *web, int port, int check_port, struct buf *text)
+{
+    return buf_printf(
+        text,
+        "upstream check%d { server 127.0.0.1:%u; keepalive 64; keepalive_requests 1000000000; }\n"
+        "server { listen 127.0.0.1:%u reuseport; root %s/www; auth_request /.lapse/auth;\n"
+        "location /download/ { rewrite ^ /large break; }\n"
+        "location = /.lapse/auth { internal; proxy_pass http://check%d/auth; proxy_method HEAD;\n"
+        "proxy_http_version 1.1; proxy_pass_request_headers off; proxy_pass_request_body off;\n"
+        "proxy_set_header Content-Length \"\"; proxy_set_header Connection \"\";\n"
+        "proxy_set_header Host localhost; proxy_set_header X-Original-URI $request_uri;\n"
+        "proxy_set_header X-Original-Method $request_method; proxy_set_header X-Original-Host bench;\n"
+        "proxy_set_header X-Client-Connection \"$realip_remote_addr $realip_remote_port $server_addr "
+        "$server_port $server_protocol\";\n"
+        "proxy_set_header X-Real-IP $remote_addr; proxy_connect_timeout 1s; proxy_read_timeout 15s; }\n}\n",
+        port, web->ports[check_port], web->ports[port], web->dir, port);
+}
 
-/* Writes the nginx configuration as in dist/nginx/lapse.conf, but without passwords, whose hashing would dominate the
- * result. */
-static lapse_result proxy_config(const struct web *web, struct lapse_error *error)
+/* Writes an nginx configuration file that contains `servers`. */
+static lapse_result write_nginx_config(const struct web *web, const char *file, struct slice servers,
+                                       struct lapse_error *error)
 {
     struct buf text;
     buf_init(&text, TEXT_MAX);
@@ -97,17 +112,29 @@ static lapse_result proxy_config(const struct web *web, struct lapse_error *erro
     for (size_t i = 0; i < ARRAY_LEN(kinds) && lapse_is_ok(result); i++)
         result = buf_printf(&text, "%s_temp_path %s/nginx-%s;\n", kinds[i], web->dir, kinds[i]);
     if (lapse_is_ok(result))
-        result =
-            buf_printf(&text,
-                       "upstream lapse_agent { server 127.0.0.1:%u; keepalive 64; keepalive_requests 1000000000; }\n"
-                       "server { listen 127.0.0.1:%u reuseport; root %s/www; auth_request /.lapse/auth;\n"
-                       "location /download/ { rewrite ^ /large break; }\n" CHECKED_LOCATION "}\n"
-                       "server { listen 127.0.0.1:%u reuseport; root %s/www; }\n}\n",
-                       web->ports[PORT_AGENT], web->ports[PORT_CHECKED], web->dir, web->ports[PORT_BARE], web->dir);
+        result = buf_printf(&text, "%.*s}\n", (int)servers.len, (const char *)servers.data);
     if (lapse_is_ok(result))
-        result = file_write(web->dir, "nginx.conf", buf_slice(&text), error);
+        result = file_write(web->dir, file, buf_slice(&text), error);
     buf_free(&text);
     return result;
+}
+
+static lapse_result proxy_config(const struct web *web, struct lapse_error *error)
+{
+    char empty[64];
+    struct buf servers;
+    buf_init(&servers, TEXT_MAX);
+    snprintf(empty, sizeof empty, "server { listen 127.0.0.1:%u; return 204; }\n", web->ports[PORT_EMPTY]);
+    lapse_result result = buf_printf(&servers, "server { listen 127.0.0.1:%u reuseport; root %s/www; }\n",
+                                     web->ports[PORT_BARE], web->dir);
+    if (lapse_is_ok(result))
+        result = append_checked_server(web, PORT_CHECKED, PORT_AGENT, &servers);
+    if (lapse_is_ok(result))
+        result = append_checked_server(web, PORT_TRIVIAL, PORT_EMPTY, &servers);
+    if (lapse_is_ok(result))
+        result = write_nginx_config(web, "nginx.conf", buf_slice(&servers), error);
+    buf_free(&servers);
+    return lapse_is_ok(result) ? write_nginx_config(web, "empty.conf", slice_str(empty), error) : result;
 }
 
 static lapse_result page_write(const struct web *web, struct lapse_error *error)
@@ -149,17 +176,17 @@ static void name_process(const struct web *web, struct process *process, const c
     snprintf(process->log, sizeof process->log, "%.200s/%s.log", web->dir, name);
 }
 
-static lapse_result proxy_start(struct web *web, uint32_t i, struct lapse_error *error)
+static lapse_result start_nginx(struct web *web, struct process *process, const char *name, const char *file,
+                                struct lapse_error *error)
 {
-    char config[PROCESS_PATH_SIZE + 32], log[PROCESS_PATH_SIZE + 32], pid[PROCESS_PATH_SIZE + 32], name[16];
-    snprintf(config, sizeof config, "%s/nginx.conf", web->dir);
+    char config[PROCESS_PATH_SIZE + 32], log[PROCESS_PATH_SIZE + 32], pid[PROCESS_PATH_SIZE + 32];
+    snprintf(config, sizeof config, "%s/%s", web->dir, file);
     snprintf(log, sizeof log, "%s/nginx-error.log", web->dir);
-    snprintf(pid, sizeof pid, "pid %s/nginx%u.pid;", web->dir, i + 1);
-    snprintf(name, sizeof name, "nginx%u", i + 1);
-    name_process(web, &web->proxies[i], name);
+    snprintf(pid, sizeof pid, "pid %s/%s.pid;", web->dir, name);
+    name_process(web, process, name);
     char *const args[] = {web->nginx,   (char *)"-p", web->dir,     (char *)"-e", log,
                           (char *)"-c", config,       (char *)"-g", pid,          NULL};
-    return process_start(&web->proxies[i], args, NULL, NULL, error);
+    return process_start(process, args, NULL, NULL, error);
 }
 
 static lapse_result processes_start(struct web *web, struct lapse_error *error)
@@ -171,14 +198,21 @@ static lapse_result processes_start(struct web *web, struct lapse_error *error)
     char *const args[] = {web->lapse, (char *)"agent", (char *)"--config", config, NULL};
     lapse_result result = process_start(&web->agent, args, NULL, NULL, error);
     web->n_proxies = cores < 1 ? 1 : cores > PROXIES_MAX ? PROXIES_MAX : (uint32_t)cores;
-    for (uint32_t i = 0; i < web->n_proxies && lapse_is_ok(result); i++)
-        result = proxy_start(web, i, error);
+    if (lapse_is_ok(result))
+        result = start_nginx(web, &web->empty, "nginx-empty", "empty.conf", error);
+    for (uint32_t i = 0; i < web->n_proxies && lapse_is_ok(result); i++) {
+        char name[16];
+        snprintf(name, sizeof name, "nginx%u", i + 1);
+        result = start_nginx(web, &web->proxies[i], name, "nginx.conf", error);
+    }
     return result;
 }
 
 static lapse_result processes_check(struct web *web, struct lapse_error *error)
 {
     lapse_result result = process_check(&web->agent, error);
+    if (lapse_is_ok(result))
+        result = process_check(&web->empty, error);
     for (uint32_t i = 0; i < web->n_proxies && lapse_is_ok(result); i++)
         result = process_check(&web->proxies[i], error);
     return lapse_is_ok(result) ? system_check(web->bench->system, error) : result;
@@ -231,7 +265,7 @@ static lapse_result measure_load(struct web *web, int port, const char *request,
     if (lapse_is_ok(result))
         report_value(report, figure, text, "1/s", outcome.per_s);
     if (lapse_is_ok(result) && outcome.others > 0)
-        return lapse_fail(error, LAPSE_INTERNAL, "%llu of %llu requests returned status %d instead of 200 (%s)",
+        return lapse_fail(error, LAPSE_INTERNAL, "%llu of %llu requests returned status %d instead of success (%s)",
                           (unsigned long long)outcome.others, (unsigned long long)(outcome.ok + outcome.others),
                           outcome.other_status, what);
     return result;
@@ -246,7 +280,11 @@ static lapse_result measure_all(struct web *web, struct lapse_error *error)
 {
     lapse_result result = measure_load(web, PORT_CHECKED, REQUEST, "proxy", "nginx with the agent", error);
     if (lapse_is_ok(result))
+        result = measure_load(web, PORT_TRIVIAL, REQUEST, "trivial", "nginx with a 204 upstream", error);
+    if (lapse_is_ok(result))
         result = measure_load(web, PORT_AGENT, REQUEST_DIRECT, "direct", "the agent directly", error);
+    if (lapse_is_ok(result))
+        result = measure_load(web, PORT_EMPTY, REQUEST_DIRECT, "empty", "the 204 upstream directly", error);
     if (lapse_is_ok(result))
         result = measure_load(web, PORT_BARE, REQUEST, "bare", "nginx without the agent", error);
     if (lapse_is_ok(result) && geteuid() != 0)
@@ -300,6 +338,7 @@ static lapse_result run_agent(struct bench *bench, struct lapse_error *error)
         result = measure_all(&web, error);
     for (uint32_t i = 0; i < web.n_proxies; i++)
         process_end(&web.proxies[i], 2000);
+    process_end(&web.empty, 2000);
     process_end(&web.agent, 2000);
     directory_remove(web.dir);
     return result;

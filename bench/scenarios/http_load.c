@@ -107,7 +107,7 @@ static lapse_result on_ready(struct run *run, struct connection *connection, str
     if (!lapse_is_ok(result) || status == 0)
         return result;
     samples_add(run->samples, bench_now_ns() - connection->sent_ns);
-    if (status == 200) {
+    if (status == 200 || status == 204) {
         run->outcome->ok++;
     } else {
         run->outcome->others++;

@@ -15,8 +15,8 @@ struct http_load {
 };
 
 struct http_outcome {
-    uint64_t ok, others; /* Numbers of responses with status 200, and with any other status. */
-    int other_status;    /* An example of a status other than 200 that was received. */
+    uint64_t ok, others; /* Numbers of responses with status 200 or 204, and with any other status. */
+    int other_status;    /* An example of another status that was received. */
     double per_s;        /* Responses per second. */
 };
 

@@ -41,7 +41,7 @@ SCENARIOS = {
     "restart": (["ready", "caught_up"], []),
     "check": ([], ["calm_check_p50", "calm_check_p99", "storm_checks_per_s"]),
     "agent": (
-        ["proxy", "direct", "bare", *(["last_byte", "enforced"] if os.geteuid() == 0 else [])],
+        ["proxy", "trivial", "direct", "empty", "bare", *(["last_byte", "enforced"] if os.geteuid() == 0 else [])],
         ["proxy_per_s", "direct_per_s"],
     ),
     "database": (
