@@ -15,8 +15,6 @@
 #include "net/host_port.h"
 
 #define UNIX_PREFIX "unix:"
-/* The backlog is large because a client that finds it full retries only after a second. */
-#define BACKLOG 1024
 
 static const char *path_of(const char *address)
 {
@@ -37,7 +35,7 @@ static int open_socket(const struct sockaddr *address, socklen_t len, bool only_
     }
     if (fd >= 0 && address->sa_family == AF_INET6 && only_v6)
         (void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
-    if (fd < 0 || (bind(fd, address, len) == 0 && listen(fd, BACKLOG) == 0))
+    if (fd < 0 || (bind(fd, address, len) == 0 && listen(fd, LISTEN_BACKLOG) == 0))
         return fd;
     int cause = errno;
     (void)close(fd);

@@ -6,6 +6,10 @@
 
 #include "base/result.h"
 
+/* Number of connections that may wait to be accepted. The kernel caps it at net.core.somaxconn. If the backlog is full,
+ * a TCP client retries only after a second, and the non-blocking client of a Unix socket, such as nginx, fails. */
+#define LISTEN_BACKLOG 4096
+
 /* Listens on an address such as "127.0.0.1:7480", "[::1]:7480" or "unix:/run/lapse-agent/http.sock". [::] includes
  * IPv4, and port 0 selects a free port. Returns INVALID_ARGUMENT for a malformed address and UNAVAILABLE if the socket
  * cannot be opened. The caller closes `*fd`. */

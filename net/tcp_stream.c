@@ -13,10 +13,10 @@
 
 #include "base/check.h"
 #include "net/host_port.h"
+#include "net/listen.h"
 
 #define INPUT_SIZE (64u * 1024)
 #define STALL_TIMEOUT_MS 10000u
-#define BACKLOG 128
 
 enum tcp_state { STATE_OPENING, STATE_OPEN, STATE_CLOSING, STATE_CLOSED };
 
@@ -435,7 +435,7 @@ lapse_result tcp_listen(uv_loop_t *loop, const char *address, const struct tcp_o
     int result = path != NULL ? uv_pipe_bind(&created->io.pipe, path)
                               : uv_tcp_bind(&created->io.tcp, (const struct sockaddr *)&socket_address, 0);
     if (result == 0)
-        result = uv_listen(&created->io.stream, BACKLOG, on_connection);
+        result = uv_listen(&created->io.stream, LISTEN_BACKLOG, on_connection);
     if (result != 0) {
         tcp_listener_close(created);
         return lapse_fail(error, LAPSE_UNAVAILABLE, "can't listen on %s: %s", address, uv_strerror(result));

@@ -154,6 +154,6 @@ void http_stop(struct http_server *server)
 {
     if (server == NULL)
         return;
-    MHD_stop_daemon(server->http.daemon);
+    http1_stop(&server->http);
     free(server);
 }

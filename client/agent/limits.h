@@ -24,6 +24,8 @@
 #define LIMIT_AGENT_WAIT_MS 5000u
 /* Number of the agent's threads for checks that wait for the cluster. */
 #define LIMIT_AGENT_WORKERS 8u
+/* The agent raises its limit of file descriptors to this number, if the hard limit allows it. */
+#define LIMIT_AGENT_DESCRIPTORS 65536u
 /* Maximum number of clients of the agent's local socket. PAM disconnects after each check, so few are connected at
  * once. */
 #define LIMIT_LOCAL_CLIENTS 256u

@@ -89,5 +89,5 @@ void metrics_port_stop(struct metrics_port *port)
     if (port->http.daemon == NULL)
         return;
     listen_remove(port->config->metrics);
-    MHD_stop_daemon(port->http.daemon);
+    http1_stop(&port->http);
 }

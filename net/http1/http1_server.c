@@ -9,6 +9,10 @@
 #include "net/http1/proxy_acceptor.h"
 #include "net/listen.h"
 
+/* Longest wait of the epoll thread. libmicrohttpd 0.9.75 reads 128 events at a time, and after a full batch it waits
+ * for more before it handles them. In its own thread, that wait lasts until a connection's idle timeout. */
+#define EPOLL_WAIT_MS 50
+
 static _Thread_local struct http1_server *current_server;
 
 /* Tracks connections. It also renames the thread, because libmicrohttpd sets its own name when the thread starts. */
@@ -46,12 +50,25 @@ static void adopt_connection(void *arg, int socket, const struct sockaddr_storag
     (void)sem_clockwait(&server->adopted, CLOCK_MONOTONIC, &deadline);
 }
 
+static void *run_epoll_thread(void *arg)
+{
+    struct http1_server *server = arg;
+    thread_set_name(server->thread);
+    while (!atomic_load(&server->is_stopping))
+        (void)MHD_run_wait(server->daemon, EPOLL_WAIT_MS);
+    return NULL;
+}
+
 lapse_result http1_start(struct http1_server *server, int fd, const struct http1_options *options,
                          struct lapse_error *error)
 {
     static const struct MHD_OptionItem none = {.option = MHD_OPTION_END};
-    unsigned flags = options->flags != 0 ? options->flags : MHD_USE_EPOLL_INTERNAL_THREAD;
+    unsigned flags = options->uses_epoll ? MHD_USE_EPOLL : MHD_USE_POLL_INTERNAL_THREAD;
     unsigned port = listen_port(fd);
+    CHECK(!options->uses_epoll || (!options->uses_tls && options->proxy_protocol == NULL));
+    flags |= options->uses_tls ? MHD_USE_TLS : 0;
+    server->uses_epoll = options->uses_epoll;
+    atomic_init(&server->is_stopping, false);
     server->thread = options->thread;
     server->acceptor = NULL;
     server->has_acceptor = options->proxy_protocol != NULL;
@@ -70,6 +87,8 @@ lapse_result http1_start(struct http1_server *server, int fd, const struct http1
         server->has_acceptor ? MHD_OPTION_END : MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_END);
     if (server->daemon != NULL && server->has_acceptor)
         server->acceptor = proxy_acceptor_start(fd, options->proxy_protocol, adopt_connection, server);
+    if (server->daemon != NULL && server->uses_epoll)
+        CHECK(thread_start(&server->epoll_thread, run_epoll_thread, server) == 0);
     if (server->daemon != NULL)
         return lapse_ok();
     (void)close(fd);
@@ -79,6 +98,9 @@ lapse_result http1_start(struct http1_server *server, int fd, const struct http1
 void http1_stop(struct http1_server *server)
 {
     proxy_acceptor_stop(server->acceptor);
+    atomic_store(&server->is_stopping, true);
+    if (server->uses_epoll)
+        CHECK(pthread_join(server->epoll_thread, NULL) == 0);
     MHD_stop_daemon(server->daemon);
     if (server->has_acceptor)
         CHECK(sem_destroy(&server->adopted) == 0);

@@ -4,7 +4,9 @@
 #define LAPSE_NET_HTTP1_HTTP1_SERVER_H
 
 #include <microhttpd.h>
+#include <pthread.h>
 #include <semaphore.h>
+#include <stdatomic.h>
 
 #include "base/bytes.h"
 #include "net/connection_limiter.h"
@@ -21,7 +23,10 @@ struct http1_options {
     uint32_t connections, working; /* Concurrency limits; see connection_limiter_init. */
     unsigned idle_s;               /* Timeout of an idle connection. */
     size_t connection_bytes;
-    unsigned flags;                    /* Polling mode and MHD_USE_TLS. 0 selects epoll. */
+    /* Selects epoll instead of poll, whose cost grows with the number of idle connections. It excludes `uses_tls`,
+     * because libmicrohttpd 0.9.75 then busy-loops while a client stalls in its handshake, and `proxy_protocol`. */
+    bool uses_epoll;
+    bool uses_tls;
     const struct MHD_OptionItem *more; /* Additional options, terminated by MHD_OPTION_END, or NULL. */
     /* Enables the PROXY protocol unless it is NULL. It must outlive the server. */
     struct proxy_protocol *proxy_protocol;
@@ -29,11 +34,14 @@ struct http1_options {
 
 struct http1_server {
     struct connection_limiter limiter;
-    struct MHD_Daemon *daemon; /* Stop it with MHD_stop_daemon, or with http1_stop if it has an acceptor. */
+    struct MHD_Daemon *daemon;
     const char *thread;
     struct proxy_acceptor *acceptor; /* NULL without the PROXY protocol. */
     bool has_acceptor;               /* Set before any thread starts. */
     sem_t adopted;                   /* Posted when the server's thread has taken a connection from the acceptor. */
+    bool uses_epoll; /* If true, `epoll_thread` runs the daemon instead of libmicrohttpd's own thread. */
+    pthread_t epoll_thread;
+    atomic_bool is_stopping;
 };
 
 /* Starts the server on the listening socket `fd`, which it takes over even on failure. `server` must not be moved

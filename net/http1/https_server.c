@@ -121,8 +121,7 @@ lapse_result https_start(struct https_server *server, int fd, const struct http1
         {MHD_OPTION_END, 0, NULL},
     };
     struct http1_options with_tls = *options;
-    /* With epoll, libmicrohttpd 0.9.75 busy-loops while any client stalls in its handshake, so use poll. */
-    with_tls.flags = MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_TLS;
+    with_tls.uses_tls = true;
     with_tls.more = tls;
     return http1_start(&server->http, fd, &with_tls, error);
 }

@@ -32,7 +32,7 @@ void https_init(struct https_server *server);
 /* Sets the certificate for future handshakes. `*certificate` receives the previous one, which the caller frees. Any
  * thread may call this function. */
 void https_show(struct https_server *server, struct https_certificate *certificate);
-/* Like http1_start, but overrides `flags` and `more` in the options. Call https_show first. */
+/* Like http1_start, but overrides `uses_tls` and `more` in the options. Call https_show first. */
 lapse_result https_start(struct https_server *server, int fd, const struct http1_options *options,
                          struct lapse_error *error) LAPSE_MUST_USE;
 /* Stops the server's thread, closes its connections and frees the certificate. No connection may be suspended. */

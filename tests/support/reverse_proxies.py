@@ -25,15 +25,17 @@ class ReverseProxy:
     The sites wiki.example and whole.example belong to that application, and payroll.example belongs to the one at
     `payroll_port`. All three share `port` and `h2_port`. `tls_port` serves only payroll.example.
 
-    With `checked=False`, the configuration lacks the access check and no agent runs. Use it as a context manager."""
+    With `checked=False`, the configuration lacks the access check and no agent runs. With `check_port`, the proxy sends
+    its checks to that port instead of the agent's. Use it as a context manager."""
 
     name = program = minimum_version = file = None
     shipped_name, shipped_upstream = "reports.example.org", "127.0.0.1:8081"
     closes_streams = True
 
-    def __init__(self, cluster, application_port, checked=True, payroll_port=None):
+    def __init__(self, cluster, application_port, checked=True, payroll_port=None, check_port=None):
         self.cluster, self.checked = cluster, checked
         self.port, self.h2_port, self.tls_port, self.agent_port = free_ports(4)
+        self.check_port = check_port or self.agent_port
         self.dir = cluster.dir / f"{self.name}-{self.port}"
         self.dir.mkdir()
         self.sites = {
@@ -186,7 +188,7 @@ class Nginx(ReverseProxy):
     def configure(self):
         site = self.edit(
             {
-                "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.agent_port}",
+                "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.check_port}",
                 "/etc/nginx/users": str(self.write("users", "dev1:{PLAIN}pw\n")),
             },
             r"auth_request /.*;",
@@ -201,7 +203,7 @@ class HAProxy(ReverseProxy):
     def configure(self):
         text = self.edit(
             {
-                "127.0.0.1:7480": f"127.0.0.1:{self.agent_port}",
+                "127.0.0.1:7480": f"127.0.0.1:{self.check_port}",
                 "/usr/share/lapse/haproxy/lapse.lua": str(ROOT / "dist/haproxy/lapse.lua"),
                 "change-me": "pw",
             },
@@ -239,7 +241,7 @@ class Caddy(ReverseProxy):
         self.h2_port = self.port
         text = self.edit(
             {
-                "127.0.0.1:7480": f"127.0.0.1:{self.agent_port}",
+                "127.0.0.1:7480": f"127.0.0.1:{self.check_port}",
                 "protocols h1 h2": f"protocols h1 h2 h2c\n{self.server_options}",
                 "admin off": "admin off\n\tauto_https off\n\tgrace_period 1ms",
                 "/etc/caddy/users": str(self.write("users", f"dev1 {BCRYPT_OF_PW}\n")),
@@ -266,7 +268,7 @@ class Traefik(ReverseProxy):
         self.h2_port = self.port
         users = self.write("users", "dev1:{SHA}" + base64.b64encode(hashlib.sha1(b"pw").digest()).decode())
         text = self.edit(
-            {"127.0.0.1:7480": f"127.0.0.1:{self.agent_port}", "/etc/traefik/users": str(users)}, r", lapse(?=\])"
+            {"127.0.0.1:7480": f"127.0.0.1:{self.check_port}", "/etc/traefik/users": str(users)}, r", lapse(?=\])"
         )
         # Traefik merges the files of a directory, and accepts a middleware that several of them define identically.
         routes = self.dir / "routes"

@@ -300,7 +300,8 @@ lapse_result agent_http_start(const struct agent_http_options *options, struct a
                                          .arg = made,
                                          .connections = LIMIT_AGENT_CONNECTIONS,
                                          .idle_s = LIMIT_AGENT_IDLE_S,
-                                         .connection_bytes = LIMIT_AGENT_CONNECTION_BYTES};
+                                         .connection_bytes = LIMIT_AGENT_CONNECTION_BYTES,
+                                         .uses_epoll = true};
     result = http1_start(&made->http, fd, &server, error);
     if (!lapse_is_ok(result)) {
         listen_remove(options->address);
@@ -329,7 +330,7 @@ void agent_http_stop(struct agent_http *http)
     if (http == NULL)
         return;
     agent_http_quiesce(http);
-    MHD_stop_daemon(http->http.daemon);
+    http1_stop(&http->http);
     if (http->quiesced >= 0)
         (void)close(http->quiesced);
     free(http);

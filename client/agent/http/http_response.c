@@ -53,15 +53,17 @@ enum MHD_Result http_respond_readiness(struct MHD_Connection *connection, struct
 
 /* ---- Decisions */
 
-/* Sends a decision with the X-Lapse- headers. The body is a line of text if `page` is NULL. */
+/* Sends a decision with the X-Lapse- headers. The body of a denial is `page`, or text if `page` is NULL. A permit has
+ * no body, because nginx and Caddy would close the connection instead of reading it. */
 static enum MHD_Result send_decision(struct MHD_Connection *connection, const struct agent_response *response,
                                      const char *page, const char *page_url)
 {
     const struct lapse_guard_decision *decision = &response->decision;
     const bool has_subject = response->permit && decision->subject[0] != '\0';
     char line[REASON_MESSAGE_SIZE + AGENT_DETAIL_SIZE + 2], valid_for_ms[24], revision[24];
-    int len = snprintf(line, sizeof line, "%s%s%s\n", response->permit ? response->reason : response->message,
-                       response->detail[0] == '\0' ? "" : "\n", response->detail);
+    const int len = response->permit ? 0
+                                     : snprintf(line, sizeof line, "%s%s%s\n", response->message,
+                                                response->detail[0] == '\0' ? "" : "\n", response->detail);
     (void)snprintf(valid_for_ms, sizeof valid_for_ms, "%lld", (long long)decision->valid_for_ms);
     (void)snprintf(revision, sizeof revision, "%lld", (long long)decision->revision);
     const char *const headers[][2] = {

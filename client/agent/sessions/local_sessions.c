@@ -25,7 +25,6 @@
 #define FAILED_US_MAX 1700000
 #define PAM_SETUP_US 1000000   /* Time after a session's start by which its PAM modules have run. */
 #define FAST_STEPS_US 10000000 /* A termination that takes longer than this time is retried only every LEFT_STEP_MS. */
-#define DESCRIPTORS_MAX 65536u
 #define ENDING_STEP_MS 10
 #define ADOPTED_STEP_MS 200
 #define LEFT_STEP_MS 1000
@@ -422,17 +421,12 @@ static void start_scan(struct local_sessions *sessions)
 
 /* --- All sessions ------------------------------------------------------------------------------------------------- */
 
-/* Raises the descriptor limit, because every session and every process being terminated needs a descriptor. Returns
- * three quarters of the limit, and leaves the rest for other uses. */
-static int raise_descriptors(void)
+/* Returns three quarters of the descriptor limit, and leaves the rest for other uses. */
+static int count_target_descriptors(void)
 {
     struct rlimit limit;
     CHECK(getrlimit(RLIMIT_NOFILE, &limit) == 0);
-    rlim_t before = limit.rlim_cur;
-    limit.rlim_cur = limit.rlim_max < DESCRIPTORS_MAX ? limit.rlim_max : DESCRIPTORS_MAX;
-    if (limit.rlim_cur <= before || setrlimit(RLIMIT_NOFILE, &limit) != 0)
-        limit.rlim_cur = before < DESCRIPTORS_MAX ? before : DESCRIPTORS_MAX;
-    return (int)(limit.rlim_cur / 4 * 3);
+    return (int)((limit.rlim_cur < LIMIT_AGENT_DESCRIPTORS ? limit.rlim_cur : LIMIT_AGENT_DESCRIPTORS) / 4 * 3);
 }
 
 lapse_result local_sessions_init(struct local_sessions *sessions, struct lapse_guard *guard, const char *directory,
@@ -441,7 +435,7 @@ lapse_result local_sessions_init(struct local_sessions *sessions, struct lapse_g
     *sessions = (struct local_sessions){.guard = guard, .directory = directory, .epoll = epoll, .wake = wake};
     sessions->term_us = lease_us / 3 < TERM_US_MAX ? lease_us / 3 : TERM_US_MAX;
     sessions->failed_us = lease_us * 11 / 20 < FAILED_US_MAX ? lease_us * 11 / 20 : FAILED_US_MAX;
-    sessions->target_fd_max = raise_descriptors();
+    sessions->target_fd_max = count_target_descriptors();
     sessions->table_is_partial = process_table_is_partial();
     TAILQ_INIT(&sessions->all);
     return local_records_load(directory, adopt_record, sessions, error);

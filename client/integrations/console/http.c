@@ -137,6 +137,6 @@ void console_http_stop(struct console_http *http)
 {
     if (http == NULL)
         return;
-    MHD_stop_daemon(http->server.daemon);
+    http1_stop(&http->server);
     free(http);
 }

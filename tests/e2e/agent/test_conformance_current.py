@@ -8,6 +8,7 @@ import unittest
 import pytest
 
 from tests.e2e.agent.conformance import CREDENTIALS, Conformance
+from tests.e2e.agent.connection_reuse import ConnectionReuse
 from tests.support import reverse_proxies
 
 pytestmark = pytest.mark.external
@@ -49,3 +50,12 @@ class CaddyTest(Conformance, unittest.TestCase):
 
 class TraefikTest(Conformance, unittest.TestCase):
     proxy_class = reverse_proxies.Traefik
+
+
+class CaddyReuseTest(ConnectionReuse, unittest.TestCase):
+    proxy_class = reverse_proxies.Caddy
+
+
+class TraefikReuseTest(ConnectionReuse, unittest.TestCase):
+    proxy_class = reverse_proxies.Traefik
+    reuses_up_to = 1  # Traefik keeps only two idle connections for forward authentication, and has no setting for it.
