@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "node/core/core_barrier_internal.h"
 #include "node/core/core_lease.h"
 #include "node/limits.h"
@@ -16,6 +17,11 @@
 #define LINGER_US (2 * 1000 * 1000ll)
 /* Minimum interval between two messages to one client. */
 #define FOLLOW_US (20 * 1000ll)
+/* A call that waits for ENFORCED needs the leader's progress reports only to name the missing points when it times
+ * out. Most barriers complete within SUBSCRIBE_DELAY_US, so the subscription starts after that time. It starts earlier
+ * if the leader would otherwise have less than SUBSCRIBE_LEAD_US to report before the call's deadline. */
+#define SUBSCRIBE_DELAY_US (250 * 1000ll)
+#define SUBSCRIBE_LEAD_US (2 * 1000 * 1000ll)
 
 struct core_barriers {
     struct barrier_waiters *by_id;
@@ -62,7 +68,8 @@ static void untrack_barrier(struct core *core, struct barrier_waiters *waiters)
     CHECK(!waiters->changed && LIST_EMPTY(&waiters->calls));
     HASH_DEL(core->barriers->by_id, waiters);
     LIST_REMOVE(waiters, in_all);
-    lease_node_unfollow(core_lease_node(core), waiters->barrier);
+    if (waiters->is_subscribed)
+        lease_node_unfollow(core_lease_node(core), waiters->barrier);
     free(waiters->points);
     free(waiters);
 }
@@ -71,6 +78,19 @@ static void schedule_check(struct core_barriers *barriers, int64_t due_us)
 {
     if (due_us < barriers->due_us)
         barriers->due_us = due_us;
+}
+
+/* Subscribes to the leader's progress reports if that is due, and otherwise schedules a check for that time. */
+static void subscribe_when_due(struct core *core, struct barrier_waiters *waiters, int64_t now_us)
+{
+    if (waiters->is_subscribed)
+        return;
+    if (now_us < waiters->subscribe_us) {
+        schedule_check(core->barriers, waiters->subscribe_us);
+        return;
+    }
+    waiters->is_subscribed = true;
+    lease_node_follow(core_lease_node(core), waiters->barrier);
 }
 
 /* --- Completing a call -------------------------------------------------------------------------------------------- */
@@ -174,15 +194,24 @@ static bool try_complete(struct core_call *call, const struct barrier_waiters *w
 
 /* --- Starting to wait --------------------------------------------------------------------------------------------- */
 
+/* Returns the time from which a call that starts to wait at `now_us` needs the leader's progress reports. */
+static int64_t compute_subscribe_us(const struct core_wait *wait, int64_t now_us)
+{
+    if (wait->is_followed || wait->level == lapse_v1_WaitLevel_RECEIVED)
+        return now_us;
+    return min_i64(now_us + SUBSCRIBE_DELAY_US, wait->until_us - SUBSCRIBE_LEAD_US);
+}
+
 void core_barrier_wait(struct core_call *call)
 {
     struct core_wait *wait = &call->state.wait;
     struct core_barriers *barriers = call->core->barriers;
+    const int64_t now_us = clock_boot_us();
     CHECK(wait->waiters == NULL);
     struct barrier_waiters *waiters = find_waiters(barriers, wait->barrier);
     if (waiters != NULL)
-        waiters->idle_us = clock_boot_us();
-    if (try_complete(call, waiters, clock_boot_us()))
+        waiters->idle_us = now_us;
+    if (try_complete(call, waiters, now_us))
         return;
     if (barriers->ended || !core_has_quorum(call->core)) {
         refuse_to_wait(call);
@@ -195,14 +224,15 @@ void core_barrier_wait(struct core_call *call)
         return;
     }
 
-    /* The first call for a barrier subscribes to the leader's progress reports. */
     if (waiters == NULL) {
         waiters = mem_calloc(1, sizeof *waiters);
         waiters->barrier = wait->barrier;
+        waiters->subscribe_us = INT64_MAX;
         HASH_ADD(hh, barriers->by_id, barrier, sizeof waiters->barrier, waiters);
         LIST_INSERT_HEAD(&barriers->all, waiters, in_all);
-        lease_node_follow(core_lease_node(call->core), wait->barrier);
     }
+    waiters->subscribe_us = min_i64(waiters->subscribe_us, compute_subscribe_us(wait, now_us));
+    subscribe_when_due(call->core, waiters, now_us);
 
     wait->waiters = waiters;
     LIST_INSERT_HEAD(&waiters->calls, call, state.wait.in_waiters);
@@ -353,8 +383,8 @@ static void check_waiters(struct core *core, struct barrier_waiters *waiters, in
             schedule_call(call);
     }
     if (!LIST_EMPTY(&waiters->calls))
-        return;
-    if (waiters->streamed && now_us < waiters->idle_us + LINGER_US)
+        subscribe_when_due(core, waiters, now_us);
+    else if (waiters->streamed && now_us < waiters->idle_us + LINGER_US)
         schedule_check(barriers, waiters->idle_us + LINGER_US);
     else
         untrack_barrier(core, waiters);

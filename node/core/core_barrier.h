@@ -16,6 +16,9 @@
  *   have subscribed to the barrier's progress. A barrier that is no longer in the store is also PENDING, because its
  *   outcome is unknown.
  *
+ * A subscription costs frames and timers on both nodes. A call that waits for ENFORCED therefore subscribes only when
+ * its barrier is slow or its deadline is near. The other calls subscribe at once.
+ *
  * A client that follows the progress resubmits the same call (CORE_FOLLOW). The call returns the latest state as soon
  * as it is newer than the version that the client has seen. Between two submissions, only the barrier's progress is
  * kept, for a short time.

@@ -20,6 +20,9 @@ struct barrier_waiters {
     LIST_HEAD(, core_call) calls;
     int64_t idle_us; /* Time at which the last call stopped waiting for this barrier. */
     bool streamed;   /* A client follows the barrier's progress. */
+    /* Time at which this node subscribes to the leader's progress reports, unless it has already subscribed. */
+    int64_t subscribe_us;
+    bool is_subscribed;
 
     /* The following members hold the leader's last progress report for this barrier. */
     uint64_t version; /* 0 until the first report. */

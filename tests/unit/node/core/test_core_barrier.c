@@ -360,6 +360,68 @@ Test(core_barrier, points_that_cannot_terminate_sessions_are_listed_and_the_wait
     core_call_free(modest);
 }
 
+/* Revokes a grant, and submits a call that waits for its barrier for up to `wait_ms`. */
+static struct core_call *revoke_and_wait(uint32_t wait, int64_t wait_ms, bool *answered)
+{
+    const struct store_outcome outcome = revoke_grant(active_grant());
+    struct core_call *call = new_call(CORE_WRITE, wait, wait_ms, answered);
+    core_barrier_on_mutation(call, &outcome);
+    flush_barriers();
+    return call;
+}
+
+Test(core_barrier, a_barrier_that_completes_soon_needs_no_progress_reports)
+{
+    const struct random_id instance = point("edge-1");
+    bool answered;
+    struct core_call *call = revoke_and_wait(ENFORCED, 5000, &answered);
+    advance_time(200);
+    expect_eq(follows, 0);
+    record_receipt(call->state.wait.barrier, instance, RECEIPT_ENFORCED);
+    flush_barriers();
+    expect(answered);
+    advance_time(5000);
+    expect_eq(follows, 0);
+    core_call_free(call);
+}
+
+Test(core_barrier, a_slow_barrier_is_followed_long_before_the_call_times_out)
+{
+    point("edge-1");
+    bool answered;
+    struct core_call *call = revoke_and_wait(ENFORCED, 5000, &answered);
+    expect_eq(core_barriers_next_due_us(&core), now_us + 250 * MS);
+    advance_time(250);
+    expect_eq(follows, 1);
+    advance_time(4750);
+    expect(answered);
+    expect_eq(follows, 0);
+    core_call_free(call);
+}
+
+Test(core_barrier, a_call_with_a_short_timeout_follows_the_barrier_at_once)
+{
+    point("edge-1");
+    bool answered;
+    struct core_call *call = revoke_and_wait(ENFORCED, 100, &answered);
+    expect_eq(follows, 1);
+    advance_time(100);
+    core_call_free(call);
+}
+
+Test(core_barrier, a_call_that_waits_until_received_follows_the_barrier_at_once)
+{
+    point("edge-1");
+    bool enforced_answered, received_answered;
+    struct core_call *enforced = revoke_and_wait(ENFORCED, 5000, &enforced_answered);
+    struct core_call *received = new_call(CORE_WRITE, RECEIVED, 5000, &received_answered);
+    core_barrier_on_mutation(received, &(struct store_outcome){.revision = enforced->state.wait.barrier});
+    expect_eq(follows, 1);
+    advance_time(5000);
+    core_call_free(enforced);
+    core_call_free(received);
+}
+
 Test(core_barrier, a_timeout_lists_the_pending_points)
 {
     point("edge-1");
