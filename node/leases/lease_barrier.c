@@ -3,6 +3,9 @@
  *   ack --> settle: a receipt for each barrier that waits for the point
  *           --> [ready] --proposed--> [in the log] --applied--> dropped here
  *
+ * Ready receipts wait for a receipt that completes a barrier, so that they share its log entry. A FAILED receipt opens
+ * an exposure, and never waits.
+ *
  * Normally every point acknowledges within milliseconds, and an acknowledgement costs only a check of the barriers that
  * it covers. The store is searched for the points that have not acknowledged only if a barrier is still open after
  * BARRIER_SCAN_AGE_US. lease_decide.c then waits for those points. The store interprets each receipt and ignores
@@ -25,7 +28,7 @@ void lease_barriers_clear(struct lease_leader *leader)
     free(leader->receipts);
     leader->receipts = NULL;
     leader->first_receipt = leader->n_proposed = leader->n_receipts = leader->receipts_capacity = 0;
-    leader->barrier_complete = false;
+    leader->are_receipts_urgent = false;
     leader->not_before_us = leader->time_read_us = NEVER;
     free(leader->barriers);
     leader->barriers = NULL;
@@ -37,12 +40,27 @@ void lease_barriers_clear(struct lease_leader *leader)
 
 /* --- Barriers --- */
 
+static uint32_t count_departed(const struct barrier *barrier)
+{
+    return barrier->lease_expired + barrier->left;
+}
+
+/* Returns whether the barrier completes once the receipts that this leader has created are applied. */
+static bool has_all_receipts(const struct lease_barrier *barrier)
+{
+    return barrier->decided + barrier->departed >= barrier->points;
+}
+
 static void open_barrier(struct lease_leader *leader, const struct barrier *from, int64_t now_us)
 {
-    uint32_t given = barrier_receipts(from);
     ARRAY_GROW(leader->barriers, leader->n_barriers, leader->barriers_capacity);
-    leader->barriers[leader->n_barriers++] = (struct lease_barrier){
-        .id = from->id, .revision = from->revision, .opened_us = now_us, .needed = from->points - given};
+    leader->barriers[leader->n_barriers++] =
+        (struct lease_barrier){.id = from->id,
+                               .revision = from->revision,
+                               .opened_us = now_us,
+                               .points = from->points,
+                               .decided = barrier_receipts(from) - count_departed(from),
+                               .departed = count_departed(from)};
     int64_t due_us = HASH_COUNT(leader->points) <= FEW_POINTS ? now_us : now_us + BARRIER_SCAN_AGE_US;
     if (due_us < leader->scan_due_us)
         leader->scan_due_us = due_us;
@@ -174,6 +192,16 @@ static bool find_missing(struct lease_leader *leader, int64_t now_us)
     return true;
 }
 
+/* Counts the barrier's points that were deregistered since the last call. The queued receipts may then complete the
+ * barrier. */
+static void update_departed(struct lease_leader *leader, struct lease_barrier *barrier, const struct barrier *stored)
+{
+    if (barrier->departed == count_departed(stored))
+        return;
+    barrier->departed = count_departed(stored);
+    leader->are_receipts_urgent |= has_all_receipts(barrier) && leader->n_proposed < leader->n_receipts;
+}
+
 void lease_barriers_tick(struct lease_leader *leader, int64_t now_us)
 {
     if (now_us < leader->scan_due_us)
@@ -182,8 +210,10 @@ void lease_barriers_tick(struct lease_leader *leader, int64_t now_us)
     uint32_t n_retained = 0;
     for (uint32_t i = 0; i < leader->n_barriers; i++) {
         struct lease_barrier *at = &leader->barriers[i];
-        if (store_barrier_get(leader->store, at->id, &barrier) && !barrier.done)
-            leader->barriers[n_retained++] = *at;
+        if (!store_barrier_get(leader->store, at->id, &barrier) || barrier.done)
+            continue;
+        update_departed(leader, at, &barrier);
+        leader->barriers[n_retained++] = *at;
     }
     leader->n_barriers = n_retained;
     int64_t pause_us = find_missing(leader, now_us) ? BARRIER_SCAN_AGE_US : RECHECK_US;
@@ -230,7 +260,8 @@ static void add_receipt(struct lease_leader *leader, struct lease_barrier *barri
                                .confirmed_revision = has_window ? point->enforced : 0,
                                .ready_us = now_us};
     leader->decided_levels[level]++;
-    leader->barrier_complete |= ++barrier->ready >= barrier->needed;
+    barrier->decided++;
+    leader->are_receipts_urgent |= has_all_receipts(barrier) || level == RECEIPT_FAILED;
 }
 
 void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64_t up_to, enum receipt_level level,
@@ -320,9 +351,9 @@ static int64_t proposal_due_us(const struct lease_leader *leader)
     uint32_t n = leader->n_receipts - leader->n_proposed;
     if (n == 0 || leader->n_proposed - leader->first_receipt > RECEIPTS_IN_FLIGHT_MAX / 2)
         return INT64_MAX;
-    bool is_full = n >= INSTANCES_MAX;
     int64_t at_us = leader->receipts[leader->n_proposed].ready_us;
-    at_us += leader->barrier_complete || is_full ? 0 : RECEIPTS_WAIT_US;
+    if (!leader->are_receipts_urgent && n < INSTANCES_MAX)
+        at_us += leader->n_followers > 0 ? RECEIPTS_WAIT_FOLLOWED_US : RECEIPTS_WAIT_US;
     return at_us > leader->not_before_us ? at_us : leader->not_before_us;
 }
 
@@ -341,14 +372,21 @@ void lease_receipts_propose(struct lease_leader *leader, int64_t now_us)
     leader->proposed_us = now_us;
     if (leader->n_proposed < leader->n_receipts)
         return;
-    if (leader->barrier_complete && leader->n_followers <= PROGRESS_AT_ONCE &&
+    if (leader->are_receipts_urgent && leader->n_followers <= PROGRESS_AT_ONCE &&
         leader->progress_due_us > now_us + COMMIT_SOON_US)
         leader->progress_due_us = now_us + COMMIT_SOON_US;
-    leader->barrier_complete = false;
+    leader->are_receipts_urgent = false;
+}
+
+void lease_receipts_flush(struct lease_leader *leader, int64_t now_us)
+{
+    leader->are_receipts_urgent |= leader->n_proposed < leader->n_receipts;
+    lease_receipts_propose(leader, now_us);
 }
 
 void lease_receipts_refused(struct lease_leader *leader, int64_t now_us)
 {
+    leader->are_receipts_urgent |= leader->first_receipt < leader->n_proposed;
     leader->n_proposed = leader->first_receipt;
     leader->not_before_us = now_us + REFUSED_US;
 }

@@ -62,6 +62,9 @@ static void propose_end(struct lease_leader *leader, struct lease_point *point, 
         .type = COMMAND_DEREGISTER_POINT,
         .deregister_point = {.instance = point->instance, .cause = point->decided, .confirmed_revision = confirmed}};
     point->proposed_us = now_us;
+    /* The store ignores the receipts of a deregistered instance, so its queued confirmations must enter the log
+     * first. */
+    lease_receipts_flush(leader, now_us);
     leader->io.propose(leader->arg, &command);
 }
 

@@ -26,8 +26,11 @@
 /* Maximum number of points that one processing step loads, scans, checks or admits. A step of this size takes a few
  * milliseconds. */
 #define POINTS_AT_ONCE 2048u
-/* Time for which the receipts of incomplete barriers are batched. */
-#define RECEIPTS_WAIT_US (20 * 1000ll)
+/* Maximum time for which ENFORCED receipts that complete no barrier wait for a receipt that does. It exceeds the round
+ * trip to a distant point, so that a barrier's receipts normally share one log entry. The shorter time applies while a
+ * node has subscribed to a barrier's progress, because its caller also receives the numbers of committed receipts. */
+#define RECEIPTS_WAIT_US (250 * 1000ll)
+#define RECEIPTS_WAIT_FOLLOWED_US (20 * 1000ll)
 /* Maximum number of receipts that are proposed but not applied. The limit exists because a node may apply all of them
  * without returning to its loop. */
 #define RECEIPTS_IN_FLIGHT_MAX 8192u
@@ -135,7 +138,9 @@ struct lease_barrier {
     uint64_t id;
     uint64_t revision;
     int64_t opened_us;
-    uint32_t needed, ready; /* Receipts missing when the barrier was first seen, and receipts created since. */
+    uint32_t points;   /* Number of points in the barrier's scope. */
+    uint32_t decided;  /* Number of ENFORCED and FAILED receipts: those in the store at first, and those created. */
+    uint32_t departed; /* Number of points whose applied deregistration is their receipt. */
     uint32_t scan_position; /* Position up to which its points were scanned. */
     bool scanned;           /* The scan is complete. */
 };
@@ -221,7 +226,7 @@ struct lease_leader {
     struct lease_receipt *receipts;
     uint32_t first_receipt, n_proposed, n_receipts, receipts_capacity;
     int64_t proposed_us, not_before_us;
-    bool barrier_complete;
+    bool are_receipts_urgent;      /* The queued receipts must not wait for further ones. */
     int64_t time_ms, time_read_us; /* Cluster time, and the `now_us` at which it was read. */
 
     TAILQ_HEAD(, lease_follower) followers;
@@ -281,6 +286,8 @@ bool lease_point_blocks_barrier(const struct lease_leader *leader, const struct 
 /* Returns the revision that a node must have applied to get a node lease. */
 uint64_t lease_barriers_overdue(const struct lease_leader *leader, int64_t now_us);
 void lease_receipts_propose(struct lease_leader *leader, int64_t now_us);
+/* Proposes the queued receipts without waiting for further ones. */
+void lease_receipts_flush(struct lease_leader *leader, int64_t now_us);
 /* Queues the proposed receipts again, because they may be lost. */
 void lease_receipts_refused(struct lease_leader *leader, int64_t now_us);
 int64_t lease_barriers_due_us(const struct lease_leader *leader);

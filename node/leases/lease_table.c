@@ -141,6 +141,8 @@ void lease_table_remove(struct lease_leader *leader, struct lease_point *point)
 {
     lease_cancel_check(leader, point);
     leader->n_ending -= point->decided != 0;
+    if (leader->n_barriers > 0) /* The barriers no longer need this point's receipt, so count them again. */
+        leader->scan_due_us = 0;
     HASH_DEL(leader->points, point);
     free(point);
 }

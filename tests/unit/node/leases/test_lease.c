@@ -67,6 +67,139 @@ Test(lease, several_barriers_are_closed_by_one_command)
     finish_scenario(world);
 }
 
+/* --- Receipts that complete no barrier --- */
+
+/* Lets a point that had stopped acknowledging confirm everything that its node has applied. */
+static void confirm_now(struct world *world, struct world_point *point)
+{
+    const struct world_node *node = &world->nodes[point->node];
+    point->received = point->enforced = store_revision(node->store);
+    lease_node_ack(node->node, point->stream, point->received, point->enforced);
+}
+
+Test(lease, the_receipts_of_near_and_distant_points_share_one_command)
+{
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
+    (void)world_point(world, 0);
+    struct world_point *distant = world_point(world, 1);
+    distant->deaf = true;
+    const uint32_t proposals = world->proposals;
+    const uint64_t barrier = world_revoke(world);
+    world_run(world, 200);
+    expect_eq(world->proposals, proposals);
+    confirm_now(world, distant);
+    expect_eq(world_wait(world, barrier, 1000), 1, "the last receipt does not wait");
+    expect_eq(world->proposals, proposals + 1);
+    expect_eq(world_barrier(world, barrier).enforced, 2);
+    finish_scenario(world);
+}
+
+Test(lease, a_receipt_is_committed_although_its_barrier_stays_open)
+{
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
+    (void)world_point(world, 0);
+    world_point(world, 1)->deaf = true;
+    const uint64_t barrier = world_revoke(world);
+    world_run(world, 260);
+    expect_eq(world_barrier(world, barrier).enforced, 1);
+    finish_scenario(world);
+}
+
+Test(lease, receipts_wait_only_briefly_while_a_node_follows_the_barrier)
+{
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
+    (void)world_point(world, 0);
+    world_point(world, 1)->deaf = true;
+    const uint64_t barrier = world_revoke(world);
+    lease_node_follow(world->nodes[2].node, barrier);
+    world_run(world, 25);
+    expect_eq(world_barrier(world, barrier).enforced, 1);
+    lease_node_unfollow(world->nodes[2].node, barrier);
+    finish_scenario(world);
+}
+
+Test(lease, the_last_receipt_does_not_wait_after_another_point_has_left)
+{
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
+    struct world_point *leaving = world_point(world, 0), *last = world_point(world, 1);
+    leaving->deaf = last->deaf = true;
+    const uint64_t barrier = world_revoke(world);
+    world_run(world, 2);
+    lease_node_deregister(world->nodes[0].node, leaving->stream, false);
+    world_run(world, 2);
+    expect_eq(world_barrier(world, barrier).left, 1);
+    confirm_now(world, last);
+    expect_eq(world_wait(world, barrier, 1000), 1);
+    finish_scenario(world);
+}
+
+Test(lease, a_receipt_stops_waiting_when_the_deregistration_of_the_last_point_is_applied)
+{
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
+    struct world_point *leaving = world_point(world, 0), *other = world_point(world, 1);
+    leaving->deaf = other->deaf = true;
+    const uint64_t barrier = world_revoke(world);
+    world->hold = true;
+    lease_node_deregister(world->nodes[0].node, leaving->stream, false);
+    world_run(world, 2);
+    confirm_now(world, other);
+    world_run(world, 2);
+    world_release(world);
+    world_run(world, 3);
+    expect(world_barrier(world, barrier).done);
+    finish_scenario(world);
+}
+
+Test(lease, a_point_that_leaves_after_confirming_keeps_its_receipt)
+{
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
+    struct world_point *leaving = world_point(world, 0);
+    world_point(world, 1)->deaf = true;
+    const uint64_t barrier = world_revoke(world);
+    world_run(world, 2);
+    lease_node_deregister(world->nodes[0].node, leaving->stream, false);
+    world_run(world, 2);
+    expect(leaving->over);
+    expect_eq(world_barrier(world, barrier).enforced, 1);
+    expect_eq(world_barrier(world, barrier).left, 0);
+    finish_scenario(world);
+}
+
+Test(lease, a_failed_receipt_does_not_wait_for_the_other_points)
+{
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
+    world_point(world, 0)->busy = true;
+    struct world_point *late = world_point(world, 1);
+    late->deaf = true;
+    const uint64_t barrier = world_revoke(world);
+    world_run(world, 500);
+    late->received = world_barrier(world, barrier).revision;
+    lease_node_ack(world->nodes[1].node, late->stream, late->received, late->enforced);
+    struct lease_leader_status status = {0};
+    for (int ms = 0; ms < LEASE_MS && status.receipts_failed == 0; ms++) {
+        world_run(world, 1);
+        lease_leader_get_status(world_leader(world)->leader, &status);
+    }
+    expect_eq(world->receipts[RECEIPT_FAILED], 1, "the receipt is proposed when it is decided");
+    finish_scenario(world);
+}
+
+Test(lease, a_refused_last_receipt_does_not_wait_for_further_receipts)
+{
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
+    (void)world_point(world, 0);
+    world->refuse = true;
+    const uint64_t barrier = world_revoke(world);
+    world_run(world, 1);
+    world->refuse = false;
+    lease_leader_refused(world_leader(world)->leader, world_clock(world_leader(world)));
+    world_run(world, REFUSED_US / MS + 3);
+    expect(world_barrier(world, barrier).done);
+    finish_scenario(world);
+}
+
+/* --- Renewals during revocations --- */
+
 Test(lease, a_point_keeps_getting_renewals_during_many_revocations)
 {
     struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
