@@ -60,7 +60,7 @@ struct replica_peer {
     int64_t full_us;        /* Time at which the peer last reported a full disk, or 0. */
     /* The last acknowledgement that this node sent to the peer. The term is 0 if there is none or after a rejection. */
     uint64_t acked, acked_term;
-    int64_t repeated_us; /* Time at which an identical acknowledgement was last resent. */
+    int64_t acked_us; /* Time at which that acknowledgement was last sent. */
     /* Whether the peer last reported that it waits to write a snapshot, or is writing one. */
     enum snapshot_status snapshot_status;
     int64_t snapshot_status_us; /* When the peer reported `snapshot_status`. */

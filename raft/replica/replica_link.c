@@ -49,9 +49,9 @@ static bool has_immediate_response(const struct message *message)
     return message->type == MESSAGE_PROBE || (message->type == MESSAGE_APPEND && message->append.entries.len == 0);
 }
 
-void replica_send(struct replica *replica, uint64_t to, struct message *message)
+/* Fills in the envelope and queues the frame, without expecting a response. */
+static void queue_frame(struct replica *replica, const struct replica_peer *peer, struct message *message)
 {
-    struct replica_peer *peer = get_or_add_peer(replica, to);
     bool leads = consensus_state(replica->core) == REPLICA_LEADER;
     /* Receivers treat a leader's cluster time as exact. In the step in which a node is elected, its clock still holds a
      * follower's lower bound, which must not be sent as the leader's time. An unverified time must not be sent either,
@@ -72,19 +72,25 @@ void replica_send(struct replica *replica, uint64_t to, struct message *message)
             replica->clock.is_unverified ? 0 : cluster_clock_upper_estimate(&replica->clock, replica->now.boot_us),
         .silent_members = leads && replica->silent.term == consensus_term(replica->core) ? replica->silent.members : 0,
     };
+    struct buf frame;
+    buf_init(&frame, LIMIT_PEER_FRAME);
+    lapse_result result = frame_encode(message, &frame);
+    CHECK(lapse_is_ok(result));
+    outbox_push(&replica->outbox, peer->id, &frame);
+}
+
+void replica_send(struct replica *replica, uint64_t to, struct message *message)
+{
+    struct replica_peer *peer = get_or_add_peer(replica, to);
+    queue_frame(replica, peer, message);
     /* A follower also tracks whether the leader responds, by waiting for its next heartbeat. If the follower is elected
      * instead, it can immediately report the old leader as unresponsive. */
-    if (peer->awaiting_response_us == 0 && (leads || to == consensus_leader(replica->core)))
+    if (peer->awaiting_response_us == 0 && (message->envelope.leading || to == consensus_leader(replica->core)))
         peer->awaiting_response_us = replica->now.boot_us;
     if (peer->rtt_stamp == 0 && has_immediate_response(message))
         peer->rtt_stamp = message->envelope.stamp;
     if (peer->awaited_stamp == 0 && has_immediate_response(message))
         peer->awaited_stamp = message->envelope.stamp;
-    struct buf frame;
-    buf_init(&frame, LIMIT_PEER_FRAME);
-    lapse_result result = frame_encode(message, &frame);
-    CHECK(lapse_is_ok(result));
-    outbox_push(&replica->outbox, to, &frame);
 }
 
 uint32_t replica_frame_bytes(struct replica *replica, uint64_t to)
@@ -301,16 +307,21 @@ void replica_loaded(struct replica *replica, const struct storage_job *job)
     replica_unload(replica);
 }
 
+/* The follower has just acknowledged the entries, so it normally does not respond (is_redundant_ack). An announcement
+ * therefore starts no measurement of a round trip or of the follower's silence. */
 void replica_announce_commit(struct replica *replica)
 {
     struct sender_piece piece;
     if (replica->state != REPLICA_LEADER)
         return;
     for (uint32_t i = 0; i < replica->sender.n; i++) {
-        uint64_t to = replica->sender.peers[i].id;
-        if (sender_announce(&replica->sender, consensus_tail(replica->core), to, consensus_match(replica->core, to),
-                            consensus_commit(replica->core), &piece))
-            send_piece(replica, to, &piece);
+        const uint64_t to = replica->sender.peers[i].id, commit = consensus_commit(replica->core);
+        if (!sender_announce(&replica->sender, consensus_tail(replica->core), to, consensus_match(replica->core, to),
+                             commit, &piece))
+            continue;
+        struct message message = {.type = MESSAGE_APPEND,
+                                  .append = {.index = piece.index, .index_term = piece.index_term, .commit = commit}};
+        queue_frame(replica, get_or_add_peer(replica, to), &message);
     }
 }
 
@@ -327,24 +338,22 @@ static void on_replicate(void *arg, uint64_t to, uint64_t index, uint64_t index_
 }
 
 /* Returns true for a duplicate acknowledgement that can be dropped. libraft also responds to the empty APPEND that
- * announces each commit. Such a response only shows liveness but costs as much as any frame, so an occasional response
- * is enough. No acknowledgement is dropped while a disk write is pending, because the leader would otherwise take that
- * write's acknowledgement as the response and overestimate the round trip. */
+ * announces each commit. Such a response only shows liveness, which the preceding acknowledgement has just shown. No
+ * acknowledgement is dropped while a disk write is pending, because the leader would otherwise take that write's
+ * acknowledgement as the response and overestimate the round trip. */
 static bool is_redundant_ack(struct replica *replica, uint64_t to, const struct message *message)
 {
     if (message->type != MESSAGE_APPEND_RESULT)
         return false;
     struct replica_peer *peer = get_or_add_peer(replica, to);
     uint64_t term = consensus_term(replica->core);
-    if (message->append_result.rejected > 0 || term != peer->acked_term ||
-        message->append_result.index != peer->acked) {
-        peer->acked_term = message->append_result.rejected > 0 ? 0 : term;
-        peer->acked = message->append_result.index;
-        return false;
-    }
-    if (replica->disk.unfinished == 0 && replica->now.boot_us - peer->repeated_us < REPEAT_US)
+    const bool is_duplicate =
+        message->append_result.rejected == 0 && term == peer->acked_term && message->append_result.index == peer->acked;
+    if (is_duplicate && replica->disk.unfinished == 0 && replica->now.boot_us - peer->acked_us < REPEAT_US)
         return true;
-    peer->repeated_us = replica->now.boot_us;
+    peer->acked_term = message->append_result.rejected > 0 ? 0 : term;
+    peer->acked = message->append_result.index;
+    peer->acked_us = replica->now.boot_us;
     return false;
 }
 

@@ -558,7 +558,7 @@ Test(replica, a_cancelled_write_is_not_called_back)
 
 /* --- Reads --- */
 
-Test(replica, followers_learn_of_each_commit_immediately_and_acknowledge_it_lazily)
+Test(replica, followers_learn_of_each_commit_immediately_and_do_not_acknowledge_it)
 {
     struct fixture *fixture = three();
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
@@ -569,8 +569,9 @@ Test(replica, followers_learn_of_each_commit_immediately_and_acknowledge_it_lazi
         fixture_run(fixture, 1);
         expect(write.done == 1 && fixture_status(follower).applied_index == write.applied);
     }
-    uint32_t repeated = follower->acknowledgements - before - 50;
-    expect(repeated >= 5 && repeated <= 11, "%u", repeated);
+    expect_eq(follower->acknowledgements, before + 50);
+    fixture_run(fixture, 50);
+    expect_geq(follower->acknowledgements, before + 54, "heartbeats are acknowledged");
     fixture_free(fixture);
 }
 

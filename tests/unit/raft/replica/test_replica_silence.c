@@ -54,6 +54,26 @@ Test(replica_silence, a_partitioned_leader_reports_no_member_and_its_successor_r
     fixture_free(fixture);
 }
 
+Test(replica_silence, the_announcement_of_a_commit_gets_no_response_and_needs_none)
+{
+    struct fixture *fixture = fixture_new(3, 3);
+    fixture->options.heartbeat_ms = 50; /* The next heartbeat is later than the timeout for a silent member. */
+    fixture_start_all(fixture);
+    struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
+    struct fixture_write write;
+    fixture_run(fixture, 100);
+    for (const uint32_t before = follower->acknowledgements; follower->acknowledgements == before;)
+        fixture_run(fixture, 1);
+    fixture_run(fixture, 10);
+    const uint32_t acknowledgements = follower->acknowledgements;
+    fixture_write(leader, &write, 10, 10, 1000);
+    fixture_run(fixture, 4);
+    expect_eq(fixture_status(follower).applied_index, write.applied);
+    expect_eq(follower->acknowledgements, acknowledgements + 1);
+    expect_eq(replica_get_peer_status(leader->replica, follower->id).awaited_us, 0);
+    fixture_free(fixture);
+}
+
 Test(replica_silence, distant_members_are_not_silent)
 {
     struct fixture *fixture = fixture_new(3, 3);
