@@ -260,7 +260,7 @@ bool audit_submit(struct audit *audit, struct audit_job *job)
         TAILQ_INSERT_TAIL(&audit->jobs, job, entry);
         audit->n_jobs++;
         CHECK(pthread_cond_broadcast(&audit->reader_work) == 0);
-        if (audit->writer_sleeps == AUDIT_GATHERING)
+        if (audit->writer_sleeps == AUDIT_GATHERING) /* The job may shorten the time until the next transaction. */
             CHECK(pthread_cond_signal(&audit->work) == 0);
     }
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
@@ -319,6 +319,7 @@ lapse_result audit_open(const struct audit_options *options, const struct audit_
     audit->node_id = options->node_id;
     audit->reserve_bytes = options->reserve_bytes;
     audit->gather_us = options->gather_us != 0 ? options->gather_us : AUDIT_GATHER_US;
+    audit->tail_gather_us = options->tail_gather_us != 0 ? options->tail_gather_us : AUDIT_TAIL_GATHER_US;
     audit->segment_records = options->segment_records != 0 ? options->segment_records : LIMIT_AUDIT_SEGMENT;
     audit_set_keep_from(audit, options->keep_from);
     audit_set_keep(audit, options->keep_ms, options->keep_bytes);

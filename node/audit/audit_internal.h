@@ -132,9 +132,9 @@ struct audit_writer {
     struct audit_heads heads;
     struct audit_segments segments;
     struct audit_pace pace;
-    int64_t retry_us;  /* Earliest retry after a disk failure. */
-    int64_t gather_us; /* The writer collects records for one transaction until this time. */
-    int64_t space_us;  /* When to check free space next. */
+    int64_t retry_us;   /* Earliest retry after a disk failure. */
+    int64_t written_us; /* Start of the last transaction with records from the core, or 0. */
+    int64_t space_us;   /* When to check free space next. */
     bool reserve_there;
     bool is_failure_logged; /* The current disk failure has been logged. */
     uint64_t peers[LIMIT_PEERS];
@@ -151,8 +151,10 @@ enum audit_sleep {
 };
 /* A transaction writes a whole page for each index, which costs as much as hundreds of records. Records that arrive
  * right after a transaction are therefore batched for AUDIT_GATHER_US, unless they reach AUDIT_GATHER_BYTES or a job or
- * the Raft log waits for them. */
-#define AUDIT_GATHER_US (20ll * 1000)
+ * the Raft log waits for them. A webhook or a Tail stream waits for every new record, so it only shortens that time to
+ * AUDIT_TAIL_GATHER_US. */
+#define AUDIT_GATHER_US (250ll * 1000)
+#define AUDIT_TAIL_GATHER_US (20ll * 1000)
 #define AUDIT_GATHER_BYTES (512u * 1024)
 
 #define AUDIT_SPARE 8192u
@@ -161,7 +163,7 @@ struct audit {
     char dir[512];
     char cluster[LIMIT_CLUSTER + 1];
     uint64_t node_id, reserve_bytes;
-    int64_t gather_us;
+    int64_t gather_us, tail_gather_us;
     uint64_t segment_records;
     _Atomic(int64_t) keep_ms;
     _Atomic(uint64_t) keep_bytes, keep_from;
@@ -226,6 +228,9 @@ static inline uint64_t audit_item_bytes(const struct audit_item *item)
     return sizeof *item + item->event.len;
 }
 struct audit_inbox_frame *audit_inbox_take(struct audit_inbox *inbox);
+
+/* Returns the revision that the database must have reached before the job can run. */
+uint64_t audit_job_needed_revision(const struct audit_job *job);
 
 void *audit_write_main(void *arg);
 void *audit_read_main(void *arg);

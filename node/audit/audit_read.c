@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "base/thread.h"
 
 /* Interval between checks of the deadlines. */
@@ -28,6 +29,13 @@ static bool is_new_head(const struct audit *audit, const struct audit_job *job)
     return head != job->head_seen && head < job->cursor;
 }
 
+uint64_t audit_job_needed_revision(const struct audit_job *job)
+{
+    /* A check reads only the records at the claimed positions, so a point that reconnects need not wait for the next
+     * transaction. */
+    return job->op == AUDIT_CHECK ? min_u64(job->up_to, max_u64(job->claim.revision, job->seen.revision)) : job->up_to;
+}
+
 /* The caller must hold the lock. */
 static bool is_runnable(const struct audit *audit, const struct audit_job *job, int64_t now_us)
 {
@@ -40,7 +48,7 @@ static bool is_runnable(const struct audit *audit, const struct audit_job *job, 
         bool is_idle = job->idle_us != 0 && now_us > job->idle_us;
         return (tracker->newest >= job->cursor || is_new_head(audit, job) || is_idle) && tracker->newest >= job->up_to;
     }
-    return tracker->newest >= job->up_to && tracker->newest > 0;
+    return tracker->newest >= audit_job_needed_revision(job) && tracker->newest > 0;
 }
 
 static struct audit_job *take_job(struct audit *audit, int64_t now_us)

@@ -20,6 +20,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "base/thread.h"
 
 #define IDLE_MS 100u
@@ -335,7 +336,7 @@ static void write_batch(struct audit *audit, int64_t now_us)
     writer->is_failure_logged = false;
     atomic_store(&audit->stuck, false);
     audit_publish(audit);
-    writer->gather_us = now_us + audit->gather_us;
+    writer->written_us = now_us;
     if (durable)
         atomic_store(&audit->durable, writer->core_position.revision);
 }
@@ -354,24 +355,23 @@ static void handle_frame(struct audit *audit, struct audit_inbox_frame *inbox, i
     free(inbox);
 }
 
-/* Returns whether a job needs unwritten records, or a compaction of the Raft log waits for them. The caller must hold
- * the lock. */
-static bool is_awaited(const struct audit *audit)
+/* Returns the time until which the queued records are collected for one transaction. Returns 0 if they are needed now,
+ * by a job, by a compaction of the Raft log, or for the comparison with another node's signed head. The caller must
+ * hold the lock. */
+static int64_t gather_until_us(const struct audit *audit)
 {
-    if (atomic_load(&audit->durable_wanted) > atomic_load(&audit->durable))
-        return true;
+    if (audit->writer.written_us == 0 || audit->closing || audit->for_writer.n > 0 ||
+        atomic_load(&audit->durable_wanted) > atomic_load(&audit->durable) ||
+        atomic_load_explicit(&audit->queued_bytes, memory_order_relaxed) >= AUDIT_GATHER_BYTES)
+        return 0;
+    bool has_tail = false;
     const struct audit_job *job;
-    TAILQ_FOREACH (job, &audit->jobs, entry)
-        if (job->up_to > audit->published.newest)
-            return true;
-    return false;
-}
-
-/* The caller must hold the lock. */
-static bool is_gathering(const struct audit *audit, int64_t now_us)
-{
-    return now_us < audit->writer.gather_us && !audit->closing && !is_awaited(audit) &&
-           atomic_load_explicit(&audit->queued_bytes, memory_order_relaxed) < AUDIT_GATHER_BYTES;
+    TAILQ_FOREACH (job, &audit->jobs, entry) {
+        if (audit_job_needed_revision(job) > audit->published.newest)
+            return 0;
+        has_tail |= job->op == AUDIT_TAIL;
+    }
+    return audit->writer.written_us + (has_tail ? audit->tail_gather_us : audit->gather_us);
 }
 
 /* Returns whether there is no immediate work. The caller must hold the lock. */
@@ -392,18 +392,18 @@ static bool wait_for_work(struct audit *audit, struct audit_inbox_frame **frame)
 {
     struct audit_writer *writer = &audit->writer;
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
-    bool gathering = is_gathering(audit, clock_boot_us());
+    const int64_t left_us = gather_until_us(audit) - clock_boot_us();
+    const bool gathering = left_us > 0;
     if (is_idle(audit, gathering) && !audit->closing) {
         /* Sleep until woken, or until periodic work may be due. */
-        int64_t left_ms = gathering ? (audit->writer.gather_us - clock_boot_us()) / 1000 + 1 : IDLE_MS;
-        left_ms = left_ms < 1 ? 1 : left_ms > IDLE_MS ? IDLE_MS : left_ms;
+        const int64_t left_ms = gathering ? min_i64(left_us / 1000 + 1, IDLE_MS) : IDLE_MS;
         struct timespec until = clock_moment_after((uint32_t)left_ms);
         audit->writer_sleeps = gathering ? AUDIT_GATHERING : AUDIT_IDLE;
         int status = pthread_cond_timedwait(&audit->work, &audit->lock, &until);
         CHECK(status == 0 || status == ETIMEDOUT);
         audit->writer_sleeps = AUDIT_AWAKE;
     }
-    if (STAILQ_EMPTY(&writer->batch) && !is_gathering(audit, clock_boot_us()))
+    if (STAILQ_EMPTY(&writer->batch) && clock_boot_us() >= gather_until_us(audit))
         STAILQ_CONCAT(&writer->batch, &audit->queue);
     *frame = audit_inbox_take(&audit->for_writer);
     memcpy(writer->peers, audit->peers, sizeof writer->peers);

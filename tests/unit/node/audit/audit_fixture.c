@@ -143,6 +143,7 @@ void audit_node_start(struct audit_world *world, uint32_t i, uint64_t revision)
                                           .node_id = node->id,
                                           .reserve_bytes = world->reserve_bytes,
                                           .gather_us = world->gather_us,
+                                          .tail_gather_us = world->tail_gather_us,
                                           .segment_records = world->segment_records,
                                           .keep_ms = world->keep_ms,
                                           .keep_bytes = world->keep_bytes,

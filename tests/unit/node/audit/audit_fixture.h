@@ -45,7 +45,7 @@ struct audit_world {
      * thread. */
     void (*puppet)(struct audit_node *asker, uint64_t asked_id, const struct audit_frame_range *asked);
     uint64_t reserve_bytes;
-    int64_t gather_us;
+    int64_t gather_us, tail_gather_us;
     uint64_t segment_records; /* Records per segment. The value is small, so that most tests span several segments. */
     int64_t keep_ms;
     uint64_t keep_bytes, keep_from;

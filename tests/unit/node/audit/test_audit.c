@@ -78,11 +78,12 @@ Test(audit, the_log_may_be_dropped_once_everything_is_on_the_disk)
 #define NAP_US 50000
 
 /* Returns a test cluster that has written one record. Further records stay buffered for an hour unless a flush is
- * triggered. */
-static struct audit_world *gathering_world(void)
+ * triggered, or for `tail_gather_us` while a reader tails the records. */
+static struct audit_world *gathering_world(int64_t tail_gather_us)
 {
     struct audit_world *world = world_with(5000);
     world->gather_us = AN_HOUR_US;
+    world->tail_gather_us = tail_gather_us;
     audit_node_start(world, 0, 0);
     audit_node_deliver(&world->nodes[0], 1);
     AUDIT_EVENTUALLY(has_all(&world->nodes[0], 1));
@@ -91,7 +92,7 @@ static struct audit_world *gathering_world(void)
 
 Test(audit, records_are_batched_in_one_transaction_until_the_node_stops)
 {
-    struct audit_world *world = gathering_world();
+    struct audit_world *world = gathering_world(AN_HOUR_US);
     struct audit_node *node = &world->nodes[0];
     audit_node_deliver(node, 50);
     (void)usleep(NAP_US);
@@ -103,7 +104,7 @@ Test(audit, records_are_batched_in_one_transaction_until_the_node_stops)
 
 Test(audit, a_query_flushes_the_batch_only_if_it_needs_its_records)
 {
-    struct audit_world *world = gathering_world();
+    struct audit_world *world = gathering_world(AN_HOUR_US);
     struct audit_node *node = &world->nodes[0];
     struct audit_job job;
     audit_job_init(&job, AUDIT_QUERY);
@@ -123,7 +124,7 @@ Test(audit, a_query_flushes_the_batch_only_if_it_needs_its_records)
 
 Test(audit, a_tailing_reader_does_not_flush_the_batch)
 {
-    struct audit_world *world = gathering_world();
+    struct audit_world *world = gathering_world(AN_HOUR_US);
     struct audit_node *node = &world->nodes[0];
     struct audit_job job;
     audit_job_init(&job, AUDIT_TAIL);
@@ -138,9 +139,59 @@ Test(audit, a_tailing_reader_does_not_flush_the_batch)
     audit_world_free(world);
 }
 
+Test(audit, a_tailing_reader_shortens_the_time_for_which_records_are_batched)
+{
+    struct audit_world *world = gathering_world(2 * NAP_US);
+    struct audit_node *node = &world->nodes[0];
+    struct audit_job job;
+    AUDIT_EVENTUALLY(audit_head_revision(node->audit) == 1);
+    audit_job_init(&job, AUDIT_TAIL);
+    job.cursor = 2;
+    job.page = 100;
+    job.head_seen = 1;
+    audit_node_deliver(node, 50);
+    audit_node_run_job(node, &job);
+    expect_eq(job.error.code, LAPSE_OK, "%s", job.error.message);
+    expect_eq(job.revision, 50);
+    audit_job_clear(&job);
+    audit_world_free(world);
+}
+
+Test(audit, a_check_of_a_position_flushes_the_batch_only_if_the_position_is_in_it)
+{
+    struct audit_world *world = gathering_world(AN_HOUR_US);
+    struct audit_node *node = &world->nodes[0];
+    struct audit_job job;
+    audit_job_init(&job, AUDIT_CHECK);
+    job.epoch = AUDIT_EPOCH;
+    job.up_to = 50;
+    job.seen = world->chain.places[1];
+    audit_node_deliver(node, 50);
+    audit_node_run_job(node, &job);
+    expect_eq(job.verdict, AUDIT_AGREES);
+    expect_eq(audit_count(node), 1);
+    job.seen = world->chain.places[40];
+    job.seen.head.hash[0] ^= 1;
+    audit_node_run_job(node, &job);
+    expect_eq(job.verdict, AUDIT_ROLLBACK);
+    audit_job_clear(&job);
+    audit_world_free(world);
+}
+
+Test(audit, the_signed_head_of_another_node_flushes_the_batch_for_the_comparison)
+{
+    struct audit_world *world = gathering_world(AN_HOUR_US);
+    audit_node_deliver(&world->nodes[0], 50);
+    audit_node_start(world, 1, 0);
+    audit_connect(world);
+    audit_node_deliver(&world->nodes[1], 50);
+    AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).newest == 50);
+    audit_world_free(world);
+}
+
 Test(audit, pending_log_compaction_flushes_the_batch)
 {
-    struct audit_world *world = gathering_world();
+    struct audit_world *world = gathering_world(AN_HOUR_US);
     struct audit_node *node = &world->nodes[0];
     audit_node_deliver(node, 50);
     AUDIT_EVENTUALLY(audit_is_durable(node->audit, 50));
@@ -149,7 +200,7 @@ Test(audit, pending_log_compaction_flushes_the_batch)
 
 Test(audit, enough_records_are_written_without_waiting_for_more)
 {
-    struct audit_world *world = gathering_world();
+    struct audit_world *world = gathering_world(AN_HOUR_US);
     struct audit_node *node = &world->nodes[0];
     audit_node_deliver(node, 5000);
     AUDIT_EVENTUALLY(audit_now(node).newest == 5000);
