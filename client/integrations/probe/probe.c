@@ -49,11 +49,12 @@ struct watcher {
     struct probe_counters *counters;
     struct ticket_lock *ticket_lock; /* Shared with the first target that has this resource. */
     pthread_t thread;
-    bool ends_open;             /* The last revocation confirmed that this target terminates existing sessions. */
-    struct round_result result; /* The result of the last round. */
-    struct probe_hour hour;     /* Totals that have not been reported to the cluster yet. */
-    int64_t reported_ms;        /* Time of the last report; 0: never. */
-    bool has_reported_fault;    /* The last report contained a fault. */
+    bool ends_open;                 /* The last revocation confirmed that this target terminates existing sessions. */
+    const char *logged_termination; /* The entry of `termination_messages` that was logged last, or NULL. */
+    struct round_result result;     /* The result of the last round. */
+    struct probe_hour hour;         /* Totals that have not been reported to the cluster yet. */
+    int64_t reported_ms;            /* Time of the last report; 0: never. */
+    bool has_reported_fault;        /* The last report contained a fault. */
 };
 
 static struct prober *prober_new(const struct probe_config *config)
@@ -177,6 +178,24 @@ static enum probe_verdict verdict_of(const struct round_result *result)
     return result->unknown ? PROBE_INCONCLUSIVE : PROBE_PASSED;
 }
 
+static const char *const termination_messages[] = {
+    [TERMINATION_UNCONFIRMED] = "the termination of open connections was not tested, because the enforcement point "
+                                "does not confirm it",
+    [TERMINATION_NO_STREAM] = "the termination of open connections was not tested, because the response did not stay "
+                              "open; to test it, set url to an endless response",
+    [TERMINATION_TESTED] = "an open connection was terminated",
+};
+
+/* Logs whether the passing rounds cover open connections, after the first round and whenever that changes. */
+static void log_termination(struct watcher *watcher)
+{
+    const char *message = termination_messages[watcher->result.termination];
+    if (verdict_of(&watcher->result) != PROBE_PASSED || message == watcher->logged_termination)
+        return;
+    watcher->logged_termination = message;
+    log_info("probe coverage", LOG_STR("target", watcher->target->name), LOG_STR("coverage", message));
+}
+
 static void log_result(const struct watcher *watcher)
 {
     const struct round_result *result = &watcher->result;
@@ -252,6 +271,8 @@ static void *watch_target(void *arg)
             break;
         probe_counters_add(watcher->counters, end, &watcher->result);
         log_result(watcher);
+        if (end == ROUND_REVOCATION)
+            log_termination(watcher);
         if (is_due(watcher))
             report_hour(watcher);
         const int64_t left_ms = started_ms + interval_ms - clock_boot_ms();
@@ -364,9 +385,11 @@ static void print_result(const struct watcher *watcher)
     const enum probe_verdict verdict = verdict_of(result);
     FILE *out = watcher->prober->out;
     if (verdict == PROBE_PASSED)
-        (void)fprintf(
-            out, "%s: OK: access was allowed after %" PRId64 " ms, and denied %" PRId64 " ms after the revocation\n",
-            watcher->target->name, result->opened_us / 1000, result->closed_us / 1000);
+        (void)fprintf(out,
+                      "%s: OK: access was allowed after %" PRId64 " ms, and denied %" PRId64
+                      " ms after the revocation; %s\n",
+                      watcher->target->name, result->opened_us / 1000, result->closed_us / 1000,
+                      termination_messages[result->termination]);
     else
         (void)fprintf(out, "%s: %s: %s\n", watcher->target->name, verdict == PROBE_FAULT ? "FAULT" : "INCONCLUSIVE",
                       result->finding);

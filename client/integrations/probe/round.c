@@ -44,6 +44,7 @@ struct round {
     struct lapse_error
         aborted; /* The revocation's error while its barrier is queried. Only liblapse's thread uses it. */
     struct probe_connection *idle, *working; /* Two open connections. `working` runs a statement. */
+    struct probe_connection *stream;         /* A connection whose HTTP response is open, or NULL. */
     char message[PROBE_MESSAGE_SIZE];        /* The target's latest response, or the first inconclusive one. */
     bool stopped, has_fault;
     bool is_unclear; /* An attempt after the confirmed revocation or expiry failed, but not with a denial by Lapse. */
@@ -376,6 +377,27 @@ static void begin_statement(struct round *round)
         record_finding(round, false, "cannot test whether running statements are terminated: %s", response.message);
 }
 
+/* Keeps the admitted connection as the round's stream, if its response is still open. */
+static void keep_stream(struct round *round)
+{
+    if (round->kind->read_stream == NULL || round->kind->read_stream(round->idle) == PROBE_STREAM_CLOSED)
+        return;
+    round->stream = round->idle;
+    round->idle = NULL;
+}
+
+/* Reads the data that has arrived on the round's stream, and releases the stream if it is closed. */
+static enum probe_stream read_stream(struct round *round)
+{
+    const enum probe_stream state =
+        round->stream == NULL ? PROBE_STREAM_CLOSED : round->kind->read_stream(round->stream);
+    if (state == PROBE_STREAM_CLOSED) {
+        round->kind->close(round->stream);
+        round->stream = NULL;
+    }
+    return state;
+}
+
 /* --- Revocation and expiry ---------------------------------------------------------------------------------------- */
 
 static void record_ending(struct round *round, bool is_over, const struct lapse_error *error)
@@ -462,13 +484,17 @@ static void cancel_ending(struct round *round)
     CHECK(pthread_mutex_unlock(&round->lock) == 0);
 }
 
+/* Returns true if existing sessions must be terminated once `ending` is over. */
+static bool is_termination_confirmed(const struct round *round, const struct end_response *ending)
+{
+    return round->options->end == ROUND_DEADLINE ? round->options->ends_open : ending->error.code == LAPSE_OK;
+}
+
 /* Returns true if the cluster has confirmed that this kind of attempt is denied. Some points leave existing sessions
  * open, and nothing is guaranteed for those. Every HTTP request is checked separately. */
 static bool is_denial_confirmed(const struct round *round, const struct end_response *ending, bool is_new)
 {
-    const bool by_deadline = round->options->end == ROUND_DEADLINE, is_http = round->kind == &probe_driver_http;
-    const bool ends_open = by_deadline ? round->options->ends_open : ending->error.code == LAPSE_OK;
-    if (!ending->is_over || ends_open || is_http)
+    if (!ending->is_over || is_termination_confirmed(round, ending) || round->kind == &probe_driver_http)
         return ending->is_over;
     return is_new && !is_database(round);
 }
@@ -517,6 +543,7 @@ static void evaluate_attempt(struct round *round, bool is_new, int64_t began_us,
 static void attempt_access(struct round *round)
 {
     struct probe_response response;
+    (void)read_stream(round);
     int64_t began_us = clock_boot_us();
     if (round->idle != NULL) {
         round->kind->request(round->idle, &response);
@@ -580,6 +607,42 @@ static void conclude_round(struct round *round, int64_t ended_us, bool has_close
         result->closed_us = round->refused_us > ended_us ? round->refused_us - ended_us : 0;
 }
 
+/* Reads the stream for `ms`, or until it is closed or the round is interrupted. With `until_data`, it also returns when
+ * data arrives. Returns true if data has arrived. It counts reads instead of measuring time, so that a pause of the
+ * prober cannot make buffered data appear late. */
+static bool watch_stream(struct round *round, uint32_t ms, bool until_data)
+{
+    bool has_data = false;
+    for (uint32_t i = 0; i <= ms / RETRY_MS && round->stream != NULL && !(has_data && until_data); i++) {
+        has_data = read_stream(round) == PROBE_STREAM_RECEIVING || has_data;
+        if (round->stream != NULL && !pause_for(round, RETRY_MS))
+            break;
+    }
+    return has_data;
+}
+
+/* Verifies that the stream stops after a confirmed termination. Data that was sent earlier may still be in transit, so
+ * only data that arrives after the target's maximum delay is a violation, and only if the stream then stays open. */
+static void verify_stream_stops(struct round *round, int64_t confirmed_us)
+{
+    (void)watch_stream(round, round->target->late_ms, false);
+    const bool has_late_data = watch_stream(round, round->target->timeout_ms, true);
+    const int64_t late_ms = (clock_boot_us() - confirmed_us) / 1000;
+    (void)watch_stream(round, WATCH_MS, false);
+    if (round->stream == NULL || round->stopped || has_other_grant(round))
+        return;
+    round->result->broken += has_late_data;
+    if (has_late_data)
+        record_finding(round, true,
+                       "an open response continued after revocation or expiry: it delivered data %" PRId64
+                       " ms after the cluster confirmed its termination. Check that the proxy closes each connection "
+                       "before it confirms the termination",
+                       late_ms);
+    else
+        record_finding(round, false,
+                       "cannot verify that an open response was terminated: it delivers no data, but is not closed");
+}
+
 /* Waits for the cluster's response, at most until the next attempt is due. */
 static void await_response(struct round *round)
 {
@@ -593,6 +656,7 @@ static void end_and_watch(struct round *round)
     const bool by_deadline = round->options->end == ROUND_DEADLINE;
     attempt_until(round, by_deadline ? round->deadline_us : clock_boot_us() + STAY_MS * 1000);
     const int64_t ended_us = by_deadline ? round->deadline_us : clock_boot_us();
+    const bool has_stream = read_stream(round) != PROBE_STREAM_CLOSED;
     while (!round->stopped && !read_ending(round).has_response) {
         request_ending(round);
         attempt_access(round);
@@ -611,6 +675,11 @@ static void end_and_watch(struct round *round)
     round->result->ends_open = seen.error.code == LAPSE_OK;
     attempt_until(round, seen.response_us + (WATCH_MS + (by_deadline ? round->target->late_ms : 0)) * 1000ll);
     conclude_round(round, ended_us, watch_until_closed(round, seen.response_us + round->target->watch_ms * 1000ll));
+    if (!is_termination_confirmed(round, &seen))
+        return;
+    round->result->termination =
+        has_stream || round->kind->read_stream == NULL ? TERMINATION_TESTED : TERMINATION_NO_STREAM;
+    verify_stream_stops(round, seen.response_us);
 }
 
 /* --- The whole round ---------------------------------------------------------------------------------------------- */
@@ -621,6 +690,7 @@ static void run_steps(struct round *round)
     if (!pause_for(round, 0) || !is_shut(round) || !obtain_access(round) || !check_leftover_statement(round))
         return;
     begin_statement(round);
+    keep_stream(round);
     end_and_watch(round);
 }
 
@@ -644,6 +714,7 @@ void round_run(const struct round_options *options, struct round_result *result)
     result->unknown = result->unknown && !round.stopped;
     round.kind->close(round.idle);
     round.kind->close(round.working);
+    round.kind->close(round.stream);
     cancel_ending(&round);
     return_access(&round);
 }

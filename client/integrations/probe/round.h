@@ -7,7 +7,9 @@
  *
  * Only this process's boot clock is read, and an admitted attempt is a violation only if it started after the cluster's
  * confirmation was read. Clocks of different machines are never compared. The deadline is derived from a difference of
- * cluster times. */
+ * cluster times.
+ *
+ * If the target's response is a stream, the round also keeps one response open, and verifies that it stops. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_PROBE_ROUND_H
 #define LAPSE_CLIENT_INTEGRATIONS_PROBE_ROUND_H
 
@@ -30,12 +32,21 @@ struct round_options {
 
 #define ROUND_FINDING_SIZE 512 /* The cluster's limit for a finding. */
 
+/* Whether a round tested that open connections are terminated. It is meaningful only for ROUND_REVOCATION, because a
+ * target may close a stream just before the prober observes the deadline. */
+enum round_termination {
+    TERMINATION_UNCONFIRMED, /* Not tested, because the cluster did not confirm a termination. */
+    TERMINATION_NO_STREAM,   /* Not tested, because no HTTP response was open when the grant was revoked. */
+    TERMINATION_TESTED,
+};
+
 struct round_result {
     uint32_t grants; /* Grants used; more than one if a suspected fault had to be confirmed. */
     bool ends_open;  /* ROUND_REVOCATION: the cluster confirmed that existing sessions were terminated */
     bool unknown;    /* The round was inconclusive. */
+    enum round_termination termination;
     /* Number of attempts that were admitted although they started after the cluster had confirmed the revocation or
-     * expiry. */
+     * expiry. A stream that continued counts as one. */
     uint32_t broken;
     bool bypass;      /* An access path was open without a grant. */
     bool left_behind; /* A statement of an earlier round was still running. */

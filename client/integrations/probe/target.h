@@ -26,6 +26,8 @@ struct probe_identity {
     char principal[LIMIT_PRINCIPAL + 1]; /* From the certificate. */
 };
 
+enum probe_stream { PROBE_STREAM_CLOSED, PROBE_STREAM_IDLE, PROBE_STREAM_RECEIVING };
+
 struct probe_connection; /* An admitted connection. */
 
 struct probe_driver {
@@ -41,6 +43,9 @@ struct probe_driver {
      * reports PROBE_ALLOWED if such a statement still holds the lock. */
     void (*begin_statement)(struct probe_connection *client, uint32_t for_s);
     void (*find_statement)(struct probe_connection *client, struct probe_response *response);
+    /* Set only for HTTP. Discards the data that has arrived for the last request, without blocking, and returns the
+     * state of the response. */
+    enum probe_stream (*read_stream)(struct probe_connection *client);
 };
 
 extern const struct probe_driver probe_driver_http, probe_driver_postgresql, probe_driver_mariadb, probe_driver_exec;

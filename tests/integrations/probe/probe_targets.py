@@ -1,5 +1,6 @@
 """Enforcement points that the tests of `lapse probe` use as targets."""
 
+import contextlib
 import http.server
 import threading
 
@@ -23,6 +24,9 @@ class WebPoint(Point):
     def answer(self):
         return (200, "ALLOWS") if self.allows_access() else (403, "NO_GRANT")
 
+    def send_body(self, out):
+        """Sends the body of a response with status 200. The connection is closed afterwards."""
+
     def __enter__(self):
         point = super().__enter__()
 
@@ -32,6 +36,9 @@ class WebPoint(Point):
                 self.send_response(status)
                 self.send_header("X-Lapse-Reason", reason)
                 self.end_headers()
+                if status == 200:
+                    with contextlib.suppress(ConnectionError):
+                        point.send_body(self.wfile)
 
             def log_message(self, *_):
                 pass

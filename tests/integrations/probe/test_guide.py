@@ -34,9 +34,10 @@ class Guide(unittest.TestCase):
             self.assertIn(there, file)
             file = file.replace(there, here)
         reader.shell("operator", file)
+        # The reason differs, because the agent of this test closes no connections.
+        expected = documents.block(reader.path, "reports: OK").partition(", because")[0]
         self.assertRegex(
-            reader.run_command("lapse probe"),
-            documents.block(reader.path, "reports: OK").strip().replace("2 ms", r"\d+ ms").replace("5 ms", r"\d+ ms"),
+            reader.run_command("lapse probe"), expected.replace("2 ms", r"\d+ ms").replace("5 ms", r"\d+ ms")
         )
         self.assertIn("web1", reader.run_command("lapse barrier", code=7))  # The point cannot terminate open sessions.
         output = reader.run_command("revision()")

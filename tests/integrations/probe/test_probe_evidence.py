@@ -6,10 +6,11 @@ import os
 import socket
 import ssl
 import threading
+import time
 import unittest
 
 from tests.integrations.probe.probe_targets import LyingPoint, WebPoint
-from tests.support.harness import LONG_LEASES, Cluster, free_ports
+from tests.support.harness import LONG_LEASES, Cluster, eventually, free_ports
 from tests.integrations.probe.prober import FAULT, NOT_KNOWN, RIGHT, Prober
 
 ENFORCED = 1
@@ -21,9 +22,9 @@ class CachingPoint(WebPoint):
 
     n_stale, is_confirmed = 100, False
 
-    def __init__(self, cluster, *args):
+    def __init__(self, cluster, *args, **options):
         self.barrier_of = lambda grant: cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant).barrier
-        super().__init__(cluster, *args)
+        super().__init__(cluster, *args, **options)
 
     def allows_access(self):
         if self.seen_grants and not self.grants:
@@ -31,6 +32,32 @@ class CachingPoint(WebPoint):
             self.n_stale -= self.is_confirmed
             return self.n_stale >= 0
         return bool(self.grants)
+
+
+class StreamingPoint(WebPoint):
+    """Sends an endless response while the grant is active."""
+
+    def send_body(self, out):
+        while self.continues_streams():
+            out.write(b"order 4711\n" * 10_000)  # The total soon exceeds the prober's limit for a page.
+            time.sleep(0.02)
+
+    def continues_streams(self):
+        return self.allows_access()
+
+
+class LeakingPoint(StreamingPoint):
+    """Denies new requests after a revocation and confirms it, but continues its open responses."""
+
+    def continues_streams(self):
+        return True
+
+
+class StallingPoint(StreamingPoint):
+    """Sends no body, and does not close its open responses."""
+
+    def send_body(self, out):
+        self.reader.join()
 
 
 class StatusHandler(http.server.BaseHTTPRequestHandler):
@@ -50,8 +77,8 @@ class Evidence(unittest.TestCase):
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(nodes=1, settings=LONG_LEASES))
 
-    def target(self, point_type, name, **settings):
-        self.point = self.enterContext(point_type(self.cluster, name, [f"{name}/*"]))
+    def target(self, point_type, name, ends="ALWAYS", **settings):
+        self.point = self.enterContext(point_type(self.cluster, name, [f"{name}/*"], ends=ends))
         return {
             "kind": "http",
             "resource": f"{name}/probe",
@@ -123,6 +150,39 @@ class Evidence(unittest.TestCase):
         for kind in routes:
             with self.subTest(kind):
                 self.assertIn(f"{kind}: INCONCLUSIVE: cannot verify that the route direct is closed", output)
+
+    def test_an_open_response_that_continues_after_a_confirmed_revocation_is_a_fault(self):
+        code, output = Prober(self.cluster, {"leak": self.target(LeakingPoint, "leak")}).once()
+        self.assertEqual(code, FAULT, output)
+        self.assertIn("leak: FAULT: an open response continued after revocation or expiry", output)
+
+    def test_an_open_response_that_stays_open_without_data_is_inconclusive(self):
+        target = self.target(StallingPoint, "stall", **{"timeout-ms": 5000})
+        code, output = Prober(self.cluster, {"stall": target}).once()
+        self.assertEqual(code, NOT_KNOWN, output)
+        self.assertIn("stall: INCONCLUSIVE: cannot verify that an open response was terminated", output)
+
+    def test_a_passing_result_states_whether_an_open_response_was_tested(self):
+        delay = {"max-delay-ms": 60000}
+        targets = {
+            "stream": self.target(StreamingPoint, "stream", **delay),
+            "page": self.target(WebPoint, "page", **delay),
+            "check-only": self.target(LeakingPoint, "check-only", ends="NOTHING"),
+        }
+        expected = {
+            "stream": "an open connection was terminated",
+            "page": "was not tested, because the response did not stay open",
+            "check-only": "was not tested, because the enforcement point does not confirm it",
+        }
+        prober = Prober(self.cluster, targets, interval_s=3600)
+        code, output = prober.once()
+        self.assertEqual(code, RIGHT, output)
+        self.addCleanup(prober.start().stop)
+        eventually("the prober logs its coverage", lambda: prober.log().count("probe coverage") == len(targets))
+        logged = {line["target"]: line["coverage"] for line in prober.lines("info") if "coverage" in line}
+        for name, message in expected.items():
+            self.assertRegex(output, f"(?m)^{name}: OK: .*{message}")
+            self.assertIn(message, logged[name])
 
     def test_a_violation_is_measured_until_the_target_closes(self):
         code, output = Prober(
