@@ -42,7 +42,8 @@ core_test_packages=(abigail-tools nginx haproxy caddy sudo openssh-client etcd-s
   black clang-format-19 pyflakes3
   golang-github-gin-gonic-gin-dev golang-github-go-chi-chi-dev golang-github-gorilla-websocket-dev
   golang-github-golang-protobuf-1-5-dev golang-google-grpc-dev protoc-gen-go protoc-gen-go-grpc
-  golang-go nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-requests shellcheck spin zsh fish)
+  golang-go nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-jwt
+  python3-requests python3-yaml shellcheck spin zsh fish)
 # The packages that scripts/test --full needs.
 test_packages=("${core_test_packages[@]}" default-jdk-headless libpostgresql-jdbc-java mariadb-server openssh-server pamtester pgbouncer
   postgresql postgresql-client python3-psycopg python3-psycopg2)

@@ -1,5 +1,5 @@
 # The agent. It excludes the guard, because its tests link their own.
-agent_deps = [point_dep, authzen_dep, seccomp_dep]
+agent_deps = [point_dep, authzen_dep, json_dep, seccomp_dep]
 agent_lib = static_library('lapse-agent',
   files('agent.c'),
   files('config/callers.c', 'config/config.c', 'config/proxy.c'),

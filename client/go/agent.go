@@ -367,6 +367,15 @@ func (a *Agent) post(r *run, pool *http.Transport, path string, message any) (st
 	return response.StatusCode, body, err
 }
 
+// errorMessage returns the message in the body of an error. An agent of release 0.6.0 sends text instead of JSON.
+func errorMessage(body []byte) string {
+	var failure struct{ Message string }
+	if json.Unmarshal(body, &failure) != nil || failure.Message == "" {
+		return strings.TrimSpace(string(body))
+	}
+	return failure.Message
+}
+
 // An event is either the greeting, which has only Program and Version, or a request to terminate sessions.
 type event struct {
 	Program, Reason, Detail string
@@ -404,7 +413,7 @@ func (a *Agent) openStream(ctx context.Context, cancel func(), isDraining bool) 
 	if response.StatusCode != http.StatusOK {
 		defer stream.close()
 		stream.lines.Scan()
-		return nil, fmt.Errorf("status %d: %s", response.StatusCode, stream.lines.Text())
+		return nil, fmt.Errorf("status %d: %s", response.StatusCode, errorMessage(stream.lines.Bytes()))
 	}
 	return stream, nil
 }

@@ -232,6 +232,16 @@ func TestTokenIdentifiesClient(t *testing.T) {
 	f.expectResponse(f.get(server, "Bearer "+request.Token), http.StatusUnauthorized, "UNKNOWN_TOKEN")
 }
 
+func TestInvalidRequestIsDeniedWithTheMessageOfTheAgent(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	_, err := f.agent.Begin(context.Background(), lapse.Request{Resource: f.request.Resource, Action: "read", Token: "lps_short"})
+	var denied *lapse.DeniedError
+	if !errors.As(err, &denied) || !strings.HasPrefix(denied.Detail, "token must be") {
+		t.Fatalf("got %v, want a denial with the agent's message", err)
+	}
+}
+
 func TestUnverifiedCertificateIsIgnored(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -150,9 +150,9 @@ func (s *Session) check(request Request) error {
 	case err != nil:
 		return fmt.Errorf("%w: %v", ErrUnavailable, err)
 	case status == http.StatusBadRequest || status == http.StatusRequestEntityTooLarge:
-		return &DeniedError{Reason: "BAD_REQUEST", Detail: strings.TrimSpace(string(body))}
+		return &DeniedError{Reason: "BAD_REQUEST", Detail: errorMessage(body)}
 	case status != http.StatusOK || json.Unmarshal(body, &decision) != nil:
-		return fmt.Errorf("%w: status %d: %s", ErrUnavailable, status, strings.TrimSpace(string(body)))
+		return fmt.Errorf("%w: status %d: %s", ErrUnavailable, status, errorMessage(body))
 	case !decision.Permit:
 		return &DeniedError{Reason: decision.Reason, Detail: decision.Detail}
 	}
@@ -199,7 +199,7 @@ func (s *Session) Record() error {
 		return fmt.Errorf("%w: %v", ErrUnavailable, err)
 	}
 	if status != http.StatusOK {
-		return fmt.Errorf("%w: status %d: %s", ErrUnavailable, status, strings.TrimSpace(string(body)))
+		return fmt.Errorf("%w: status %d: %s", ErrUnavailable, status, errorMessage(body))
 	}
 	return nil
 }

@@ -82,6 +82,15 @@ async function readBody(response) {
   return body.trim();
 }
 
+// Returns the message in the body of an error. An agent of release 0.6.0 sends text instead of JSON.
+function errorMessage(body) {
+  try {
+    return JSON.parse(body).message ?? body;
+  } catch {
+    return body;
+  }
+}
+
 async function* readEvents(response) {
   let rest = "";
   for await (const chunk of response.setEncoding("utf8")) {
@@ -213,7 +222,7 @@ class Registry {
     if (!this.isBatched) return; // This agent records all sessions.
     try {
       const { status, body } = await this.#post(this.#checks, "/v1/connections", { program: this.id, record: name });
-      if (status !== 200) throw new Error(`status ${status}: ${body}`);
+      if (status !== 200) throw new Error(`status ${status}: ${errorMessage(body)}`);
     } catch (cause) {
       throw new UnavailableError(`cannot record the session: ${cause.message}`, { cause });
     }
@@ -228,8 +237,8 @@ class Registry {
 
   async #check(message) {
     const { status, body } = await this.#post(this.#checks, "/v1/check", message);
-    if (status === 400 || status === 413) return { reason: "BAD_REQUEST", detail: body };
-    if (status !== 200) throw new Error(`status ${status}: ${body}`);
+    if (status === 400 || status === 413) return { reason: "BAD_REQUEST", detail: errorMessage(body) };
+    if (status !== 200) throw new Error(`status ${status}: ${errorMessage(body)}`);
     return JSON.parse(body);
   }
 
@@ -326,7 +335,8 @@ class Agent {
 
   // Terminates each session that the stream names. Rejects with the error that closed the stream.
   async #dispatchEvents(request, response, isDraining) {
-    if (response.statusCode !== 200) throw new Error(`status ${response.statusCode}: ${await readBody(response)}`);
+    if (response.statusCode !== 200)
+      throw new Error(`status ${response.statusCode}: ${errorMessage(await readBody(response))}`);
     const registry = this.#registry;
     for await (const event of readEvents(response)) {
       if (request.destroyed) break;

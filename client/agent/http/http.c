@@ -48,17 +48,20 @@ static char seen;
 
 /* --- Callers ------------------------------------------------------------------------------------------------------ */
 
+enum route_kind { ROUTE_AUTH, ROUTE_PAGE, ROUTE_JSON };
+
 /* Returns true if the caller is a program of an allowed user (callers.h) and not a web page (local_http.h). Otherwise
  * it queues a denial and stores the result in `*sent`.
  *
  * Proxies may forward the client's Origin header to /auth. That is safe, because /auth takes its query from headers
  * that a web page cannot set. */
-static bool is_caller_allowed(struct agent_http *http, struct MHD_Connection *connection, bool by_proxy,
+static bool is_caller_allowed(struct agent_http *http, struct MHD_Connection *connection, enum route_kind route,
                               enum MHD_Result *sent)
 {
     struct lapse_error error;
     struct agent_response refused;
     uid_t uid;
+    const bool by_proxy = route == ROUTE_AUTH;
     const struct local_http_caller caller = {
         .host = http1_header(connection, MHD_HTTP_HEADER_HOST),
         .origin = by_proxy ? NULL : http1_header(connection, MHD_HTTP_HEADER_ORIGIN),
@@ -71,7 +74,7 @@ static bool is_caller_allowed(struct agent_http *http, struct MHD_Connection *co
              limited_connection_find_user(http1_limited_connection(connection), &uid) ? &uid : NULL, &error))))
         return true;
     agent_decide_foreign(http->options.decider, &error, &refused);
-    *sent = http_respond_refused_caller(connection, &refused);
+    *sent = http_respond_refused_caller(connection, &refused, route == ROUTE_JSON);
     return false;
 }
 
@@ -137,7 +140,7 @@ static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection
     struct agent_check_request check;
     struct agent_response decided;
     enum MHD_Result refused = MHD_NO;
-    if (!is_caller_allowed(http, connection, true, &refused))
+    if (!is_caller_allowed(http, connection, ROUTE_AUTH, &refused))
         return refused;
     request.n_headers = 0;
     request.fault = NULL;
@@ -160,19 +163,21 @@ static enum MHD_Result serve_body(struct exchange *exchange)
     struct slice body = buf_slice(&exchange->body);
     bool evaluates = exchange->kind == REQUEST_KIND_EVALUATION;
     enum MHD_Result refused = MHD_NO;
-    if (!is_caller_allowed(exchange->http, exchange->connection, false, &refused))
+    if (!is_caller_allowed(exchange->http, exchange->connection, ROUTE_JSON, &refused))
         return refused;
+    _Static_assert(LIMIT_AGENT_BODY == 16 * 1024, "the next message states the limit");
     if (exchange->oversize)
-        return http_respond_text(exchange->connection, MHD_HTTP_CONTENT_TOO_LARGE, "the request body is too long");
+        return http_respond_error(exchange->connection, MHD_HTTP_CONTENT_TOO_LARGE, LAPSE_RESOURCE_EXHAUSTED,
+                                  "the request body is too long; the limit is 16 KiB");
     if (!authzen_is_json(http1_header(exchange->connection, MHD_HTTP_HEADER_CONTENT_TYPE)))
-        return http_respond_text(exchange->connection, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE,
-                                 "the Content-Type must be application/json");
+        return http_respond_error(exchange->connection, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE, LAPSE_INVALID_ARGUMENT,
+                                  "the Content-Type must be application/json");
     if (exchange->kind == REQUEST_KIND_ENDED)
         return program_events_update(exchange->connection, agent_decider_programs(exchange->http->options.decider),
                                      body);
     if (!lapse_is_ok(evaluates ? evaluation_parse(body, &exchange->check, &error)
                                : http_check_parse(body, &exchange->check, &error)))
-        return http_respond_text(exchange->connection, MHD_HTTP_BAD_REQUEST, error.message);
+        return http_respond_error(exchange->connection, MHD_HTTP_BAD_REQUEST, LAPSE_INVALID_ARGUMENT, error.message);
     agent_decide_check(exchange->http->options.decider, &exchange->check, &exchange->response);
     return wait_or_respond(exchange);
 }
@@ -193,18 +198,20 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
         return serve_auth(http, connection, state);
     if (strcmp(path, "/v1/check") == 0 || strcmp(path, AUTHZEN_PATH) == 0)
         return http_respond_wrong_method(connection, "POST");
-    if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
-        return http_respond_wrong_method(connection, "GET, HEAD");
-    if (strcmp(path, PROGRAM_EVENTS_PATH) == 0 && strcmp(method, MHD_HTTP_METHOD_GET) == 0) {
+    if (strcmp(path, PROGRAM_EVENTS_PATH) == 0) {
         enum MHD_Result refused = MHD_NO;
-        if (!is_caller_allowed(http, connection, false, &refused))
+        if (strcmp(method, MHD_HTTP_METHOD_GET) != 0)
+            return http_respond_wrong_method(connection, "GET, POST");
+        if (!is_caller_allowed(http, connection, ROUTE_JSON, &refused))
             return refused;
         return program_events_serve(connection, agent_decider_programs(http->options.decider), &http->http.limiter,
                                     http1_limited_connection(connection));
     }
+    if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
+        return http_respond_wrong_method(connection, "GET, HEAD");
     if (strcmp(path, DENIAL_PAGE_PATH) == 0) {
         enum MHD_Result refused = MHD_NO;
-        if (!is_caller_allowed(http, connection, false, &refused))
+        if (!is_caller_allowed(http, connection, ROUTE_PAGE, &refused))
             return refused;
         return denial_page_serve(connection, http->options.config->console_url);
     }
@@ -212,9 +219,9 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
         return serve_health(connection);
     if (strcmp(path, "/readyz") == 0)
         return http_respond_readiness(connection, agent_decider_guard(http->options.decider));
-    return http_respond_text(connection, MHD_HTTP_NOT_FOUND,
-                             "not found; the available paths are /auth, " DENIAL_PAGE_PATH
-                             ", /v1/check, " PROGRAM_EVENTS_PATH ", " AUTHZEN_PATH ", /healthz and /readyz");
+    return http_respond_error(connection, MHD_HTTP_NOT_FOUND, LAPSE_UNIMPLEMENTED,
+                              "not found; the available paths are /auth, " DENIAL_PAGE_PATH
+                              ", /v1/check, " PROGRAM_EVENTS_PATH ", " AUTHZEN_PATH ", /healthz and /readyz");
 }
 
 /* Returns the kind of query in the body, or REQUEST_KIND_AUTH if the route has no body. */

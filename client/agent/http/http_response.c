@@ -11,11 +11,14 @@
 #include "client/lib/text/value.h"
 #include "net/http1/http1_server.h"
 #include "proto/api/authzen.h"
+#include "proto/api/json_call.h"
 #include "proto/grant/identifiers.h"
 #include "proto/grant/network.h"
 #include "proto/grant/token.h"
 
 #define EVENTS_BLOCK 4096
+/* Maximum size of an error's body. JSON escapes one byte of the message with at most six. */
+#define ERROR_BODY_MAX (6 * LAPSE_ERROR_MESSAGE_SIZE + 64)
 
 /* --- Plain responses ---------------------------------------------------------------------------------------------- */
 
@@ -26,12 +29,32 @@ enum MHD_Result http_respond_text(struct MHD_Connection *connection, unsigned st
     return http1_respond(connection, status, HTTP1_TEXT, NULL, 0, slice_of(line, (size_t)len));
 }
 
+/* Sends an error as JSON, with one additional header unless `header` is NULL. */
+static enum MHD_Result send_error(struct MHD_Connection *connection, unsigned status, enum lapse_code code,
+                                  const char *message, const char *header, const char *value)
+{
+    const char *const headers[][2] = {{header, value}};
+    struct buf body;
+    buf_init(&body, ERROR_BODY_MAX);
+    enum MHD_Result sent = MHD_NO;
+    if (lapse_is_ok(json_call_status(code, message, &body)))
+        sent = http1_respond(connection, status, HTTP1_JSON, headers, ARRAY_LEN(headers), buf_slice(&body));
+    buf_free(&body);
+    return sent;
+}
+
+enum MHD_Result http_respond_error(struct MHD_Connection *connection, unsigned status, enum lapse_code code,
+                                   const char *message)
+{
+    return send_error(connection, status, code, message, NULL, NULL);
+}
+
 enum MHD_Result http_respond_wrong_method(struct MHD_Connection *connection, const char *allowed)
 {
-    const char *const headers[][2] = {{MHD_HTTP_HEADER_ALLOW, allowed}};
-    char line[64];
-    (void)snprintf(line, sizeof line, "this method is not allowed; use %s\n", allowed);
-    return http1_respond(connection, MHD_HTTP_METHOD_NOT_ALLOWED, HTTP1_TEXT, headers, 1, slice_str(line));
+    char message[64];
+    (void)snprintf(message, sizeof message, "this method is not allowed; use %s", allowed);
+    return send_error(connection, MHD_HTTP_METHOD_NOT_ALLOWED, LAPSE_UNIMPLEMENTED, message, MHD_HTTP_HEADER_ALLOW,
+                      allowed);
 }
 
 enum MHD_Result http_respond_events(struct MHD_Connection *connection, MHD_ContentReaderCallback reader, void *arg,
@@ -82,9 +105,13 @@ static enum MHD_Result send_decision(struct MHD_Connection *connection, const st
                          ARRAY_LEN(headers), page != NULL ? slice_str(page) : slice_of(line, (size_t)len));
 }
 
-enum MHD_Result http_respond_refused_caller(struct MHD_Connection *connection, const struct agent_response *response)
+enum MHD_Result http_respond_refused_caller(struct MHD_Connection *connection, const struct agent_response *response,
+                                            bool is_json)
 {
-    return send_decision(connection, response, NULL, NULL);
+    if (!is_json)
+        return send_decision(connection, response, NULL, NULL);
+    return send_error(connection, response->status, LAPSE_PERMISSION_DENIED, response->detail, "X-Lapse-Reason",
+                      response->reason);
 }
 
 enum MHD_Result http_respond_auth(struct MHD_Connection *connection, const struct agent_config *config,

@@ -9,7 +9,11 @@
 #include "client/agent/config/config.h"
 
 enum MHD_Result http_respond_text(struct MHD_Connection *connection, unsigned status, const char *text);
-/* Sends status 405. `allowed` is the value of the Allow header. */
+/* Sends {"code": "not_found", "message": ...}, as the node's JSON API does. The pairs of `status` and `code` are stable,
+ * and docs/reference/agent-protocol.md lists them. `message` need not be valid UTF-8. */
+enum MHD_Result http_respond_error(struct MHD_Connection *connection, unsigned status, enum lapse_code code,
+                                   const char *message);
+/* Sends an error with status 405. `allowed` is the value of the Allow header. */
 enum MHD_Result http_respond_wrong_method(struct MHD_Connection *connection, const char *allowed);
 /* Starts a stream of server-sent events. `reader` writes them until it returns MHD_CONTENT_READER_END_OF_STREAM.
  * `release` is always called with `arg`. */
@@ -19,8 +23,9 @@ enum MHD_Result http_respond_events(struct MHD_Connection *connection, MHD_Conte
  * browser (denial_page.h), and otherwise plain text. */
 enum MHD_Result http_respond_auth(struct MHD_Connection *connection, const struct agent_config *config,
                                   const struct agent_check_request *check, const struct agent_response *response);
-/* Sends the result of agent_decide_foreign like http_respond_auth, but always as plain text. */
-enum MHD_Result http_respond_refused_caller(struct MHD_Connection *connection, const struct agent_response *response);
+/* Sends the result of agent_decide_foreign, as an error if `is_json`, and otherwise as a denial in plain text. */
+enum MHD_Result http_respond_refused_caller(struct MHD_Connection *connection, const struct agent_response *response,
+                                            bool is_json);
 /* Sends status 200 for both permits and denials: {"permit": true, "reason": "ALLOWS", "grant": ...}. */
 enum MHD_Result http_respond_json(struct MHD_Connection *connection, const struct agent_response *response);
 /* Sends status 200 with a JSON body, and echoes the request's X-Request-ID. */

@@ -87,10 +87,10 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
     const char *id = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Last-Event-ID");
     const char *version = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "version");
     if (programs == NULL)
-        return http_respond_text(connection, MHD_HTTP_NOT_FOUND, NO_PROGRAMS);
+        return http_respond_error(connection, MHD_HTTP_NOT_FOUND, LAPSE_FAILED_PRECONDITION, NO_PROGRAMS);
     if (name == NULL)
-        return http_respond_text(connection, MHD_HTTP_BAD_REQUEST,
-                                 "the program name is missing; use GET " PROGRAM_EVENTS_PATH "?program=NAME");
+        return http_respond_error(connection, MHD_HTTP_BAD_REQUEST, LAPSE_INVALID_ARGUMENT,
+                                  "the program name is missing; use GET " PROGRAM_EVENTS_PATH "?program=NAME");
     struct events *events = mem_calloc(1, sizeof *events);
     *events = (struct events){.stream = {.rest = suspend_stream,
                                          .wake = resume_stream,
@@ -105,7 +105,7 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
     if (lapse_is_ok(result))
         return http_respond_events(connection, read_events, events, release_stream);
     free(events);
-    return http_respond_text(connection, status_of(result), error.message);
+    return http_respond_error(connection, status_of(result), result.code, error.message);
 }
 
 /* --- Messages about connections ----------------------------------------------------------------------------------- */
@@ -137,7 +137,7 @@ enum MHD_Result program_events_update(struct MHD_Connection *connection, struct 
     struct lapse_error error;
     lapse_result result;
     if (programs == NULL)
-        return http_respond_text(connection, MHD_HTTP_NOT_FOUND, NO_PROGRAMS);
+        return http_respond_error(connection, MHD_HTTP_NOT_FOUND, LAPSE_FAILED_PRECONDITION, NO_PROGRAMS);
     json_t *json = json_loadb((const char *)body.data, body.len, JSON_REJECT_DUPLICATES, NULL);
     if (json_unpack(json, "{s:s,s:o!}", "program", &program, "ended", &ended) == 0 && is_name_or_names(ended)) {
         result = confirm_connections(programs, program, ended, &error);
@@ -156,5 +156,5 @@ enum MHD_Result program_events_update(struct MHD_Connection *connection, struct 
     }
     json_decref(json);
     return lapse_is_ok(result) ? http_respond_evaluated(connection, response)
-                               : http_respond_text(connection, status_of(result), error.message);
+                               : http_respond_error(connection, status_of(result), result.code, error.message);
 }

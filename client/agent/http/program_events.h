@@ -1,20 +1,5 @@
-/* The HTTP routes for programs that hold connections (programs.h): GET and POST /v1/connections.
- *
- *   GET /v1/connections?version=2&program=NAME
- *                                        200, text/event-stream:
- *                                            id: ID
- *                                            data: {"program": "ID", "version": 2}
- *                                            data: {"connections": ["c17", "c18"], "reason": "REVOKED",
- *                                                   "detail": ..., "grant": ...}
- *                                        and a comment (":") twice a second. Last-Event-ID: ID resumes a broken stream,
- *                                        and all unconfirmed requests to close a connection are sent again
- *                                        409 a program with this name is connected, 410 the ID is unknown
- *   POST {"program": ID, "ended": ["c17", "c18"]}     200 {"ended": true}, 410 the ID is unknown
- *   POST {"program": ID, "record": "c17"}             200 {"recorded": true}, 410 the ID or the connection is unknown
- *
- * Without `version`, the first event has no "version", and each later event has one name in "connection".
- * "ended" may also be a single name.
- */
+/* The HTTP routes for programs that hold connections (programs.h): GET /v1/connections, which is the revocation stream,
+ * and POST /v1/connections. docs/reference/agent-protocol.md specifies them. */
 #ifndef LAPSE_CLIENT_AGENT_HTTP_PROGRAM_EVENTS_H
 #define LAPSE_CLIENT_AGENT_HTTP_PROGRAM_EVENTS_H
 

@@ -132,6 +132,11 @@ test("a token identifies the client", () =>
     assert.equal(await getWith(token), "401 access denied: UNKNOWN_TOKEN");
   }));
 
+test("an invalid request is denied with the agent's message", () =>
+  withFixture(({ agent, access }) =>
+    assert.rejects(agent.begin({ ...access, token: "lps_short" }), { reason: "BAD_REQUEST", detail: /^token must be/ }),
+  ));
+
 test("only a verified certificate identifies the client", () =>
   withFixture(async ({ agent, access: { resource, action }, listen }) => {
     const serve = (ca) => listen(protectServer(agent, { resource, action }, createHttpsServer(ca)));
