@@ -1,0 +1,100 @@
+"""Tests the properties of docs/examples/lapse_session.py that the protocol's rules leave optional, with a real agent."""
+
+import asyncio
+import contextlib
+import runpy
+import time
+import types
+import unittest
+
+import pytest
+
+from tests.e2e.agent.packages import EXAMPLES, AgentCase
+from tests.support.harness import WAIT_TIMEOUT_S, eventually, principal
+
+pytestmark = pytest.mark.no_sanitizer
+
+lapse_session = types.SimpleNamespace(**runpy.run_path(EXAMPLES / "lapse_session.py"))
+
+
+class CountingAgent(lapse_session.Agent):
+    n_streams = n_reports = 0
+
+    async def _read_stream(self):
+        self.n_streams += 1
+        await super()._read_stream()
+
+    async def _report(self, names):
+        self.n_reports += 1
+        return await super()._report(names)
+
+
+async def wait_until(what, condition):
+    await asyncio.to_thread(eventually, what, condition)
+
+
+class ReferenceClient(AgentCase, unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self):
+        asyncio.get_running_loop().set_debug(False)
+        resource = f"web/{self._testMethodName}"
+        self.access = {"subject": principal("dev1"), "spiffe_id": principal("dev1"), "resource": resource}
+        self.grant = self.cluster.request_active(resource=resource, actions=["read"])
+        self.stack = await self.enterAsyncContext(contextlib.AsyncExitStack())
+        self.client = await self.stack.enter_async_context(CountingAgent("reference", self.environment["LAPSE_AGENT"]))
+        self.n_open = 0
+
+    async def hold_session(self):
+        """Returns the reason for the session's termination."""
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
+            while True:
+                try:
+                    async with self.client.session(**self.access, action="read"):
+                        self.n_open += 1
+                        await asyncio.Event().wait()
+                except lapse_session.Terminated as termination:
+                    return termination.reason
+                except (lapse_session.Denied, lapse_session.Unavailable):  # The agent does not have the grant yet.
+                    await asyncio.sleep(0.05)
+
+    async def open_sessions(self, n):
+        sessions = asyncio.gather(*(self.hold_session() for _ in range(n)))
+        await wait_until("the sessions are open", lambda: self.n_open == n)
+        return sessions
+
+    async def assert_revocation_is_enforced(self):
+        self.assertIn("ENFORCED", await asyncio.to_thread(self.revoke, self.grant))
+
+    async def test_a_session_survives_an_interrupted_stream(self):
+        sessions = await self.open_sessions(1)
+        n_streams = self.client.n_streams
+        self.client._stream.transport.abort()
+        await wait_until("the client opens another stream", lambda: self.client.n_streams > n_streams)
+        await self.assert_revocation_is_enforced()
+        self.assertEqual(await sessions, ["REVOKED"])
+
+    async def test_a_session_survives_a_blocked_event_loop(self):
+        sessions = await self.open_sessions(1)
+        time.sleep(lapse_session.SILENCE_TIMEOUT_S + 0.5)
+        await asyncio.sleep(2 * lapse_session.RETRY_INTERVAL_S)
+        await self.assert_revocation_is_enforced()
+        self.assertEqual(await sessions, ["REVOKED"])
+
+    async def test_a_shutdown_reports_all_sessions_in_batches(self):
+        sessions = await self.open_sessions(2 * lapse_session.BATCH_SIZE + 1)
+        self.client.n_reports = 0
+        await self.stack.aclose()
+        self.assertEqual(set(await sessions), {"SHUTDOWN"})
+        self.assertEqual(self.client.n_reports, 3)
+        await self.assert_revocation_is_enforced()
+
+    async def test_a_cancellation_by_the_program_is_not_a_termination(self):
+        sessions = await self.open_sessions(1)
+        sessions.cancel()
+        with self.assertRaises(asyncio.CancelledError):
+            await sessions
+        await self.assert_revocation_is_enforced()
+
+    async def test_a_denial_has_the_reason_and_the_message_of_the_agent(self):
+        with self.assertRaisesRegex(lapse_session.Denied, "^BAD_REQUEST: token must be lps_"):
+            async with self.client.session(token="lps_short", resource="web/reports", action="read"):
+                self.fail("the session has started")
