@@ -81,7 +81,7 @@
      .choices = "committed received enforced",                                                                         \
      .fallback = "enforced",                                                                                           \
      .help = "wait until the change is committed, until every enforcement point denies access (received), or until "   \
-             "all sessions are also terminated (enforced)"}
+             "all sessions are also terminated (enforced). The first two levels ignore every exposure"}
 #define REASON_FLAG                                                                                                    \
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "the reason, which is recorded in the audit log"}
 #define KEYS_FLAG                                                                                                      \

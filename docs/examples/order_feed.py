@@ -1,8 +1,7 @@
 #!/usr/bin/python3
 """Usage: order_feed.py PORT
 
-Sends an endless HTTP response to each client on loopback. The quickstart and the tutorial protect this service with
-tcp_proxy.py."""
+Sends an endless HTTP response to each client on loopback. The tutorials put a proxy in front of this service."""
 import itertools, socketserver, sys, time
 
 

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Usage: subscribe.py SUBJECT RESOURCE ACTION
 
-Opens a session, and prints its termination when it arrives on the revocation stream."""
+Opens a session for a client on this machine, and prints its termination when it arrives on the revocation stream."""
 import asyncio
 import sys
 
@@ -11,7 +11,7 @@ import lapse_session
 async def main(subject, resource, action):
     async with lapse_session.Agent("subscribe") as agent:
         try:
-            async with agent.session(subject=subject, resource=resource, action=action) as session:
+            async with agent.session(subject=subject, resource=resource, action=action, address="127.0.0.1") as session:
                 print(f"{subject} is allowed by grant {session.grant}; waiting for a revocation", flush=True)
                 await asyncio.Event().wait()
         except lapse_session.Error as error:

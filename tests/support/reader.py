@@ -104,9 +104,9 @@ class Reader:
         harness.run(DEV_CLUSTER, "start", self.dir / "cluster", "--nodes", nodes, "--starter", env=self.env)
 
     def stop(self):
-        for node in (self.dir / "cluster").glob("node*.pid"):
+        for process in (self.dir / "cluster").glob("*.pid"):
             try:
-                os.kill(int(node.read_text()), signal.SIGKILL)
+                os.kill(int(process.read_text()), signal.SIGKILL)
             except ProcessLookupError:
                 pass
 

@@ -112,7 +112,7 @@ class DocumentsTest(unittest.TestCase):
 
     @unittest.skipUnless(os.path.exists("/usr/sbin/nginx"), "nginx is not installed")
     def test_the_first_protected_nginx_request_needs_at_most_eight_commands(self):
-        reader = Reader(self, "docs/getting-started/nginx.md", nodes=3)
+        reader = Reader(self, "docs/guides/tutorial-nginx.md", nodes=3)
         self.assertLess([command.split()[0] for command in reader.commands].index("curl"), 8)
         first = int(reader.env["LAPSE_PORT"])
         ports = {"7400": first, "7410": first + 10, "7420": first + 20}
@@ -577,10 +577,11 @@ class DocumentsTest(unittest.TestCase):
         # test_tutorial.py, test_login_tutorial.py and test_apply.py run the commands of these documents.
         reported |= {"docs/guides/databases.md", "docs/guides/single-sign-on.md", "docs/guides/access-as-files.md"}
         reported |= {"docs/guides/console.md", "docs/guides/probe.md"}  # See test_guide.py of each integration.
+        reported.add("docs/getting-started/revocation-stream.md")  # See tests/e2e/agent/test_revocation_stream.py.
         reported.add("CHANGELOG.md")  # test_migration.py runs its commands.
         has = {
             str(path.relative_to(ROOT))
             for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]
             if any(re.search(r"^lapse ", block, re.M) for block in documents.blocks(str(path.relative_to(ROOT)), "sh"))
         }
-        self.assertEqual(has, reported - {"docs/getting-started/nginx.md"})  # Its commands begin with a path.
+        self.assertEqual(has, reported - {"docs/guides/tutorial-nginx.md"})  # Its commands begin with a path.

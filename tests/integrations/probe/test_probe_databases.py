@@ -92,8 +92,8 @@ class BehindTheProxy(ProbeAssertions, ProxyCase):
 
 
 class AgentProxy:
-    """A database proxy that checks access with the agent, as docs/guides/custom-proxies.md describes. It closes client
-    connections, but does not cancel running statements."""
+    """A database proxy that checks access with the agent, as docs/reference/agent-protocol.md describes. It closes
+    client connections, but does not cancel running statements."""
 
     def __init__(self, agent_port, target):
         self.agent_port, self.target, self.program, self.open = agent_port, target, None, {}
