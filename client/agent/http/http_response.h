@@ -9,8 +9,8 @@
 #include "client/agent/config/config.h"
 
 enum MHD_Result http_respond_text(struct MHD_Connection *connection, unsigned status, const char *text);
-/* Sends {"code": "not_found", "message": ...}, as the node's JSON API does. The pairs of `status` and `code` are stable,
- * and docs/reference/agent-protocol.md lists them. `message` need not be valid UTF-8. */
+/* Sends {"code": "not_found", "message": ...}, as the node's JSON API does. The pairs of `status` and `code` are
+ * stable, and docs/reference/agent-protocol.md lists them. `message` need not be valid UTF-8. */
 enum MHD_Result http_respond_error(struct MHD_Connection *connection, unsigned status, enum lapse_code code,
                                    const char *message);
 /* Sends an error with status 405. `allowed` is the value of the Allow header. */

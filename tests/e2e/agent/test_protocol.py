@@ -140,7 +140,7 @@ class Protocol(unittest.TestCase):
 
     def exercise_errors(self):
         stream = f"{CONNECTIONS}?version=2&program="
-        report = {"program": "unknown", "ended": []}
+        report = {"program": "unknown", "ended": ["c17"]}
         for path in CONNECTIONS, CHECK, EVALUATION:
             self.call(400, "POST", path, {"unknown": 1})
             self.call(403, "POST", path, {}, {"Origin": "https://example.org"})

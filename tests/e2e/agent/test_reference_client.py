@@ -1,4 +1,4 @@
-"""Tests the properties of docs/examples/lapse_session.py that the protocol's rules leave optional, with a real agent."""
+"""Tests the properties of docs/examples/lapse_session.py that the rules leave optional, with a real agent."""
 
 import asyncio
 import contextlib
