@@ -15,7 +15,7 @@ report_sources = files('report/page.c', 'report/page_plot.c', 'report/plot.c', '
   'report/report_json.c', 'report/report_machine.c', 'report/report_table.c', 'report/result.c')
 lapse_sources = files('lapse/cluster.c', 'lapse/cluster_items.c', 'lapse/cluster_metrics.c', 'lapse/cluster_nodes.c',
   'lapse/cluster_setup.c', 'lapse/cluster_watchers.c', 'lapse/cluster_writer.c', 'lapse/credentials.c', 'lapse/fleet.c',
-  'lapse/parts.c', 'lapse/points.c', 'lapse/points_host.c', 'lapse/relay.c', 'lapse/slow_disk.c')
+  'lapse/parts.c', 'lapse/points.c', 'lapse/points_host.c', 'lapse/slow_disk.c')
 scenario_sources = files('scenarios/agent.c', 'scenarios/check.c',
   'scenarios/downloads.c', 'scenarios/expiry.c', 'scenarios/fanout.c', 'scenarios/floor.c', 'scenarios/floor_fanout.c',
   'scenarios/http_load.c', 'scenarios/memory.c', 'scenarios/overrun.c', 'scenarios/points.c', 'scenarios/propagation.c',
@@ -45,8 +45,8 @@ else
   peer_sources += files('peers/redis/redis_missing.c')
 endif
 
-bench_lib = static_library('lapse-bench', 'systems.c', harness_sources, report_sources, lapse_sources, peer_sources,
-  database_sources, scenario_sources, profile_sources, dependencies: bench_deps)
+bench_lib = static_library('lapse-bench', 'systems.c', 'relay/relay.c', harness_sources, report_sources, lapse_sources,
+  peer_sources, database_sources, scenario_sources, profile_sources, dependencies: bench_deps)
 bench_dep = declare_dependency(link_with: bench_lib, dependencies: bench_deps)
 lapse_bench = executable('lapse-bench', 'lapse_bench.c', dependencies: [bench_dep, jemalloc_dep], install: true)
 install_man('../docs/man/lapse-bench.1')

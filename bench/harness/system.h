@@ -30,6 +30,7 @@ enum system_can {
     SYSTEM_CAN_FAIL_OVER = 2 /* Writes resume automatically after the leader dies. */
 };
 
+struct relay;
 struct system_kind;
 
 /* Calls that the system's own limits delayed or rejected. If there are any, the results reflect those limits. */
@@ -45,6 +46,7 @@ struct system {
     uint32_t n_nodes;
     /* The nodes' processes; empty if the benchmark uses a running cluster (--endpoints). */
     struct process nodes[SYSTEM_NODES_MAX];
+    struct relay *relay; /* NULL unless the system was started with system_options.has_relay. */
     char dir[PROCESS_PATH_SIZE];
     char version[64]; /* For example "3.4.23". */
     char flags[512];  /* The flags with which a node was started, for the report. */
@@ -72,7 +74,7 @@ struct system_options {
     /* Lapse with endpoints: directory with ca.pem, operator.pem, operator.key, ...; otherwise NULL. */
     const char *credentials;
     const char *metrics; /* Lapse with endpoints: each node's HTTP address, in the same order; may be NULL. */
-    bool has_relay;      /* Lapse without endpoints: connect the nodes through a relay (bench/lapse/relay.h). */
+    bool has_relay;      /* Without endpoints: connect the nodes through a relay (bench/relay/relay.h). */
     bool keep;           /* Keep the directory at the end, and print its path. */
 };
 

@@ -57,7 +57,7 @@ static void stop_cluster(struct system *system)
         process_kill(&system->nodes[i]);
         slow_disk_free(cluster->disks[i]);
     }
-    relay_free(cluster->relay);
+    relay_free(cluster->system.relay);
     if (cluster->keep && system->dir[0] != '\0')
         fprintf(stderr, "kept: %s\n", system->dir);
     else
@@ -86,7 +86,7 @@ static void file_name(char out[PROCESS_PATH_SIZE], const char *directory, const 
 /* Lists the endpoint of `node`, or of all nodes if it is 0, for a client at `distance`. */
 static void list_endpoints(const struct cluster *cluster, uint32_t node, uint32_t distance, struct cluster_user *user)
 {
-    CHECK(distance == 0 || cluster->relay != NULL);
+    CHECK(distance == 0 || cluster->system.relay != NULL);
     user->endpoints[0] = '\0';
     for (uint32_t i = 0; i < cluster->system.n_nodes; i++) {
         bool is_ipv6 = strchr(cluster->host[i], ':') != NULL;
@@ -270,7 +270,7 @@ static lapse_result reopen_relay(struct cluster *cluster, uint32_t node, struct 
     lapse_result result = lapse_ok();
     while (lapse_is_ok(result) && !port_is_listening(cluster->peer_port[node - 1]))
         result = cluster_wait_more(cluster, &wait, error);
-    return lapse_is_ok(result) ? relay_listen(cluster->relay, node, error) : result;
+    return lapse_is_ok(result) ? relay_listen(cluster->system.relay, node, error) : result;
 }
 
 static lapse_result restart_node(struct system *system, uint32_t node, struct lapse_error *error)
@@ -279,7 +279,7 @@ static lapse_result restart_node(struct system *system, uint32_t node, struct la
     struct lapse_client *client = NULL;
     system->ready_ns = 0;
     lapse_result result = cluster_node_start(cluster, node, error);
-    if (lapse_is_ok(result) && cluster->relay != NULL)
+    if (lapse_is_ok(result) && cluster->system.relay != NULL)
         result = reopen_relay(cluster, node, error);
     if (lapse_is_ok(result))
         result = cluster_client(cluster, "operator", node, &client, error);
@@ -307,16 +307,6 @@ static lapse_result read_metric(struct system *system, uint32_t node, const char
         *value = (double)status.term;
     lapse_cluster_status_free(&status);
     return result;
-}
-
-struct relay *cluster_relay(struct system *system)
-{
-    return cluster_of(system)->relay;
-}
-
-void cluster_refuse_connections(struct system *system, uint32_t node)
-{
-    relay_refuse(cluster_relay(system), node);
 }
 
 void cluster_intercept_syncs(struct system *system)

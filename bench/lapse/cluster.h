@@ -18,7 +18,7 @@
 
 #include "bench/harness/grpc_link.h"
 #include "bench/harness/system.h"
-#include "bench/lapse/relay.h"
+#include "bench/report/report.h"
 #include "client/rpc.h"
 
 extern const struct system_kind kind_lapse;
@@ -72,10 +72,6 @@ void cluster_distant_user(const struct system *system, const char *name, uint32_
 /* Returns whether `endpoint` is the address at which a client at this distance reaches the node. */
 bool cluster_is_endpoint_of(const struct system *system, const char *endpoint, uint32_t node, uint32_t distance);
 
-/* Returns the cluster's relay, or NULL if it was started without system_options.has_relay. */
-struct relay *cluster_relay(struct system *system);
-/* Makes the relay refuse connections to a node that is about to exit, until the node is restarted. */
-void cluster_refuse_connections(struct system *system, uint32_t node);
 /* Makes `node` the leader. */
 lapse_result cluster_transfer_leadership(struct system *system, uint32_t node,
                                          struct lapse_error *error) LAPSE_MUST_USE;

@@ -4,6 +4,7 @@
 
 #include "bench/lapse/cluster.h"
 #include "bench/lapse/slow_disk.h"
+#include "bench/relay/relay.h"
 
 #define CLUSTER_ITEMS_CHUNK 65536u
 #define CLUSTER_CHUNKS_MAX 128u
@@ -25,7 +26,6 @@ struct cluster {
     char pki[PROCESS_PATH_SIZE]; /* Directory of the certificates. */
     char *const *flags;          /* The caller's flags for every node. */
     bool keep, is_ours;          /* `is_ours`: the benchmark started the cluster. */
-    struct relay *relay;         /* NULL if clients and nodes connect directly. */
     /* With `intercepts_syncs`, each node that starts gets a slow disk, whose delay is `sync_delay_ms`. */
     bool intercepts_syncs;
     atomic_uint sync_delay_ms;

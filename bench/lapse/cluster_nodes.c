@@ -91,9 +91,9 @@ static lapse_result start_relay(struct cluster *cluster, struct lapse_error *err
                 (struct relay_route){i + 1, ports[n], cluster->client_port[i], cluster_round_trips_ms[distance]};
         }
     }
-    cluster->relay = relay_new(routes, n);
+    cluster->system.relay = relay_new(routes, n);
     for (uint32_t node = 1; node <= n_nodes && lapse_is_ok(result); node++)
-        result = relay_listen(cluster->relay, node, error);
+        result = relay_listen(cluster->system.relay, node, error);
     return result;
 }
 

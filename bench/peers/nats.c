@@ -21,7 +21,7 @@
 #define HELLO "CONNECT {\"verbose\":false,\"pedantic\":false}\r\nSUB answer 1\r\n"
 #define INFO_SIZE 16384
 
-enum { PORT_CLIENT, PORT_PEER, PORT_MONITOR, N_PORTS };
+enum { PORT_CLIENT, PORT_PEER = PEER_MEMBER_PORT, PORT_MONITOR, N_PORTS };
 
 struct system_writer {
     struct peer_link_writer base;
@@ -50,10 +50,11 @@ static void write_config(const struct peer *nats, uint32_t node, FILE *file)
             is_synced(system) ? "  sync_interval: always\n" : "");
     if (system->n_nodes == 1)
         return;
-    fprintf(file, "cluster {\n  name: bench\n  listen: \"127.0.0.1:%u\"\n  routes: [\n",
-            nats->ports[node - 1][PORT_PEER]);
+    fprintf(file, "cluster {\n  name: bench\n  listen: \"127.0.0.1:%u\"\n  advertise: \"127.0.0.1:%u\"\n  routes: [\n",
+            nats->ports[node - 1][PORT_PEER], nats->member_ports[node - 1]);
     for (uint32_t i = 0; i < system->n_nodes; i++)
-        fprintf(file, "    \"nats-route://127.0.0.1:%u\"\n", nats->ports[i][PORT_PEER]);
+        if (i + 1 != node)
+            fprintf(file, "    \"nats-route://127.0.0.1:%u\"\n", nats->member_ports[i]);
     fprintf(file, "  ]\n}\n");
 }
 

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "bench/relay/relay.h"
 
 #define TIMEOUT_MS 60000
 #define POLL_MS 10
@@ -55,6 +56,20 @@ static lapse_result prepare_node(struct peer *peer, uint32_t i, uint32_t n_ports
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: %s", path, strerror(errno));
     lapse_result result = ports_find(peer->ports[i], n_ports, error);
     snprintf(peer->address[i], sizeof peer->address[i], "127.0.0.1:%u", peer->ports[i][0]);
+    peer->member_ports[i] = peer->ports[i][PEER_MEMBER_PORT];
+    return result;
+}
+
+/* Routes the traffic between the nodes through a relay without a delay, as for Lapse. */
+static lapse_result start_relay(struct peer *peer, struct lapse_error *error)
+{
+    struct relay_route routes[SYSTEM_NODES_MAX];
+    const lapse_result result = ports_find(peer->member_ports, peer->system.n_nodes, error);
+    if (!lapse_is_ok(result))
+        return result;
+    for (uint32_t i = 0; i < peer->system.n_nodes; i++)
+        routes[i] = (struct relay_route){i + 1, peer->member_ports[i], peer->ports[i][PEER_MEMBER_PORT], 0, true};
+    peer->system.relay = relay_new(routes, peer->system.n_nodes);
     return result;
 }
 
@@ -78,6 +93,7 @@ static lapse_result parse_endpoints(struct peer *peer, const char *endpoints, st
 lapse_result peer_begin(struct peer *peer, const struct system_kind *kind, const struct system_options *options,
                         const char *program, uint32_t n_ports, struct lapse_error *error)
 {
+    CHECK(!options->has_relay || n_ports > PEER_MEMBER_PORT);
     CHECK(n_ports <= PEER_PORTS_MAX && options->nodes >= 1 && options->nodes <= SYSTEM_NODES_MAX);
     peer->system.kind = kind;
     peer->system.n_nodes = options->nodes;
@@ -94,13 +110,14 @@ lapse_result peer_begin(struct peer *peer, const struct system_kind *kind, const
         result = directory_make(peer->system.dir, error);
     for (uint32_t i = 0; i < peer->system.n_nodes && lapse_is_ok(result); i++)
         result = prepare_node(peer, i, n_ports, error);
-    return result;
+    return lapse_is_ok(result) && options->has_relay ? start_relay(peer, error) : result;
 }
 
 void peer_end(struct peer *peer)
 {
     for (uint32_t i = 0; i < SYSTEM_NODES_MAX; i++)
         process_kill(&peer->system.nodes[i]);
+    relay_free(peer->system.relay);
     if (peer->system.dir[0] == '\0')
         return;
     if (peer->keep)
@@ -159,6 +176,16 @@ void peer_flag(struct peer_args *args, const char *format, ...)
     va_end(values);
 }
 
+/* Opens the relay's port as soon as the node listens. Until then, connections must be refused and not reset. */
+static lapse_result open_relay(struct peer *peer, uint32_t node, struct lapse_error *error)
+{
+    const struct peer_wait wait = peer_wait_for("a node to listen");
+    lapse_result result = lapse_ok();
+    while (lapse_is_ok(result) && !port_is_listening(peer->ports[node - 1][PEER_MEMBER_PORT]))
+        result = peer_wait_more(peer, &wait, error);
+    return lapse_is_ok(result) ? relay_listen(peer->system.relay, node, error) : result;
+}
+
 lapse_result peer_start_node(struct peer *peer, uint32_t node, struct peer_args *args, struct lapse_error *error)
 {
     char *all[PEER_ARGS_MAX + 2];
@@ -170,7 +197,8 @@ lapse_result peer_start_node(struct peer *peer, uint32_t node, struct peer_args 
     }
     memcpy(all + 1, args->at, (args->n + 1) * sizeof all[0]);
     snprintf(peer->system.flags, sizeof peer->system.flags, "%s", args->flags[0] == '\0' ? "none" : args->flags);
-    return process_start(&peer->system.nodes[node - 1], all, NULL, NULL, error);
+    const lapse_result result = process_start(&peer->system.nodes[node - 1], all, NULL, NULL, error);
+    return lapse_is_ok(result) && peer->system.relay != NULL ? open_relay(peer, node, error) : result;
 }
 
 /* --- waiting ------------------------------------------------------------------------------------------------------ */

@@ -14,6 +14,7 @@
 #define PEER_VALUE_LEN 200
 #define PEER_ADDRESS_SIZE 80
 #define PEER_PORTS_MAX 3
+#define PEER_MEMBER_PORT 1 /* Index of the port on which a node listens for the other nodes, if it has one. */
 
 struct peer {
     struct system system;
@@ -23,6 +24,8 @@ struct peer {
     char *const *more_flags;                           /* Additional flags from the options. */
     char address[SYSTEM_NODES_MAX][PEER_ADDRESS_SIZE]; /* Client addresses, such as "127.0.0.1:2379". */
     uint16_t ports[SYSTEM_NODES_MAX][PEER_PORTS_MAX];  /* Each node's ports; the first is the client port. */
+    /* The port at which the other nodes reach a node. It belongs to the relay if the system has one. */
+    uint16_t member_ports[SYSTEM_NODES_MAX];
 };
 
 static inline struct peer *peer_of(struct system *system)
@@ -61,7 +64,7 @@ void peer_add_location_arg(struct peer_args *args, const char *format, ...) LAPS
 /* Adds an argument that affects behavior. It is included in the report. */
 void peer_flag(struct peer_args *args, const char *format, ...) LAPSE_PRINTF(2, 3);
 /* Starts the peer's program as node `node`, with `args` followed by the options' flags. Records the flags for the
- * report. */
+ * report. With a relay, it waits until the node listens, and opens the relay's port. */
 lapse_result peer_start_node(struct peer *peer, uint32_t node, struct peer_args *args,
                              struct lapse_error *error) LAPSE_MUST_USE;
 

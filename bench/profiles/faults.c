@@ -1,5 +1,7 @@
 #include "bench/profiles/faults.h"
 
+#include "bench/relay/relay.h"
+
 /* A fault lasts until the revocations that were due within this time after its start are complete. */
 #define HOLD_MS 1500
 #define HOLD_BRIEF_MS 200
@@ -43,8 +45,7 @@ static struct system *system_of(const struct round *round)
 static void kill_victim(struct round *round)
 {
     struct system *system = system_of(round);
-    if (system->kind == &kind_lapse)
-        cluster_refuse_connections(system, round->victim);
+    relay_refuse(system->relay, round->victim);
     round->fault_ns = bench_now_ns();
     process_kill(&system->nodes[round->victim - 1]);
 }
@@ -69,19 +70,18 @@ static lapse_result run_freeze(struct round *round, struct lapse_error *error)
 static lapse_result run_partition(struct round *round, struct lapse_error *error)
 {
     struct system *system = system_of(round);
-    struct relay *relay = cluster_relay(system);
-    lapse_result result = relay_partition(relay, round->victim, system->nodes[round->victim - 1].pid, error);
+    lapse_result result = relay_partition(system->relay, round->victim, system->nodes[round->victim - 1].pid, error);
     round->fault_ns = bench_now_ns();
     if (lapse_is_ok(result))
         result = hold_fault(round, error);
-    relay_heal(relay);
+    relay_heal(system->relay);
     return result;
 }
 
 /* Stops a node with SIGTERM, starts it again, and waits until it has caught up. */
 static lapse_result restart_gracefully(struct system *system, uint32_t node, struct lapse_error *error)
 {
-    cluster_refuse_connections(system, node);
+    relay_refuse(system->relay, node);
     process_end(&system->nodes[node - 1], STOP_TIMEOUT_MS);
     return system->kind->restart(system, node, error);
 }

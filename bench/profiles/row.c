@@ -10,6 +10,7 @@
 #include "bench/harness/progress.h"
 #include "bench/harness/stall.h"
 #include "bench/lapse/parts.h"
+#include "bench/relay/relay.h"
 #include "bench/report/report_internal.h"
 
 /* Duration of the workload before the fault, and after its repair. */
@@ -31,7 +32,6 @@ struct row {
     const struct row_options *options;
     struct workload *workload;
     struct system *system;
-    struct relay *relay; /* NULL if the system has none. */
     char step[48];       /* The progress message. A log file gets only one line for each finished row. */
     uint32_t rounds;
     uint64_t revocations;
@@ -74,14 +74,14 @@ static void add_usage(struct row *row, int sign)
     int64_t ns[CPU_USERS];
     ns[CPU_NODES] = (int64_t)system_cpu_us(row->system) * 1000 + read_rusage_ns(RUSAGE_CHILDREN);
     ns[CPU_GENERATOR] = bench_loop_cpu_ns(bench->writers) + bench_loop_cpu_ns(bench->watchers);
-    ns[CPU_RELAY] = row->relay == NULL ? 0 : relay_cpu_ns(row->relay);
+    ns[CPU_RELAY] = row->system->relay == NULL ? 0 : relay_cpu_ns(row->system->relay);
     ns[CPU_POINTS] = own_ns - ns[CPU_GENERATOR] - ns[CPU_RELAY];
     ns[CPU_OTHER] = read_machine_cpu_ns() - own_ns - ns[CPU_NODES];
     for (int i = 0; i < CPU_USERS; i++)
         row->cpu_ns[i] += sign * ns[i];
     row->duration_ns += sign * bench_now_ns();
-    if (row->relay != NULL)
-        relay_collect_lags(row->relay, sign > 0 ? &row->relay_lags : NULL);
+    if (row->system->relay != NULL)
+        relay_collect_lags(row->system->relay, sign > 0 ? &row->relay_lags : NULL);
 }
 
 /* --- Before a round ----------------------------------------------------------------------------------------------- */
@@ -98,7 +98,7 @@ static void await_standby_connections(const struct row *row)
                 sum += value;
         /* The metric also counts the revoking clients, so it could hide a distant point that still has none. */
         if (sum >= row->options->probes * CLUSTER_DISTANCES &&
-            relay_count_clients(row->relay) >= 2 * row->options->distant_points)
+            relay_count_clients(row->system->relay) >= 2 * row->options->distant_points)
             return;
     }
 }
@@ -361,7 +361,6 @@ lapse_result row_measure(struct workload *workload, const struct row_options *op
     const bool is_running_cluster = workload->bench->options.endpoints != NULL;
     struct row row = {.options = options, .workload = workload, .system = system};
     struct parts *parts = fault->run == NULL ? parts_begin(system) : NULL;
-    row.relay = system->kind == &kind_lapse ? cluster_relay(system) : NULL;
     workload->rate = options->rate;
     snprintf(row.step, sizeof row.step, "%s: round", fault->label);
     lapse_result result = fault->prepare == NULL ? lapse_ok() : fault->prepare(system, error);

@@ -12,7 +12,7 @@
 #define OPEN_MS 1000 /* Timeout for connecting to a node. It is short, because an unresponsive node is retried. */
 #define QUERY_TIMEOUT_MS 2000
 
-enum port { CLIENT, PEER, N_PORTS };
+enum port { CLIENT, PEER = PEER_MEMBER_PORT, N_PORTS };
 
 /* "tuned" has Lapse's heartbeat interval, and its shortest timeout for a silent leader. "checkpoint" replicates the
  * remaining time of leases. */
@@ -120,13 +120,13 @@ static lapse_result start_node(struct etcd_system *etcd, uint32_t node, struct l
     char members[SYSTEM_NODES_MAX * 40] = "";
     for (uint32_t i = 0; i < peer->system.n_nodes; i++)
         cstr_append(members, sizeof members, "%snode%u=http://127.0.0.1:%u", i == 0 ? "" : ",", i + 1,
-                    peer->ports[i][PEER]);
+                    peer->member_ports[i]);
     peer_add_location_arg(&args, "--name=node%u", node);
     peer_add_location_arg(&args, "--data-dir=%s/node%u", peer->system.dir, node);
     peer_add_location_arg(&args, "--listen-client-urls=http://127.0.0.1:%u", ports[CLIENT]);
     peer_add_location_arg(&args, "--advertise-client-urls=http://127.0.0.1:%u", ports[CLIENT]);
     peer_add_location_arg(&args, "--listen-peer-urls=http://127.0.0.1:%u", ports[PEER]);
-    peer_add_location_arg(&args, "--initial-advertise-peer-urls=http://127.0.0.1:%u", ports[PEER]);
+    peer_add_location_arg(&args, "--initial-advertise-peer-urls=http://127.0.0.1:%u", peer->member_ports[node - 1]);
     peer_add_location_arg(&args, "--initial-cluster=%s", members);
     add_tuning_flags(&peer->system, &args);
     return peer_start_node(&etcd->peer, node, &args, error);

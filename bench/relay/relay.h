@@ -7,8 +7,8 @@
  * and the kernel's own estimate of a relayed connection's round trip remains that of loopback.
  *
  * The relay has its own thread. Call these functions from one other thread. */
-#ifndef LAPSE_BENCH_LAPSE_RELAY_H
-#define LAPSE_BENCH_LAPSE_RELAY_H
+#ifndef LAPSE_BENCH_RELAY_RELAY_H
+#define LAPSE_BENCH_RELAY_RELAY_H
 
 #include <sys/types.h>
 

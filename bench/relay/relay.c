@@ -1,4 +1,4 @@
-#include "bench/lapse/relay.h"
+#include "bench/relay/relay.h"
 
 #include <dirent.h>
 #include <errno.h>

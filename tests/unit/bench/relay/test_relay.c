@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "bench/harness/loop.h"
 #include "bench/harness/process.h"
-#include "bench/lapse/relay.h"
+#include "bench/relay/relay.h"
 #include "tests/unit/unit.h"
 
 #define ROUND_TRIP_MS 40
