@@ -25,7 +25,7 @@
 #define FILE_BYTES (16u * 1024 * 1024)
 #define VOTERS 3
 #define QUORUM 2
-#define COMMIT_ROUNDS 30
+#define COMMIT_ROUNDS 101
 #define PAUSE_NS 1000000
 
 /* --- children ----------------------------------------------------------------------------------------------------- */
@@ -288,8 +288,8 @@ lapse_result floor_measure_commit(struct bench *bench, double *ms, struct lapse_
     result = quorum_syncs(&run, error);
     if (lapse_is_ok(result))
         result = floor_round_trips(&run, error);
-    *ms = (double)(samples_percentile(report_samples(bench->report, "quorum_sync", ""), 0) +
-                   samples_percentile(report_samples(bench->report, "round_trip", ""), 0)) /
+    *ms = (double)(samples_percentile(report_samples(bench->report, "quorum_sync", ""), 50) +
+                   samples_percentile(report_samples(bench->report, "round_trip", ""), 50)) /
           BENCH_NS_PER_MS;
     progress_end();
     report_free(bench->report);

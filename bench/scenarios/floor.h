@@ -29,7 +29,7 @@ bool floor_receive(int fd);
 /* Sleeps, so that rounds have the pace of single requests. */
 void floor_pause(void);
 
-/* Measures the lowest possible time of one commit, in ms: the fastest sync by a quorum plus the fastest round trip.
+/* Measures the machine's time for one commit, in ms: the median sync by a quorum plus the median round trip.
  * There must be no other threads. */
 lapse_result floor_measure_commit(struct bench *bench, double *ms, struct lapse_error *error) LAPSE_MUST_USE;
 
