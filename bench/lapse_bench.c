@@ -197,8 +197,8 @@ static const struct cli_flag scenario_flags[] = {
         .value = "LIST",
         .kind = CLI_CHOICES,
         .help = "report: the faults to inject (default: all)",
-        .choices = "none leader-frozen leader-partitioned follower-frozen follower-partitioned leader-killed "
-                   "follower-killed rolling-restart slow-disk",
+        .choices = "none leader-frozen leader-partitioned follower-frozen follower-partitioned follower-pauses "
+                   "path-cut leader-killed follower-killed rolling-restart slow-disk",
     },
     {
         .name = "target-p50",
@@ -220,16 +220,17 @@ static const struct cli_flag scenario_flags[] = {
         .name = "target-kill",
         .value = "DURATION",
         .kind = CLI_DURATION,
-        .help = "report: how much a killed node may add to p50; it may add twice that to the maximum",
-        .fallback = "50ms",
+        .help = "report: how far a round's slowest revocation may typically exceed the floor when a node is killed "
+                "(default: depends on the fault)",
+        .min = 1,
         .max = ITEM_MS_MAX,
     },
     {
         .name = "target-freeze",
         .value = "DURATION",
         .kind = CLI_DURATION,
-        .help = "report: the same for a frozen or partitioned node",
-        .fallback = "200ms",
+        .help = "report: the same for a frozen, pausing or partitioned node, and for a cut path",
+        .min = 1,
         .max = ITEM_MS_MAX,
     },
     {
@@ -303,7 +304,8 @@ static const struct cli_flag other_flags[] = {
         .help = "report: the HTML file to write; default lapse-bench-report.html, with lapse-bench-report.json",
     },
     {.name = "from", .value = "FILE", .kind = CLI_FILE, .help = "render: the JSON file of a report"},
-    {.name = "svg", .value = "FILE", .kind = CLI_FILE, .help = "render: write the plot"},
+    {.name = "svg", .value = "FILE", .kind = CLI_FILE, .help = "render: write the plot of the rows"},
+    {.name = "timeline", .value = "FILE", .kind = CLI_FILE, .help = "render: write the plot of every revocation"},
     {.name = "markdown", .value = "FILE", .kind = CLI_FILE, .help = "render: write the tables"},
     {
         .name = "pki",
@@ -437,6 +439,7 @@ static int read_flags(struct command_line *line)
     bench->json = cli_flags_text(flags, "json");
     bench->html = cli_flags_text(flags, "html");
     bench->svg = cli_flags_text(flags, "svg");
+    bench->timeline = cli_flags_text(flags, "timeline");
     bench->markdown = cli_flags_text(flags, "markdown");
     bench->from = cli_flags_text(flags, "from");
     bench->pki = cli_flags_text(flags, "pki");

@@ -1,19 +1,22 @@
 #include "bench/harness/stall.h"
 
-#include <stdbool.h>
-
 #include "base/minmax.h"
 
 #define RECOVERED_NS 1000000000
 
-int64_t stall_find_recovery(const struct stall_item *items, size_t n, int64_t fault_ns, size_t n_probes)
+bool stall_overlaps(const struct stall_item *item, int64_t from_ns, int64_t until_ns)
 {
-    int64_t recovery_ns = fault_ns;
-    for (size_t i = 0; i < n && n_probes > 0; i++) {
-        recovery_ns = max_i64(recovery_ns, items[i].done_ns);
-        n_probes -= items[i].due_ns >= fault_ns;
-    }
-    return recovery_ns;
+    return item->done_ns >= max_i64(item->due_ns, from_ns) && item->due_ns < until_ns;
+}
+
+struct stall_item stall_find_slowest(const struct stall_item *items, size_t n, int64_t from_ns, int64_t until_ns)
+{
+    struct stall_item slowest = {0};
+    for (size_t i = 0; i < n; i++)
+        if (stall_overlaps(&items[i], from_ns, until_ns) &&
+            items[i].done_ns - items[i].due_ns >= slowest.done_ns - slowest.due_ns)
+            slowest = items[i];
+    return slowest;
 }
 
 static bool is_slow(const struct stall_item *item, int64_t slow_ns)

@@ -1,15 +1,8 @@
-/* Finds the operations of an open loop that a stall has affected.
- *
- *                    fault                 recovery
- *   operations   |--|  |                      |
- *                   |--+----------------------|        These three overlap the fault. The others do not, and would
- *                      | |-------------------||        hide its effect if they were part of the same percentile.
- *                      |          |-----------+|
- *                      |                      |  |--|
- */
+/* Finds the operations of an open loop that a stall has affected. */
 #ifndef LAPSE_BENCH_HARNESS_STALL_H
 #define LAPSE_BENCH_HARNESS_STALL_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -19,9 +12,10 @@ struct stall_item {
     int64_t due_ns, done_ns;
 };
 
-/* Returns the time at which the system had recovered from a fault: when the operations in flight at `fault_ns`, and
- * the first `n_probes` operations that were due afterwards, had all completed. The result is at least `fault_ns`. */
-int64_t stall_find_recovery(const struct stall_item *items, size_t n, int64_t fault_ns, size_t n_probes);
+/* Returns whether the item has completed, and was in flight at some time from `from_ns` until before `until_ns`. */
+bool stall_overlaps(const struct stall_item *item, int64_t from_ns, int64_t until_ns);
+/* Returns the slowest of the items that overlap this period, or a zeroed item if there is none. */
+struct stall_item stall_find_slowest(const struct stall_item *items, size_t n, int64_t from_ns, int64_t until_ns);
 
 /* Finds the next incident from index *first on. An incident is a sequence of slow items, which took at least `slow_ns`
  * or never completed, without a second of normal operation between them. Sets *first to its first item and returns its

@@ -107,6 +107,8 @@ struct system_kind {
     /* Reads a metric that a scenario reports; may be NULL. Returns NOT_FOUND for an unknown name.
      *
      * - "elections": the term or epoch, which each new leader increments.
+     * - "entries": the number of log entries that the cluster has committed.
+     * - "syncs": the number of times that the node has synced its log since it started.
      * - "loop_us_max": the longest iteration of the loop that must never block.
      * - "accounted_bytes": the memory that the system reports for its items. */
     lapse_result (*metric)(struct system *system, uint32_t node, const char *name, double *value,

@@ -294,17 +294,18 @@ lapse_result cluster_read_status(struct system *system, struct lapse_cluster_sta
     return lapse_cluster_status(cluster_of(system)->admin, NULL, CLUSTER_CALL_MS, status, error);
 }
 
-/* The term is part of the status, so it is also available from a running cluster without --metrics. */
+/* The term and the commit index are part of the status, so a running cluster provides them without --metrics. */
 static lapse_result read_metric(struct system *system, uint32_t node, const char *name, double *value,
                                 struct lapse_error *error)
 {
     struct lapse_cluster_status status = {0};
-    if (strcmp(name, "elections") != 0)
+    const bool is_term = strcmp(name, "elections") == 0;
+    if (!is_term && strcmp(name, "entries") != 0)
         return cluster_metric(system, node, name, value, error);
     const lapse_result result =
         lapse_cluster_status(cluster_of(system)->endpoint_clients[node - 1], NULL, CLUSTER_CALL_MS, &status, error);
     if (lapse_is_ok(result))
-        *value = (double)status.term;
+        *value = (double)(is_term ? status.term : status.commit_index);
     lapse_cluster_status_free(&status);
     return result;
 }

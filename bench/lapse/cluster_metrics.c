@@ -86,6 +86,8 @@ static bool find_named_metric(const char *text, const char *name, double *value)
 {
     if (strcmp(name, "loop_us_max") == 0)
         return find_longest(text, "lapse_core_loop_seconds", value);
+    if (strcmp(name, "syncs") == 0)
+        return metric_find(text, "lapse_log_sync_seconds_count", value);
     return metric_find(text, strcmp(name, "accounted_bytes") == 0 ? "lapse_store_bytes" : name, value);
 }
 

@@ -330,19 +330,14 @@ lapse_result fleet_wait_revision(struct fleet *fleet, uint64_t revision, struct 
     return result;
 }
 
-uint32_t fleet_count_points(struct fleet *fleet, uint32_t node, uint32_t *round_trip_ms)
+uint32_t fleet_count_points(struct fleet *fleet, uint32_t node, bool only_relayed)
 {
     struct lapse_guard_status status;
     uint32_t n = 0;
-    *round_trip_ms = 0;
     for (uint32_t i = 0; i < fleet->n_guards; i++) {
         const uint32_t distance = fleet->options.is_distant ? i % CLUSTER_DISTANCES : 0;
         fleet->library.guard_get_status(fleet->guards[i], &status);
-        if (!cluster_is_endpoint_of(fleet->system, status.endpoint, node, distance))
-            continue;
-        n++;
-        if (cluster_round_trips_ms[distance] > *round_trip_ms)
-            *round_trip_ms = cluster_round_trips_ms[distance];
+        n += (distance > 0 || !only_relayed) && cluster_is_endpoint_of(fleet->system, status.endpoint, node, distance);
     }
     return n;
 }

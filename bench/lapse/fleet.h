@@ -34,8 +34,8 @@ void fleet_close(struct fleet *fleet);
 const char *fleet_version(const struct fleet *fleet);
 /* Waits until every point has received `revision`. */
 lapse_result fleet_wait_revision(struct fleet *fleet, uint64_t revision, struct lapse_error *error) LAPSE_MUST_USE;
-/* Returns the number of points that are connected to `node`, and the longest round trip among them. */
-uint32_t fleet_count_points(struct fleet *fleet, uint32_t node, uint32_t *round_trip_ms);
+/* Returns the number of points that are connected to `node`. With `only_relayed`, it omits those at distance 0. */
+uint32_t fleet_count_points(struct fleet *fleet, uint32_t node, bool only_relayed);
 
 /* Only one thread at a time may call the next two functions. */
 

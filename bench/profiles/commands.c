@@ -48,7 +48,7 @@ struct run {
     struct bench *bench;
     json_t *result, *rows;
     struct report_machine machine;
-    double commit_ms; /* The machine's lowest possible time for one commit; 0 if it was not measured. */
+    double commit_ms; /* The machine's median time for one commit; 0 if it was not measured. */
     /* The current profile, with its workload and the time at which its cluster started. */
     const struct profile *profile;
     struct workload *workload;
@@ -73,15 +73,15 @@ static lapse_result measure_row(struct run *run, struct row_options *options, st
 {
     const size_t index = json_array_size(run->rows);
     options->profile = run->profile->name;
-    options->probes = run->groups;
+    options->points = run->groups * CLUSTER_DISTANCES;
+    options->has_timeline = run->profile != &capacity;
     options->distant_points = run->profile->is_distant ? run->groups * (CLUSTER_DISTANCES - 1) : 0;
     if (run->commit_ms > 0 && run->profile != &peers)
         options->floor_ms =
             2 * run->commit_ms + cluster_round_trips_ms[run->profile->is_distant ? CLUSTER_DISTANCES - 1 : 0];
     const lapse_result result = row_measure(run->workload, options, run->rows, error);
-    verdict_judge_row(json_array_get(run->rows, index),
-                      run->profile == &production ? options->fault->target : TARGET_NONE, &run->bench->settings.targets,
-                      run->machine.cores);
+    verdict_judge_row(json_array_get(run->rows, index), run->profile == &production ? options->fault : NULL,
+                      &run->bench->settings.targets, run->machine.cores);
     for (size_t i = index; i < json_array_size(run->rows); i++)
         page_print_row(stderr, json_array_get(run->rows, i));
     return result;
@@ -344,13 +344,16 @@ const struct scenario command_report = {
 
 static lapse_result run_render(struct bench *bench, struct lapse_error *error)
 {
-    const char *paths[] = {[PAGE_HTML] = bench->html, [PAGE_SVG] = bench->svg, [PAGE_MARKDOWN] = bench->markdown};
+    const char *paths[] = {[PAGE_HTML] = bench->html,
+                           [PAGE_SVG] = bench->svg,
+                           [PAGE_TIMELINE] = bench->timeline,
+                           [PAGE_MARKDOWN] = bench->markdown};
     json_error_t problem;
     json_t *json = json_load_file(bench->from, 0, &problem);
     lapse_result result = lapse_ok();
     if (json == NULL)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s: %s", bench->from, problem.text);
-    else if (!result_is(json, "schema", RESULT_SCHEMA))
+    else if (!result_is(json, "schema", RESULT_SCHEMA) && !result_is(json, "schema", RESULT_SCHEMA_PREVIOUS))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s does not have the schema " RESULT_SCHEMA, bench->from);
     else
         verdict_conclude(json);
@@ -363,15 +366,17 @@ static lapse_result run_render(struct bench *bench, struct lapse_error *error)
 
 static lapse_result validate_render(struct bench *bench, struct lapse_error *error)
 {
-    if (bench->from == NULL || (bench->html == NULL && bench->svg == NULL && bench->markdown == NULL))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "render requires --from, and --html, --svg or --markdown");
+    if (bench->from == NULL ||
+        (bench->html == NULL && bench->svg == NULL && bench->timeline == NULL && bench->markdown == NULL))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "render requires --from, and --html, --svg, --timeline or --markdown");
     return lapse_ok();
 }
 
 const struct scenario command_render = {
     .name = "render",
-    .summary = "writes the page, the plot or the tables of a stored report",
-    .flags = "--from --html --svg --markdown",
+    .summary = "writes the page, the plots or the tables of a stored report",
+    .flags = "--from --html --svg --timeline --markdown",
     .needs = NEEDS_NO_SYSTEM,
     .is_command = true,
     .check = validate_render,

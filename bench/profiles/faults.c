@@ -10,6 +10,10 @@
 #define POLL_MS 10
 #define STOP_TIMEOUT_MS 30000
 #define SYNC_DELAY_MS 200
+/* A round with pauses has this number of periods, each of which starts with a pause. */
+#define PAUSE_PERIODS 3
+#define PAUSE_PERIOD_MS 1000
+#define PAUSE_MS 100
 
 lapse_result faults_await_revocations(struct workload *workload, int64_t until_ns, struct lapse_error *error)
 {
@@ -31,10 +35,13 @@ lapse_result faults_await_revocations(struct workload *workload, int64_t until_n
     return result;
 }
 
-static lapse_result hold_fault(const struct round *round, struct lapse_error *error)
+/* Keeps the fault until its repair is due, and records that time. */
+static lapse_result hold_fault(struct round *round, struct lapse_error *error)
 {
     const int64_t hold_ns = (round->is_brief ? HOLD_BRIEF_MS : HOLD_MS) * BENCH_NS_PER_MS;
-    return faults_await_revocations(round->workload, bench_now_ns() + hold_ns, error);
+    const lapse_result result = faults_await_revocations(round->workload, bench_now_ns() + hold_ns, error);
+    round->repair_ns = bench_now_ns();
+    return result;
 }
 
 static struct system *system_of(const struct round *round)
@@ -42,10 +49,20 @@ static struct system *system_of(const struct round *round)
     return round->workload->bench->system;
 }
 
+/* Keeps the count of the node's syncs, which a restart resets, and makes the relay refuse connections to the node. */
+static void prepare_exit(struct round *round, uint32_t node)
+{
+    struct system *system = system_of(round);
+    double syncs;
+    if (system->kind->metric != NULL && lapse_is_ok(system->kind->metric(system, node, "syncs", &syncs, NULL)))
+        round->exited_syncs += syncs;
+    relay_refuse(system->relay, node);
+}
+
 static void kill_victim(struct round *round)
 {
     struct system *system = system_of(round);
-    relay_refuse(system->relay, round->victim);
+    prepare_exit(round, round->victim);
     round->fault_ns = bench_now_ns();
     process_kill(&system->nodes[round->victim - 1]);
 }
@@ -78,10 +95,35 @@ static lapse_result run_partition(struct round *round, struct lapse_error *error
     return result;
 }
 
-/* Stops a node with SIGTERM, starts it again, and waits until it has caught up. */
-static lapse_result restart_gracefully(struct system *system, uint32_t node, struct lapse_error *error)
+static lapse_result run_path_cut(struct round *round, struct lapse_error *error)
 {
-    relay_refuse(system->relay, node);
+    struct relay *relay = system_of(round)->relay;
+    round->fault_ns = bench_now_ns();
+    relay_cut_clients(relay, round->victim);
+    const lapse_result result = hold_fault(round, error);
+    relay_heal(relay);
+    return result;
+}
+
+static lapse_result run_pauses(struct round *round, struct lapse_error *error)
+{
+    struct process *process = &system_of(round)->nodes[round->victim - 1];
+    round->fault_ns = bench_now_ns();
+    for (int i = 0; i < (round->is_brief ? 1 : PAUSE_PERIODS); i++) {
+        process_freeze(process);
+        bench_pause_ms(PAUSE_MS);
+        process_thaw(process);
+        bench_pause_ms(PAUSE_PERIOD_MS - PAUSE_MS);
+    }
+    round->repair_ns = bench_now_ns();
+    return system_check(system_of(round), error);
+}
+
+/* Stops a node with SIGTERM, starts it again, and waits until it has caught up. */
+static lapse_result restart_gracefully(struct round *round, uint32_t node, struct lapse_error *error)
+{
+    struct system *system = system_of(round);
+    prepare_exit(round, node);
     process_end(&system->nodes[node - 1], STOP_TIMEOUT_MS);
     return system->kind->restart(system, node, error);
 }
@@ -95,19 +137,20 @@ static lapse_result run_rolling_restart(struct round *round, struct lapse_error 
         result = system->kind->leader(system, &leader, error);
         round->required_elections += leader == node;
         if (lapse_is_ok(result))
-            result = restart_gracefully(system, node, error);
+            result = restart_gracefully(round, node, error);
     }
-    round->until_ns = bench_now_ns();
+    round->repair_ns = bench_now_ns();
     return result;
 }
 
 /* The filter that delays the syncs also adds latency without a delay, so the nodes get it only for this fault. */
-static lapse_result prepare_slow_disks(struct system *system, struct lapse_error *error)
+static lapse_result prepare_slow_disks(struct workload *workload, struct lapse_error *error)
 {
+    struct system *system = workload->bench->system;
     lapse_result result = lapse_ok();
     cluster_intercept_syncs(system);
     for (uint32_t node = 1; node <= system->n_nodes && lapse_is_ok(result); node++)
-        result = restart_gracefully(system, node, error);
+        result = restart_gracefully(&(struct round){.workload = workload}, node, error);
     return result;
 }
 
@@ -126,7 +169,6 @@ static lapse_result run_slow_disks(struct round *round, struct lapse_error *erro
     }
     cluster_delay_syncs(system, 0);
     round->fault_ns = start_ns;
-    round->until_ns = bench_now_ns();
     return lapse_is_ok(result) ? system->kind->restart(system, round->victim, error) : result;
 }
 
@@ -134,13 +176,16 @@ static lapse_result run_slow_disks(struct round *round, struct lapse_error *erro
  * that silence the leader come first. */
 const struct fault faults[] = {
     {"none", "No fault", FAULTS_OF_PEERS, VICTIM_NONE, TARGET_NO_FAULT},
-    {"leader-frozen", "Leader frozen", FAULTS_OF_PEERS, VICTIM_LEADER, TARGET_FREEZE, .run = run_freeze},
-    {"leader-partitioned", "Leader partitioned", FAULTS_OF_IDLE, VICTIM_LEADER, TARGET_FREEZE, .run = run_partition},
-    {"follower-frozen", "Follower frozen", FAULTS_OF_IDLE, VICTIM_FOLLOWER, TARGET_FREEZE, .run = run_freeze},
-    {"follower-partitioned", "Follower partitioned", FAULTS_OF_IDLE, VICTIM_FOLLOWER, TARGET_FREEZE,
+    {"leader-frozen", "Leader frozen", FAULTS_OF_PEERS, VICTIM_LEADER, TARGET_FREEZE, 360, .run = run_freeze},
+    {"leader-partitioned", "Leader partitioned", FAULTS_OF_IDLE, VICTIM_LEADER, TARGET_FREEZE, 360,
      .run = run_partition},
-    {"leader-killed", "Leader killed", FAULTS_OF_PEERS, VICTIM_LEADER, TARGET_KILL, .run = run_kill},
-    {"follower-killed", "Follower killed", FAULTS_OF_IDLE, VICTIM_FOLLOWER, TARGET_KILL, .run = run_kill},
+    {"follower-frozen", "Follower frozen", FAULTS_OF_IDLE, VICTIM_FOLLOWER, TARGET_FREEZE, 360, .run = run_freeze},
+    {"follower-partitioned", "Follower partitioned", FAULTS_OF_IDLE, VICTIM_FOLLOWER, TARGET_FREEZE, 360,
+     .run = run_partition},
+    {"follower-pauses", "Follower pauses", FAULTS_OF_IDLE, VICTIM_FOLLOWER, TARGET_FREEZE, 360, .run = run_pauses},
+    {"path-cut", "Path cut", FAULTS_OF_PRODUCTION, VICTIM_PATH, TARGET_FREEZE, 1500, .run = run_path_cut},
+    {"leader-killed", "Leader killed", FAULTS_OF_PEERS, VICTIM_LEADER, TARGET_KILL, 360, .run = run_kill},
+    {"follower-killed", "Follower killed", FAULTS_OF_IDLE, VICTIM_FOLLOWER, TARGET_KILL, 360, .run = run_kill},
     {"rolling-restart", "Rolling restart", FAULTS_OF_PRODUCTION, VICTIM_NONE, TARGET_NONE, .is_long = true,
      .run = run_rolling_restart},
     {"slow-disk", "Slow disks, leader killed", FAULTS_OF_PRODUCTION, VICTIM_LEADER, TARGET_NONE, .is_long = true,

@@ -7,8 +7,10 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
+#include "bench/harness/disk_probe.h"
 #include "bench/harness/progress.h"
 #include "bench/harness/stall.h"
+#include "bench/lapse/backlog.h"
 #include "bench/lapse/parts.h"
 #include "bench/relay/relay.h"
 #include "bench/report/report_internal.h"
@@ -28,17 +30,29 @@
 
 enum cpu_user { CPU_NODES, CPU_POINTS, CPU_GENERATOR, CPU_RELAY, CPU_OTHER, CPU_USERS };
 
+static const char *const stage_names[STAGES] = {"first", "last", "enforced"};
+
+/* Counters of the cluster. A counter that the system does not report is NAN, and so is every sum that includes it. */
+struct counters {
+    double term, entries, syncs;
+};
+
 struct row {
     const struct row_options *options;
     struct workload *workload;
     struct system *system;
-    char step[48];       /* The progress message. A log file gets only one line for each finished row. */
+    char step[48]; /* The progress message. A log file gets only one line for each finished row. */
     uint32_t rounds;
     uint64_t revocations;
-    struct samples overlapping[STAGES], later, generator_lags, relay_lags;
+    struct samples latencies[STAGES], generator_lags, relay_lags, probe_syncs;
+    struct samples slowest[STAGES], slowest_in_repair[STAGES]; /* One sample for each round. */
+    /* The row's slowest revocation, and the longest sync of the disk probe while that was in flight. */
+    int64_t longest_ns, disk_pause_ns;
+    json_t *timeline;
     struct workload_counts counts;
-    int64_t needless_elections, duration_ns, cpu_ns[CPU_USERS];
-    uint32_t points_at_victim, victim_round_trip_ms; /* The sum and the maximum over the rounds. */
+    int64_t duration_ns, cpu_ns[CPU_USERS];
+    double needless_elections, entries, syncs, backlog_growth; /* NAN if unknown. */
+    uint32_t points_at_victim;                                 /* The sum over the rounds. */
 };
 
 /* --- CPU time ----------------------------------------------------------------------------------------------------- */
@@ -97,8 +111,7 @@ static void await_standby_connections(const struct row *row)
             if (lapse_is_ok(row->system->kind->metric(row->system, node, "lapse_standby_connections", &value, NULL)))
                 sum += value;
         /* The metric also counts the revoking clients, so it could hide a distant point that still has none. */
-        if (sum >= row->options->probes * CLUSTER_DISTANCES &&
-            relay_count_clients(row->system->relay) >= 2 * row->options->distant_points)
+        if (sum >= row->options->points && relay_count_clients(row->system->relay) >= 2 * row->options->distant_points)
             return;
     }
 }
@@ -107,18 +120,16 @@ static void await_standby_connections(const struct row *row)
  * repaired node, so any other choice could fail a node that no point depends on. */
 static lapse_result select_busiest_node(struct row *row, uint32_t leader, uint32_t *victim, struct lapse_error *error)
 {
-    uint32_t most = 0, its_round_trip_ms = 0, round_trip_ms;
+    uint32_t most = 0;
     await_standby_connections(row);
     for (uint32_t node = 1; node <= row->system->n_nodes; node++) {
-        const uint32_t n = fleet_count_points(row->workload->fleet, node, &round_trip_ms);
+        const uint32_t n = fleet_count_points(row->workload->fleet, node, row->options->fault->victim == VICTIM_PATH);
         if (n < most)
             continue;
         *victim = node;
         most = n;
-        its_round_trip_ms = round_trip_ms;
     }
     row->points_at_victim += most;
-    row->victim_round_trip_ms = (uint32_t)max_i64(row->victim_round_trip_ms, its_round_trip_ms);
     const bool must_lead = row->options->fault->victim == VICTIM_LEADER;
     if (must_lead == (leader == *victim))
         return lapse_ok();
@@ -139,14 +150,23 @@ static lapse_result select_victim(struct row *row, struct round *round, struct l
     return select_busiest_node(row, leader, &round->victim, error);
 }
 
-/* Reads the leader's Raft term, or 0 if the system does not report it. */
-static lapse_result read_term(struct system *system, double *term, struct lapse_error *error)
+static double read_metric(struct system *system, uint32_t node, const char *name)
+{
+    double value;
+    const bool is_known =
+        system->kind->metric != NULL && lapse_is_ok(system->kind->metric(system, node, name, &value, NULL));
+    return is_known ? value : NAN;
+}
+
+static lapse_result read_counters(struct system *system, struct counters *counters, struct lapse_error *error)
 {
     uint32_t leader = 0;
     const lapse_result result = system->kind->leader(system, &leader, error);
-    if (!lapse_is_ok(result) || system->kind->metric == NULL ||
-        !lapse_is_ok(system->kind->metric(system, leader, "elections", term, NULL)))
-        *term = 0;
+    if (!lapse_is_ok(result))
+        return result;
+    *counters = (struct counters){read_metric(system, leader, "elections"), read_metric(system, leader, "entries")};
+    for (uint32_t node = 1; node <= system->n_nodes; node++)
+        counters->syncs += read_metric(system, node, "syncs");
     return result;
 }
 
@@ -161,40 +181,94 @@ static struct stall_item *stage_items(const struct workload *workload, enum stag
     return items;
 }
 
+static double round_ms(double ms)
+{
+    return round(ms * 1000) / 1000;
+}
+
+static void add_latency(struct samples *samples, struct stall_item item)
+{
+    if (item.done_ns != 0)
+        samples_add(samples, item.done_ns - item.due_ns);
+}
+
 static void record_stage(struct row *row, const struct round *round, enum stage stage)
 {
     const uint32_t n = row->workload->n_revocations;
     struct stall_item *items = stage_items(row->workload, stage);
-    const int64_t until_ns =
-        round->until_ns != 0 ? round->until_ns : stall_find_recovery(items, n, round->fault_ns, row->options->probes);
-    for (const struct stall_item *item = items; item < items + n; item++) {
-        /* A session that was wrongly terminated before its revocation has no latency. */
-        if (item->done_ns < max_i64(item->due_ns, round->fault_ns))
-            continue;
-        if (item->due_ns < until_ns)
-            samples_add(&row->overlapping[stage], item->done_ns - item->due_ns);
-        else if (stage == STAGE_ENFORCED)
-            samples_add(&row->later, item->done_ns - item->due_ns);
+    /* A session that was wrongly terminated before its revocation overlaps no period, so it has no latency. */
+    for (const struct stall_item *item = items; item < items + n; item++)
+        if (stall_overlaps(item, round->fault_ns, round->repair_ns))
+            add_latency(&row->latencies[stage], *item);
+    if (row->options->fault->run != NULL) {
+        add_latency(&row->slowest[stage], stall_find_slowest(items, n, round->fault_ns, round->repair_ns));
+        add_latency(&row->slowest_in_repair[stage], stall_find_slowest(items, n, round->repair_ns, INT64_MAX));
     }
     free(items);
 }
 
-static void record_round(struct row *row, const struct round *round)
+static void record_timeline(struct row *row, const struct round *round, const struct stall_item *items)
 {
     const struct workload *workload = row->workload;
+    const int64_t origin_ns = round->fault_ns != 0 ? round->fault_ns : workload->start_ns;
+    json_t *latencies = json_array();
+    for (const struct stall_item *item = items; item < items + workload->n_revocations; item++)
+        json_array_append_new(latencies, item->done_ns == 0
+                                             ? json_null()
+                                             : json_real(rint(10 * report_ms(item->done_ns - item->due_ns)) / 10));
+    json_t *repair = round->fault_ns != 0 ? json_real(round_ms(report_ms(round->repair_ns - origin_ns))) : NULL;
+    json_array_append_new(row->timeline,
+                          json_pack("{s:f,s:o*,s:o}", "start", round_ms(report_ms(workload->start_ns - origin_ns)),
+                                    "repair", repair, "latencies", latencies));
+}
+
+/* Stops the probe, and records whether the disk paused while the revocation `slowest` was in flight. */
+static void record_disk_probe(struct row *row, struct disk_probe *probe, struct stall_item slowest)
+{
+    size_t n;
+    struct stall_item *syncs = disk_probe_stop(probe, &n);
+    for (size_t i = 0; i < n; i++)
+        add_latency(&row->probe_syncs, syncs[i]);
+    if (slowest.done_ns - slowest.due_ns > row->longest_ns) {
+        const struct stall_item pause = stall_find_slowest(syncs, n, slowest.due_ns, slowest.done_ns);
+        row->longest_ns = slowest.done_ns - slowest.due_ns;
+        row->disk_pause_ns = pause.done_ns - pause.due_ns;
+    }
+    free(syncs);
+}
+
+static void record_round(struct row *row, const struct round *round, struct disk_probe *probe)
+{
+    const struct workload *workload = row->workload;
+    struct stall_item *items = stage_items(workload, workload->fleet != NULL ? STAGE_ENFORCED : STAGE_FIRST);
     row->rounds++;
     row->revocations += workload->n_revocations;
     for (uint32_t i = 0; i < workload->n_revocations; i++)
         samples_add(&row->generator_lags, workload->revocations[i].sent_ns - workload->revocations[i].due_ns);
     for (enum stage stage = 0; stage < STAGES; stage++)
         record_stage(row, round, stage);
+    if (row->options->has_timeline)
+        record_timeline(row, round, items);
+    if (probe != NULL)
+        record_disk_probe(row, probe,
+                          stall_find_slowest(items, workload->n_revocations, round->fault_ns, round->repair_ns));
+    free(items);
+}
+
+static void record_counters(struct row *row, const struct round *round, const struct counters *before,
+                            const struct counters *after)
+{
+    const double needless = after->term - before->term - round->required_elections;
+    row->needless_elections += needless < 0 ? 0 : needless;
+    row->entries += after->entries - before->entries;
+    row->syncs += after->syncs + round->exited_syncs - before->syncs;
 }
 
 static lapse_result run_workload(struct row *row, struct round *round, struct lapse_error *error)
 {
     const uint32_t calm_ms = round->is_brief ? CALM_BRIEF_MS : CALM_MS;
     if (row->options->fault->run == NULL) {
-        round->until_ns = INT64_MAX;
+        round->repair_ns = INT64_MAX;
         return faults_await_revocations(row->workload, INT64_MAX, error);
     }
     bench_pause_ms(calm_ms);
@@ -212,15 +286,26 @@ static lapse_result run_round(struct row *row, struct lapse_error *error)
     struct workload *workload = row->workload;
     const uint32_t seconds = row->options->fault->run == NULL ? row->options->seconds : ROUND_S_MAX;
     struct round round = {.workload = workload, .is_brief = workload->bench->settings.brief};
-    double term_before = 0, term_after = 0;
+    const bool is_own_cluster = workload->bench->options.endpoints == NULL;
+    const bool has_backlog = is_own_cluster && workload->fleet != NULL && row->options->fault->run == NULL;
+    struct counters before, after = {NAN, NAN, NAN};
+    struct backlog_start start;
+    struct disk_probe *probe = NULL;
     lapse_result result = workload->ops->prepare(workload, workload->rate * seconds, error);
     if (lapse_is_ok(result))
         result = select_victim(row, &round, error);
+    /* The reports of the sessions that were opened before the round are not part of its cost. */
+    if (lapse_is_ok(result) && has_backlog)
+        bench_pause_ms(round.is_brief ? CALM_BRIEF_MS : CALM_MS);
     if (lapse_is_ok(result))
-        result = read_term(row->system, &term_before, error);
+        result = read_counters(row->system, &before, error);
+    if (lapse_is_ok(result) && has_backlog)
+        result = backlog_read_start(row->system, &start, error);
+    if (lapse_is_ok(result) && is_own_cluster)
+        result = disk_probe_start(row->system->dir, &probe, error);
     if (!lapse_is_ok(result))
         return result;
-    if (workload->bench->options.endpoints != NULL)
+    if (!is_own_cluster)
         fprintf(stderr, "lapse-bench: measuring for %u s from now on: you can kill, freeze or partition nodes\n",
                 seconds);
     if (isatty(STDERR_FILENO) == 1)
@@ -230,22 +315,16 @@ static lapse_result run_round(struct row *row, struct lapse_error *error)
     result = run_workload(row, &round, error);
     workload->ops->finish(workload, &row->counts);
     add_usage(row, 1);
-    record_round(row, &round);
+    record_round(row, &round, probe);
     if (lapse_is_ok(result))
-        result = read_term(row->system, &term_after, error);
-    if (term_before == 0 || term_after == 0 || row->needless_elections < 0)
-        row->needless_elections = -1;
-    else
-        row->needless_elections += max_i64((int64_t)(term_after - term_before) - round.required_elections, 0);
+        result = read_counters(row->system, &after, error);
+    record_counters(row, &round, &before, &after);
+    if (lapse_is_ok(result) && has_backlog)
+        result = backlog_measure_growth(row->system, &start, &row->backlog_growth, error);
     return result;
 }
 
 /* --- The result --------------------------------------------------------------------------------------------------- */
-
-static double round_ms(double ms)
-{
-    return round(ms * 1000) / 1000;
-}
 
 static double percentile_ms(struct samples *samples, double percent)
 {
@@ -263,6 +342,35 @@ static json_t *consume_samples(struct samples *samples, bool has_timed_out)
     return json;
 }
 
+/* Returns the summary of one sample for each round, or null if there are none. Frees the samples. The median of an even
+ * number is the mean of the two middle samples, because the nearest rank would favour the faster half of a few
+ * rounds. */
+static json_t *consume_rounds(struct samples *samples, bool has_timed_out)
+{
+    const size_t n = samples->n;
+    if (n == 0)
+        return json_null();
+    const double max_ms = percentile_ms(samples, 100); /* This sorts the samples. */
+    const double median_ms = round_ms(report_ms(samples->ns[(n - 1) / 2] + samples->ns[n / 2]) / 2);
+    samples_free(samples);
+    return json_pack("{s:f,s:f,s:b}", "median", median_ms, "max", max_ms, "client_timeout", has_timed_out);
+}
+
+static json_t *consume_stages(struct samples samples[STAGES], const struct workload_counts *counts)
+{
+    json_t *json = json_object();
+    for (enum stage stage = 0; stage < STAGES; stage++)
+        json_object_set_new(json, stage_names[stage], consume_rounds(&samples[stage], counts->has_timed_out[stage]));
+    return json;
+}
+
+/* Sets the member, unless its value is unknown. */
+static void set_real(json_t *json, const char *name, double value)
+{
+    if (isfinite(value))
+        json_object_set_new(json, name, json_real(round_ms(value)));
+}
+
 static void set_count(json_t *json, const char *name, uint64_t count)
 {
     json_object_set_new(json, name, json_integer((json_int_t)count));
@@ -277,14 +385,19 @@ static json_t *describe_row(const struct row *row, const char *fault, const char
 
 static void add_latencies(struct row *row, json_t *json)
 {
-    static const char *const names[STAGES] = {"first", "last", "enforced"};
     const struct row_options *options = row->options;
     if (options->floor_ms > 0)
         json_object_set_new(json, "floor", json_real(round_ms(options->floor_ms + 2 * options->fault->sync_delay_ms)));
     for (enum stage stage = 0; stage < STAGES; stage++)
-        json_object_set_new(json, names[stage],
-                            consume_samples(&row->overlapping[stage], row->counts.has_timed_out[stage]));
-    json_object_set_new(json, "later", consume_samples(&row->later, row->counts.has_timed_out[STAGE_ENFORCED]));
+        json_object_set_new(json, stage_names[stage],
+                            consume_samples(&row->latencies[stage], row->counts.has_timed_out[stage]));
+    if (options->fault->run != NULL) {
+        json_object_set_new(json, "slowest", consume_stages(row->slowest, &row->counts));
+        json_object_set_new(json, "repair", consume_stages(row->slowest_in_repair, &row->counts));
+    }
+    if (row->probe_syncs.n > 0)
+        set_real(json, "disk_pause", report_ms(row->disk_pause_ns));
+    json_object_set_new(json, "disk_probe", consume_samples(&row->probe_syncs, false));
     json_object_set_new(json, "generator_lag", consume_samples(&row->generator_lags, false));
     json_object_set_new(json, "relay_lag", consume_samples(&row->relay_lags, false));
 }
@@ -297,7 +410,7 @@ static void add_counts(const struct row *row, json_t *json)
     set_count(json, "incomplete", row->counts.incomplete);
     if (row->counts.failure.code != LAPSE_OK)
         json_object_set_new(json, "first_failure", json_string(row->counts.failure.message));
-    if (row->needless_elections >= 0)
+    if (!isnan(row->needless_elections))
         set_count(json, "needless_elections", (uint64_t)row->needless_elections);
     if (row->workload->fleet == NULL)
         return;
@@ -308,10 +421,9 @@ static void add_counts(const struct row *row, json_t *json)
     set_count(json, "wrong_denials", counts.wrong_denials);
     set_count(json, "wrong_terminations", counts.wrong_terminations);
     set_count(json, "omitted_sessions", counts.omitted_sessions);
-    if (row->points_at_victim == 0 || row->rounds == 0)
-        return;
-    set_count(json, "points_at_failed_node", (row->points_at_victim + row->rounds / 2) / row->rounds);
-    set_count(json, "moved_round_trip", row->victim_round_trip_ms);
+    set_real(json, "backlog_growth", row->backlog_growth);
+    if (row->points_at_victim > 0 && row->rounds > 0)
+        set_count(json, "points_at_failed_node", (row->points_at_victim + row->rounds / 2) / row->rounds);
 }
 
 static void add_cpu(const struct row *row, json_t *json)
@@ -322,6 +434,17 @@ static void add_cpu(const struct row *row, json_t *json)
         json_object_set_new(cpu, names[i],
                             json_real(round_ms((double)max_i64(row->cpu_ns[i], 0) / (double)row->duration_ns)));
     json_object_set_new(json, "cpu", cpu);
+}
+
+/* Adds the nodes' whole work during the rounds, divided by the number of revocations. */
+static void add_cost(const struct row *row, json_t *json)
+{
+    const double n = (double)row->revocations;
+    json_t *cost = json_object();
+    set_real(cost, "entries", row->entries / n);
+    set_real(cost, "syncs", row->syncs / n);
+    set_real(cost, "cpu", report_ms(row->cpu_ns[CPU_NODES]) / n);
+    json_object_set_new(json, "cost", cost);
 }
 
 /* Appends a row for each period in which the revocations were much slower than usual. */
@@ -359,11 +482,12 @@ lapse_result row_measure(struct workload *workload, const struct row_options *op
     const struct fault *fault = options->fault;
     struct system *system = workload->bench->system;
     const bool is_running_cluster = workload->bench->options.endpoints != NULL;
-    struct row row = {.options = options, .workload = workload, .system = system};
+    struct row row = {
+        .options = options, .workload = workload, .system = system, .timeline = json_array(), .backlog_growth = NAN};
     struct parts *parts = fault->run == NULL ? parts_begin(system) : NULL;
     workload->rate = options->rate;
     snprintf(row.step, sizeof row.step, "%s: round", fault->label);
-    lapse_result result = fault->prepare == NULL ? lapse_ok() : fault->prepare(system, error);
+    lapse_result result = fault->prepare == NULL ? lapse_ok() : fault->prepare(workload, error);
     while (row.rounds < options->rounds && lapse_is_ok(result)) {
         result = run_round(&row, error);
     }
@@ -372,10 +496,16 @@ lapse_result row_measure(struct workload *workload, const struct row_options *op
     json_array_append_new(rows, json);
     /* The lower quartile is the usual latency, because an incident may last for most of a short run. */
     if (is_running_cluster && row.rounds > 0)
-        add_incidents(&row, samples_percentile(&row.overlapping[STAGE_ENFORCED], 25), rows);
+        add_incidents(&row, samples_percentile(&row.latencies[STAGE_ENFORCED], 25), rows);
     add_latencies(&row, json);
     add_counts(&row, json);
     add_cpu(&row, json);
+    /* The work of a running cluster includes that of its other users. */
+    if (!is_running_cluster && row.revocations > 0)
+        add_cost(&row, json);
+    if (json_array_size(row.timeline) > 0)
+        json_object_set(json, "timeline", row.timeline);
+    json_decref(row.timeline);
     if (parts != NULL)
         add_parts(parts, json);
     if (!lapse_is_ok(result))

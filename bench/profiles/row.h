@@ -1,9 +1,10 @@
 /* Measures one row of the report: one fault on one system, in several rounds. Each round has these steps:
  *
- *   select the node --> start the workload --> fault --> recovery --> repair --> finish the workload
- *                                                |<-- overlap -->|<------- later ------->|
+ *   select the node --> start the workload --> fault --> hold it --> repair --> finish the workload
+ *                                                |<--- "slowest" --->|<------- "repair" ------->|
  *
- * The main figures describe only the revocations that overlap the fault (bench/harness/stall.h). */
+ * The main figure of a fault is the slowest revocation of each round, among those that were in flight between the fault
+ * and the start of its repair. Percentiles would depend on how long the fault is held. */
 #ifndef LAPSE_BENCH_PROFILES_ROW_H
 #define LAPSE_BENCH_PROFILES_ROW_H
 
@@ -15,11 +16,10 @@ struct row_options {
     const char *profile;
     const struct fault *fault;
     uint32_t rate, rounds;
-    uint32_t seconds; /* Duration of a round without a fault. */
-    /* Number of consecutive revocations that together reach every enforcement point or watcher. */
-    uint32_t probes;
-    uint32_t distant_points; /* Number of points that connect through the relay. */
-    double floor_ms;         /* The lowest possible latency without a fault; 0 if it is unknown. */
+    uint32_t seconds;                /* Duration of a round without a fault. */
+    uint32_t points, distant_points; /* The numbers of all points, and of those that connect through the relay. */
+    double floor_ms;                 /* The latency that the distance and the disk require; 0 if it is unknown. */
+    bool has_timeline;               /* The row lists the latency of every revocation. */
 };
 
 /* Measures the row, and appends it to `rows` with the members in docs/reference/benchmark-reports.md, except those of

@@ -14,8 +14,10 @@
  * deprives the nodes of CPU time. */
 #define MACHINE_SATURATED 0.7
 #define COMPETITOR_SHARE 0.25
-/* A step of the capacity curve is saturated if its p99 exceeds this time. */
+/* A step of the capacity curve is saturated if its p99 exceeds this time, or if the backlog of unrecorded session
+ * reports grows by more than this share of the reports. */
 #define SATURATED_MS 1000.0
+#define SATURATED_BACKLOG_GROWTH 0.05
 
 static const char *const verdict_names[] = {"pass", "error", "fail", "inconclusive"};
 
@@ -42,13 +44,6 @@ static const char *find_bottleneck(const json_t *row, long cores)
     return generator + relay >= COMPETITOR_SHARE * (double)cores ? "the benchmark competed for the CPU" : NULL;
 }
 
-/* Returns the row's highest latency. It includes the later revocations, because the return of the node must not delay
- * them either. */
-static double find_max_ms(const json_t *row)
-{
-    return fmax(result_number(row, "enforced.max"), result_number(row, "later.max"));
-}
-
 static void check_count(json_t *reasons, double count, double limit, const char *what)
 {
     char number[RESULT_TEXT_SIZE];
@@ -67,33 +62,39 @@ static void check_counts(const json_t *row, const struct bench_targets *targets,
                 "wrongly terminated sessions");
 }
 
-static void check_latency(json_t *row, const char *statistic, double ms, double above_floor_ms, json_t *reasons)
+static void check_latency(json_t *row, const char *statistic, const char *what, double ms, double above_floor_ms,
+                          json_t *reasons)
 {
     char measured[RESULT_TEXT_SIZE], target[RESULT_TEXT_SIZE];
     const double target_ms = result_number(row, "floor") + above_floor_ms;
     json_object_set_new(json_object_get(row, "targets"), statistic, json_real(target_ms));
     if (ms > target_ms)
         json_array_append_new(reasons,
-                              json_sprintf("%s is %s ms, above the target of %s ms", statistic,
+                              json_sprintf("%s is %s ms, above the target of %s ms", what,
                                            result_format_ms(ms, measured), result_format_ms(target_ms, target)));
 }
 
-static void check_latencies(json_t *row, enum fault_target target, const struct bench_targets *targets, json_t *reasons)
+static void check_latencies(json_t *row, const struct fault *fault, const struct bench_targets *targets,
+                            json_t *reasons)
 {
-    const double p50 = result_number(row, "enforced.p50");
     json_object_set_new(row, "targets", json_object());
-    if (target == TARGET_NO_FAULT) {
-        check_latency(row, "p50", p50, targets->p50_ms, reasons);
-        check_latency(row, "p99", result_number(row, "enforced.p99"), targets->p99_ms, reasons);
+    if (fault->target == TARGET_NO_FAULT) {
+        check_latency(row, "p50", "p50", result_number(row, "enforced.p50"), targets->p50_ms, reasons);
+        check_latency(row, "p99", "p99", result_number(row, "enforced.p99"), targets->p99_ms, reasons);
         return;
     }
-    const double allowance_ms =
-        (target == TARGET_KILL ? targets->kill_ms : targets->freeze_ms) + 2 * result_number(row, "moved_round_trip");
-    check_latency(row, "p50", p50, allowance_ms, reasons);
-    check_latency(row, "max", find_max_ms(row), 2 * allowance_ms, reasons);
+    const uint32_t given_ms = fault->target == TARGET_KILL ? targets->kill_ms : targets->freeze_ms;
+    check_latency(row, "median", "the median of the slowest revocations", result_number(row, "slowest.enforced.median"),
+                  given_ms != 0 ? given_ms : fault->margin_ms, reasons);
 }
 
-void verdict_judge_row(json_t *row, enum fault_target target, const struct bench_targets *targets, long cores)
+static bool is_saturated(const json_t *row)
+{
+    return result_number(row, "incomplete") > 0 || result_number(row, "enforced.p99") > SATURATED_MS ||
+           result_number(row, "backlog_growth") > SATURATED_BACKLOG_GROWTH;
+}
+
+void verdict_judge_row(json_t *row, const struct fault *fault, const struct bench_targets *targets, long cores)
 {
     const char *bottleneck = find_bottleneck(row, cores);
     const bool has_error = result_get(row, "error") != NULL;
@@ -104,15 +105,13 @@ void verdict_judge_row(json_t *row, enum fault_target target, const struct bench
     json_t *reasons = json_array();
     check_counts(row, targets, reasons);
     enum verdict verdict = json_array_size(reasons) > 0 ? VERDICT_FAIL : VERDICT_PASS;
-    if (target != TARGET_NONE)
-        check_latencies(row, target, targets, reasons);
+    if (fault != NULL && fault->target != TARGET_NONE)
+        check_latencies(row, fault, targets, reasons);
     /* Without its sessions, a revocation could not be verified. */
     if (verdict == VERDICT_PASS && (json_array_size(reasons) > 0 || result_number(row, "omitted_sessions") > 0))
         verdict = bottleneck != NULL ? VERDICT_INCONCLUSIVE : VERDICT_FAIL;
     if (result_is(row, "profile", "capacity"))
-        json_object_set_new(
-            row, "saturated",
-            json_boolean(result_number(row, "incomplete") > 0 || result_number(row, "enforced.p99") > SATURATED_MS));
+        json_object_set_new(row, "saturated", json_boolean(is_saturated(row)));
     json_object_set_new(row, "result", json_string(verdict_names[has_error ? VERDICT_ERROR : verdict]));
     json_object_set_new(row, "reasons", reasons);
 }
@@ -143,7 +142,7 @@ static void add_row(struct totals *totals, const json_t *row)
         totals->baseline = row;
     else if (result_is(row, "profile", result_text(totals->baseline, "profile")) &&
              (result_get(row, "targets") != NULL || result_is(row, "fault", "incident")) &&
-             find_max_ms(row) > find_max_ms(totals->slowest))
+             result_number(row, "enforced.max") > result_number(totals->slowest, "enforced.max"))
         totals->slowest = row;
 }
 
@@ -172,9 +171,15 @@ static json_t *describe_latency(const struct totals *totals)
     result_format_ms(result_number(row, "enforced.p50"), p50);
     if (totals->slowest == NULL)
         return json_sprintf("A revocation was enforced after a median of %s ms%s.", p50, floor_text);
-    return json_sprintf("A revocation was enforced after a median of %s ms%s, and after at most %s ms when a node was "
-                        "killed, frozen or partitioned.",
-                        p50, floor_text, result_format_ms(find_max_ms(totals->slowest), other));
+    result_format_ms(result_number(totals->slowest, "enforced.max"), other);
+    /* The cause of an incident in a running cluster is unknown. */
+    if (result_is(totals->slowest, "fault", "incident"))
+        return json_sprintf(
+            "A revocation was enforced after a median of %s ms%s, and after at most %s ms in the slowest incident.",
+            p50, floor_text, other);
+    return json_sprintf("A revocation was enforced after a median of %s ms%s, and after at most %s ms during the "
+                        "faults that have a target (%s).",
+                        p50, floor_text, other, result_text(totals->slowest, "label"));
 }
 
 static json_t *describe_counts(const struct totals *totals)

@@ -3,10 +3,10 @@
  * A row of Lapse fails if a revocation was not ENFORCED, if a session or a permit outlived ENFORCED, or if it has too
  * many wrong denials or wrongly terminated sessions. The production profile also has latency targets, above its floor:
  *
- *   no fault:        p50 <= floor + p50_ms                 p99 <= floor + p99_ms
- *   a failed node:   p50 <= floor + allowance              maximum <= floor + 2 * allowance
+ *   no fault:   p50 <= floor + p50_ms, and p99 <= floor + p99_ms
+ *   a fault:    the median over the rounds of the slowest revocation <= floor + margin
  *
- * The allowance is kill_ms or freeze_ms, plus two round trips of the farthest point that had to move.
+ * The margin is kill_ms or freeze_ms if that is set, and otherwise the fault's own. The repair has no target.
  *
  * The benchmark's own delays can only add latency. If the benchmark was the bottleneck, a target that was met is
  * therefore still met, but a missed latency target makes the row inconclusive. */
@@ -21,8 +21,9 @@
 enum verdict { VERDICT_PASS = 0, VERDICT_ERROR = 1, VERDICT_FAIL = 2, VERDICT_INCONCLUSIVE = 3 };
 
 /* Adds the members "bottleneck", "targets", "saturated", "result" and "reasons" to a row of row_measure, as far as they
- * apply. `cores` is the machine's number of CPU cores. */
-void verdict_judge_row(json_t *row, enum fault_target target, const struct bench_targets *targets, long cores);
+ * apply. `fault` selects the latency target, and is NULL if none applies. `cores` is the machine's number of CPU
+ * cores. */
+void verdict_judge_row(json_t *row, const struct fault *fault, const struct bench_targets *targets, long cores);
 /* Adds the member "verdict" to a result whose rows have been judged, and returns the overall verdict. */
 enum verdict verdict_conclude(json_t *result);
 

@@ -69,6 +69,7 @@ struct relay {
     LIST_HEAD(, connection) connections;
     uint32_t partitioned_node; /* 0 if there is no partition. */
     pid_t partitioned_pid;
+    uint32_t cut_node; /* The node that its clients cannot reach; 0 if there is none. */
     struct samples lags;
     atomic_uint n_clients; /* The connections that are not between nodes. */
 };
@@ -133,9 +134,11 @@ static void apply_partition(struct connection *connection)
 {
     const struct relay *relay = connection->listener->relay;
     const struct relay_route *route = &connection->listener->route;
-    connection->is_partitioned =
-        relay->partitioned_node != 0 && route->is_between_nodes &&
-        (route->node == relay->partitioned_node || is_opened_by(connection, relay->partitioned_pid));
+    if (!route->is_between_nodes)
+        connection->is_partitioned = route->node == relay->cut_node;
+    else
+        connection->is_partitioned = relay->partitioned_node != 0 && (route->node == relay->partitioned_node ||
+                                                                      is_opened_by(connection, relay->partitioned_pid));
 }
 
 /* --- Forwarding --------------------------------------------------------------------------------------------------- */
@@ -330,7 +333,7 @@ static void close_listener(struct listener *listener)
 
 struct relay_command {
     struct relay *relay;
-    uint32_t node;
+    uint32_t node, cut_node;
     pid_t pid;
     struct samples *lags;
     int failure;       /* Result: an errno. */
@@ -414,6 +417,7 @@ static void set_partition(void *arg)
     struct connection *connection;
     command->relay->partitioned_node = command->node;
     command->relay->partitioned_pid = command->pid;
+    command->relay->cut_node = command->cut_node;
     LIST_FOREACH (connection, &command->relay->connections, entry) {
         apply_partition(connection);
         command->outgoing += connection->is_partitioned && connection->listener->route.node != command->node;
@@ -431,6 +435,11 @@ lapse_result relay_partition(struct relay *relay, uint32_t node, pid_t pid, stru
                           "sock_diag, and /proc must be mounted. Use --faults to omit the partitions",
                           node);
     return lapse_ok();
+}
+
+void relay_cut_clients(struct relay *relay, uint32_t node)
+{
+    bench_loop_call(relay->loop, set_partition, &(struct relay_command){.relay = relay, .cut_node = node});
 }
 
 void relay_heal(struct relay *relay)

@@ -1,4 +1,4 @@
-/* A TCP relay on loopback that adds distance and partitions to a local cluster, without privileges.
+/* A TCP relay on loopback that adds distance, partitions and cut paths to a local cluster, without privileges.
  *
  *   enforcement point --> relay port --(half a round trip in each direction)--> a node's client port
  *   another node      --> relay port --(no delay; held during a partition)----> a node's peer port
@@ -20,7 +20,7 @@ struct relay_route {
     uint32_t node;            /* The node to which the route leads, from 1. */
     uint16_t port, node_port; /* The relay listens on `port`, and connects to `node_port`. */
     uint32_t round_trip_ms;
-    bool is_between_nodes; /* Partitions apply only to these routes. */
+    bool is_between_nodes; /* Partitions apply only to these routes, and cuts only to the others. */
 };
 
 /* Creates a relay with a copy of the routes. No port is open until relay_listen. */
@@ -36,7 +36,9 @@ void relay_refuse(struct relay *relay, uint32_t node);
 /* Holds all data between `node`, which is the process `pid`, and the other nodes. Connections stay open and report no
  * error. Returns FAILED_PRECONDITION if the relay cannot identify a connection that the process has opened. */
 lapse_result relay_partition(struct relay *relay, uint32_t node, pid_t pid, struct lapse_error *error) LAPSE_MUST_USE;
-/* Removes the partition, and delivers the data that was held. */
+/* Holds all data between `node` and the clients that connect through the relay, in the same way. */
+void relay_cut_clients(struct relay *relay, uint32_t node);
+/* Removes the partition or the cut, and delivers the data that was held. */
 void relay_heal(struct relay *relay);
 
 /* Returns the number of open connections from clients. */

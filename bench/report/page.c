@@ -7,10 +7,11 @@
 #include "base/check.h"
 #include "bench/report/page_plot.h"
 #include "bench/report/result.h"
+#include "bench/report/timeline_plot.h"
 #include "client/audit/reports/html_page.h"
 
 #define CELL_SIZE 256
-#define COLUMNS_MAX 10
+#define COLUMNS_MAX 11
 #define TEXT_SIZE 1024
 
 /* --- Cells -------------------------------------------------------------------------------------------------------- */
@@ -50,13 +51,44 @@ static void format_latency(const json_t *row, const char *path, char out[CELL_SI
              json_is_true(result_get(samples, "client_timeout")) ? " †" : "");
 }
 
+/* Writes the median and the maximum over the rounds. */
+static void format_rounds(const json_t *row, const char *path, char out[CELL_SIZE])
+{
+    const json_t *rounds = result_get(row, path);
+    char text[2][RESULT_TEXT_SIZE];
+    snprintf(out, CELL_SIZE, "%s / %s%s", result_format_ms(result_number(rounds, "median"), text[0]),
+             result_format_ms(result_number(rounds, "max"), text[1]),
+             json_is_true(result_get(rounds, "client_timeout")) ? " †" : "");
+}
+
 static void format_targets(const json_t *row, const char *path, char out[CELL_SIZE])
 {
-    const json_t *targets = result_get(row, path);
-    const char *tail = result_get(targets, "p99") != NULL ? "p99" : "max";
-    char text[2][RESULT_TEXT_SIZE];
-    snprintf(out, CELL_SIZE, "p50 %s, %s %s", result_format_ms(result_number(targets, "p50"), text[0]), tail,
-             result_format_ms(result_number(targets, tail), text[1]));
+    char text[RESULT_TEXT_SIZE];
+    const char *statistic;
+    json_t *ms;
+    *out = '\0';
+    json_object_foreach (result_get(row, path), statistic, ms)
+        cstr_append(out, CELL_SIZE, "%s%s %s", *out != '\0' ? ", " : "", statistic,
+                    result_format_ms(json_number_value(ms), text));
+}
+
+static void format_cost(const json_t *row, const char *path, char out[CELL_SIZE])
+{
+    static const char *const names[] = {"entries", "syncs", "cpu"};
+    *out = '\0';
+    for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+        const json_t *value = result_get(result_get(row, path), names[i]);
+        cstr_append(out, CELL_SIZE, "%s", i > 0 ? " / " : "");
+        if (value != NULL)
+            cstr_append(out, CELL_SIZE, "%.1f", json_number_value(value));
+        else
+            cstr_append(out, CELL_SIZE, "-");
+    }
+}
+
+static void format_percent(const json_t *row, const char *path, char out[CELL_SIZE])
+{
+    snprintf(out, CELL_SIZE, "%.0f %%", 100 * result_number(row, path));
 }
 
 static void format_elections(const json_t *row, const char *path, char out[CELL_SIZE])
@@ -127,11 +159,11 @@ static bool has_parts(const struct table *table, const json_t *row)
 #define FAULT_COLUMN {"Fault", "label", format_text}
 #define SYSTEM_COLUMN {"System", "system", format_system}
 #define RATE_COLUMN {"Revocations per second", "rate", format_count}
-#define ENFORCED_COLUMNS                                                                                               \
-    {"Until enforced, ms: p50 / p99 / max", "enforced", format_latency},                                               \
-    {                                                                                                                  \
-        "Samples", "enforced.n", format_count                                                                          \
-    }
+#define ENFORCED_COLUMN {"Until enforced, ms: p50 / p99 / max", "enforced", format_latency}
+#define SLOWEST_COLUMN {"Slowest of each round, ms: median / max", "slowest.enforced", format_rounds}
+#define REPAIR_COLUMN {"Slowest during the repair, ms: median / max", "repair.enforced", format_rounds}
+#define COST_COLUMN {"Per revocation: log entries / syncs / node CPU, ms", "cost", format_cost}
+#define DISK_COLUMN {"Disk pause during the slowest, ms", "disk_pause", format_ms}
 #define BYSTANDER_COLUMNS                                                                                              \
     {"Wrong denials", "wrong_denials", format_count},                                                                  \
     {                                                                                                                  \
@@ -144,12 +176,15 @@ static const struct table tables[] = {
     {"production",
      "Production profile",
      is_of_profile,
-     "The samples are the revocations that overlap the fault. The floor is the farthest point's round trip plus two "
-     "commits.",
+     "A fault's row describes the revocations that were in flight between the fault and the start of its repair. Its "
+     "target applies to the median of the slowest. The floor is the farthest point's round trip plus two commits.",
      {FAULT_COLUMN,
-      ENFORCED_COLUMNS,
+      ENFORCED_COLUMN,
+      SLOWEST_COLUMN,
       {"Floor, ms", "floor", format_ms},
       {"Target, ms", "targets", format_targets},
+      REPAIR_COLUMN,
+      COST_COLUMN,
       BYSTANDER_COLUMNS,
       RESULT_COLUMN}},
     {"running cluster",
@@ -158,7 +193,8 @@ static const struct table tables[] = {
      "The benchmark injected no fault. An incident is a period in which revocations took at least 50 ms and four times "
      "their usual latency.",
      {{"Period", "label", format_text},
-      ENFORCED_COLUMNS,
+      ENFORCED_COLUMN,
+      {"Samples", "enforced.n", format_count},
       BYSTANDER_COLUMNS,
       {"Elections", "needless_elections", format_elections},
       RESULT_COLUMN}},
@@ -166,15 +202,25 @@ static const struct table tables[] = {
      "Idle profile",
      is_of_profile,
      "The cluster is nearly empty, and its enforcement points are on loopback.",
-     {FAULT_COLUMN, ENFORCED_COLUMNS, {"Floor, ms", "floor", format_ms}, BYSTANDER_COLUMNS, RESULT_COLUMN}},
+     {FAULT_COLUMN,
+      ENFORCED_COLUMN,
+      SLOWEST_COLUMN,
+      {"Floor, ms", "floor", format_ms},
+      DISK_COLUMN,
+      REPAIR_COLUMN,
+      COST_COLUMN,
+      BYSTANDER_COLUMNS,
+      RESULT_COLUMN}},
     {"capacity",
      "Capacity curve",
      is_of_profile,
-     "The production profile without a fault, at rising rates. A step is saturated if its p99 exceeds 1 s or a "
-     "revocation is not enforced.",
+     "The production profile without a fault, at rising rates. A step is saturated if its p99 exceeds 1 s, if a "
+     "revocation is not enforced, or if the backlog of unrecorded session reports grows by more than 5 % of them.",
      {RATE_COLUMN,
-      ENFORCED_COLUMNS,
+      ENFORCED_COLUMN,
       {"Not enforced", "incomplete", format_count},
+      {"Growth of the report backlog", "backlog_growth", format_percent},
+      COST_COLUMN,
       BYSTANDER_COLUMNS,
       CPU_COLUMN,
       RESULT_COLUMN}},
@@ -186,20 +232,23 @@ static const struct table tables[] = {
      {FAULT_COLUMN,
       SYSTEM_COLUMN,
       {"First effect, ms: p50 / p99 / max", "first", format_latency},
-      {"Samples", "first.n", format_count},
+      {"First effect, slowest of each round: median / max", "slowest.first", format_rounds},
       {"Last effect, ms: p50 / p99 / max", "last", format_latency},
+      {"Last effect, slowest of each round: median / max", "slowest.last", format_rounds},
+      DISK_COLUMN,
+      COST_COLUMN,
       {"Needless elections", "needless_elections", format_elections},
       {"Incomplete", "incomplete", format_count}}},
     {"recovery",
      "Faults and recovery",
      has_fault_on_lapse,
-     "The later revocations start after the recovery, while the node is still down or is returning.",
+     "The repair restarts or resumes the node, or reconnects its network. It has no latency target.",
      {SYSTEM_COLUMN,
       FAULT_COLUMN,
       {"Rounds", "rounds", format_count},
       {"Points at the failed node, mean", "points_at_failed_node", format_count},
-      {"Last session closed, ms: p50 / p99 / max", "last", format_latency},
-      {"Later revocations until enforced, ms: p50 / p99 / max", "later", format_latency},
+      {"Last session closed, slowest of each round, ms: median / max", "slowest.last", format_rounds},
+      REPAIR_COLUMN,
       {"Needless elections", "needless_elections", format_elections}}},
     {"parts",
      "Latency inside the nodes",
@@ -216,17 +265,23 @@ static const struct table tables[] = {
      "Overhead of the benchmark",
      is_measured,
      "A lag is the time by which a revocation was sent, or data was forwarded, after its schedule. Lags are part of "
-     "the measured latency.",
+     "the measured latency. The disk probe syncs a file of its own, on the disk of the nodes.",
      {SYSTEM_COLUMN,
       FAULT_COLUMN,
       RATE_COLUMN,
       CPU_COLUMN,
       {"Generator's lag, ms: p50 / p99 / max", "generator_lag", format_latency},
       {"Relay's lag, ms: p50 / p99 / max", "relay_lag", format_latency},
+      {"Disk probe, ms: p50 / p99 / max", "disk_probe", format_latency},
+      DISK_COLUMN,
       {"Bottleneck", "bottleneck", format_text}}},
 };
 
 #define TIMEOUT_NOTE "† A timeout of the client, and not the recovery of the servers, determines these values."
+#define PREVIOUS_SCHEMA_NOTE                                                                                           \
+    "This result has the definitions and targets of lapse-bench 0.6.0, so it is not comparable with a new report. "    \
+    "Its floor uses the fastest samples, and a fault's samples end with the recovery. "                                \
+    "The other systems bypassed the relay, and unrecorded session reports did not count as saturation."
 
 static int count_columns(const struct table *table)
 {
@@ -234,6 +289,23 @@ static int count_columns(const struct table *table)
     while (table->columns[n].title != NULL)
         n++;
     return n;
+}
+
+/* Returns a copy of the table without the columns for which none of its rows has a value. */
+static struct table omit_empty_columns(const struct table *table, const json_t *result)
+{
+    struct table copy = *table;
+    const json_t *row;
+    int n = 0;
+    for (const struct column *column = table->columns; column->title != NULL; column++) {
+        bool has_value = false;
+        RESULT_FOREACH (result, "rows", row)
+            has_value |= table->includes(table, row) && result_get(row, column->path) != NULL;
+        if (has_value)
+            copy.columns[n++] = *column;
+    }
+    copy.columns[n] = (struct column){0};
+    return copy;
 }
 
 static void write_cells(FILE *out, enum page_format format, int n, const char *const *cells)
@@ -284,15 +356,16 @@ static bool write_row(FILE *out, enum page_format format, const struct table *ta
 /* Writes the table's rows, grouped by fault. */
 static void write_table(FILE *out, enum page_format format, const struct table *table, const json_t *result)
 {
+    const struct table shown = omit_empty_columns(table, result);
     const json_t *group, *row;
     bool is_marked = false;
-    write_titles(out, format, table);
+    write_titles(out, format, &shown);
     RESULT_FOREACH (result, "rows", group) {
         if (!result_starts_group(result, group))
             continue;
         RESULT_FOREACH (result, "rows", row)
             if (table->includes(table, row) && result_is(row, "label", result_text(group, "label")))
-                is_marked |= write_row(out, format, table, row);
+                is_marked |= write_row(out, format, &shown, row);
     }
     if (format == PAGE_HTML)
         html_table_end(out);
@@ -340,6 +413,8 @@ static const char *format_summary(const json_t *result, char out[TEXT_SIZE])
     snprintf(out, TEXT_SIZE, "%s", json_is_true(result_get(result, "brief")) ? "Not a measurement (--brief)." : "");
     RESULT_FOREACH (result, "verdict.summary", sentence)
         cstr_append(out, TEXT_SIZE, "%s%s", *out != '\0' ? " " : "", result_string(sentence));
+    if (result_is(result, "schema", RESULT_SCHEMA_PREVIOUS))
+        cstr_append(out, TEXT_SIZE, " " PREVIOUS_SCHEMA_NOTE);
     return out;
 }
 
@@ -368,12 +443,18 @@ void page_print_verdict(FILE *out, const json_t *result)
 
 void page_print_row(FILE *out, const json_t *row)
 {
-    const char *stage = result_is(row, "system", "lapse") ? "enforced" : "first";
+    const char *stage = result_main_stage(row);
+    const json_t *slowest = result_get(row, "slowest");
+    const bool has_rounds = result_get(slowest, stage) != NULL;
     char system[RESULT_TEXT_SIZE], latency[CELL_SIZE], result[CELL_SIZE];
-    format_latency(row, stage, latency);
+    if (has_rounds)
+        format_rounds(slowest, stage, latency);
+    else
+        format_latency(row, stage, latency);
     format_result(row, "result", result);
-    fprintf(out, "%-22s %-25s %5.0f/s  p50 / p99 / max %21s ms  %s\n", result_format_system(row, system),
-            result_text(row, "label"), result_number(row, "rate"), latency, result);
+    fprintf(out, "%-22s %-25s %5.0f/s  %-21s %21s ms  %s\n", result_format_system(row, system),
+            result_text(row, "label"), result_number(row, "rate"),
+            has_rounds ? "slowest: median / max" : "p50 / p99 / max", latency, result);
 }
 
 /* --- Documents ---------------------------------------------------------------------------------------------------- */
@@ -412,6 +493,11 @@ static void write_html(FILE *out, const json_t *result)
     fputs("</div>\n<div class=\"plot\" tabindex=\"0\">", out);
     page_plot(out, result);
     fputs("</div>\n", out);
+    if (timeline_plot_has_rows(result)) {
+        fputs("<div class=\"plot\" tabindex=\"0\">", out);
+        timeline_plot(out, result);
+        fputs("</div>\n", out);
+    }
     for (const struct table *table = tables; table < tables + ARRAY_LEN(tables); table++) {
         if (!has_rows(table, result))
             continue;
@@ -447,8 +533,10 @@ static void write_markdown(FILE *out, const json_t *result)
 
 lapse_result page_write(const json_t *result, enum page_format format, const char *path, struct lapse_error *error)
 {
-    static void (*const writers[])(FILE *, const json_t *) = {
-        [PAGE_HTML] = write_html, [PAGE_SVG] = page_plot, [PAGE_MARKDOWN] = write_markdown};
+    static void (*const writers[])(FILE *, const json_t *) = {[PAGE_HTML] = write_html,
+                                                              [PAGE_SVG] = page_plot,
+                                                              [PAGE_TIMELINE] = timeline_plot,
+                                                              [PAGE_MARKDOWN] = write_markdown};
     FILE *out = fopen(path, "we");
     if (out == NULL)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));

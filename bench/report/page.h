@@ -8,9 +8,10 @@
 #include "base/result.h"
 
 enum page_format {
-    PAGE_HTML,    /* A self-contained page without scripts: the verdict, the plot, and the folded tables. */
-    PAGE_SVG,     /* The plot. */
-    PAGE_MARKDOWN /* The verdict and each table, between <!-- lapse-bench NAME --> and <!-- lapse-bench end -->. */
+    PAGE_HTML,     /* A self-contained page without scripts: the verdict, the plots, and the folded tables. */
+    PAGE_SVG,      /* The plot of the rows. */
+    PAGE_TIMELINE, /* The plot of every revocation against time. */
+    PAGE_MARKDOWN  /* The verdict and each table, between <!-- lapse-bench NAME --> and <!-- lapse-bench end -->. */
 };
 
 /* Writes a file. Returns UNAVAILABLE with the path and the cause. */

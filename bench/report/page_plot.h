@@ -1,12 +1,11 @@
-/* Draws the plot of `lapse-bench report`. */
+/* Draws the plot of the rows of `lapse-bench report`. */
 #ifndef LAPSE_BENCH_REPORT_PAGE_PLOT_H
 #define LAPSE_BENCH_REPORT_PAGE_PLOT_H
 
 #include <jansson.h>
 #include <stdio.h>
 
-/* Writes an SVG element with one line for each row except those of the capacity curve, grouped by fault. It is a valid
- * file by itself, and takes the colours of a page that contains it. */
+/* Writes an SVG element (svg.h) with one line for each row except those of the capacity curve, grouped by fault. */
 void page_plot(FILE *out, const json_t *result);
 
 #endif

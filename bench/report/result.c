@@ -33,6 +33,11 @@ bool result_is(const json_t *json, const char *path, const char *text)
     return strcmp(result_text(json, path), text) == 0;
 }
 
+const char *result_main_stage(const json_t *row)
+{
+    return result_is(row, "system", "lapse") ? "enforced" : "first";
+}
+
 bool result_starts_group(const json_t *result, const json_t *row)
 {
     const json_t *first;

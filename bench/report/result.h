@@ -8,7 +8,9 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-#define RESULT_SCHEMA "lapse-bench-report/2"
+#define RESULT_SCHEMA "lapse-bench-report/3"
+/* The schema of 0.6.0. Its results can be rendered, but their floor and their samples have other definitions. */
+#define RESULT_SCHEMA_PREVIOUS "lapse-bench-report/2"
 #define RESULT_TEXT_SIZE 64
 
 /* These return NULL, 0 and "" if the member is absent or null. */
@@ -19,6 +21,8 @@ const char *result_text(const json_t *json, const char *path);
 const char *result_string(const json_t *value);
 /* Returns whether the member is the string `text`. */
 bool result_is(const json_t *json, const char *path, const char *text);
+/* Returns the member that names the main stage of a row: "enforced" for Lapse, and "first" for a peer. */
+const char *result_main_stage(const json_t *row);
 /* Returns whether no earlier row of the result has the label of this row. */
 bool result_starts_group(const json_t *result, const json_t *row);
 

@@ -5,7 +5,8 @@
 #include "bench/harness/system.h"
 #include "bench/report/report.h"
 
-/* The thresholds of `report`; see bench/profiles/verdict.h. */
+/* The thresholds of `report`; see bench/profiles/verdict.h. If `kill_ms` or `freeze_ms` is 0, each fault has its own
+ * default. */
 struct bench_targets {
     uint32_t p50_ms, p99_ms, kill_ms, freeze_ms, denials, terminations;
 };
@@ -33,7 +34,8 @@ struct bench_settings {
 struct bench {
     struct bench_settings settings;
     struct system_options options;
-    const char *json, *html, *svg, *markdown, *from, *pki; /* Paths from the command line; each may be NULL. */
+    /* Paths from the command line; each may be NULL. */
+    const char *json, *html, *svg, *timeline, *markdown, *from, *pki;
     const struct system_kind *kind;
     struct system *system; /* NULL for scenarios that measure only the machine. */
     const char *command;   /* The command line, for reports. */

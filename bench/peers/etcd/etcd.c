@@ -8,9 +8,11 @@
 #include "base/check.h"
 #include "bench/peers/etcd/etcd_messages.h"
 #include "bench/peers/kinds.h"
+#include "bench/peers/peer_query.h"
 
 #define OPEN_MS 1000 /* Timeout for connecting to a node. It is short, because an unresponsive node is retried. */
 #define QUERY_TIMEOUT_MS 2000
+#define METRICS_SIZE (1u << 20)
 
 enum port { CLIENT, PEER = PEER_MEMBER_PORT, N_PORTS };
 
@@ -85,10 +87,31 @@ static lapse_result wait_for_leader(struct system *system, uint32_t *node, struc
     return result;
 }
 
+/* Reads the value that follows `prefix` in the node's page /metrics. */
+static lapse_result scrape_metric(struct system *system, uint32_t node, const char *prefix, double *value,
+                                  struct lapse_error *error)
+{
+    char *page = mem_alloc(METRICS_SIZE);
+    lapse_result result =
+        peer_query(peer_of(system)->address[node - 1], "GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n", NULL, page,
+                   METRICS_SIZE, error);
+    const char *line = strstr(page, prefix);
+    if (lapse_is_ok(result) && line == NULL)
+        result = lapse_fail(error, LAPSE_NOT_FOUND, "this version of etcd lacks the metric %s", prefix + 1);
+    else if (lapse_is_ok(result))
+        *value = strtod(line + strlen(prefix), NULL);
+    free(page);
+    return result;
+}
+
 static lapse_result read_metric(struct system *system, uint32_t node, const char *name, double *value,
                                 struct lapse_error *error)
 {
     struct etcd_status status;
+    if (strcmp(name, "entries") == 0)
+        return scrape_metric(system, node, "\netcd_server_proposals_committed_total ", value, error);
+    if (strcmp(name, "syncs") == 0)
+        return scrape_metric(system, node, "\netcd_disk_wal_fsync_duration_seconds_count ", value, error);
     /* The database size is not reported, because it lags behind the writes and includes freed space. */
     if (strcmp(name, "elections") != 0)
         return lapse_fail(error, LAPSE_NOT_FOUND, "etcd has no metric %s", name);

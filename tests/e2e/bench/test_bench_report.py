@@ -4,6 +4,7 @@ The machine may be busy, so latencies have only lower bounds, and leases are lon
 
 import html
 import json
+import math
 import os
 import pathlib
 import re
@@ -25,6 +26,7 @@ ERROR, FAIL = 1, 2
 SMALL = "--brief", "--points", "3", "--lease", "12s"
 TARGETS = "--target-p50", "61s", "--target-p99", "62s", "--target-kill", "63s", "--target-freeze", "64s"
 FARTHEST_MS, SYNC_DELAY_MS = 80, 200
+ROUNDING_MS = 0.1
 # Without capabilities, root has no privilege that the benchmark could use.
 UNPRIVILEGED = ["setpriv", "--bounding-set=-all", "--inh-caps=-all"] if os.geteuid() == 0 else []
 
@@ -61,8 +63,7 @@ class ReportTest(unittest.TestCase):
         self.assertEqual(self.result["verdict"]["result"], verdict)
         self.assertTrue(out.startswith(f"Verdict: {verdict}."), out)
         self.assertNotRegex(self.page, r"<script|<link|src=|href=|url\(|\b(nan|inf)\b")
-        (plot,) = re.findall(r"<svg.*?</svg>", self.page, re.S)
-        xml.etree.ElementTree.fromstring(plot)
+        _, self.timeline = map(xml.etree.ElementTree.fromstring, re.findall(r"<svg.*?</svg>", self.page, re.S))
         for sentence in self.result["verdict"]["summary"]:
             self.assertIn(html.escape(sentence), self.page.partition("<svg")[0])
         self.assertNotIn("<table", self.page.partition("<details>")[0])
@@ -74,6 +75,20 @@ class ReportTest(unittest.TestCase):
         for name in "incomplete", "false_successes", "wrong_denials", "wrong_terminations", "omitted_sessions":
             self.assertEqual(row[name], 0, name)
 
+    def check_slowest(self, row):
+        """Derives the slowest revocations of a row with one round from its timeline."""
+        (timeline,) = row["timeline"]
+        self.assertEqual(len(timeline["latencies"]), row["revocations"])
+        calls = [(timeline["start"] + i * 1000 / row["rate"], ms) for i, ms in enumerate(timeline["latencies"])]
+        for name, start, end in ("slowest", 0, timeline["repair"]), ("repair", timeline["repair"], math.inf):
+            # The timeline is rounded, so a revocation at the edge of a period may belong to either side.
+            low, high = (
+                max((ms for due, ms in calls if due + ms >= start + edge and due < end - edge), default=0)
+                for edge in (ROUNDING_MS, -ROUNDING_MS)
+            )
+            slowest = row[name]["enforced"] or {"median": 0}
+            self.assertTrue(low - ROUNDING_MS <= slowest["median"] <= high + ROUNDING_MS, (name, low, slowest, high))
+
     def test_the_production_profile_injects_every_fault_without_privileges(self):
         rows = {row["fault"]: row for row in self.finish(self.start(*SMALL, *TARGETS, "--profiles", "production"), 0)}
         faults = re.search(r"--faults LIST.*?\bnone\b(.*?slow-disk)", run(BENCH, "--help").stdout, re.S)[1]
@@ -83,6 +98,10 @@ class ReportTest(unittest.TestCase):
                 self.check_verified(row)
                 self.assertGreaterEqual(row["enforced"]["p50"], FARTHEST_MS)
                 self.assertGreaterEqual(row["last"]["p50"], FARTHEST_MS / 2)
+                self.assertEqual([name for name in ("entries", "syncs", "cpu") if row["cost"][name] <= 0], [])
+                self.assertLessEqual(row["disk_pause"], row["disk_probe"]["max"])
+                if fault != "none":
+                    self.check_slowest(row)
                 if fault not in ("none", "rolling-restart"):
                     self.assertGreaterEqual(row["points_at_failed_node"], 1)
         self.assertEqual(rows["none"]["enforced"]["n"], rows["none"]["revocations"])
@@ -92,12 +111,13 @@ class ReportTest(unittest.TestCase):
         for fault, statistic, ms in [
             ("none", "p50", 61_000),
             ("none", "p99", 62_000),
-            ("leader-killed", "p50", 63_000),
-            ("leader-frozen", "p50", 64_000),
+            ("leader-killed", "median", 63_000),
+            ("leader-frozen", "median", 64_000),
+            ("path-cut", "median", 64_000),
         ]:
-            row = rows[fault]
-            expected = row["floor"] + ms + 2 * row.get("moved_round_trip", 0)
-            self.assertAlmostEqual(row["targets"][statistic], expected, delta=0.1)
+            self.assertAlmostEqual(rows[fault]["targets"][statistic], rows[fault]["floor"] + ms, delta=0.1)
+        self.assertEqual(len(self.timeline.findall("{*}path")), len(rows))
+        self.assertEqual(len(self.timeline.findall("{*}rect[@opacity]")), len(rows) - 1, "each fault is marked")
         schema = (ROOT / "docs/reference/benchmark-reports.md").read_text()
         members = {*self.result, *(name for row in rows.values() for name in row)}
         self.assertEqual([name for name in members if f"`{name}`" not in schema], [])
@@ -108,6 +128,7 @@ class ReportTest(unittest.TestCase):
         for row in rows:
             self.check_verified(row)
             self.assertNotIn("targets", row)
+            self.assertIn("backlog_growth", row)
 
     def test_a_session_that_outlives_enforced_fails_the_row(self):
         library = BUILD / "tests/e2e/libfaulty-guard.so"
@@ -157,6 +178,7 @@ class ReportTest(unittest.TestCase):
             self.assertGreaterEqual(row["wrong_terminations"], 3 * 10, "every bystander loses its sessions")
             self.assertEqual(row["revocations"], 120)
             self.assertGreaterEqual(max(incident["enforced"]["max"] for incident in incidents), 2000)
+            self.assertIn("ms in the slowest incident.", self.page)
 
     if shutil.which("etcd"):  # etcd is optional, so the test does not count as skipped without it.
 
@@ -168,6 +190,11 @@ class ReportTest(unittest.TestCase):
             self.assertEqual((row["first"]["client_timeout"], row["last"]["client_timeout"]), (False, True))
             self.assertIn("needless_elections", row)
             self.assertIn("†", self.page)
+            self.assertGreater(row["cost"]["syncs"], 0)
+
+        def test_the_traffic_between_the_nodes_of_a_peer_passes_through_the_relay(self):
+            (row,) = self.finish(self.start("--brief", "--system", "etcd", "--tuning", "tuned", "--faults", "none"), 0)
+            self.assertGreater(row["cpu"]["relay"], 0)
 
     def test_the_published_results_match_the_stored_result(self):
         run(ROOT / "scripts/bench-publish", "--check")

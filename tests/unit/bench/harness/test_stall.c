@@ -4,7 +4,7 @@
 #include "bench/harness/stall.h"
 #include "tests/unit/unit.h"
 
-#define MS 1000000
+#define MS INT64_C(1000000)
 #define N 400
 #define BEGIN (1000 * MS)
 
@@ -23,29 +23,40 @@ static void simulate_stall(struct stall_item items[N], int64_t from_ns, int64_t 
             items[i].done_ns = to_ns + i * 1000;
 }
 
-Test(stall, a_fault_without_an_effect_ends_when_the_next_operation_completes)
+static int64_t find_slowest_ms(const struct stall_item items[N], int64_t from_ms, int64_t until_ms)
 {
-    struct stall_item items[N];
-    make_steady(items);
-    expect_eq(stall_find_recovery(items, N, BEGIN + 503 * MS, 1), BEGIN + 506 * MS);
-    expect_eq(stall_find_recovery(items, 0, BEGIN, 1), BEGIN);
+    const struct stall_item slowest = stall_find_slowest(items, N, BEGIN + from_ms * MS, BEGIN + until_ms * MS);
+    return (slowest.done_ns - slowest.due_ns) / MS;
 }
 
-Test(stall, recovery_waits_for_the_operations_that_were_in_flight)
+Test(stall, a_fault_without_an_effect_has_the_usual_latency)
 {
     struct stall_item items[N];
     make_steady(items);
-    items[100].done_ns = BEGIN + 900 * MS;
-    expect_eq(stall_find_recovery(items, N, BEGIN + 503 * MS, 1), BEGIN + 900 * MS);
+    expect_eq(find_slowest_ms(items, 503, 1000), 1);
+    expect_eq(stall_find_slowest(items, 0, BEGIN, INT64_MAX).done_ns, 0);
+}
+
+Test(stall, the_slowest_includes_the_operations_in_flight_at_both_ends_and_no_others)
+{
+    struct stall_item items[N];
+    make_steady(items);
+    items[10].done_ns = BEGIN + 500 * MS;   /* It completes before the fault. */
+    items[200].done_ns = BEGIN + 1900 * MS; /* It is due when the repair starts. */
+    items[100].done_ns = BEGIN + 600 * MS;
+    expect_eq(find_slowest_ms(items, 503, 1000), 100);
+    items[199].done_ns = BEGIN + 1195 * MS;
+    expect_eq(find_slowest_ms(items, 503, 1000), 200);
+    expect_eq(find_slowest_ms(items, 1000, 2000), 900);
 }
 
 Test(stall, progress_of_unaffected_operations_does_not_hide_a_stall)
 {
     struct stall_item items[N];
     make_steady(items);
-    /* The first three operations after the fault do not depend on the failed node. */
-    simulate_stall(items, BEGIN + 516 * MS + 1, BEGIN + 760 * MS);
-    expect_eq((stall_find_recovery(items, N, BEGIN + 503 * MS, 4) - BEGIN) / MS, 760);
+    /* The failure is noticed only after many operations that do not depend on the failed node. */
+    simulate_stall(items, BEGIN + 700 * MS, BEGIN + 960 * MS);
+    expect_eq(find_slowest_ms(items, 503, 1000), 260);
 }
 
 Test(stall, one_fault_is_one_incident_although_only_every_third_item_is_slow)

@@ -5,8 +5,9 @@
 #include "tests/unit/unit.h"
 
 #define CORES 2
+#define FAULT_MARGIN_MS 120
 
-static const struct bench_targets targets = {.p50_ms = 10, .p99_ms = 40, .kill_ms = 50, .freeze_ms = 200};
+static const struct bench_targets targets = {.p50_ms = 10, .p99_ms = 40, .kill_ms = 50};
 
 /* Judges a row with a floor of 80 ms and a p99 of 100 ms, whose members are overridden by the JSON object `changes`. */
 static json_t *judge(enum fault_target target, const char *changes)
@@ -16,7 +17,7 @@ static json_t *judge(enum fault_target target, const char *changes)
     json_t *overrides = json_loads(changes, 0, NULL);
     CHECK(json_object_update_recursive(row, overrides) == 0);
     json_decref(overrides);
-    verdict_judge_row(row, target, &targets, CORES);
+    verdict_judge_row(row, &(struct fault){.target = target, .margin_ms = FAULT_MARGIN_MS}, &targets, CORES);
     return row;
 }
 
@@ -34,14 +35,13 @@ Test(verdict, without_a_fault_the_targets_are_above_the_floor)
     expect_result(TARGET_NO_FAULT, "{\"enforced\": {\"p99\": 120.1}}", "fail");
 }
 
-Test(verdict, a_point_that_moves_adds_two_round_trips_and_the_maximum_may_add_twice_as_much)
+Test(verdict, the_median_of_the_slowest_revocations_may_exceed_the_floor_by_the_given_or_the_default_margin)
 {
-    expect_result(TARGET_KILL, "{\"enforced\": {\"p50\": 130, \"max\": 180}}", "pass");
-    expect_result(TARGET_KILL, "{\"enforced\": {\"p50\": 131}}", "fail");
-    expect_result(TARGET_KILL, "{\"moved_round_trip\": 80, \"enforced\": {\"p50\": 290, \"max\": 500}}", "pass");
-    expect_result(TARGET_KILL, "{\"moved_round_trip\": 80, \"enforced\": {\"max\": 501}}", "fail");
-    expect_result(TARGET_FREEZE, "{\"moved_round_trip\": 80, \"enforced\": {\"p50\": 440, \"max\": 800}}", "pass");
-    expect_result(TARGET_FREEZE, "{\"moved_round_trip\": 80, \"later\": {\"max\": 801}}", "fail");
+    expect_result(TARGET_KILL, "{\"slowest\": {\"enforced\": {\"median\": 130, \"max\": 900}}}", "pass");
+    expect_result(TARGET_KILL, "{\"slowest\": {\"enforced\": {\"median\": 131}}}", "fail");
+    expect_result(TARGET_FREEZE, "{\"slowest\": {\"enforced\": {\"median\": 200}}}", "pass");
+    expect_result(TARGET_FREEZE, "{\"slowest\": {\"enforced\": {\"median\": 201}}}", "fail");
+    expect_result(TARGET_FREEZE, "{\"repair\": {\"enforced\": {\"median\": 5000}}}", "pass");
     expect_result(TARGET_NONE, "{\"enforced\": {\"p50\": 5000}}", "pass");
 }
 
@@ -58,6 +58,20 @@ Test(verdict, only_the_capacity_curve_may_reject_revocations)
     expect_result(TARGET_NONE, "{\"incomplete\": 5, \"rejected\": 5}", "fail");
     expect_result(TARGET_NONE, "{\"incomplete\": 5, \"rejected\": 5, \"profile\": \"capacity\"}", "pass");
     expect_result(TARGET_NONE, "{\"incomplete\": 6, \"rejected\": 5, \"profile\": \"capacity\"}", "fail");
+}
+
+static bool is_saturated(const char *changes)
+{
+    json_t *row = judge(TARGET_NONE, changes);
+    const bool result = json_is_true(result_get(row, "saturated"));
+    json_decref(row);
+    return result;
+}
+
+Test(verdict, a_growing_backlog_of_reports_is_saturation_although_revocations_are_fast)
+{
+    expect(!is_saturated("{\"profile\": \"capacity\", \"backlog_growth\": 0.05}"));
+    expect(is_saturated("{\"profile\": \"capacity\", \"backlog_growth\": 0.06}"));
 }
 
 Test(verdict, a_latency_that_the_benchmark_may_have_caused_is_no_result)

@@ -107,6 +107,24 @@ Test(bench_relay, a_partition_spares_other_nodes_and_fails_if_it_finds_no_connec
     transfer_byte(other, at_node_2);
 }
 
+Test(bench_relay, a_cut_holds_the_clients_of_its_node_in_both_directions_but_not_the_other_nodes)
+{
+    const int client = dial(DISTANT), at_client_port = accept(server, NULL, NULL);
+    const int other = dial(TO_NODE_1), at_peer_port = accept(server, NULL, NULL);
+    char byte;
+    relay_cut_clients(relay, 2);
+    transfer_byte(client, at_client_port);
+    relay_cut_clients(relay, 1);
+    const int late = dial(DISTANT), at_late = accept(server, NULL, NULL);
+    CHECK(write(at_client_port, "x", 1) == 1 && write(late, "x", 1) == 1);
+    transfer_byte(other, at_peer_port);
+    expect(stays_quiet(client));
+    expect(stays_quiet(at_late));
+    relay_heal(relay);
+    expect_eq(read(client, &byte, 1), 1);
+    expect_eq(read(at_late, &byte, 1), 1);
+}
+
 Test(bench_relay, connections_to_a_stopped_node_are_refused_until_it_returns)
 {
     relay_refuse(relay, 1);

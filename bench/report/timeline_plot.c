@@ -1,0 +1,167 @@
+#include "bench/report/timeline_plot.h"
+
+#include <math.h>
+
+#include "bench/report/result.h"
+#include "bench/report/svg.h"
+
+/* Positions and sizes in pixels. A panel consists of its title, the labels of its axes, and the area with the dots. */
+#define HEAD 62
+#define COLUMNS 3
+#define PANEL_WIDTH 300
+#define PANEL_HEIGHT 190
+#define AREA_LEFT 54
+#define AREA_TOP 42
+#define AREA_WIDTH 230
+#define AREA_HEIGHT 120
+#define TIME_TICKS_MAX 5
+
+#define FAULT_COLOUR "#d55e00"
+/* The opacity of a time at which the fault lasted in all rounds. */
+#define FAULT_OPACITY 0.16
+
+struct panel {
+    FILE *out;
+    const json_t *row;
+    double left, top;      /* The upper left corner of the area. */
+    double from_ms, to_ms; /* The range of the time axis. */
+};
+
+static double due_ms(const json_t *row, const json_t *round, size_t i)
+{
+    return result_number(round, "start") + (double)i * 1000 / fmax(result_number(row, "rate"), 1);
+}
+
+static double time_position(const struct panel *panel, double ms)
+{
+    return panel->left + AREA_WIDTH * fmin(fmax((ms - panel->from_ms) / (panel->to_ms - panel->from_ms), 0), 1);
+}
+
+static double latency_position(const struct panel *panel, double ms)
+{
+    return panel->top + AREA_HEIGHT * (1 - svg_scale_latency(ms));
+}
+
+static void find_time_range(struct panel *panel)
+{
+    const json_t *round;
+    panel->from_ms = 0;
+    panel->to_ms = 1;
+    RESULT_FOREACH (panel->row, "timeline", round) {
+        panel->from_ms = fmin(panel->from_ms, due_ms(panel->row, round, 0));
+        panel->to_ms = fmax(panel->to_ms, due_ms(panel->row, round, json_array_size(result_get(round, "latencies"))));
+    }
+}
+
+static void draw_axes(const struct panel *panel)
+{
+    const double bottom = panel->top + AREA_HEIGHT;
+    char text[RESULT_TEXT_SIZE];
+    for (int i = 0; i <= SVG_DECADES; i++) {
+        const double y = latency_position(panel, pow(10, i));
+        svg_draw_line(panel->out, panel->left, y, panel->left + AREA_WIDTH, y, SVG_GRID, 1);
+        svg_draw_text(panel->out, panel->left - 5, y, "end", svg_decade_labels[i]);
+    }
+    /* The step is 1, 2 or 5 times a power of ten. */
+    double step_ms = 1000;
+    for (int i = 0; panel->to_ms / step_ms > TIME_TICKS_MAX; i++)
+        step_ms *= i % 3 == 1 ? 2.5 : 2;
+    for (int i = 0; i * step_ms <= panel->to_ms; i++) {
+        const double x = time_position(panel, i * step_ms);
+        snprintf(text, sizeof text, "%.0f s", i * step_ms / 1000);
+        svg_draw_line(panel->out, x, bottom, x, bottom + 4, SVG_INK, 1);
+        svg_draw_text(panel->out, x, bottom + 13, "middle", text);
+    }
+}
+
+/* Shades each round from the fault to the start of its repair, and draws a line at the fault. */
+static void draw_fault(const struct panel *panel)
+{
+    const double x = time_position(panel, 0);
+    const json_t *rounds = result_get(panel->row, "timeline"), *round;
+    if (result_get(json_array_get(rounds, 0), "repair") == NULL)
+        return;
+    RESULT_FOREACH (panel->row, "timeline", round)
+        fprintf(panel->out,
+                "<rect x=\"%.1f\" y=\"%.0f\" width=\"%.1f\" height=\"%d\" fill=\"" FAULT_COLOUR
+                "\" opacity=\"%.3f\"/>\n",
+                x, panel->top, time_position(panel, result_number(round, "repair")) - x, AREA_HEIGHT,
+                FAULT_OPACITY / (double)json_array_size(rounds));
+    svg_draw_line(panel->out, x, panel->top, x, panel->top + AREA_HEIGHT, FAULT_COLOUR, 1);
+}
+
+/* Draws one dot for all revocations at the same pixel, which limits the size of the file. A revocation that never
+ * completed is drawn at the upper edge. */
+static void draw_revocations(const struct panel *panel)
+{
+    bool is_drawn[AREA_WIDTH + 1][AREA_HEIGHT + 1] = {0};
+    const json_t *round, *latency;
+    fprintf(panel->out, "<path stroke=\"%s\" stroke-width=\"2.5\" stroke-linecap=\"round\" d=\"",
+            svg_choose_colour(panel->row));
+    RESULT_FOREACH (panel->row, "timeline", round) {
+        size_t i = 0;
+        RESULT_FOREACH (round, "latencies", latency) {
+            const double ms = json_is_number(latency) ? json_number_value(latency) : INFINITY;
+            const long x = lround(time_position(panel, due_ms(panel->row, round, i++)) - panel->left);
+            const long y = lround(latency_position(panel, ms) - panel->top);
+            if (!is_drawn[x][y])
+                fprintf(panel->out, "M%.0f %.0fh.1", panel->left + (double)x, panel->top + (double)y);
+            is_drawn[x][y] = true;
+        }
+    }
+    fputs("\"/>\n", panel->out);
+}
+
+static void draw_panel(FILE *out, const json_t *row, int index)
+{
+    const int column = index % COLUMNS, line = index / COLUMNS;
+    struct panel panel = {out, row, column * PANEL_WIDTH + AREA_LEFT, HEAD + line * PANEL_HEIGHT + AREA_TOP};
+    char system[RESULT_TEXT_SIZE];
+    find_time_range(&panel);
+    fputs("<g font-weight=\"bold\">", out);
+    svg_draw_text(out, panel.left, panel.top - 28, "start", result_text(row, "label"));
+    fputs("</g>\n", out);
+    svg_draw_text(out, panel.left, panel.top - 13, "start", result_format_system(row, system));
+    draw_axes(&panel);
+    draw_fault(&panel);
+    draw_revocations(&panel);
+}
+
+/* Draws the panels, or only counts them if `out` is NULL. Returns their number. */
+static int draw_panels(FILE *out, const json_t *result)
+{
+    const json_t *group, *row;
+    int n = 0;
+    RESULT_FOREACH (result, "rows", group) {
+        if (!result_starts_group(result, group))
+            continue;
+        RESULT_FOREACH (result, "rows", row) {
+            if (result_get(row, "timeline") == NULL || !result_is(row, "label", result_text(group, "label")))
+                continue;
+            if (out != NULL)
+                draw_panel(out, row, n);
+            n++;
+        }
+    }
+    return n;
+}
+
+bool timeline_plot_has_rows(const json_t *result)
+{
+    return draw_panels(NULL, result) > 0;
+}
+
+void timeline_plot(FILE *out, const json_t *result)
+{
+    const int lines = (draw_panels(NULL, result) + COLUMNS - 1) / COLUMNS;
+    svg_begin(out, "Every revocation against time", HEAD + lines * PANEL_HEIGHT);
+    svg_draw_text(out, 8, 12, "start",
+                  "A dot is the time until one revocation is enforced (Lapse), or until one deletion is committed "
+                  "(other systems).");
+    svg_draw_text(out, 8, 29, "start",
+                  "Its horizontal position is the time at which it was due. All rounds are overlaid, and each panel "
+                  "has its own time scale.");
+    svg_draw_text(out, 8, 46, "start", "The fault starts at the orange line. The shading ends when its repair starts.");
+    draw_panels(out, result);
+    svg_end(out);
+}
