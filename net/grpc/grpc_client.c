@@ -122,6 +122,16 @@ static void on_open(struct h2 *h2)
         channel->handler.on_open(channel, &h2->peer);
 }
 
+static void end_all_requests(struct h2 *h2)
+{
+    struct grpc_channel *channel = of_h2(h2);
+    const char *reason = h2->close_reason.message[0] == '\0' ? "the connection was closed" : h2->close_reason.message;
+    while (!LIST_EMPTY(&channel->requests)) {
+        struct grpc_request *request = LIST_FIRST(&channel->requests);
+        grpc_request_end(request, request->cancelled ? LAPSE_CANCELLED : LAPSE_UNAVAILABLE, reason);
+    }
+}
+
 static void on_deferred(struct h2 *h2)
 {
     struct grpc_channel *channel = of_h2(h2);
@@ -139,6 +149,9 @@ static void on_deferred(struct h2 *h2)
         request->due = false;
         grpc_request_run_deferred(request);
     }
+    /* The calls can be retried elsewhere while the closing stream still waits for an unresponsive server. */
+    if (h2->state == H2_ENDING)
+        end_all_requests(h2);
     /* Received input has postponed the next keepalive PING. If there is only one request, move the timer now to avoid a
      * needless wake-up. */
     if (channel->n_requests == 1 && LIST_FIRST(&channel->requests)->deadline_ms == INT64_MAX &&
@@ -205,16 +218,6 @@ static int64_t on_timer(struct h2 *h2, int64_t now_ms)
     return next_ms;
 }
 
-static void on_down(struct h2 *h2)
-{
-    struct grpc_channel *channel = of_h2(h2);
-    const char *reason = h2->close_reason.message[0] == '\0' ? "the connection was closed" : h2->close_reason.message;
-    while (!LIST_EMPTY(&channel->requests)) {
-        struct grpc_request *request = LIST_FIRST(&channel->requests);
-        grpc_request_end(request, request->cancelled ? LAPSE_CANCELLED : LAPSE_UNAVAILABLE, reason);
-    }
-}
-
 static void on_freed(struct h2 *h2)
 {
     struct grpc_channel *channel = of_h2(h2);
@@ -229,7 +232,7 @@ static const struct h2_role client_role = {
     .on_open = on_open,
     .on_deferred = on_deferred,
     .on_timer = on_timer,
-    .on_down = on_down,
+    .on_down = end_all_requests,
     .on_freed = on_freed,
     .on_frame_sent = on_frame_sent,
 };

@@ -472,6 +472,34 @@ Test(grpc, losing_the_connection_ends_every_call)
     teardown();
 }
 
+static void linger(struct stream *stream, const struct lapse_error *cause)
+{
+    (void)stream, (void)cause;
+}
+
+Test(grpc, closing_a_channel_ends_its_calls_while_the_stream_still_waits_for_the_server)
+{
+    setup(0, NULL);
+    struct record waiting = {0};
+    start_call(&waiting, ECHO_UNARY, slice_str("?"), false, -1);
+    while (atomic_load(&echo_calls_open) == 0)
+        (void)uv_run(&loop, UV_RUN_ONCE);
+    struct stream *stream = grpc_channel_stream(channel);
+    const struct stream_ops *ops = stream->ops;
+    struct stream_ops lingering = *ops;
+    lingering.close = linger;
+    stream->ops = &lingering;
+    grpc_channel_close(channel);
+    expect_eq(waiting.n_ends, 0, "nothing is called back on the caller's stack");
+    (void)uv_run(&loop, UV_RUN_NOWAIT);
+    expect_eq(waiting.n_ends, 1);
+    expect_eq(waiting.code, LAPSE_UNAVAILABLE);
+    expect(waiting.sent);
+    stream->ops = ops;
+    stream_close(stream, NULL);
+    teardown();
+}
+
 Test(grpc, a_server_that_shuts_down_finishes_open_calls_and_accepts_no_new_ones)
 {
     setup(0, NULL);
