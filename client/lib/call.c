@@ -195,7 +195,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     /* Every call is idempotent: writes have a request_id, and membership changes specify their desired result. */
     if (!call->cancelled && !call->client->ending && !is_partial_stream(call) && client_is_transient(code)) {
         (void)lapse_fail(&call->last_error, code, "%s: %s", link_connection_endpoint(call->connection), message);
-        client_wait_again(client, &call->pending);
+        client_retry(client, &call->pending, call->connection);
     } else {
         finish_attempt(call, code, message);
     }

@@ -104,6 +104,17 @@ void client_wait_again(struct lapse_client *client, struct pending_operation *pe
     client_wait(client, pending);
 }
 
+void client_retry(struct lapse_client *client, struct pending_operation *pending,
+                  const struct link_connection *connection)
+{
+    if (pending->attempts > 0 || !link_has_replacement(connection)) {
+        client_wait_again(client, pending);
+        return;
+    }
+    pending->attempts++;
+    client_wait(client, pending);
+}
+
 void client_wait_idle(struct lapse_client *client, struct pending_operation *pending, int64_t ms)
 {
     pending->not_before_ms = clock_boot_ms() + ms;

@@ -103,6 +103,10 @@ void client_renew(struct lapse_client *client);
 void client_wait(struct lapse_client *client, struct pending_operation *pending);
 /* Like client_wait, but after a failure: it applies a jittered backoff that doubles from 10 ms to 500 ms. */
 void client_wait_again(struct lapse_client *client, struct pending_operation *pending);
+/* Schedules the retry of an operation that has failed on `connection`. The retry has no backoff if another connection
+ * is already open, because it then costs no node a handshake. Call it after link_call_ended. */
+void client_retry(struct lapse_client *client, struct pending_operation *pending,
+                  const struct link_connection *connection);
 /* Like client_wait, but with a delay of `ms`, during which no connection is opened for `pending`. */
 void client_wait_idle(struct lapse_client *client, struct pending_operation *pending, int64_t ms);
 void client_wait_end(struct lapse_client *client, struct pending_operation *pending);

@@ -23,8 +23,8 @@
 #define BUDGET_BACKOFFS 4
 /* Number of SYNs that a hedge sends within the connect timeout. */
 #define HEDGE_SYNS 10
-/* Time for which a closed connection waits for its node. It is short, because the node may be unresponsive, and both
- * the retries of the connection's calls and lapse_client_free wait for the close. */
+/* Time for which a closed connection waits for its node. It is short, because the node may be unresponsive, and
+ * lapse_client_free waits for the close. */
 #define LINGER_MS 50
 #define SHARE_MS_MIN 500
 #define BACKOFF_DOUBLINGS_MAX 30
@@ -628,6 +628,17 @@ bool link_is_usable(struct client_link *link, const struct link_connection *conn
 bool link_is_ready(const struct client_link *link)
 {
     return link->current != NULL && link->current->is_verified && grpc_channel_is_ready(link->current->channel);
+}
+
+bool link_has_replacement(const struct link_connection *connection)
+{
+    struct client_link *link = connection->link;
+    const struct link_connection *standby = link->standby.connection;
+    if (link_is_ready(link))
+        return link->current != connection;
+    /* link_standby_promote replaces a current connection that has failed. */
+    return (link->current == NULL || link->current == connection) && link_is_usable(link, standby) &&
+           !standby->endpoint->has_failed;
 }
 
 void link_want(struct client_link *link)

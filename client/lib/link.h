@@ -108,6 +108,9 @@ bool link_adopt(struct link_connection *connection) LAPSE_MUST_USE;
 bool link_is_ready(const struct client_link *link);
 /* Returns whether the link can fail over to another endpoint. */
 bool link_has_others(const struct client_link *link);
+/* Returns whether a call that has ended on `connection` can be retried on another connection that is already open.
+ * Call it after link_call_ended. */
+bool link_has_replacement(const struct link_connection *connection);
 /* Requests a connection, unless one is open or an attempt is in progress. */
 void link_want(struct client_link *link);
 

@@ -495,7 +495,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     } else if (is_final(cause.code)) {
         finish_watch(watch, &cause);
     } else {
-        client_wait_again(client, &watch->pending);
+        client_retry(client, &watch->pending, watch->connection);
         report_status(watch, false, cause.message);
     }
     client_process_queue(client);

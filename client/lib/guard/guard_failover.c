@@ -78,8 +78,8 @@ static void retry_slowly(struct lapse_guard *guard)
     client_wait(guard->client, &guard->failover.pending);
 }
 
-/* Delays the reconnect after a probable node failure, because all points of that node now connect to the other
- * nodes. */
+/* Delays the reconnect after a probable node failure, because all points of that node now start handshakes
+ * with the other nodes. */
 static void delay_reconnect(struct lapse_guard *guard, uint32_t reconnect_window_ms)
 {
     uint8_t random;
@@ -90,15 +90,14 @@ static void delay_reconnect(struct lapse_guard *guard, uint32_t reconnect_window
     client_wait_idle(guard->client, &guard->failover.pending, wait_us / 1000);
 }
 
-void guard_failover_on_closed(struct lapse_guard *guard, struct link_connection *connection,
-                              const struct guard_stream_end *end)
+void guard_failover_on_closed(struct lapse_guard *guard, const struct guard_stream_end *end)
 {
     /* If a node rejects this guard because of the node's own state, another node may accept it. */
     const bool is_full =
         end->code == LAPSE_RESOURCE_EXHAUSTED && guard->failover.pending.attempts % FULL_REFUSALS == FULL_REFUSALS - 1;
     const bool is_unsuitable = end->code == LAPSE_UNAVAILABLE || end->code == LAPSE_DATA_LOSS || is_full ||
                                (!end->was_admitted && end->code == LAPSE_FAILED_PRECONDITION);
-    link_call_ended(connection, !is_unsuitable && !end->was_cancelled);
+    link_call_ended(end->connection, !is_unsuitable && !end->was_cancelled);
 }
 
 void guard_failover_reconnect(struct lapse_guard *guard, const struct guard_stream_end *end)
@@ -108,14 +107,14 @@ void guard_failover_reconnect(struct lapse_guard *guard, const struct guard_stre
     restart_wait(guard);
     if (!end->was_admitted && is_final(end->code))
         retry_slowly(guard);
-    else if (reconnect_window_ms > 0 && client_is_transient(end->code))
+    else if (reconnect_window_ms > 0 && client_is_transient(end->code) && !link_has_replacement(end->connection))
         delay_reconnect(guard, reconnect_window_ms);
     else if (end->code == LAPSE_ABORTED && guard_hedge_is_running(guard))
         /* A hedge at the same node has probably replaced the stream, and a new stream would replace that hedge. */
         client_wait_idle(guard->client, &failover->pending,
                          (GUARD_PING_INTERVAL_US_MIN + failover->timeouts.took_us) / 1000);
     else
-        client_wait_again(guard->client, &failover->pending);
+        client_retry(guard->client, &failover->pending, end->connection);
 }
 
 static void open_stream(struct pending_operation *pending)

@@ -4,7 +4,8 @@
  *
  *   the stream's next step is overdue    also register at other nodes (guard_hedge.c); no timeout closes a stream
  *   the link prefers another node        cancel the stream, if enough of the lease remains
- *   the stream has closed                reconnect after a backoff, or within the window of a failed node's points
+ *   the stream has closed                reconnect at once on the standby connection; without one, after a backoff
+ *                                        or within the window of a failed node's points
  *   an error needs an operator           report FAILED, and reconnect after 5 s
  *
  * guard_stream.c reports the stream's progress through the functions guard_failover_on_*. guard_timeouts.h computes the
@@ -45,6 +46,7 @@ struct guard_failover {
 
 /* How a stream has ended. */
 struct guard_stream_end {
+    struct link_connection *connection;
     enum lapse_code code; /* INTERNAL if the guard has cancelled the stream. */
     bool was_admitted, was_cancelled;
 };
@@ -65,8 +67,7 @@ void guard_failover_on_event(struct lapse_guard *guard);
 void guard_failover_on_snapshot_end(struct lapse_guard *guard);
 void guard_failover_on_pong(struct lapse_guard *guard, const struct guard_pong *pong);
 /* Returns the connection of a closed stream to the link, which keeps it or tries another node. */
-void guard_failover_on_closed(struct lapse_guard *guard, struct link_connection *connection,
-                              const struct guard_stream_end *end);
+void guard_failover_on_closed(struct lapse_guard *guard, const struct guard_stream_end *end);
 /* Schedules the next stream, after guard_failover_on_closed. */
 void guard_failover_reconnect(struct lapse_guard *guard, const struct guard_stream_end *end);
 

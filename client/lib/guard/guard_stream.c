@@ -493,15 +493,15 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
         guard_hedge_on_end(guard, request, code);
         return;
     }
-    struct link_connection *connection = guard->stream.attempt.connection;
     const bool was_cancelled = guard_stream_is_cancelled(&guard->stream);
-    const struct guard_stream_end end = {.code = was_cancelled ? LAPSE_INTERNAL : code,
+    const struct guard_stream_end end = {.connection = guard->stream.attempt.connection,
+                                         .code = was_cancelled ? LAPSE_INTERNAL : code,
                                          .was_admitted = guard_stream_is_admitted(&guard->stream),
                                          .was_cancelled = was_cancelled};
     (void)sent;
     record_close_reason(guard, code, message);
     guard_stream_detach(guard);
-    guard_failover_on_closed(guard, connection, &end);
+    guard_failover_on_closed(guard, &end);
     if (guard->closing)
         guard_finish(guard);
     else
