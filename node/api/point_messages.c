@@ -58,6 +58,16 @@ static lapse_result fill_write(const struct point_stream *stream, struct point_w
     return result;
 }
 
+static lapse_result validate_ack(const lapse_v1_Ack *ack, struct lapse_error *error)
+{
+    if (ack->enforced <= ack->received)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                      "invalid acknowledgement: enforced revision %" PRIu64
+                      " is greater than received revision %" PRIu64,
+                      ack->enforced, ack->received);
+}
+
 /* --- Registration ------------------------------------------------------------------------------------------------- */
 
 /* Limits the lease to the operator's maximum, because a revocation waits for an unresponsive point until its lease
@@ -75,6 +85,18 @@ static lapse_result choose_lease(struct point_stream *stream, uint32_t wanted_ms
     if (stream->lease_ms > max_ms - grace_ms)
         stream->lease_ms = max_ms - grace_ms;
     return lapse_ok();
+}
+
+static lapse_result parse_early_ack(struct point_stream *stream, const lapse_v1_Registration *registration,
+                                    struct lapse_error *error)
+{
+    stream->early_ack = registration->ack;
+    if (registration->ack.received <= registration->revision)
+        return validate_ack(&registration->ack, error);
+    metric_add(METRIC_POINT_INVALID_ACKS, 1);
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                      "cannot acknowledge revision %" PRIu64 ": the registration resumes after revision %" PRIu64,
+                      registration->ack.received, registration->revision);
 }
 
 static lapse_result parse_registration(struct point_stream *stream, const lapse_v1_Registration *registration,
@@ -122,6 +144,8 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
         result = point_parse_head(stream, &registration->head, error);
     if (lapse_is_ok(result))
         result = point_parse_known(stream, registration, error);
+    if (lapse_is_ok(result))
+        result = parse_early_ack(stream, registration, error);
     if (lapse_is_ok(result)) {
         struct subscription *subscription = &stream->subscription;
         subscription_state(subscription)->scope = scope;
@@ -256,8 +280,10 @@ static void renew_lease(struct point_stream *stream, uint64_t sequence, uint64_t
         (void)point_notify_core(stream, &(struct core_point_notice){.type = POINT_PING, .sequence = sequence});
 }
 
-void point_handle_early_ping(struct point_stream *stream, int64_t ping_ms)
+void point_handle_early_messages(struct point_stream *stream, int64_t ping_ms)
 {
+    if (!forward_ack(stream, stream->early_ack.received, stream->early_ack.enforced))
+        return;
     if (stream->early_ping_sequence != 0 && !stream->left && stream->last_message_ms - ping_ms <= DEFERRED_PING_MS_MAX)
         renew_lease(stream, stream->early_ping_sequence, 0);
 }
@@ -291,11 +317,8 @@ static lapse_result handle_ack(struct point_stream *stream, const lapse_v1_Subsc
 {
     const lapse_v1_Ack *ack = &message->kind.ack;
     lapse_result result = check_revision(stream, ack->received, error);
-    if (lapse_is_ok(result) && ack->enforced > ack->received)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "invalid acknowledgement: enforced revision %" PRIu64
-                            " is greater than received revision %" PRIu64,
-                            ack->enforced, ack->received);
+    if (lapse_is_ok(result))
+        result = validate_ack(ack, error);
     if (lapse_is_ok(result) && forward_ack(stream, ack->received, ack->enforced))
         advance_sync(stream);
     return result;

@@ -85,6 +85,7 @@ struct point_stream {
     int64_t left_ms; /* When the point announced its shutdown. */
     bool gone;       /* The instance is deregistered. */
 
+    lapse_v1_Ack early_ack;       /* Registration.ack. It counts only once the stream has resumed. */
     uint64_t early_ping_sequence; /* The newest ping that arrived before the stream was served, or 0. */
     /* While the stream is not writable, only the pong for the newest ping is kept. */
     bool owes_pong;
@@ -151,9 +152,10 @@ void point_send_head(struct point_stream *stream, int64_t now_ms);
 /* point_messages.c: handles a message that follows the point's registration. Closes the stream if the message is not
  * allowed. */
 void point_handle(struct point_stream *stream, struct slice message);
-/* Handles a ping that the point has sent together with its registration, which saves a round trip. Call it when the
- * stream starts to serve events. `ping_ms` is the boot time at which the ping arrived. */
-void point_handle_early_ping(struct point_stream *stream, int64_t ping_ms);
+/* Handles the acknowledgement and the ping that the point has sent together with its registration, each of which saves
+ * a round trip. Call it only after the history check, when the stream has resumed from the point's cache. `ping_ms` is
+ * the boot time at which the ping arrived. */
+void point_handle_early_messages(struct point_stream *stream, int64_t ping_ms);
 /* Parses the first message into the subscription's first core call and into `write`. Fails with INVALID_ARGUMENT or
  * OUT_OF_RANGE. */
 lapse_result point_parse_registration(struct point_stream *stream, struct slice message, struct point_write *write,

@@ -202,7 +202,7 @@ static void start_serving(struct point_stream *stream)
     else
         subscription_stream(subscription);
     if (subscription->stage == SUBSCRIPTION_STREAMING)
-        point_handle_early_ping(stream, ping_ms);
+        point_handle_early_messages(stream, ping_ms);
 }
 
 /* Starts serving once the leader has admitted the point. The core has applied the admission's revision, so the event

@@ -54,6 +54,7 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out)
         .lease_ms = settings->lease_ms,
         .epoch = state->complete ? state->epoch : 0,
         .revision = state->complete ? state->revision : 0,
+        .ack = {.received = state->received, .enforced = state->enforced},
         .head = {guard->head.bytes, guard->head.len},
         .termination = settings->termination,
         /* The grace period is how long a revocation must wait beyond the lease if this point is unreachable. */

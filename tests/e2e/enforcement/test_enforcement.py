@@ -204,6 +204,45 @@ class Enforcement(unittest.TestCase):
         moved.send(ack={"received": cursor, "enforced": cursor})
         moved.wait_renewal()
 
+    def lose_confirmation(self, resource):
+        """Revokes a grant at a point that closes its stream without a confirmation. Returns the revocation's revision,
+        and the parameters with which the point resumes."""
+        terms = {"scope": [resource], "lease_ms": 15000}
+        point = self.point(self.cluster.nodes[0], **terms)
+        point.wait_served()
+        grant = self.cluster.request_active(resource=resource)
+        point.wait_renewal()
+        self.cluster.grants("operator", "Revoke", grant_id=grant.id, reason="over", wait="COMMITTED")
+        revision = point.wait_event(messages("grant").EVENT_REVOKED, grant).revision
+        point.close()
+        position = {"epoch": point.responses[0].epoch, "revision": revision}
+        return revision, {"instance": point.instance, "id": point.id, **position, **terms}
+
+    def barrier(self, revision):
+        return self.cluster.call("operator", "Enforcement", "GetBarrier", barrier=revision).barrier
+
+    def test_a_confirmation_in_the_registration_completes_a_barrier_without_another_message(self):
+        revision, resumption = self.lose_confirmation("early/accepted")
+        self.point(self.cluster.nodes[1], ack={"received": revision, "enforced": revision}, **resumption)
+        eventually("the barrier is complete", lambda: self.barrier(revision).done)
+        self.assertEqual(self.barrier(revision).enforced, 1)
+
+    def test_G5_a_confirmation_in_the_registration_counts_only_if_the_stream_resumes_in_the_same_history(self):
+        revision, resumption = self.lose_confirmation("early/ignored")
+        node, ack = self.cluster.nodes[1], {"received": revision, "enforced": revision}
+        known = {"epoch": resumption["epoch"], "revision": revision, "hash": bytes(32)}
+        self.assert_ended(self.point(node, ack=ack, known=known, **resumption), grpc.StatusCode.DATA_LOSS)
+        for invalid in {"received": revision + 1}, {"received": revision - 1, "enforced": revision}:
+            self.assert_ended(
+                self.point(node, ack=invalid, **resumption), grpc.StatusCode.INVALID_ARGUMENT, "acknowledg"
+            )
+        resynced = self.point(node, ack=ack, **resumption | {"epoch": resumption["epoch"] - 1})
+        resynced.wait("resync")
+        resynced.wait_served()
+        resynced.send(goodbye={})
+        eventually("the barrier is complete", lambda: self.barrier(revision).done)
+        self.assertEqual(self.barrier(revision).enforced, 0)
+
     def test_a_point_that_reports_uses_receives_the_result_of_each_write(self):
         cluster = self.cluster
         grant = cluster.request_active(resource="db/prod/counted", max_uses=2)

@@ -52,7 +52,7 @@ struct fake_edge_node {
     uint16_t port;
     bool stop, stopping, mute;     /* These flags are protected by the lock of struct fake_edge. */
     STAILQ_HEAD(, errand) errands; /* Protected by the lock of struct fake_edge. */
-    _Atomic uint32_t n_streams;
+    _Atomic uint32_t n_streams, n_standbys;
     TAILQ_HEAD(, connection) connections;
     TAILQ_HEAD(, fake_stream) streams;
 };
@@ -211,8 +211,10 @@ static void send_numbers(struct fake_edge *edge, struct grpc_call *call, uint32_
     wire_put_uint(&writer, 1, one);
     wire_put_uint(&writer, 2, two);
     wire_put_uint(&writer, 3, three);
-    if (kind == lapse_v1_SubscribeResponse_pong_tag)
+    if (kind == lapse_v1_SubscribeResponse_pong_tag) {
         wire_put_uint(&writer, lapse_v1_Pong_reconnect_window_ms_tag, edge->reconnect_window_ms);
+        wire_put_uint(&writer, lapse_v1_Pong_standby_window_ms_tag, edge->standby_window_ms);
+    }
     if (kind == lapse_v1_SubscribeResponse_pong_tag && edge->pong_mark != 0) {
         wire_put_uint(&writer, lapse_v1_Pong_revision_tag, edge->pong_mark);
         ((struct fake_stream *)grpc_call_data(call))->told = edge->revision = edge->pong_mark;
@@ -268,6 +270,8 @@ static void note_registration(struct fake_messages *messages, const lapse_v1_Reg
     memcpy(noted->process, message->process.bytes, 16);
     noted->epoch = message->epoch;
     noted->revision = message->revision;
+    noted->received = message->ack.received;
+    noted->enforced = message->ack.enforced;
     noted->lease_ms = message->lease_ms;
     noted->ends = message->termination;
     noted->grace_ms = message->grace_ms;
@@ -561,12 +565,27 @@ static void on_health(struct grpc_call *call, struct slice message)
     blob_unref(serving);
 }
 
+/* Keeps the call open, and never sends a hint. */
+static void on_standby(struct grpc_call *call, struct slice message)
+{
+    (void)message;
+    grpc_call_set_data(call, node_of(call));
+    atomic_fetch_add(&node_of(call)->n_standbys, 1);
+}
+
+static void on_standby_close(struct grpc_call *call)
+{
+    if (grpc_call_data(call) != NULL)
+        atomic_fetch_sub(&node_of(call)->n_standbys, 1);
+}
+
 static const struct grpc_method methods[] = {
     {.path = "/lapse.v1.Enforcement/Subscribe",
      .client_streams = true,
      .on_message = on_message,
      .on_half_close = on_half_close,
      .on_close = on_stream_close},
+    {.path = "/lapse.v1.Cluster/Standby", .on_message = on_standby, .on_close = on_standby_close},
     {.path = "/grpc.health.v1.Health/Watch", .on_message = on_health},
 };
 
@@ -682,7 +701,7 @@ static void *node_main(void *arg)
     return NULL;
 }
 
-struct fake_edge_node *fake_edge_start(struct fake_edge *edge, uint16_t port)
+static struct fake_edge_node *start_node(struct fake_edge *edge, uint16_t port, const char *certificate)
 {
     struct fake_edge_node *node = mem_calloc(1, sizeof *node);
     struct tls_options options = {.alpn = "h2"};
@@ -693,7 +712,7 @@ struct fake_edge_node *fake_edge_start(struct fake_edge *edge, uint16_t port)
     TAILQ_INIT(&node->streams);
     CHECK(uv_loop_init(&node->loop) == 0 && uv_async_init(&node->loop, &node->wake, on_wake) == 0);
     node->wake.data = node;
-    node->identity = fixture_identity(edge->pki, "node");
+    node->identity = fixture_identity(edge->pki, certificate);
     expect(lapse_is_ok(tls_listen(&node->loop, "127.0.0.1", port, TLS_PORT_ALONE, node->identity, &options, on_accept,
                                   node, &node->listener, &error)),
            "%s", error.message);
@@ -704,6 +723,17 @@ struct fake_edge_node *fake_edge_start(struct fake_edge *edge, uint16_t port)
     pthread_mutex_unlock(&edge->lock);
     CHECK(pthread_create(&node->thread, NULL, node_main, node) == 0);
     return node;
+}
+
+struct fake_edge_node *fake_edge_start(struct fake_edge *edge, uint16_t port)
+{
+    return start_node(edge, port, "node");
+}
+
+struct fake_edge_node *fake_edge_start_second(struct fake_edge *edge)
+{
+    fixture_issue(edge->pki, "lapse/node/2", "node2");
+    return start_node(edge, 0, "node2");
 }
 
 void fake_edge_stop(struct fake_edge_node *node)
@@ -730,6 +760,11 @@ uint16_t fake_edge_port(const struct fake_edge_node *node)
 uint32_t fake_edge_streams(struct fake_edge_node *node)
 {
     return atomic_load(&node->n_streams);
+}
+
+uint32_t fake_edge_standbys(struct fake_edge_node *node)
+{
+    return atomic_load(&node->n_standbys);
 }
 
 static void errand_add(struct fake_edge_node *node, int kind, enum lapse_code code, struct slice bytes)

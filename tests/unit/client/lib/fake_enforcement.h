@@ -40,6 +40,7 @@ struct fake_lock {
 struct fake_registration {
     uint8_t instance[16], process[16];
     uint64_t epoch, revision;
+    uint64_t received, enforced; /* The acknowledgement in the registration. */
     uint32_t lease_ms, ends, grace_ms, max_stale_ms;
     char scope[257], address[257];
     /* Position of the signed audit log head that the guard sent when it registered, or 0. */
@@ -102,6 +103,7 @@ struct fake_edge {
 
     uint32_t ttl_ms;                 /* Duration of the lease renewal in each pong. */
     uint32_t reconnect_window_ms;    /* Sent in each pong: the period over which points spread their reconnects. */
+    uint32_t standby_window_ms;      /* Sent in each pong: if it is not 0, points keep a standby connection. */
     uint64_t pong_mark;              /* Revision that the next pong reports as the stream's position. */
     uint32_t lease_ms;               /* Lease granted at registration; 0 grants the requested lease. */
     uint32_t level;                  /* The feature level that is sent at registration. */
@@ -127,6 +129,8 @@ struct fake_edge *fake_edge_new(void);
 void fake_edge_free(struct fake_edge *edge);
 struct fake_edge_node;
 struct fake_edge_node *fake_edge_start(struct fake_edge *edge, uint16_t port);
+/* Starts a node with the ID 2. All other nodes have the ID 1. */
+struct fake_edge_node *fake_edge_start_second(struct fake_edge *edge);
 uint16_t fake_edge_port(const struct fake_edge_node *node);
 void fake_edge_stop(struct fake_edge_node *node); /* Stops abruptly, like kill -9. */
 /* Starts a later epoch that continues from an earlier revision. The record of the epoch's start is signed with the
@@ -139,6 +143,7 @@ void fake_edge_goaway(struct fake_edge_node *node);
 /* Stops or resumes this node's pongs. */
 void fake_edge_mute(struct fake_edge_node *node, bool mute);
 uint32_t fake_edge_streams(struct fake_edge_node *node);
+uint32_t fake_edge_standbys(struct fake_edge_node *node); /* Open calls of Cluster.Standby. */
 
 /* Changes a grant and sends the event on all streams. Returns the revision. */
 uint64_t fake_edge_put(struct fake_edge *edge, const struct fake_grant *grant);

@@ -36,6 +36,7 @@ struct seen {
 struct fixture {
     struct fake_edge *edge;
     struct fake_edge_node *node;
+    struct fake_edge_node *standby; /* Set by open_guard_with_standby. */
     struct lapse_guard *guard;
     struct lapse_guard_options options;
     const char *scope[1];
@@ -215,6 +216,24 @@ static inline void begin(struct fixture *f)
     prepare(f);
     open_guard(f);
     ready(f);
+}
+
+/* Adds a second node, and opens the guard. Its stream is then at `node`, and its standby connection at `standby`. The
+ * long lease keeps the guard from moving by itself. */
+static inline void open_guard_with_standby(struct fixture *f)
+{
+    struct fake_edge_node *const nodes[] = {f->node, fake_edge_start_second(f->edge)};
+    membership_save(f->membership_file,
+                    &(struct membership){.cluster = "test", .nodes = {{.id = 1}, {.id = 2}}, .n_nodes = 2});
+    f->options.client.endpoints = fake_edge_endpoints(f->edge);
+    f->options.lease_ms = 60000;
+    SET(f->edge, ttl_ms, 60000);
+    SET(f->edge, standby_window_ms, 1);
+    open_guard(f);
+    ready(f);
+    WAIT_UNTIL(fake_edge_standbys(nodes[0]) + fake_edge_standbys(nodes[1]) == 1);
+    f->standby = nodes[fake_edge_standbys(nodes[1])];
+    f->node = nodes[f->standby == nodes[0]];
 }
 
 static inline void end(struct fixture *f)

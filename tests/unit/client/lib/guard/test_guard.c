@@ -422,6 +422,39 @@ Test(guard, delays_its_reconnect_after_a_node_failure_and_keeps_deciding)
     end(&f);
 }
 
+Test(guard, reconnects_without_a_delay_on_its_standby_connection)
+{
+    struct fixture f;
+    prepare(&f);
+    SET(f.edge, reconnect_window_ms, 400);
+    open_guard_with_standby(&f);
+    const int64_t not_before_ms = f.guard->failover.pending.not_before_ms;
+    fake_edge_stop(f.node);
+    WAIT_UNTIL(fake_edge_streams(f.standby) == 1);
+    expect_eq(f.guard->failover.pending.not_before_ms, not_before_ms, "the guard has scheduled no delay");
+    end(&f);
+}
+
+Test(guard, repeats_its_confirmation_with_its_registration_and_again_for_older_nodes)
+{
+    struct fixture f;
+    struct lapse_guard_decision decision;
+    begin(&f);
+    const struct fake_messages *messages = &f.edge->messages;
+    expect_eq(messages->registrations[0].received, 0);
+    struct lapse_guard_session *session = begin_session(&f, "db/prod/orders", "read", &decision);
+    const uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
+    WAIT_FOR(f.edge, messages->received == revision && messages->enforced == revision - 1);
+    const uint32_t n_registrations = messages->n_registrations;
+    SET(f.edge, messages.received, 0);
+    fake_edge_disconnect(f.node);
+    WAIT_FOR(f.edge, messages->n_registrations > n_registrations && messages->received == revision);
+    expect_eq(messages->registrations[n_registrations].received, revision);
+    expect_eq(messages->registrations[n_registrations].enforced, revision - 1, "the session is still open");
+    lapse_guard_session_close(session, NULL);
+    end(&f);
+}
+
 Test(guard, delays_its_handshake_unless_a_reload_is_requested)
 {
     struct fixture f;
