@@ -1,13 +1,22 @@
 """The setup for the tests and benchmarks of the Go and Node.js packages."""
 
+import os
 import unittest
 
 from tests.e2e.agent.programs import ProgramsCase
 from tests.support import harness
-from tests.support.harness import LAPSE, ROOT, Cluster, free_ports, run
+from tests.support.harness import BUILD, LAPSE, ROOT, Cluster, free_ports, run
 from tests.support.proxies import Process
 
 GO, NODEJS, EXAMPLES = ROOT / "client/go", ROOT / "client/nodejs", ROOT / "docs/examples"
+
+
+def build_go_example(name, directory):
+    """Builds an example of the Go package into `directory`, and returns the path of the executable."""
+    path = directory / f"go-{name}"
+    environment = os.environ | {"GOCACHE": str(BUILD / "tests/go-cache")}  # Go's default requires a home directory.
+    run("go", "build", "-buildvcs=false", "-o", path, f"./examples/{name}", cwd=GO, env=environment)
+    return path
 
 
 class AgentCase(ProgramsCase, unittest.TestCase):

@@ -1,4 +1,7 @@
-"""The cases for programs that hold connections, which run against each example proxy."""
+"""The cases for programs that hold connections, which run against each example proxy.
+
+They test what the cluster reports about such a program. scripts/conformance tests the rules that the program must
+follow."""
 
 import signal
 import socket
@@ -129,15 +132,6 @@ listen = 127.0.0.1:{cls.agent_port}
 class Programs(ProgramsCase):
     """The tests that run for each language."""
 
-    def test_a_connection_is_closed_before_the_revocation_returns(self):
-        grant, client = self.open_connection()
-        self.assertEqual(self.target.n, 1)
-        self.assertIn("ENFORCED", self.revoke(grant))
-        self.assertFalse(self.echoes(client), "G5: a connection is open after an enforced revocation")
-        self.assertIsNone(self.connect())
-        self.assertIsNone(self.connect("dev2"))
-        eventually("the target has lost it, too", lambda: self.target.n == 0)
-
     def test_an_operator_sees_a_connection_and_terminates_it(self):
         grant, client = self.open_connection()
         (session,) = eventually(
@@ -175,14 +169,6 @@ class Programs(ProgramsCase):
         self.addCleanup(self.agent.start)
         self.revoke(grant, code=0)
         self.assertFalse(self.echoes(client), "G5: a connection is open after a successful revocation")
-
-    def test_a_silent_agent_makes_the_program_close_its_connections(self):
-        grant, client = self.open_connection()
-        self.agent.send(signal.SIGSTOP)
-        eventually("the program closes the connection", lambda: not self.echoes(client))
-        self.agent.send(signal.SIGCONT)
-        eventually("dev1 is admitted again", self.connect)
-        self.assertIn("ENFORCED", self.revoke(grant))
 
     def test_G5_another_agent_resolves_nothing_before_the_program_is_back(self):
         grant, client = self.open_connection()

@@ -18,7 +18,7 @@ import unittest
 
 import pytest
 
-from tests.e2e.agent.packages import EXAMPLES, GO, NODEJS, AgentCase
+from tests.e2e.agent.packages import EXAMPLES, GO, NODEJS, AgentCase, build_go_example
 from tests.e2e.agent.programs import Programs
 from tests.support import documents, harness
 from tests.support.harness import BUILD, ROOT, eventually, free_ports, run
@@ -32,13 +32,6 @@ GUIDE = "docs/guides/integrate-a-proxy.md"
 @pytest.fixture(scope="module", autouse=True)
 def go_cache():
     os.environ["GOCACHE"] = str(BUILD / "tests/go-cache")  # Go's default requires a home directory.
-
-
-def build_go_example(name):
-    """Returns the path of the executable."""
-    path = BUILD / "tests" / f"go-{name}"
-    run("go", "build", "-buildvcs=false", "-o", path, f"./examples/{name}", cwd=GO)
-    return path
 
 
 class EndlessResponse(socketserver.BaseRequestHandler):
@@ -135,7 +128,9 @@ class Packages(AgentCase):
                 self.assertIsNone(self.try_client(port, request))
 
     def test_G5_go_middleware_sends_nothing_after_a_revocation(self):
-        self.assert_nothing_arrives_after_revocation(self.start_http_proxy(build_go_example("httpproxy")))
+        self.assert_nothing_arrives_after_revocation(
+            self.start_http_proxy(build_go_example("httpproxy", BUILD / "tests"))
+        )
 
     def test_G5_nodejs_listener_sends_nothing_after_a_revocation(self):
         self.assert_nothing_arrives_after_revocation(self.start_http_proxy("node", NODEJS / "examples/http-proxy.js"))
@@ -180,33 +175,17 @@ class Packages(AgentCase):
                 )
 
     def test_G5_go_example_forwards_nothing_after_a_revocation(self):
-        command = [build_go_example("httpproxy")]
+        command = [build_go_example("httpproxy", BUILD / "tests")]
         self.assert_nothing_reaches_target_after_revocation(command, "Content-Length: 1000000")
 
     def test_G5_go_example_forwards_no_websocket_message_after_a_revocation(self):
-        command, upgrade = [build_go_example("httpproxy")], "Connection: Upgrade\r\nUpgrade: websocket"
+        command, upgrade = [build_go_example("httpproxy", BUILD / "tests")], "Connection: Upgrade\r\nUpgrade: websocket"
         response = f"HTTP/1.1 101 Switching Protocols\r\n{upgrade}\r\n\r\n".encode()
         self.assert_nothing_reaches_target_after_revocation(command, upgrade, response)
 
     def test_G5_nodejs_example_forwards_nothing_after_a_revocation(self):
         command = ["node", NODEJS / "examples/http-proxy.js"]
         self.assert_nothing_reaches_target_after_revocation(command, "Content-Length: 1000000")
-
-    def test_examples_confirm_their_sessions_before_they_exit(self):
-        grant = self.cluster.request_active(resource="web/reports", actions=["read"])
-        request = (
-            f"GET / HTTP/1.0\r\nAuthorization: Bearer {self.cluster.output('dev1', 'token', grant.id).strip()}\r\n\r\n"
-        )
-        for command in [build_go_example("httpproxy")], ["node", NODEJS / "examples/http-proxy.js"]:
-            with self.subTest(command=command):
-                port = self.start_http_proxy(*command)
-                eventually("the client receives data", lambda: self.try_client(port, request))
-                self.assertEqual(self.program.stop(), 0)
-                self.assertIn(
-                    "ENFORCED", self.cluster.output("operator", "lock", "resource", "web/reports", "--reason", "test")
-                )
-                self.cluster.lapse("operator", "unlock", "resource:web/reports", "--reason", "test")
-        self.assertIn("ENFORCED", self.revoke(grant))
 
     def test_nodejs_example_confirms_a_request_that_its_target_upgrades(self):
         port = self.start_http_proxy("node", NODEJS / "examples/http-proxy.js")
@@ -287,5 +266,5 @@ class GoConnections(Programs, unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.command = [build_go_example("tcpproxy")]
+        cls.command = [build_go_example("tcpproxy", BUILD / "tests")]
         super().setUpClass()
