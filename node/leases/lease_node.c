@@ -37,6 +37,7 @@ struct lease_node *lease_node_new(uint64_t node_id, uint64_t incarnation, const 
                                 .suspend_due_us = INT64_MAX,
                                 .ping_pause_us = LEASE_PING_US};
     TAILQ_INIT(&node->dirty_entries);
+    TAILQ_INIT(&node->lagging);
     for (size_t i = 0; i < ARRAY_LEN(node->in_state); i++)
         TAILQ_INIT(&node->in_state[i]);
     TAILQ_INIT(&node->noted);
@@ -103,11 +104,17 @@ void lease_entry_set(struct lease_node *node, struct lease_entry *entry, enum le
 
 void lease_entry_set_revisions(struct lease_node *node, struct lease_entry *entry, uint64_t received, uint64_t awaited)
 {
-    node->n_lagging -= entry->received < entry->awaited;
-    node->n_lagging += received < awaited;
+    const bool was_lagging = entry->received < entry->awaited, is_lagging = received < awaited;
+    if (was_lagging && !is_lagging) {
+        TAILQ_REMOVE(&node->lagging, entry, in_lagging);
+        node->n_lagging--;
+    } else if (is_lagging && !was_lagging) {
+        TAILQ_INSERT_TAIL(&node->lagging, entry, in_lagging);
+        node->n_lagging++;
+    }
     entry->received = received;
     entry->awaited = awaited;
-    if (received < awaited)
+    if (is_lagging)
         close_gate(entry);
 }
 

@@ -75,7 +75,7 @@ struct lease_entry {
     uint64_t registered;
     uint32_t lease_ms;
     int64_t hold_us; /* The point's lease plus its grace period (lease_hold_us). */
-    TAILQ_ENTRY(lease_entry) in_state, in_dirty;
+    TAILQ_ENTRY(lease_entry) in_state, in_dirty, in_lagging;
 };
 
 struct lease_follow {
@@ -128,7 +128,8 @@ struct lease_node {
     struct lease_entry *entries; /* A hash table by instance. */
     TAILQ_HEAD(entry_list, lease_entry) dirty_entries;
     struct entry_list in_state[LEASE_GONE + 1];
-    /* Number of connected points that have not received their `awaited` revision. */
+    /* The connected points that have not received their `awaited` revision, and their number. */
+    struct entry_list lagging;
     uint32_t n_lagging;
     TAILQ_HEAD(, lease_stream) noted;
     TAILQ_HEAD(, lease_follow) follows;

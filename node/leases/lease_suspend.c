@@ -201,9 +201,8 @@ void lease_suspend_report(struct lease_node *node, int64_t now_us)
     if (now_us < node->suspend_due_us)
         return;
     node->suspend_due_us = INT64_MAX;
-    if (node->n_lagging == 0)
-        return;
-    for (struct lease_entry *entry = node->entries; entry != NULL; entry = entry->hh.next) {
+    for (struct lease_entry *next, *entry = TAILQ_FIRST(&node->lagging); entry != NULL; entry = next) {
+        next = TAILQ_NEXT(entry, in_lagging); /* update_oldest may remove the entry from the list. */
         if (entry->state != LEASE_ADMITTED || !update_oldest(node, entry))
             continue;
         if (now_us < report_us(node, entry)) {
