@@ -102,7 +102,7 @@ static lapse_result parse_early_ack(struct point_stream *stream, const lapse_v1_
 static lapse_result parse_registration(struct point_stream *stream, const lapse_v1_Registration *registration,
                                        struct slice bytes, struct point_write *write, struct lapse_error *error)
 {
-    struct slice scope = {0};
+    struct slice scope = {0}, locations = {0};
     lapse_result result =
         random_id_of("instance", registration->instance.bytes, registration->instance.size, &stream->instance, error);
     if (lapse_is_ok(result))
@@ -118,11 +118,11 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
     struct wire_field field;
     for (struct wire_reader reader = wire_reader(bytes); wire_next(&reader, &field);)
         if (field.number == REGISTRATION_LOCATIONS_TAG && field.type == WIRE_BYTES)
-            stream->locations = field.bytes;
+            locations = field.bytes;
     if (lapse_is_ok(result))
-        result = locations_validate(stream->locations, scope, error);
+        result = locations_validate(locations, scope, error);
     if (lapse_is_ok(result))
-        stream->locations = core_call_keep(stream->subscription.core_request, stream->locations);
+        locations = core_call_keep(stream->subscription.core_request, locations);
     struct command command = {.type = COMMAND_REGISTER_POINT,
                               .key = key_of(stream, "register", &stream->instance),
                               .register_point = {.point = slice_str(registration->id),
@@ -133,7 +133,7 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
                                                  .grace_ms = registration->grace_ms,
                                                  .address = slice_str(registration->address),
                                                  .process = process,
-                                                 .locations = stream->locations,
+                                                 .locations = locations,
                                                  .max_work_ms = registration->max_work_ms,
                                                  .max_stale_ms = registration->max_stale_ms,
                                                  .advisory = slice_str(registration->advisory),
@@ -156,6 +156,11 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
         subscription->epoch = registration->epoch;
         subscription->revision = registration->revision;
         (void)snprintf(stream->id, sizeof stream->id, "%s", registration->id);
+        stream->filter = (struct point_filter){.instance = stream->instance,
+                                               .id = slice_str(stream->id),
+                                               .principal = slice_str(subscription->core_request->principal),
+                                               .scope = scope,
+                                               .locations = locations};
         subscription_state(subscription)->registration.instance = stream->instance;
         if (registration->revision > 0)
             subscription_state(subscription)->registration.previous_id = slice_str(stream->id);

@@ -9,6 +9,7 @@
 #include "net/http2/h2_budget.h"
 #include "node/audit/audit.h"
 #include "node/core/core_point.h"
+#include "node/edge/event_filter.h"
 #include "node/edge/subscription.h"
 #include "proto/lapse/v1/enforcement.pb.h"
 
@@ -59,7 +60,7 @@ struct point_stream {
     struct random_id instance;
     char id[LIMIT_POINT_ID + 1];
     uint32_t lease_ms;
-    struct slice locations;           /* The point's locations, as encoded in its registration. */
+    struct point_filter filter;
     int64_t last_message_ms;          /* When the last message arrived. */
     bool has_report;                  /* An ExposureReport of this point is in flight. */
     struct point_write *registration; /* The pending write of the registration. NULL once that write has started. */
@@ -74,12 +75,9 @@ struct point_stream {
     /* The revisions that the point has received and enforced, as last forwarded to the core. */
     uint64_t received, enforced;
     bool marks_in_pongs; /* The point confirms revisions in its pings, so progress marks can be sent in the pongs. */
-    uint64_t barrier;    /* The newest barrier seen in an event. */
-    bool in_revocation;  /* `barrier` may wait for this point, and every event since its first one has ended a grant. */
     /* Events that a barrier may wait for were filtered out, so the point must be sent a progress mark with their
      * revision. */
     bool owes_mark;
-    size_t skipped_bytes; /* The size of the paced events that were filtered out since the last event or mark. */
     /* `left`: the point has announced its shutdown. `left_open`: it has reported sessions that it did not terminate. */
     bool left, left_open;
     int64_t left_ms; /* When the point announced its shutdown. */

@@ -55,62 +55,23 @@ void point_log_warning(const struct point_stream *stream, const char *what, cons
 
 /* --- Event filter ------------------------------------------------------------------------------------------------- */
 
-static bool is_about_use(const struct ring_event *event)
-{
-    switch (event->type) {
-    case STORE_EVENT_USED:
-        return event->counts_uses;
-    case STORE_EVENT_ACTIVATED:
-    case STORE_EVENT_TOKEN_SET:
-    case STORE_EVENT_EXPIRED:
-    case STORE_EVENT_REVOKED:
-    case STORE_EVENT_COMPLETED:
-    case STORE_EVENT_EXHAUSTED:
-        return true;
-    default:
-        return false;
-    }
-}
-
-/* Returns true if a report from this stream's point may resolve the exposures of another instance, whose end `ended`
- * describes. */
-static bool may_resolve(const struct point_stream *stream, const struct ring_event *ended)
-{
-    return slice_equal(ended->principal, slice_str(stream->subscription.core_request->principal)) &&
-           (slice_equal(ended->point, slice_str(stream->id)) || locations_overlap(ended->locations, stream->locations));
-}
+_Static_assert(RING_PACING_MARK_BYTES <= LEASE_PACING_WINDOW_BYTES / 2, "marks must arrive before the window is full");
 
 static bool wants_event(struct subscription *subscription, const struct ring_event *event)
 {
     struct point_stream *stream = stream_of(subscription);
-    bool is_own_instance = memcmp(&event->instance, &stream->instance, sizeof event->instance) == 0;
-    bool concerns = event->locks ||
-                    (event->type == STORE_EVENT_POINT_ENDED && !is_own_instance && may_resolve(stream, event)) ||
-                    ((event->type == STORE_EVENT_SESSION_ENDING || event->type == STORE_EVENT_EXPOSURE_OPENED) &&
-                     is_own_instance) ||
-                    (is_about_use(event) && scope_overlaps(subscription_state(subscription)->scope, event->resource));
-    bool wanted = !stream->left && concerns;
-    if (event->type == STORE_EVENT_POINT_ENDED)
-        stream->gone = stream->gone || is_own_instance;
-    /* A point must acknowledge the last event of a revoking command. That event may be the end of a child grant, for
-     * any cause and outside the point's scope, or the completion of a bulk revocation. If that event is not sent, a
-     * progress mark with its revision is sent instead. The resource of the command's first event is the barrier's
-     * scope, so points outside that scope get no mark. A stream that starts after the first event cannot determine the
-     * scope, and gets the mark. */
-    if (event->barrier != 0 && event->barrier != stream->barrier) {
-        stream->in_revocation =
-            stream->barrier == 0 || scope_overlaps(subscription_state(subscription)->scope, event->resource);
-        stream->barrier = event->barrier;
-    }
-    stream->in_revocation = stream->in_revocation && event->state != 0 && grant_state_is_ended(event->state);
-    /* The leader paces a large batch by the acknowledgements of all points, including those outside its scope. */
-    stream->skipped_bytes = wanted ? 0 : stream->skipped_bytes + (event->is_paced ? event->payload->len : 0);
-    if (wanted)
-        stream->owes_mark = false;
-    else if (stream->in_revocation || stream->skipped_bytes >= LEASE_PACING_WINDOW_BYTES / 2 ||
-             event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED)
-        stream->owes_mark = true;
-    return wanted;
+    const enum point_interest interest = point_filter_classify(&stream->filter, event);
+    if (interest == POINT_INSTANCE_ENDED)
+        stream->gone = true;
+    if (stream->left || (interest != POINT_NEEDS_EVENT && interest != POINT_NEEDS_MARK))
+        return false;
+    stream->owes_mark = interest == POINT_NEEDS_MARK;
+    return interest == POINT_NEEDS_EVENT;
+}
+
+static void add_keys(struct subscription *subscription, struct event_keys *keys)
+{
+    point_filter_add_keys(&stream_of(subscription)->filter, keys);
 }
 
 /* Sends the membership if it has changed since it was last sent on this stream. */
@@ -144,7 +105,6 @@ static void on_pumped(struct subscription *subscription)
     if (!stream->owes_mark || !subscription->writable || subscription->stage != SUBSCRIPTION_STREAMING)
         return;
     stream->owes_mark = false;
-    stream->skipped_bytes = 0;
     subscription_mark(subscription, subscription->revision, proto_encode_watch_progress);
 }
 
@@ -212,8 +172,12 @@ static void serve_when_ready(struct subscription *subscription)
     struct point_stream *stream = stream_of(subscription);
     uint64_t epoch = 0, oldest = 0, newest = 0;
     ring_bounds(core_ring(subscription->edge->core), &epoch, &oldest, &newest);
-    if (!stream->admitted || newest < stream->admitted_revision || stream->check_holds)
+    if (!stream->admitted || stream->check_holds)
         return;
+    if (newest < stream->admitted_revision) {
+        subscription_scheduler_await_any_event(subscription);
+        return;
+    }
     start_serving(stream);
     subscription_pump(subscription);
 }
@@ -252,6 +216,7 @@ static void send_pong(struct point_stream *stream)
         pong.standby_window_ms = STANDBY_WINDOW_MS_MIN + STANDBY_WINDOW_FACTOR * pong.reconnect_window_ms;
     if (stream->marks_in_pongs && subscription->stage == SUBSCRIPTION_STREAMING && !stream->owes_mark) {
         subscription->sent_ms = clock_boot_ms();
+        subscription_scheduler_advance_idle(subscription);
         if (subscription->revision > subscription->sent_revision)
             subscription->sent_revision = pong.revision = subscription->revision;
     }
@@ -444,6 +409,7 @@ static const struct subscription_handler subscription_handler = {
     .opened = on_opened,
     .opening = serve_when_ready,
     .wants = wants_event,
+    .add_keys = add_keys,
     .pumped = on_pumped,
     .tick = on_tick,
     .ended = on_ended,
@@ -464,7 +430,6 @@ static void open_stream(struct grpc_call *grpc, struct slice message)
     h2_budget_init(&stream->refusals, 2 * LIMIT_GUARD_REFUSAL_SETS, 2 * LIMIT_GUARD_REFUSAL_SETS, now_ms);
     h2_budget_init(&stream->urgent_reports, LIMIT_POINT_URGENT_REPORTS_PER_SECOND, LIMIT_POINT_URGENT_REPORTS, now_ms);
     h2_budget_init(&stream->messages, LIMIT_POINT_MESSAGES_PER_SECOND, LIMIT_POINT_MESSAGES_PER_SECOND, now_ms);
-    stream->in_revocation = true; /* The stream may start in the middle of a revocation. */
     TAILQ_INIT(&stream->submitted.writes);
     TAILQ_INIT(&stream->waiting.writes);
     TAILQ_INIT(&stream->results.writes);

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "node/api/service_parse.h"
 #include "node/api/services.h"
+#include "node/edge/event_filter.h"
 #include "node/edge/subscription.h"
 #include "proto/api/convert.h"
 
@@ -17,8 +18,6 @@
 struct watch {
     struct subscription subscription;
     bool wants_snapshot;
-    /* The watch has no filter and its caller sees everything. Events are not filtered in this common case. */
-    bool wants_all;
 };
 
 static struct watch *watch_of(struct subscription *subscription)
@@ -28,49 +27,14 @@ static struct watch *watch_of(struct subscription *subscription)
 
 /* --- Event filter ------------------------------------------------------------------------------------------------- */
 
-static void on_reauthorized(struct subscription *subscription)
-{
-    const struct store_filter *filter = &subscription_state(subscription)->filter;
-    watch_of(subscription)->wants_all =
-        filter->subject.len == 0 && subscription_state(subscription)->scope.len == 0 && filter->requester.len == 0 &&
-        filter->person.len == 0 && filter->responsible.len == 0 && filter->states == 0 &&
-        grant_id_is_zero(filter->parent) && core_call_sees_all(subscription->core_request);
-}
-
-/* Returns the state by which the filter judges an event. A watch of ACTIVE grants must also receive the events that end
- * them, or its subscriber would continue to allow access. */
-static enum grant_state state_for_filter(const struct store_filter *filter, const struct ring_event *event)
-{
-    const bool ends_access = event->type == STORE_EVENT_EXPIRED || event->type == STORE_EVENT_REVOKED ||
-                             event->type == STORE_EVENT_COMPLETED || event->type == STORE_EVENT_EXHAUSTED;
-    return ends_access && (filter->states & 1u << GRANT_ACTIVE) != 0 ? GRANT_ACTIVE : event->state;
-}
-
 static bool wants_event(struct subscription *subscription, const struct ring_event *event)
 {
-    if ((event->type == STORE_EVENT_STANDING_SCANNED || event->type == STORE_EVENT_EXPOSURE_OPENED ||
-         event->type == STORE_EVENT_EXPOSURE_RESOLVED) &&
-        (subscription->core_request->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0)
-        return false; /* Only operators and auditors get these events, which reveal ways to bypass Lapse. */
-    if (watch_of(subscription)->wants_all)
-        return true;
-    if (event->locks)
-        return core_call_watches_lock(subscription->core_request, event->locked_resource);
-    if (event->state == 0)
-        return false; /* The event is not about a grant. */
-    const struct core_subscription *state = subscription_state(subscription);
-    if (state->scope.len > 0 && !scope_overlaps(state->scope, event->resource))
-        return false;
-    /* Build a partial grant from the event, with the members that a watch's scope can select. Then apply
-     * store_filter_matches to it, as snapshots do. */
-    const struct grant grant = {.id = event->grant,
-                                .parent = event->parent,
-                                .state = state_for_filter(&state->filter, event),
-                                .subject = event->subject,
-                                .resource = event->resource,
-                                .requester = event->requester,
-                                .responsible = event->responsible};
-    return store_filter_matches(&state->filter, &grant) && core_call_may_see(subscription->core_request, &grant);
+    return watch_filter_selects(subscription->core_request, event);
+}
+
+static void add_keys(struct subscription *subscription, struct event_keys *keys)
+{
+    watch_filter_add_keys(subscription->core_request, keys);
 }
 
 /* --- Opening ------------------------------------------------------------------------------------------------------ */
@@ -105,8 +69,8 @@ static void free_watch(struct subscription *subscription)
 
 static const struct subscription_handler watch_handler = {
     .opened = on_opened,
-    .reauthorized = on_reauthorized,
     .wants = wants_event,
+    .add_keys = add_keys,
     .ended = on_ended,
     .free = free_watch,
     .locks = true,

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "base/wire.h"
+#include "node/edge/event_filter.h"
 #include "node/limits.h"
 
 /* Number of events read from the ring at a time. */
@@ -180,8 +181,7 @@ static void on_core_response(struct core_call *call)
         subscription_release(subscription);
         return;
     }
-    if (call->error.code == LAPSE_OK && subscription->handler->reauthorized != NULL)
-        subscription->handler->reauthorized(subscription);
+    subscription->has_current_keys = false; /* Every response carries the caller's current roles. */
     if (call->error.code != LAPSE_OK) {
         subscription_end(subscription, call->error.code, call->error.message);
     } else if (subscription->stage == SUBSCRIPTION_OPENING) {
@@ -199,26 +199,6 @@ static void on_core_response(struct core_call *call)
 
 /* --- Streaming ---------------------------------------------------------------------------------------------------- */
 
-/* Returns whether the event may change the subscriber's roles:
- * - A lock suspends all roles of its subject.
- * - After a change of the local domains, every subscriber must reconnect.
- * - A login's groups may have changed.
- * - A role grant counts as revoked from the start of a bulk revocation, and while cluster time is unverified. */
-static bool changes_roles(const struct subscription *subscription, const struct ring_event *event)
-{
-    const enum store_event_type type = event->type;
-    if (event->gives_role)
-        return slice_equal(event->subject, slice_str(subscription->core_request->principal));
-    if (type == STORE_EVENT_TIME_UNVERIFIED && !subscription->handler->is_point)
-        return true; /* The recheck closes the watch of an enforcer. */
-    if (type == STORE_EVENT_BULK_REVOCATION_STARTED || type == STORE_EVENT_TIME_UNVERIFIED)
-        return subscription->core_request->roles_until_us != 0;
-    if (type == STORE_EVENT_LOGIN_RENEWED || type == STORE_EVENT_LOGIN_ENDED)
-        return subscription->core_request->by_login;
-    return type == STORE_EVENT_ROLES_CHANGED || type == STORE_EVENT_DOMAINS_CHANGED || type == STORE_EVENT_LOCKED ||
-           type == STORE_EVENT_UNLOCKED || type == STORE_EVENT_DISABLED;
-}
-
 /* Sends the wanted events of a batch. Stops, with the cursor at the last event handled, when the connection is full or
  * when roles change. After a change of roles, the subscriber's permissions must be looked up again before later events
  * are sent. */
@@ -230,7 +210,7 @@ static void send_batch(struct subscription *subscription, struct ring_event **ev
     for (uint32_t i = 0; i < n && subscription->writable && !subscription->recheck; i++) {
         CHECK(events[i]->revision == subscription->revision + 1); /* G7: no event is skipped or repeated. */
         subscription->revision = events[i]->revision;
-        subscription->recheck = subscription->recheck || changes_roles(subscription, events[i]);
+        subscription->recheck = role_filter_selects(subscription->core_request, events[i]);
         if (!subscription->handler->wants(subscription, events[i]))
             continue;
         send_blob(subscription, events[i]->payload);
@@ -256,8 +236,7 @@ static void stream_events(struct subscription *subscription)
     if (subscription->core_request->roles_until_us != 0 &&
         clock_boot_us() >= subscription->core_request->roles_until_us)
         subscription->recheck = true;
-    if (subscription->handler->is_point && ring_skip_for_points(ring, subscription->epoch, &subscription->revision))
-        n = 0;
+    subscription_scheduler_end_idle(subscription);
     while (subscription->writable && !subscription->recheck && n == PUMP_BATCH) {
         uint64_t before = subscription->revision;
         if (ring_read(ring, subscription->epoch, &subscription->revision, events, PUMP_BATCH, &n) == RING_RESYNC) {
@@ -272,6 +251,8 @@ static void stream_events(struct subscription *subscription)
         submit_call(subscription, subscription->opening_op);
     else if (subscription->stage == SUBSCRIPTION_SNAPSHOT && subscription->writable)
         request_slice(subscription);
+    else if (subscription->stage == SUBSCRIPTION_STREAMING)
+        subscription_scheduler_begin_idle(subscription);
 }
 
 void subscription_pump(struct subscription *subscription)
@@ -349,9 +330,7 @@ void subscription_end(struct subscription *subscription, enum lapse_code code, c
 void subscription_end_all(struct edge *edge)
 {
     struct subscription *subscription;
-    TAILQ_FOREACH (subscription, &edge->scheduler.points.subscriptions, in_line)
-        subscription_end(subscription, LAPSE_UNAVAILABLE, subscription->handler->shutdown_message);
-    TAILQ_FOREACH (subscription, &edge->scheduler.watches.subscriptions, in_line)
+    TAILQ_FOREACH (subscription, &edge->scheduler.all, in_all)
         subscription_end(subscription, LAPSE_UNAVAILABLE, subscription->handler->shutdown_message);
 }
 

@@ -41,12 +41,14 @@ struct subscription_handler {
     /* Called when the opening call (subscription->core_request) has succeeded. Continue with subscription_stream or
      * subscription_snapshot, now or later. */
     void (*opened)(struct subscription *subscription);
-    /* Optional. Called when `core_request` has been updated with the caller's roles and visibility. */
-    void (*reauthorized)(struct subscription *subscription);
-    /* Optional. Called while OPENING, when the ring has new events or the stream is writable. */
+    /* Optional. Called while OPENING, when the subscription is served or the stream is writable. */
     void (*opening)(struct subscription *subscription);
-    /* Returns whether the subscriber receives this event. Called once for each event, in order. */
+    /* Returns whether the subscriber receives this event. Called in order, and once for each event that matches
+     * the keys. Other events may be skipped. */
     bool (*wants)(struct subscription *subscription, const struct ring_event *event);
+    /* Adds keys that match every event for which `wants` returns true or has an effect (event_filter.h). The keys may
+     * depend on `core_request`, and must not change otherwise. */
+    void (*add_keys)(struct subscription *subscription, struct event_keys *keys);
     /* Optional. Called when everything that can currently be sent has been sent. It may send more, and may end the
      * subscription. */
     void (*pumped)(struct subscription *subscription);
@@ -86,8 +88,11 @@ struct subscription {
     int64_t sent_ms; /* When the current interval between two progress marks began. */
     uint32_t holds;  /* Reference count: the stream, a call at the core, and the service's work in progress. */
     /* Owned by the edge's scheduler: */
-    uint64_t queue_order;
-    TAILQ_ENTRY(subscription) in_line, in_slot;
+    struct event_index_member in_index;
+    bool has_current_keys;            /* `in_index` has the keys for the current content of `core_request`. */
+    bool is_idle;                     /* No event from the cursor up to the scheduler's cursor matches the keys. */
+    struct subscription_queue *queue; /* The queue in which the subscription waits to be served, or NULL. */
+    TAILQ_ENTRY(subscription) in_all, in_queue, in_slot;
     uint32_t slot;
     int64_t due_ms; /* When the subscription is served even without new events. */
 };

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "node/core/core_point.h"
+#include "node/edge/event_filter.h"
 #include "node/edge/subscription.h"
 
 /* The budget of one slice (the scheduler's work in one loop iteration), in bytes of output. It corresponds to 0.1 to
@@ -15,22 +16,23 @@
 #define VISIT_COST ((size_t)256)
 /* The thread yields the CPU after running for this long. */
 #define RUN_NS (400ull * 1000)
+/* Number of events that are read from the ring at a time. */
+#define LOOKUP_BATCH 64
 
-static struct subscription_line *line_of(struct subscription_scheduler *scheduler,
-                                         const struct subscription *subscription)
+/* --- Queues ------------------------------------------------------------------------------------------------------- */
+
+static void dequeue_subscription(struct subscription *subscription)
 {
-    return subscription->handler->is_point ? &scheduler->points : &scheduler->watches;
+    if (subscription->queue != NULL)
+        TAILQ_REMOVE(subscription->queue, subscription, in_queue);
+    subscription->queue = NULL;
 }
 
-static void move_to_back(struct subscription_scheduler *scheduler, struct subscription *subscription)
+static void enqueue_subscription(struct subscription_queue *queue, struct subscription *subscription)
 {
-    subscription->queue_order = ++scheduler->last_queue_order;
-    TAILQ_INSERT_TAIL(&line_of(scheduler, subscription)->subscriptions, subscription, in_line);
-}
-
-static void dequeue_subscription(struct subscription_scheduler *scheduler, struct subscription *subscription)
-{
-    TAILQ_REMOVE(&line_of(scheduler, subscription)->subscriptions, subscription, in_line);
+    dequeue_subscription(subscription);
+    subscription->queue = queue;
+    TAILQ_INSERT_TAIL(queue, subscription, in_queue);
 }
 
 /* Puts the subscription on the timer wheel, at most one rotation ahead. A subscription that is due later is visited
@@ -46,15 +48,105 @@ static void schedule_recheck(struct subscription_scheduler *scheduler, struct su
 
 void subscription_scheduler_join(struct subscription_scheduler *scheduler, struct subscription *subscription)
 {
-    move_to_back(scheduler, subscription);
+    TAILQ_INSERT_TAIL(&scheduler->all, subscription, in_all);
     schedule_recheck(scheduler, subscription, 0);
 }
 
 void subscription_scheduler_leave(struct subscription_scheduler *scheduler, struct subscription *subscription)
 {
-    dequeue_subscription(scheduler, subscription);
+    dequeue_subscription(subscription);
+    event_index_remove(&scheduler->index, &subscription->in_index);
+    subscription->is_idle = false;
+    TAILQ_REMOVE(&scheduler->all, subscription, in_all);
     TAILQ_REMOVE(&scheduler->slots[subscription->slot], subscription, in_slot);
 }
+
+/* --- Idle subscriptions ------------------------------------------------------------------------------------------- */
+
+void subscription_scheduler_begin_idle(struct subscription *subscription)
+{
+    struct subscription_scheduler *scheduler = &subscription->edge->scheduler;
+    CHECK(subscription->stage == SUBSCRIPTION_STREAMING && !subscription->waits);
+    /* If the epochs differ, the scheduler's next read of the ring fails and queues the subscription. */
+    if (subscription->epoch != scheduler->epoch || subscription->revision < scheduler->revision)
+        return;
+    if (!subscription->has_current_keys) {
+        struct event_keys keys = {0};
+        role_filter_add_keys(subscription->core_request, &keys);
+        subscription->handler->add_keys(subscription, &keys);
+        event_index_put(&scheduler->index, &subscription->in_index, &keys);
+        subscription->has_current_keys = true;
+    }
+    event_index_arm(&subscription->in_index);
+    subscription->is_idle = true;
+}
+
+void subscription_scheduler_advance_idle(struct subscription *subscription)
+{
+    const struct subscription_scheduler *scheduler = &subscription->edge->scheduler;
+    if (subscription->is_idle && subscription->revision < scheduler->revision)
+        subscription->revision = scheduler->revision;
+}
+
+void subscription_scheduler_end_idle(struct subscription *subscription)
+{
+    subscription_scheduler_advance_idle(subscription);
+    subscription->is_idle = false;
+}
+
+void subscription_scheduler_await_any_event(struct subscription *subscription)
+{
+    CHECK(subscription->stage == SUBSCRIPTION_OPENING);
+    event_index_put(&subscription->edge->scheduler.index, &subscription->in_index,
+                    &(struct event_keys){.matches_all = true});
+    event_index_arm(&subscription->in_index);
+    subscription->has_current_keys = false;
+}
+
+/* Queues a subscription that has to read the event after the scheduler's cursor. */
+static void wake_subscription(struct subscription *subscription)
+{
+    subscription_scheduler_end_idle(subscription);
+    if (subscription->queue == NULL)
+        enqueue_subscription(&subscription->edge->scheduler.due_by_event, subscription);
+}
+
+static void on_match(struct event_index_member *member)
+{
+    wake_subscription(CONTAINER_OF(member, struct subscription, in_index));
+}
+
+/* Looks up the events after the scheduler's cursor in the index. Returns false if the ring does not have them. */
+static bool match_new_events(struct subscription_scheduler *scheduler, struct ring *ring)
+{
+    struct ring_event *events[LOOKUP_BATCH];
+    for (uint32_t n = LOOKUP_BATCH; n == LOOKUP_BATCH;) {
+        uint64_t cursor = scheduler->revision;
+        if (ring_read(ring, scheduler->epoch, &cursor, events, LOOKUP_BATCH, &n) == RING_RESYNC)
+            return false;
+        for (uint32_t i = 0; i < n; i++) {
+            struct event_keys keys = {0};
+            event_add_keys(events[i], &keys);
+            event_index_match(&scheduler->index, &keys, on_match);
+            scheduler->revision = events[i]->revision;
+            ring_event_unref(events[i]);
+        }
+    }
+    return true;
+}
+
+/* Moves the scheduler's cursor to the end of the ring. Every subscription then reads from its own cursor, and takes a
+ * snapshot if that fails. */
+static void restart_cursor(struct subscription_scheduler *scheduler, struct ring *ring)
+{
+    struct subscription *subscription;
+    uint64_t oldest = 0;
+    TAILQ_FOREACH (subscription, &scheduler->all, in_all)
+        wake_subscription(subscription);
+    ring_bounds(ring, &scheduler->epoch, &oldest, &scheduler->revision);
+}
+
+/* --- Slices ------------------------------------------------------------------------------------------------------- */
 
 static void charge_slice(struct subscription_scheduler *scheduler, size_t cost)
 {
@@ -66,23 +158,15 @@ void subscription_scheduler_spend(struct subscription_scheduler *scheduler, size
     charge_slice(scheduler, VISIT_COST + bytes);
 }
 
-static struct subscription *first_due_of(const struct subscription_line *line)
-{
-    struct subscription *subscription = TAILQ_FIRST(&line->subscriptions);
-    return subscription != NULL && subscription->queue_order <= line->goal ? subscription : NULL;
-}
-
 static struct subscription *first_due(const struct subscription_scheduler *scheduler)
 {
-    struct subscription *watch = first_due_of(&scheduler->watches), *point = first_due_of(&scheduler->points);
-    return watch == NULL || (point != NULL && point->queue_order < watch->queue_order) ? point : watch;
+    return TAILQ_FIRST(TAILQ_EMPTY(&scheduler->due_by_time) ? &scheduler->due_by_event : &scheduler->due_by_time);
 }
 
 static void serve_subscription(struct subscription_scheduler *scheduler, struct subscription *subscription,
                                const struct subscription_progress *progress)
 {
-    dequeue_subscription(scheduler, subscription);
-    move_to_back(scheduler, subscription);
+    dequeue_subscription(subscription);
     charge_slice(scheduler, VISIT_COST);
     size_t left = scheduler->left;
     subscription_serve(subscription, progress);
@@ -129,8 +213,11 @@ static void on_awake(uv_idle_t *awake)
 void subscription_scheduler_open(struct edge *edge)
 {
     struct subscription_scheduler *scheduler = &edge->scheduler;
-    TAILQ_INIT(&scheduler->watches.subscriptions);
-    TAILQ_INIT(&scheduler->points.subscriptions);
+    uint64_t oldest = 0;
+    TAILQ_INIT(&scheduler->all);
+    TAILQ_INIT(&scheduler->due_by_time);
+    TAILQ_INIT(&scheduler->due_by_event);
+    ring_bounds(core_ring(edge->core), &scheduler->epoch, &oldest, &scheduler->revision);
     for (uint32_t i = 0; i < SUBSCRIPTION_SLOTS; i++)
         TAILQ_INIT(&scheduler->slots[i]);
     CHECK(uv_check_init(edge->loop, &scheduler->slice) == 0);
@@ -140,7 +227,7 @@ void subscription_scheduler_open(struct edge *edge)
 
 void subscription_scheduler_close(struct edge *edge)
 {
-    CHECK(TAILQ_EMPTY(&edge->scheduler.watches.subscriptions) && TAILQ_EMPTY(&edge->scheduler.points.subscriptions));
+    CHECK(TAILQ_EMPTY(&edge->scheduler.all) && edge->scheduler.index.buckets == NULL);
     uv_close((uv_handle_t *)&edge->scheduler.slice, NULL);
     uv_close((uv_handle_t *)&edge->scheduler.awake, NULL);
 }
@@ -158,11 +245,8 @@ static void run_if_due(struct subscription_scheduler *scheduler)
 void subscription_scheduler_ring_grew(struct edge *edge)
 {
     struct subscription_scheduler *scheduler = &edge->scheduler;
-    uint64_t urgent_version = ring_urgent_version(core_ring(edge->core));
-    scheduler->watches.goal = scheduler->last_queue_order;
-    if (scheduler->urgent_version != urgent_version)
-        scheduler->points.goal = scheduler->last_queue_order;
-    scheduler->urgent_version = urgent_version;
+    if (!match_new_events(scheduler, core_ring(edge->core)))
+        restart_cursor(scheduler, core_ring(edge->core));
     run_if_due(scheduler);
 }
 
@@ -181,11 +265,8 @@ void subscription_scheduler_tick(struct subscription_scheduler *scheduler, int64
         TAILQ_REMOVE(slot, subscription, in_slot);
         /* The subscription is about to be served, which sets its next due time. */
         schedule_recheck(scheduler, subscription, now_ms);
-        if (subscription->due_ms <= now_ms && subscription->queue_order != 0) {
-            dequeue_subscription(scheduler, subscription);
-            TAILQ_INSERT_HEAD(&line_of(scheduler, subscription)->subscriptions, subscription, in_line);
-            subscription->queue_order = 0;
-        }
+        if (subscription->due_ms <= now_ms && subscription->queue != &scheduler->due_by_time)
+            enqueue_subscription(&scheduler->due_by_time, subscription);
     }
     run_if_due(scheduler);
 }

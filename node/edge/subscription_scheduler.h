@@ -1,19 +1,22 @@
-/* Schedules an edge's subscriptions, so that new events are sent to a few of them at a time. There are two queues, for
- * watches and for enforcement points. The subscription that has waited longer is served next.
+/* Schedules an edge's subscriptions, so that an event is sent only to those that it concerns, and to a few of them at a
+ * time.
  *
- *   least recently served                     most recently served
- *     [ d | e | f | ... | y | z | a | b | c ]   <-- a subscription moves to the back when it is served
- *       ^                     ^
- *       the next slice        goal: all up to here are due, because the ring has grown since they were served
+ * The scheduler has its own cursor in the ring, and looks up each new event in an index (event_index.h). A subscription
+ * that has sent all events is idle. Its cursor implicitly follows the scheduler's cursor, so the events that do not
+ * match its keys cost it no time and cannot push it out of the ring.
+ *
+ *   idle --an event matches: the cursor stops before it--> queued --served--> reads the ring
+ *     ^                                                                         |      |
+ *     '------------------------- it has sent all events ------------------------'      v
+ *                                                               waits for its connection or for the core, then reads
  *
  * Each loop iteration runs one slice, which serves subscriptions until a fixed budget is used. A slice's output is sent
  * before the next slice, and between two slices the loop reads requests and sends responses. Thus no request waits
  * until thousands of subscribers are served, and a connection's memory is still in the CPU cache when its bytes are
  * encrypted.
  *
- * If the ring grows before all due subscriptions have been served, the subscriptions that were already served become
- * due again, but after the others. No waiting subscription loses its position, and one that is served late gets the
- * earlier and the new events together.
+ * A subscription that was served and matches another event joins the back of the queue. No waiting subscription loses
+ * its position, and one that is served late gets the earlier and the new events together.
  *
  * All functions run on the edge's loop. */
 #ifndef LAPSE_NODE_EDGE_SUBSCRIPTION_SCHEDULER_H
@@ -24,6 +27,8 @@
 #include <sys/queue.h>
 #include <uv.h>
 
+#include "node/edge/event_index.h"
+
 struct edge;
 struct subscription;
 
@@ -32,15 +37,11 @@ TAILQ_HEAD(subscription_queue, subscription);
 #define SUBSCRIPTION_TICK_MS 50
 #define SUBSCRIPTION_SLOTS 32u
 
-struct subscription_line {
-    struct subscription_queue subscriptions; /* Sorted by `queue_order`, which is 0 for those that are due by time. */
-    uint64_t goal;                           /* Subscriptions with a `queue_order` up to this value are due. */
-};
-
 struct subscription_scheduler {
-    struct subscription_line watches, points;
-    uint64_t last_queue_order; /* Last `queue_order` assigned, across both queues. */
-    uint64_t urgent_version;   /* ring_urgent_version when the points were last made due. */
+    struct subscription_queue all;
+    struct subscription_queue due_by_time, due_by_event; /* These queues are served in this order. */
+    struct event_index index;
+    uint64_t epoch, revision; /* The cursor. All events up to it were looked up in the index. */
     /* A timer wheel with one slot per tick, for visiting each subscription independently of the ring. With thousands of
      * subscriptions, scanning a list or maintaining a heap of timers would cost more than sending their messages. */
     struct subscription_queue slots[SUBSCRIPTION_SLOTS];
@@ -56,18 +57,27 @@ void subscription_scheduler_open(struct edge *edge);
 /* Starts closing the handles. No subscription may be left. */
 void subscription_scheduler_close(struct edge *edge);
 
-/* Makes all subscriptions due because the ring has grown. Enforcement points are skipped if no new event is urgent for
- * them. */
+/* Queues the subscriptions that the ring's new events may concern. Queues all subscriptions if the ring was reset, or
+ * if it has dropped events that the scheduler has not read. */
 void subscription_scheduler_ring_grew(struct edge *edge);
 /* Records that a point has queued a message for the core. The core is woken once for all messages read in this loop
  * iteration. */
 void subscription_scheduler_message_queued(struct subscription_scheduler *scheduler);
-/* Moves the subscriptions whose `due_ms` has passed to the front. Call it every SUBSCRIPTION_TICK_MS. */
+/* Queues the subscriptions whose `due_ms` has passed. Call it every SUBSCRIPTION_TICK_MS. */
 void subscription_scheduler_tick(struct subscription_scheduler *scheduler, int64_t now_ms);
 
 /* Adds a subscription without making it due, because a new subscription catches up by itself. */
 void subscription_scheduler_join(struct subscription_scheduler *scheduler, struct subscription *subscription);
 void subscription_scheduler_leave(struct subscription_scheduler *scheduler, struct subscription *subscription);
+/* Makes a streaming subscription idle, unless its cursor is before the scheduler's cursor. Its `core_request` must not
+ * be at the core. */
+void subscription_scheduler_begin_idle(struct subscription *subscription);
+/* Moves the cursor of an idle subscription past the events that did not match. Does nothing for other subscriptions. */
+void subscription_scheduler_advance_idle(struct subscription *subscription);
+/* Like subscription_scheduler_advance_idle, but the subscription is no longer idle. Call it before reading the ring. */
+void subscription_scheduler_end_idle(struct subscription *subscription);
+/* Queues an opening subscription once, when the ring has a new event. */
+void subscription_scheduler_await_any_event(struct subscription *subscription);
 /* Charges the slice for a message of `bytes` bytes that was queued for a subscription. */
 void subscription_scheduler_spend(struct subscription_scheduler *scheduler, size_t bytes);
 

@@ -11,7 +11,7 @@
 #include "proto/policy/admin_roles.h"
 
 struct ring {
-    pthread_mutex_t lock; /* Protects all following members. Held only for pointer operations. */
+    pthread_mutex_t lock; /* Protects the members up to `confirmed_ms`. Held only for pointer operations. */
     struct ring_event **events;
     uint32_t capacity;
     size_t bytes_max;
@@ -21,9 +21,12 @@ struct ring {
     struct chain_head base_head;
     bool has_base_head;
     uint64_t newest;
-    uint64_t urgent_version;
-    uint64_t urgent_revision; /* Revision of the newest event that points need at once (see ring_urgent_version). */
-    int64_t confirmed_ms;     /* See ring_confirm. */
+    int64_t confirmed_ms; /* See ring_confirm. */
+    /* Only the thread that appends uses the following members, without the lock. */
+    uint64_t barrier; /* The barrier of the newest event that had one. */
+    /* The scope of `barrier`, as long as every event since its first one has ended a grant. Otherwise NULL. */
+    struct blob *barrier_scope;
+    size_t paced_bytes; /* The size of the paced events since the last event whose `mark_scope` covers all points. */
 };
 
 static struct slice copy_string(uint8_t **at, struct slice text)
@@ -74,6 +77,7 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
     if (event->head != NULL)
         entry->head = *event->head;
     entry->payload = payload;
+    entry->mark_scope = NULL;
     uint8_t *at = entry->text;
     entry->subject = copy_string(&at, grant->subject);
     entry->resource = copy_string(&at, grant->resource);
@@ -91,6 +95,7 @@ void ring_event_unref(struct ring_event *event)
     if (event == NULL || atomic_fetch_sub_explicit(&event->refs, 1, memory_order_acq_rel) != 1)
         return;
     blob_unref(event->payload);
+    blob_unref(event->mark_scope);
     free(event);
 }
 
@@ -139,6 +144,7 @@ void ring_free(struct ring *ring)
         return;
     drop_all(ring);
     CHECK(pthread_mutex_destroy(&ring->lock) == 0);
+    blob_unref(ring->barrier_scope);
     free(ring->events);
     free(ring);
 }
@@ -149,8 +155,6 @@ void ring_reset(struct ring *ring, uint64_t epoch, uint64_t revision, const stru
     drop_all(ring);
     ring->epoch = epoch;
     ring->base = ring->newest = revision;
-    ring->urgent_version++;
-    ring->urgent_revision = revision;
     ring->has_base_head = head != NULL;
     if (head != NULL)
         ring->base_head = *head;
@@ -164,21 +168,45 @@ void ring_set_epoch(struct ring *ring, uint64_t epoch)
     CHECK(pthread_mutex_unlock(&ring->lock) == 0);
 }
 
+static bool ends_grant(const struct ring_event *event)
+{
+    return event->type == STORE_EVENT_EXPIRED || event->type == STORE_EVENT_REVOKED ||
+           event->type == STORE_EVENT_COMPLETED || event->type == STORE_EVENT_EXHAUSTED ||
+           event->type == STORE_EVENT_DENIED || event->type == STORE_EVENT_CANCELLED ||
+           event->type == STORE_EVENT_TIMED_OUT;
+}
+
+/* Sets the event's `mark_scope`, which depends on the preceding events. A point must acknowledge the last event of a
+ * revoking command, which is one of the following:
+ * - The end of a grant or of a descendant, for any cause and possibly outside the point's scope. The resource of the
+ *   command's first event is the barrier's scope.
+ * - The completion of a bulk revocation. The event does not carry the scope, so all points are included. */
+static void set_mark_scope(struct ring *ring, struct ring_event *event)
+{
+    const bool starts_barrier = event->barrier != 0 && event->barrier != ring->barrier;
+    if (starts_barrier || !ends_grant(event)) {
+        blob_unref(ring->barrier_scope);
+        ring->barrier_scope = ends_grant(event) ? blob_new(event->resource) : NULL;
+    }
+    if (starts_barrier)
+        ring->barrier = event->barrier;
+    ring->paced_bytes += event->is_paced ? event->payload->len : 0;
+    if (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED || ring->paced_bytes >= RING_PACING_MARK_BYTES) {
+        ring->paced_bytes = 0;
+        event->mark_scope = blob_new(slice_str("*"));
+    } else if (ring->barrier_scope != NULL) {
+        event->mark_scope = blob_ref(ring->barrier_scope);
+    }
+}
+
 void ring_append(struct ring *ring, struct ring_event *event)
 {
+    set_mark_scope(ring, event);
     CHECK(pthread_mutex_lock(&ring->lock) == 0);
     CHECK(event->revision == ring->newest + 1);
     if (ring->newest - ring->base == ring->capacity)
         drop_oldest(ring);
     ring->newest = event->revision;
-    if (event->type != STORE_EVENT_POINT_REGISTERED && event->type != STORE_EVENT_POINT_ACTIVATED &&
-        event->type != STORE_EVENT_RECEIPTS && event->type != STORE_EVENT_BARRIER_COMPLETED &&
-        event->type != STORE_EVENT_SESSION_STARTED && event->type != STORE_EVENT_SESSION_ENDED &&
-        event->type != STORE_EVENT_USE_RECORDED && event->type != STORE_EVENT_EXPOSURE_RESOLVED &&
-        (event->type != STORE_EVENT_EXPOSURE_OPENED || !random_id_is_zero(&event->instance))) {
-        ring->urgent_version++;
-        ring->urgent_revision = event->revision;
-    }
     *slot_of(ring, event->revision) = event;
     ring->bytes += event_bytes(event);
     /* Always keep the newest event, whatever its size. Message sizes are bounded elsewhere. */
@@ -216,24 +244,6 @@ bool ring_head(struct ring *ring, uint64_t epoch, uint64_t revision, struct chai
         *head = at_base ? ring->base_head : (*slot_of(ring, revision))->head;
     CHECK(pthread_mutex_unlock(&ring->lock) == 0);
     return found;
-}
-
-uint64_t ring_urgent_version(struct ring *ring)
-{
-    CHECK(pthread_mutex_lock(&ring->lock) == 0);
-    uint64_t version = ring->urgent_version;
-    CHECK(pthread_mutex_unlock(&ring->lock) == 0);
-    return version;
-}
-
-bool ring_skip_for_points(struct ring *ring, uint64_t epoch, uint64_t *revision)
-{
-    CHECK(pthread_mutex_lock(&ring->lock) == 0);
-    bool skips = epoch == ring->epoch && ring->urgent_revision <= *revision && *revision <= ring->newest;
-    if (skips)
-        *revision = ring->newest;
-    CHECK(pthread_mutex_unlock(&ring->lock) == 0);
-    return skips;
 }
 
 void ring_confirm(struct ring *ring, int64_t boot_ms)

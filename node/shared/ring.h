@@ -14,6 +14,10 @@
 #include "base/bytes.h"
 #include "store/store.h"
 
+/* During a paced batch, every enforcement point gets a progress mark after this many bytes of events. The leader paces
+ * the batch by the acknowledgements of all points, including those outside its scope. */
+#define RING_PACING_MARK_BYTES (128u * 1024)
+
 /* One immutable, shared event for subscribers. The fields that filters need are stored in addition to the encoded
  * bytes. */
 struct ring_event {
@@ -34,8 +38,17 @@ struct ring_event {
     struct slice locked_resource;             /* The target of a resource lock, in `text`; empty for other events. */
     struct slice point, principal, locations; /* Set for POINT_ENDED. These point into `text`. */
     struct blob *payload;                     /* An encoded lapse.v1.WatchResponse. */
+    /* A pattern, or NULL. The leader may wait until the enforcement points whose scopes overlap it have acknowledged
+     * this revision, even if they do not receive the event. Set by ring_append. */
+    struct blob *mark_scope;
     uint8_t text[];
 };
+
+/* Returns the event's `mark_scope`. Without one, returns an empty string, which overlaps no scope. */
+static inline struct slice ring_event_mark_scope(const struct ring_event *event)
+{
+    return event->mark_scope != NULL ? blob_slice(event->mark_scope) : slice_of(NULL, 0);
+}
 
 /* Returns a new event with one reference. Takes over the caller's reference to `payload`. */
 struct ring_event *ring_event_new(const struct store_event *event, struct blob *payload);
@@ -66,15 +79,6 @@ enum ring_status ring_read(struct ring *ring, uint64_t epoch, uint64_t *revision
 
 /* Gets the audit chain's head after `revision`. Returns false if the ring doesn't hold that event. */
 bool ring_head(struct ring *ring, uint64_t epoch, uint64_t revision, struct chain_head *head);
-
-/* Returns a number that changes when the ring is reset, or when an event is appended that enforcement points need at
- * once. Events that the points themselves cause, such as registrations and receipts, do not change the number. Waking
- * every point for every such event would have a cost that is quadratic in the number of points. */
-uint64_t ring_urgent_version(struct ring *ring);
-/* Moves a point's cursor to the newest event if points need none of the events after the cursor (see
- * ring_urgent_version). Otherwise each of n points would read the registrations and receipts of all n points. Returns
- * false if the cursor is unchanged, in which case the caller continues with ring_read. */
-bool ring_skip_for_points(struct ring *ring, uint64_t epoch, uint64_t *revision);
 
 /* Records that the ring holds every event that the cluster committed before `boot_ms` (clock_boot_ms). Call it when a
  * linearizable read that began at `boot_ms` has completed. A time earlier than the recorded one is ignored. */

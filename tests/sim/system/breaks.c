@@ -6,6 +6,7 @@
 #include "client/lib/guard/guard_internal.h"
 #include "net/grpc/grpc_server.h"
 #include "node/api/point_stream.h"
+#include "node/edge/event_filter.h"
 #include "node/leases/lease_leader.h"
 #include "node/leases/lease_node_internal.h"
 #include "node/shared/renewal_gate.h"
@@ -55,6 +56,12 @@ WRAP(bool, grpc_call_send, (struct grpc_call * call, struct blob *message))
         sim_chance(30))
         return true;
     return __real_grpc_call_send(call, message);
+}
+
+WRAP(void, event_add_keys, (const struct ring_event *event, struct event_keys *keys))
+{
+    if (!is_broken(BREAK_INDEX) || event->type != STORE_EVENT_REVOKED)
+        __real_event_add_keys(event, keys);
 }
 
 /* Length of the periods into which time is divided for failover hints. In every three periods, the first reports

@@ -97,6 +97,7 @@ window_runs = [small_runs, '--with', 'low-limits,point-kill', '--without', 'chec
 stuck_runs = [exposure_runs, '--without', 'faults', '--with', 'stuck-sessions']
 system_breaks = {
   'ring': short_runs,
+  'index': short_runs,
   'freshness': [short_runs, '--with', 'slow-subscriber', '--without', 'faults'],
   'lease-point': short_runs,
   'lease-node': short_runs,

@@ -297,8 +297,8 @@ void core_point_close(struct core_point *point)
 
 struct subscription *first_subscription(void)
 {
-    CHECK(!TAILQ_EMPTY(&f.edge.scheduler.points.subscriptions));
-    return TAILQ_FIRST(&f.edge.scheduler.points.subscriptions);
+    CHECK(!TAILQ_EMPTY(&f.edge.scheduler.all));
+    return TAILQ_FIRST(&f.edge.scheduler.all);
 }
 
 struct grant_id some_grant(void)
@@ -407,7 +407,7 @@ void fixture_end(void)
         respond_to_call(f.asked[0], &f.write);
     fixture_run();
     expect(channel_closed && server_closed);
-    expect(TAILQ_EMPTY(&f.edge.scheduler.points.subscriptions), "no feed is left");
+    expect(TAILQ_EMPTY(&f.edge.scheduler.all), "no feed is left");
     expect(f.edge.reports.n_submitted == 0 && fair_queue_is_empty(&f.edge.reports.line), "nor a report");
     expect_eq(f.n_opened, f.n_closed, "every stream of the leases is closed, once");
     expect_eq(metric_get(METRIC_POINT_STREAMS), 0);

@@ -517,6 +517,7 @@ Test(point_stream, a_point_receives_no_revocation_outside_its_scope)
 
 Test(point_stream, a_mark_covers_a_revocation_that_started_before_the_stream)
 {
+    (void)append_end(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/*", newest() + 2);
     register_and_admit();
     f.n_seen = 0;
     uint64_t revision = append_end(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/test/a", newest() + 1);
@@ -530,6 +531,7 @@ Test(point_stream, a_mark_covers_a_revocation_that_started_before_the_stream)
 
 Test(point_stream, a_mark_covers_an_expiry_that_may_belong_to_an_earlier_revocation)
 {
+    (void)append_end(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/*", newest() + 2);
     register_and_admit();
     f.n_seen = 0;
     uint64_t revision = append_event(STORE_EVENT_EXPIRED, GRANT_EXPIRED, "db/test/a");
@@ -564,6 +566,56 @@ Test(point_stream, a_mark_covers_the_end_of_a_bulk_revocation)
     fixture_run();
     expect_eq(f.n_seen, 1);
     expect_eq(f.seen[0].revision, revision);
+}
+
+Test(point_stream, a_point_outside_the_scope_of_a_paced_batch_gets_a_mark_for_each_half_of_the_window)
+{
+    static char justification[1000];
+    const struct grant expired = {.state = GRANT_EXPIRED,
+                                  .resource = slice_str("db/test/a"),
+                                  .justification = slice_of(justification, sizeof justification)};
+    memset(justification, 'x', sizeof justification);
+    register_and_admit();
+    f.n_seen = 0;
+    for (size_t bytes = 0; bytes < 2 * LEASE_PACING_WINDOW_BYTES; bytes += sizeof justification) {
+        (void)append(&(struct store_event){.type = STORE_EVENT_EXPIRED, .grant = &expired});
+        fixture_iterate();
+    }
+    fixture_run();
+    expect_eq(f.n_seen, 4);
+    expect_eq(count_seen(KIND(progress)), 4);
+}
+
+Test(point_stream, a_point_does_not_read_revocations_outside_its_scope_and_its_pong_covers_them)
+{
+    register_and_admit();
+    const uint64_t before = first_subscription()->revision;
+    f.n_seen = 0;
+    for (int i = 0; i < 200; i++) { /* More events than the ring holds. */
+        (void)append_end(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/test/a", newest() + 1);
+        fixture_iterate();
+    }
+    expect_eq(first_subscription()->revision, before);
+    f.renewal = (struct lease_renewal){3000, 5};
+    send_message(&(lapse_v1_SubscribeRequest){.which_kind = SAYS(ping), .kind.ping = {1, before}});
+    expect_eq(last_seen(KIND(pong))->mark, newest());
+    const uint64_t revoked = append_end(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/prod/a", newest() + 1);
+    fixture_run();
+    expect_eq(last_seen(KIND(event))->revision, revoked);
+    expect_eq(f.n_seen, 2);
+}
+
+Test(point_stream, G7_an_idle_point_resyncs_if_the_ring_drops_events_that_the_edge_has_not_read)
+{
+    register_and_admit();
+    ring_reset(f.ring, EPOCH, newest() + 10, NULL); /* A Raft snapshot has replaced the store. */
+    subscription_scheduler_ring_grew(&f.edge);
+    fixture_run();
+    expect_eq(count_seen(KIND(resync)), 1);
+    expect_eq(last_seen(KIND(snapshot_end))->revision, newest());
+    (void)append_event(STORE_EVENT_ACTIVATED, GRANT_ACTIVE, "db/prod/a");
+    fixture_run();
+    expect_eq(count_seen(KIND(event)), 1);
 }
 
 Test(point_stream, an_idle_stream_gets_a_mark_every_second_regardless_of_pongs)

@@ -122,11 +122,12 @@ static enum lapse_code run_call(struct client *client)
     return client->code;
 }
 
+static struct core core; /* The core does not run, so the cluster membership never changes. */
+
 /* The edge's timer does not run, so connections are checked only during a reload. */
 static void set_up(void)
 {
     static struct config config = {.client.host = "127.0.0.1"};
-    static struct core core; /* The core does not run, so the cluster membership never changes. */
     (void)signal(SIGPIPE, SIG_IGN);
     expect_eq(uv_loop_init(&loop), 0);
     dir = fixture_ca("example.org");
@@ -139,6 +140,7 @@ static void set_up(void)
     expect(file != NULL && fputs("spiffe://example.org/user/dev1\n", file) >= 0 && fclose(file) == 0);
     expect(lapse_is_ok(tls_identity_load(&files, &denying, NULL)));
     admission = admission_new(&(struct admission_limits){.calls_per_principal = 9, .requests_per_second = 99});
+    core.ring = ring_new(1, 1024);
     struct edge_options options = {
         .config = &config, .core = &core, .identity = fixture_identity(dir, "node"), .admission = admission};
     expect(lapse_is_ok(edge_open(&loop, &options, &edge, NULL)));
@@ -154,6 +156,7 @@ static void tear_down(void)
     expect_eq(uv_run(&loop, UV_RUN_DEFAULT), 0);
     expect_eq(uv_loop_close(&loop), 0);
     edge_free(edge);
+    ring_free(core.ring);
     admission_free(admission);
     tls_identity_unref(denying);
     fixture_remove(dir);

@@ -14,6 +14,7 @@
 #include "node/edge/subscription.h"
 #include "proto/api/codec.h"
 #include "proto/lapse/v1/grants.pb.h"
+#include "tests/sim/prng.h"
 #include "tests/support/stream_pair.h"
 #include "tests/unit/watch_event.h"
 #include "tests/unit/unit.h"
@@ -22,14 +23,16 @@
 #define FIRST 100 /* The ring's initial revision. */
 #define WATCHES 200
 #define TURNS_MAX 1000
+#define EVENTS_MAX 4000
 
 struct watcher {
     struct edge_connection server;
     struct grpc_channel *channel;
     struct grpc_request *request;
     bool closed, opened;
-    uint64_t newest;  /* Revision of the last event. Revisions must be consecutive. */
-    uint32_t told_at; /* Loop iteration in which the last event arrived. */
+    const char *scope; /* The resource in the watch's filter, or NULL. */
+    uint64_t newest;   /* Revision of the last event. No event in the scope may be missing. */
+    uint32_t told_at;  /* Loop iteration in which the last event arrived. */
 };
 
 static struct {
@@ -42,6 +45,8 @@ static struct {
     struct mail mail;
     bool answered;
     uint32_t turn;
+    const char *resources[EVENTS_MAX]; /* The resource of each event, by its revision after FIRST. */
+    const char *guards; /* If it is set, the callers are enforcers for this scope. Otherwise they are operators. */
 } f;
 
 /* --- replacements for the edge's connections and the core --------------------------------------------------------- */
@@ -100,9 +105,27 @@ bool core_submit(struct core *core, struct core_call *call)
     CHECK(call->op == CORE_WATCH_OPEN);
     call->epoch = EPOCH;
     call->revision = newest_revision();
-    call->roles = ROLE_OPERATOR;
+    call->roles = f.guards != NULL ? ROLE_ENFORCER : ROLE_OPERATOR;
+    buf_clear(&call->guards);
+    if (f.guards != NULL)
+        CHECK(lapse_is_ok(buf_append(&call->guards, f.guards, strlen(f.guards))));
     core_call_return(call);
     return true;
+}
+
+/* Appends an event at the next revision, without waking the edge. An event without a grant is in no watch's scope. */
+static void append_to_ring(enum store_event_type type, const struct grant *grant)
+{
+    const struct store_event event = {.type = type, .revision = newest_revision() + 1, .grant = grant};
+    const struct event_message words = {.revision = event.revision, .type = (uint32_t)event.type, .grant = grant};
+    struct buf encoded;
+    CHECK(event.revision - FIRST < EVENTS_MAX);
+    f.resources[event.revision - FIRST] =
+        grant != NULL && grant->resource.len > 0 ? (const char *)grant->resource.data : "";
+    buf_init(&encoded, LIMIT_MESSAGE_OUT);
+    CHECK(lapse_is_ok(encode_watch_event(EPOCH, &words, &encoded)));
+    ring_append(f.ring, ring_event_new(&event, blob_new(buf_slice(&encoded))));
+    buf_free(&encoded);
 }
 
 /* Appends an event of about `bytes` at the next revision. */
@@ -110,17 +133,16 @@ static void append_event(size_t bytes)
 {
     uint8_t *text = mem_calloc(1, bytes + 1);
     memset(text, 'x', bytes);
-    const struct grant grant = {.state = GRANT_ACTIVE, .justification = slice_of(text, bytes)};
-    const struct store_event event = {
-        .type = STORE_EVENT_ACTIVATED, .revision = newest_revision() + 1, .grant = &grant};
-    const struct event_message words = {.revision = event.revision, .type = (uint32_t)event.type, .grant = &grant};
-    struct buf encoded;
-    buf_init(&encoded, LIMIT_MESSAGE_OUT);
-    CHECK(lapse_is_ok(encode_watch_event(EPOCH, &words, &encoded)));
-    ring_append(f.ring, ring_event_new(&event, blob_new(buf_slice(&encoded))));
-    buf_free(&encoded);
+    append_to_ring(STORE_EVENT_ACTIVATED,
+                   &(struct grant){.state = GRANT_ACTIVE, .justification = slice_of(text, bytes)});
     free(text);
     subscription_scheduler_ring_grew(&f.edge);
+}
+
+/* Appends the activation of a grant, without waking the edge. `resource` must be a static string. */
+static void append_activation(const char *resource)
+{
+    append_to_ring(STORE_EVENT_ACTIVATED, &(struct grant){.state = GRANT_ACTIVE, .resource = slice_str(resource)});
 }
 
 /* --- the unary call ----------------------------------------------------------------------------------------------- */
@@ -158,6 +180,16 @@ static struct slice field_of(struct slice message, uint32_t number, uint64_t *va
     return slice_of(NULL, 0);
 }
 
+/* Returns the revision of the watcher's next event according to a full scan, or 0 if it has received all events. */
+static uint64_t find_next_revision(const struct watcher *watcher)
+{
+    for (uint64_t revision = watcher->newest + 1, last = newest_revision(); revision <= last; revision++)
+        if (watcher->scope == NULL ||
+            resource_overlaps(slice_str(watcher->scope), slice_str(f.resources[revision - FIRST])))
+            return revision;
+    return 0;
+}
+
 static void on_message(struct grpc_request *request, struct slice message)
 {
     struct watcher *watcher = grpc_request_owner(request);
@@ -168,7 +200,7 @@ static void on_message(struct grpc_request *request, struct slice message)
         return;
     }
     (void)field_of(event, lapse_v1_Event_revision_tag, &revision);
-    expect_eq(revision, watcher->newest + 1, "expected once and in order, but %llu follows %llu",
+    expect_eq(revision, find_next_revision(watcher), "expected once and in order, but %llu follows %llu",
               (unsigned long long)revision, (unsigned long long)watcher->newest);
     watcher->newest = revision;
     watcher->told_at = f.turn;
@@ -220,11 +252,16 @@ static void begin_connection(struct watcher *watcher, const struct grpc_method *
     watcher->channel = grpc_channel_new(&f.loop, a, &options, &client_handler, watcher);
 }
 
-static void start_call(struct watcher *watcher, const char *path)
+static void send_request(struct watcher *watcher, const char *path, struct slice request)
 {
     static const struct grpc_request_handler handler = {.on_message = on_message, .on_end = on_end};
-    CHECK(lapse_is_ok(grpc_channel_call(watcher->channel, path, NULL, slice_of(NULL, 0), false, -1, &handler, watcher,
-                                        &watcher->request)));
+    CHECK(lapse_is_ok(
+        grpc_channel_call(watcher->channel, path, NULL, request, false, -1, &handler, watcher, &watcher->request)));
+}
+
+static void start_call(struct watcher *watcher, const char *path)
+{
+    send_request(watcher, path, slice_of(NULL, 0));
 }
 
 static void setup(void)
@@ -268,7 +305,7 @@ static void teardown(void)
     for (int i = 0; i < WATCHES; i++)
         end_connection(&f.watchers[i]);
     end_connection(&f.asker);
-    expect(TAILQ_EMPTY(&f.edge.scheduler.watches.subscriptions), "no feed is left in the line");
+    expect(TAILQ_EMPTY(&f.edge.scheduler.all), "no feed is left in the line");
     admission_free(f.edge.admission);
     subscription_scheduler_close(&f.edge);
     mailbox_close(&f.edge.mailbox);
@@ -385,4 +422,90 @@ Test(subscription_scheduler, G8_a_subscriber_that_does_not_read_blocks_no_other)
         grpc_request_pause(f.watchers[i].request, false);
     }
     (void)until_all_are_at(FIRST + 200);
+}
+
+/* Replaces the watch with one that has a scope and starts after `revision`. */
+static void reopen_watch(struct watcher *watcher, const char *scope, uint64_t revision)
+{
+    lapse_v1_WatchRequest request = {.epoch = EPOCH, .revision = revision, .has_scope = true};
+    struct buf bytes;
+    grpc_request_cancel(watcher->request);
+    while (watcher->request != NULL)
+        run_iteration();
+    (void)snprintf(request.scope.resource, sizeof request.scope.resource, "%s", scope);
+    buf_init(&bytes, LIMIT_MESSAGE_IN);
+    CHECK(lapse_is_ok(proto_encode(lapse_v1_WatchRequest_fields, &request, &bytes)));
+    watcher->scope = scope;
+    watcher->newest = revision;
+    send_request(watcher, "/lapse.v1.Grants/Watch", buf_slice(&bytes));
+    buf_free(&bytes);
+}
+
+static uint32_t count_queued(void)
+{
+    uint32_t n = 0;
+    const struct subscription *subscription;
+    TAILQ_FOREACH (subscription, &f.edge.scheduler.all, in_all)
+        n += subscription->queue != NULL;
+    return n;
+}
+
+Test(subscription_scheduler, an_event_queues_only_the_watches_in_its_scope)
+{
+    for (int i = 0; i < WATCHES; i++)
+        reopen_watch(&f.watchers[i], i < 3 ? "db/a" : "ssh/*", FIRST);
+    run_iterations(20);
+    for (int k = 0; k < 1100; k++) { /* More events than the ring holds. */
+        append_activation("db/a");
+        subscription_scheduler_ring_grew(&f.edge);
+        expect_eq(count_queued(), 3);
+        run_iteration();
+    }
+    append_activation("*");
+    subscription_scheduler_ring_grew(&f.edge);
+    (void)until_all_are_at(newest_revision());
+}
+
+Test(subscription_scheduler, G7_a_watch_receives_the_events_of_a_scope_that_its_caller_gains)
+{
+    f.guards = "db/a";
+    for (int i = 0; i < WATCHES; i++)
+        reopen_watch(&f.watchers[i], "", FIRST);
+    run_iterations(20);
+    f.guards = "db/b";
+    for (int i = 0; i < WATCHES; i++)
+        f.watchers[i].scope = f.guards;
+    append_to_ring(STORE_EVENT_ROLES_CHANGED, NULL);
+    subscription_scheduler_ring_grew(&f.edge);
+    run_iterations(50);
+    append_activation("db/b");
+    subscription_scheduler_ring_grew(&f.edge);
+    (void)until_all_are_at(newest_revision());
+}
+
+/* The edge is woken late, so subscriptions are often ahead of the scheduler's cursor. */
+Test(subscription_scheduler, G7_watches_with_random_scopes_receive_the_events_that_a_full_scan_finds)
+{
+    static const char *const patterns[] = {"db/*", "db/a", "db/a/*", "db/a/x", "db/b", "ssh/*", "ssh/a", "web"};
+    struct prng prng = {1};
+    for (int i = 0; i < WATCHES; i++)
+        reopen_watch(&f.watchers[i], patterns[i % (int)ARRAY_LEN(patterns)], FIRST);
+    for (int step = 0; step < 900; step++) {
+        if (prng_chance(&prng, 3))
+            append_to_ring(STORE_EVENT_LOCKED, NULL);
+        else
+            append_activation(patterns[prng_below(&prng, ARRAY_LEN(patterns))]);
+        if (prng_chance(&prng, 50))
+            subscription_scheduler_ring_grew(&f.edge);
+        if (prng_chance(&prng, 10))
+            subscription_scheduler_tick(&f.edge.scheduler, INT64_MAX);
+        struct watcher *watcher = &f.watchers[prng_below(&prng, WATCHES)];
+        if (prng_chance(&prng, 30))
+            reopen_watch(watcher, patterns[prng_below(&prng, ARRAY_LEN(patterns))], watcher->newest);
+        run_iterations((int)prng_below(&prng, 4));
+    }
+    subscription_scheduler_ring_grew(&f.edge);
+    run_iterations(TURNS_MAX);
+    for (int i = 0; i < WATCHES; i++)
+        expect_eq(find_next_revision(&f.watchers[i]), 0, "watcher %d", i);
 }

@@ -171,15 +171,3 @@ Test(ring, G7_gapless_readers_on_other_threads_see_no_gap)
     }
     ring_free(ring);
 }
-
-Test(ring, the_use_of_a_grant_wakes_no_enforcement_point)
-{
-    struct ring *ring = ring_with(8, 1);
-    const uint64_t before = ring_urgent_version(ring);
-    const struct store_event used = {.revision = 2, .type = STORE_EVENT_USE_RECORDED};
-    ring_append(ring, ring_event_new(&used, blob_new(slice_str("use"))));
-    expect_eq(ring_urgent_version(ring), before);
-    append_event(ring, 3);
-    expect_neq(ring_urgent_version(ring), before);
-    ring_free(ring);
-}
