@@ -23,6 +23,8 @@
 #define CHECK_MS 500
 #define CHECK_TOTAL_MS 30000
 #define HEAD_EVERY_MS 30000
+/* HEAD_EVERY_MS divided by the golden ratio. Its consecutive multiples are spread evenly over the interval. */
+#define HEAD_PHASE_STEP_MS 18541
 
 /* --- Checking the point's history --------------------------------------------------------------------------------- */
 
@@ -212,8 +214,12 @@ void point_send_head(struct point_stream *stream, int64_t now_ms)
     struct blob *head = revision == stream->head_revision || early ? NULL : audit_head(audit);
     if (head == NULL)
         return;
+    /* The first interval is shortened by an amount that differs between points. Otherwise the points that have
+     * connected together would receive all later heads together, and each such burst would delay the events behind
+     * it. */
+    const uint64_t phase_ms = stream->registered_revision % HEAD_EVERY_MS * HEAD_PHASE_STEP_MS % HEAD_EVERY_MS;
+    stream->head_ms = stream->head_revision == 0 ? now_ms - (int64_t)phase_ms : now_ms;
     stream->head_revision = revision;
-    stream->head_ms = now_ms;
     struct buf bytes;
     buf_init(&bytes, LIMIT_SIGNED_HEAD * 2);
     struct wire_writer writer = wire_writer(&bytes);

@@ -104,7 +104,7 @@ struct point_stream {
     int64_t check_ms;            /* When `check` was submitted. */
     uint64_t membership_version; /* Version of the cluster membership that was last sent to the point. */
     uint64_t head_revision;      /* Revision of the last signed head that was sent to the point, or 0. */
-    int64_t head_ms;             /* When the last signed head was sent. */
+    int64_t head_ms;             /* When the interval until the next signed head began. */
 
     bool has_batch; /* A batch of grant uses from this point is in flight. */
     struct h2_budget pings, messages, refusals, urgent_reports;

@@ -170,3 +170,27 @@ Test(point_heads, the_newest_head_is_sent_once_and_at_most_every_30_seconds)
     expect_eq(count_seen(KIND(head)), 2);
     expect_eq(last_seen(KIND(head))->revision, 105);
 }
+
+/* Returns the number of seconds until the point receives a head with this revision. */
+static int wait_for_head(uint64_t revision)
+{
+    int seconds = 0;
+    make_head(revision);
+    for (f.n_seen = 0; count_seen(KIND(head)) == 0 && seconds < 100; seconds++) {
+        f.now_ms += 1000;
+        send_ping((uint64_t)f.now_ms);
+        fixture_tick();
+        fixture_run();
+    }
+    return seconds;
+}
+
+Test(point_heads, the_first_interval_between_heads_depends_on_the_registration_and_later_ones_do_not)
+{
+    f.has_audit = true;
+    f.registered_revision = 1;
+    register_and_admit();
+    expect_eq(wait_for_head(100), 1);
+    expect_eq(wait_for_head(101), 12);
+    expect_eq(wait_for_head(102), 30);
+}
