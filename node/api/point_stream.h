@@ -9,6 +9,7 @@
 #include "net/http2/h2_budget.h"
 #include "node/audit/audit.h"
 #include "node/core/core_point.h"
+#include "node/edge/event_filter.h"
 #include "node/edge/subscription.h"
 #include "proto/lapse/v1/enforcement.pb.h"
 
@@ -59,7 +60,7 @@ struct point_stream {
     struct random_id instance;
     char id[LIMIT_POINT_ID + 1];
     uint32_t lease_ms;
-    struct slice locations;           /* The point's locations, as encoded in its registration. */
+    struct point_filter filter;
     int64_t last_message_ms;          /* When the last message arrived. */
     bool has_report;                  /* An ExposureReport of this point is in flight. */
     struct point_write *registration; /* The pending write of the registration. NULL once that write has started. */
@@ -74,17 +75,15 @@ struct point_stream {
     /* The revisions that the point has received and enforced, as last forwarded to the core. */
     uint64_t received, enforced;
     bool marks_in_pongs; /* The point confirms revisions in its pings, so progress marks can be sent in the pongs. */
-    uint64_t barrier;    /* The newest barrier seen in an event. */
-    bool in_revocation;  /* `barrier` may wait for this point, and every event since its first one has ended a grant. */
     /* Events that a barrier may wait for were filtered out, so the point must be sent a progress mark with their
      * revision. */
     bool owes_mark;
-    size_t skipped_bytes; /* The size of the paced events that were filtered out since the last event or mark. */
     /* `left`: the point has announced its shutdown. `left_open`: it has reported sessions that it did not terminate. */
     bool left, left_open;
     int64_t left_ms; /* When the point announced its shutdown. */
     bool gone;       /* The instance is deregistered. */
 
+    lapse_v1_Ack early_ack;       /* Registration.ack. It counts only once the stream has resumed. */
     uint64_t early_ping_sequence; /* The newest ping that arrived before the stream was served, or 0. */
     /* While the stream is not writable, only the pong for the newest ping is kept. */
     bool owes_pong;
@@ -105,7 +104,7 @@ struct point_stream {
     int64_t check_ms;            /* When `check` was submitted. */
     uint64_t membership_version; /* Version of the cluster membership that was last sent to the point. */
     uint64_t head_revision;      /* Revision of the last signed head that was sent to the point, or 0. */
-    int64_t head_ms;             /* When the last signed head was sent. */
+    int64_t head_ms;             /* When the interval until the next signed head began. */
 
     bool has_batch; /* A batch of grant uses from this point is in flight. */
     struct h2_budget pings, messages, refusals, urgent_reports;
@@ -151,9 +150,10 @@ void point_send_head(struct point_stream *stream, int64_t now_ms);
 /* point_messages.c: handles a message that follows the point's registration. Closes the stream if the message is not
  * allowed. */
 void point_handle(struct point_stream *stream, struct slice message);
-/* Handles a ping that the point has sent together with its registration, which saves a round trip. Call it when the
- * stream starts to serve events. `ping_ms` is the boot time at which the ping arrived. */
-void point_handle_early_ping(struct point_stream *stream, int64_t ping_ms);
+/* Handles the acknowledgement and the ping that the point has sent together with its registration, each of which saves
+ * a round trip. Call it only after the history check, when the stream has resumed from the point's cache. `ping_ms` is
+ * the boot time at which the ping arrived. */
+void point_handle_early_messages(struct point_stream *stream, int64_t ping_ms);
 /* Parses the first message into the subscription's first core call and into `write`. Fails with INVALID_ARGUMENT or
  * OUT_OF_RANGE. */
 lapse_result point_parse_registration(struct point_stream *stream, struct slice message, struct point_write *write,

@@ -8,11 +8,13 @@
 #include "base/check.h"
 #include "bench/peers/etcd/etcd_messages.h"
 #include "bench/peers/kinds.h"
+#include "bench/peers/peer_query.h"
 
 #define OPEN_MS 1000 /* Timeout for connecting to a node. It is short, because an unresponsive node is retried. */
 #define QUERY_TIMEOUT_MS 2000
+#define METRICS_SIZE (1u << 20)
 
-enum port { CLIENT, PEER, N_PORTS };
+enum port { CLIENT, PEER = PEER_MEMBER_PORT, N_PORTS };
 
 /* "tuned" has Lapse's heartbeat interval, and its shortest timeout for a silent leader. "checkpoint" replicates the
  * remaining time of leases. */
@@ -85,10 +87,31 @@ static lapse_result wait_for_leader(struct system *system, uint32_t *node, struc
     return result;
 }
 
+/* Reads the value that follows `prefix` in the node's page /metrics. */
+static lapse_result scrape_metric(struct system *system, uint32_t node, const char *prefix, double *value,
+                                  struct lapse_error *error)
+{
+    char *page = mem_alloc(METRICS_SIZE);
+    lapse_result result =
+        peer_query(peer_of(system)->address[node - 1], "GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n", NULL, page,
+                   METRICS_SIZE, error);
+    const char *line = strstr(page, prefix);
+    if (lapse_is_ok(result) && line == NULL)
+        result = lapse_fail(error, LAPSE_NOT_FOUND, "this version of etcd lacks the metric %s", prefix + 1);
+    else if (lapse_is_ok(result))
+        *value = strtod(line + strlen(prefix), NULL);
+    free(page);
+    return result;
+}
+
 static lapse_result read_metric(struct system *system, uint32_t node, const char *name, double *value,
                                 struct lapse_error *error)
 {
     struct etcd_status status;
+    if (strcmp(name, "entries") == 0)
+        return scrape_metric(system, node, "\netcd_server_proposals_committed_total ", value, error);
+    if (strcmp(name, "syncs") == 0)
+        return scrape_metric(system, node, "\netcd_disk_wal_fsync_duration_seconds_count ", value, error);
     /* The database size is not reported, because it lags behind the writes and includes freed space. */
     if (strcmp(name, "elections") != 0)
         return lapse_fail(error, LAPSE_NOT_FOUND, "etcd has no metric %s", name);
@@ -120,13 +143,13 @@ static lapse_result start_node(struct etcd_system *etcd, uint32_t node, struct l
     char members[SYSTEM_NODES_MAX * 40] = "";
     for (uint32_t i = 0; i < peer->system.n_nodes; i++)
         cstr_append(members, sizeof members, "%snode%u=http://127.0.0.1:%u", i == 0 ? "" : ",", i + 1,
-                    peer->ports[i][PEER]);
+                    peer->member_ports[i]);
     peer_add_location_arg(&args, "--name=node%u", node);
     peer_add_location_arg(&args, "--data-dir=%s/node%u", peer->system.dir, node);
     peer_add_location_arg(&args, "--listen-client-urls=http://127.0.0.1:%u", ports[CLIENT]);
     peer_add_location_arg(&args, "--advertise-client-urls=http://127.0.0.1:%u", ports[CLIENT]);
     peer_add_location_arg(&args, "--listen-peer-urls=http://127.0.0.1:%u", ports[PEER]);
-    peer_add_location_arg(&args, "--initial-advertise-peer-urls=http://127.0.0.1:%u", ports[PEER]);
+    peer_add_location_arg(&args, "--initial-advertise-peer-urls=http://127.0.0.1:%u", peer->member_ports[node - 1]);
     peer_add_location_arg(&args, "--initial-cluster=%s", members);
     add_tuning_flags(&peer->system, &args);
     return peer_start_node(&etcd->peer, node, &args, error);
