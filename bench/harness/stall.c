@@ -19,6 +19,15 @@ struct stall_item stall_find_slowest(const struct stall_item *items, size_t n, i
     return slowest;
 }
 
+int64_t stall_sum_overlaps(const struct stall_item *items, size_t n, int64_t from_ns, int64_t until_ns)
+{
+    int64_t sum_ns = 0;
+    for (size_t i = 0; i < n; i++)
+        if (stall_overlaps(&items[i], from_ns, until_ns))
+            sum_ns += min_i64(items[i].done_ns, until_ns) - max_i64(items[i].due_ns, from_ns);
+    return sum_ns;
+}
+
 static bool is_slow(const struct stall_item *item, int64_t slow_ns)
 {
     return item->done_ns == 0 ? item->due_ns != 0 : item->done_ns - item->due_ns >= slow_ns;

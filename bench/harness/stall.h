@@ -16,6 +16,8 @@ struct stall_item {
 bool stall_overlaps(const struct stall_item *item, int64_t from_ns, int64_t until_ns);
 /* Returns the slowest of the items that overlap this period, or a zeroed item if there is none. */
 struct stall_item stall_find_slowest(const struct stall_item *items, size_t n, int64_t from_ns, int64_t until_ns);
+/* Returns the total time that the items were in flight within this period. */
+int64_t stall_sum_overlaps(const struct stall_item *items, size_t n, int64_t from_ns, int64_t until_ns);
 
 /* Finds the next incident from index *first on. An incident is a sequence of slow items, which took at least `slow_ns`
  * or never completed, without a second of normal operation between them. Sets *first to its first item and returns its

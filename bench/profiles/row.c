@@ -46,12 +46,13 @@ struct row {
     uint64_t revocations;
     struct samples latencies[STAGES], generator_lags, relay_lags, probe_syncs;
     struct samples slowest[STAGES], slowest_in_repair[STAGES]; /* One sample for each round. */
-    /* The row's slowest revocation, and the longest sync of the disk probe while that was in flight. */
+    /* The row's slowest revocation, and how much of that time the disk probe spent waiting for its syncs. */
     int64_t longest_ns, disk_pause_ns;
     json_t *timeline;
     struct workload_counts counts;
     int64_t duration_ns, cpu_ns[CPU_USERS];
     double needless_elections, entries, syncs, backlog_growth; /* NAN if unknown. */
+    double second_streams;                                     /* The smallest number before a fault; NAN if unknown. */
     uint32_t points_at_victim;                                 /* The sum over the rounds. */
 };
 
@@ -100,20 +101,42 @@ static void add_usage(struct row *row, int sign)
 
 /* --- Before a round ----------------------------------------------------------------------------------------------- */
 
-/* Waits until the points have replaced the standby connections that the previous fault has used up. In production,
- * faults are much further apart than these rounds. After a timeout, the round is measured without them. */
-static void await_standby_connections(const struct row *row)
+static double read_metric(struct system *system, uint32_t node, const char *name)
+{
+    double value;
+    const bool is_known =
+        system->kind->metric != NULL && lapse_is_ok(system->kind->metric(system, node, name, &value, NULL));
+    return is_known ? value : NAN;
+}
+
+/* Returns the sum of a metric over the nodes, or NAN if one of them does not report it. */
+static double sum_metric(struct system *system, const char *name)
+{
+    double sum = 0;
+    for (uint32_t node = 1; node <= system->n_nodes; node++)
+        sum += read_metric(system, node, name);
+    return sum;
+}
+
+/* Waits until the points have replaced the standby connections and the second streams that the previous fault has used
+ * up. In production, faults are much further apart than these rounds. After a timeout, the round is measured without
+ * them. */
+static void await_standby_connections(struct row *row)
 {
     const int64_t until_ns = bench_now_ns() + STANDBY_TIMEOUT_MS * BENCH_NS_PER_MS;
+    const uint32_t points = row->options->points;
+    double second_streams = NAN;
     for (; bench_now_ns() < until_ns && !bench_interrupted(); bench_pause_ms(POLL_MS)) {
-        double sum = 0, value;
-        for (uint32_t node = 1; node <= row->system->n_nodes; node++)
-            if (lapse_is_ok(row->system->kind->metric(row->system, node, "lapse_standby_connections", &value, NULL)))
-                sum += value;
-        /* The metric also counts the revoking clients, so it could hide a distant point that still has none. */
-        if (sum >= row->options->points && relay_count_clients(row->system->relay) >= 2 * row->options->distant_points)
-            return;
+        second_streams = sum_metric(row->system, "lapse_second_streams");
+        row->workload->has_second_streams |= second_streams > 0;
+        /* The metric of the standby connections also counts the revoking clients, so it could hide a distant point that
+         * still has none. */
+        if (sum_metric(row->system, "lapse_standby_connections") >= points &&
+            relay_count_clients(row->system->relay) >= 2 * row->options->distant_points &&
+            (!row->workload->has_second_streams || second_streams >= points))
+            break;
     }
+    row->second_streams = fmin(row->second_streams, second_streams);
 }
 
 /* Selects the node with the most enforcement points, and moves the leadership to or from it. Points do not return to a
@@ -150,23 +173,14 @@ static lapse_result select_victim(struct row *row, struct round *round, struct l
     return select_busiest_node(row, leader, &round->victim, error);
 }
 
-static double read_metric(struct system *system, uint32_t node, const char *name)
-{
-    double value;
-    const bool is_known =
-        system->kind->metric != NULL && lapse_is_ok(system->kind->metric(system, node, name, &value, NULL));
-    return is_known ? value : NAN;
-}
-
 static lapse_result read_counters(struct system *system, struct counters *counters, struct lapse_error *error)
 {
     uint32_t leader = 0;
     const lapse_result result = system->kind->leader(system, &leader, error);
     if (!lapse_is_ok(result))
         return result;
-    *counters = (struct counters){read_metric(system, leader, "elections"), read_metric(system, leader, "entries")};
-    for (uint32_t node = 1; node <= system->n_nodes; node++)
-        counters->syncs += read_metric(system, node, "syncs");
+    *counters = (struct counters){read_metric(system, leader, "elections"), read_metric(system, leader, "entries"),
+                                  sum_metric(system, "syncs")};
     return result;
 }
 
@@ -230,9 +244,8 @@ static void record_disk_probe(struct row *row, struct disk_probe *probe, struct 
     for (size_t i = 0; i < n; i++)
         add_latency(&row->probe_syncs, syncs[i]);
     if (slowest.done_ns - slowest.due_ns > row->longest_ns) {
-        const struct stall_item pause = stall_find_slowest(syncs, n, slowest.due_ns, slowest.done_ns);
         row->longest_ns = slowest.done_ns - slowest.due_ns;
-        row->disk_pause_ns = pause.done_ns - pause.due_ns;
+        row->disk_pause_ns = stall_sum_overlaps(syncs, n, slowest.due_ns, slowest.done_ns);
     }
     free(syncs);
 }
@@ -422,6 +435,8 @@ static void add_counts(const struct row *row, json_t *json)
     set_count(json, "wrong_terminations", counts.wrong_terminations);
     set_count(json, "omitted_sessions", counts.omitted_sessions);
     set_real(json, "backlog_growth", row->backlog_growth);
+    if (!isnan(row->second_streams))
+        set_count(json, "second_streams", (uint64_t)row->second_streams);
     if (row->points_at_victim > 0 && row->rounds > 0)
         set_count(json, "points_at_failed_node", (row->points_at_victim + row->rounds / 2) / row->rounds);
 }
@@ -482,8 +497,12 @@ lapse_result row_measure(struct workload *workload, const struct row_options *op
     const struct fault *fault = options->fault;
     struct system *system = workload->bench->system;
     const bool is_running_cluster = workload->bench->options.endpoints != NULL;
-    struct row row = {
-        .options = options, .workload = workload, .system = system, .timeline = json_array(), .backlog_growth = NAN};
+    struct row row = {.options = options,
+                      .workload = workload,
+                      .system = system,
+                      .timeline = json_array(),
+                      .backlog_growth = NAN,
+                      .second_streams = NAN};
     struct parts *parts = fault->run == NULL ? parts_begin(system) : NULL;
     workload->rate = options->rate;
     snprintf(row.step, sizeof row.step, "%s: round", fault->label);

@@ -48,6 +48,7 @@ struct workload {
     int64_t start_ns;               /* When the first revocation of the current round was due. */
     struct revocation *revocations; /* The results of the last round that has finished. */
     uint32_t n_revocations;
+    bool has_second_streams; /* A point has had one, so both its guard and the nodes support and enable them. */
 };
 
 struct workload_ops {

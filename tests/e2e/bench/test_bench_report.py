@@ -99,7 +99,8 @@ class ReportTest(unittest.TestCase):
                 self.assertGreaterEqual(row["enforced"]["p50"], FARTHEST_MS)
                 self.assertGreaterEqual(row["last"]["p50"], FARTHEST_MS / 2)
                 self.assertEqual([name for name in ("entries", "syncs", "cpu") if row["cost"][name] <= 0], [])
-                self.assertLessEqual(row["disk_pause"], row["disk_probe"]["max"])
+                self.assertLessEqual(row["disk_pause"], row["enforced"]["max"])
+                self.assertGreater(row["disk_probe"]["n"], 0)
                 if fault != "none":
                     self.check_slowest(row)
                 if fault not in ("none", "rolling-restart"):

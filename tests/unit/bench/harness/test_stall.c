@@ -59,6 +59,12 @@ Test(stall, progress_of_unaffected_operations_does_not_hide_a_stall)
     expect_eq(find_slowest_ms(items, 503, 1000), 260);
 }
 
+Test(stall, only_the_time_within_a_period_counts_towards_its_sum)
+{
+    const struct stall_item syncs[] = {{10, 20}, {30, 60}, {70, 80}, {90, 200}, {210, 220}};
+    expect_eq(stall_sum_overlaps(syncs, ARRAY_LEN(syncs), 50, 100), 10 + 10 + 10);
+}
+
 Test(stall, one_fault_is_one_incident_although_only_every_third_item_is_slow)
 {
     struct stall_item items[N];
