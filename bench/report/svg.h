@@ -15,7 +15,7 @@ extern const char *const svg_decade_labels[SVG_DECADES + 1];
 
 void svg_begin(FILE *out, const char *title, double height);
 void svg_end(FILE *out);
-/* Writes a text whose vertical centre is `y`. `anchor` is "start", "middle" or "end". */
+/* Writes a label whose vertical centre is `y`. `anchor` is "start", "middle" or "end". */
 void svg_draw_text(FILE *out, double x, double y, const char *anchor, const char *text);
 void svg_draw_line(FILE *out, double x1, double y1, double x2, double y2, const char *colour, int width);
 
