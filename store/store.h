@@ -145,6 +145,9 @@ struct store_outcome {
     int64_t time_ms; /* Cluster time at which the command took effect. */
     bool repeated;
     uint32_t n_events;
+    /* For COMMAND_RECORD_REPORTS, bit i is set if report i was rejected. The command itself succeeds nevertheless, and
+     * has `repeated` set if no report took effect. */
+    uint64_t rejected_reports;
 };
 
 typedef void (*store_event_cb)(void *arg, const struct store_event *event);

@@ -80,8 +80,20 @@ lapse_result command_decode(struct slice bytes, struct command *command) LAPSE_M
 /* Returns the arguments of SET_ROLE_EXPIRY, or those of SET_ROLES without owner, expiry time and reason. */
 struct command_set_role_expiry command_role_change(const struct command *command);
 
-/* Returns true if an encoded command has an idempotency key, without decoding the rest. */
+/* Returns true if an encoded command has an idempotency key, without decoding the rest. That includes
+ * COMMAND_RECORD_REPORTS, each of whose reports has its own key. */
 bool command_has_key(struct slice bytes);
+
+/* Maximum number of reports in one COMMAND_RECORD_REPORTS. The command's outcome has one bit for each. */
+#define REPORTS_PER_COMMAND 64u
+/* Maximum size of the `reports` of that command. The remainder is for the two tags and lengths that enclose them. */
+#define REPORTS_BYTES_MAX (LIMIT_COMMAND_BYTES - 16u)
+/* Appends an encoded REPORT_SESSION_START, REPORT_SESSION_END or RECORD_USE to the buffer that becomes a command's
+ * `reports`. Returns RESOURCE_EXHAUSTED, and appends nothing, if the buffer is full. */
+lapse_result reports_add(struct buf *reports, struct slice report) LAPSE_MUST_USE;
+/* Removes the first report from the list and decodes it. Returns false, and leaves the list unchanged, at the end or if
+ * the report is malformed. A list that command_decode() has accepted contains no malformed report. */
+bool reports_next(struct slice *reports, struct command *report);
 
 /* Appends a receipt to the buffer that becomes a command's `receipts`. A command holds at most
  * LIMIT_RECEIPTS_PER_COMMAND receipts. Returns RESOURCE_EXHAUSTED if the receipt must go into the next command. */

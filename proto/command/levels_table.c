@@ -30,6 +30,16 @@ const struct level_field level_fields[] = {
     {&layout_disk_advance_command, 2, LEVEL_THIRD},
     {&layout_disk_command, COMMAND_RECORD_CLOCK_OFFSET, LEVEL_THIRD},
     {&layout_disk_record_clock_offset_command, 1, LEVEL_THIRD},
+    {&layout_disk_command, COMMAND_RECORD_REPORTS, LEVEL_THIRD},
+    {&layout_disk_record_reports_command, 1, LEVEL_THIRD},
+    {&layout_disk_reports, 1, LEVEL_THIRD},
+    {&layout_disk_report, COMMAND_REPORT_SESSION_START, LEVEL_THIRD},
+    {&layout_disk_report, COMMAND_REPORT_SESSION_END, LEVEL_THIRD},
+    {&layout_disk_report, COMMAND_RECORD_USE, LEVEL_THIRD},
+    {&layout_disk_report, 1001, LEVEL_THIRD},
+    {&layout_disk_report, 1002, LEVEL_THIRD},
+    {&layout_disk_report, 1003, LEVEL_THIRD},
+    {&layout_disk_report, 1004, LEVEL_THIRD},
     {NULL, 0, 0},
 };
 

@@ -126,6 +126,7 @@ static lapse_result run_command(struct apply *apply)
     outcome->repeated = false;
     outcome->revision = 0;
     outcome->n_events = 0;
+    outcome->rejected_reports = 0;
     outcome->grant = command_get_grant(apply->command);
     outcome->time_ms = apply->now_ms;
     slot_paths(apply->store, apply->command, &paths);
@@ -179,4 +180,45 @@ void store_apply(struct store *store, const struct command *command, int64_t tim
 
     (void)run_command(&apply);
     (void)transition_trim(store);
+}
+
+/* --- RECORD_REPORTS ----------------------------------------------------------------------------------------------- */
+
+lapse_result reports_validate(const struct command *command, struct lapse_error *error)
+{
+    struct slice reports = command->record_reports.reports;
+    struct command report;
+    uint32_t n = 0;
+    for (; reports_next(&reports, &report); n++)
+        if (report.principal.len == 0 || request_key_is_zero(&report.key))
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "report %u has no principal or no request key", n + 1);
+    if (reports.len > 0 || n == 0 || n > REPORTS_PER_COMMAND)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a batch must consist of 1 to %u well-formed reports",
+                          REPORTS_PER_COMMAND);
+    return lapse_ok();
+}
+
+/* Each report passes through all steps of a command, including its validation and the check of its own principal. A dry
+ * run stops at the first report that would take effect, because the later reports may depend on it. */
+lapse_result reports_apply(struct apply *apply)
+{
+    struct store_outcome *batch = apply->outcome, outcome;
+    struct slice reports = apply->command->record_reports.reports;
+    struct command report;
+    batch->repeated = true;
+    for (uint32_t i = 0; reports_next(&reports, &report); i++) {
+        if (!apply->is_dry_run) {
+            store_apply(apply->store, &report, apply->now_ms, apply->on_event, apply->arg, &outcome);
+        } else if (store_would_change(apply->store, &report, apply->now_ms, &outcome)) {
+            batch->repeated = false;
+            break;
+        }
+        batch->n_events += outcome.n_events;
+        if (outcome.error.code != LAPSE_OK)
+            batch->rejected_reports |= UINT64_C(1) << i;
+        else if (!outcome.repeated)
+            batch->repeated = false;
+    }
+    batch->revision = apply->store->revision;
+    return lapse_ok();
 }

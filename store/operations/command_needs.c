@@ -98,3 +98,15 @@ enum command_needs needs_of_changes(const struct store *store, const struct comm
     }
     return most;
 }
+
+/* Returns the greatest needs of the reports of a batch. */
+enum command_needs needs_of_reports(const struct store *store, const struct command *command)
+{
+    enum command_needs most = NEEDS_DISK;
+    struct command report;
+    for (struct slice reports = command->record_reports.reports; reports_next(&reports, &report);) {
+        const enum command_needs needs = command_needs_of(store, &report);
+        most = needs > most ? needs : most;
+    }
+    return most;
+}

@@ -14,5 +14,6 @@ enum command_needs needs_of_scim_client(const struct store *store, const struct 
 enum command_needs needs_of_scim_resource(const struct store *store, const struct command *command);
 enum command_needs needs_of_scim_members(const struct store *store, const struct command *command);
 enum command_needs needs_of_changes(const struct store *store, const struct command *command);
+enum command_needs needs_of_reports(const struct store *store, const struct command *command);
 
 #endif

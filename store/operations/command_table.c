@@ -29,6 +29,7 @@
 #include "store/lifecycle/scim_clients.h"
 #include "store/lifecycle/scim_resources.h"
 #include "store/lookup/rules.h"
+#include "store/operations/apply.h"
 #include "store/operations/apply_advance.h"
 #include "store/operations/apply_approve.h"
 #include "store/operations/apply_end.h"
@@ -95,6 +96,9 @@ static const struct command_spec commands[] = {
                                    NEEDS_DISK_AND_MEMORY},
     [COMMAND_RECORD_USE] = {use_records_validate, use_records_apply, ENFORCERS_OR_CLUSTER, NEEDS_DISK_AND_MEMORY,
                             CMD_KEY_NEEDS_EVENT | CMD_LARGE_OBJECT},
+    /* Each report is checked against its own row. */
+    [COMMAND_RECORD_REPORTS] = {reports_validate, reports_apply, CLUSTER, .classify = needs_of_reports,
+                                .flags = CMD_NO_KEY},
     [COMMAND_SET_CATALOG] = {catalogs_validate, catalogs_apply, ENFORCERS, NEEDS_DISK_AND_MEMORY, CMD_KEY_NEEDS_EVENT},
     [COMMAND_REPORT_EXPOSURES] = {exposures_validate_report, exposures_apply_report, POINTS, NEEDS_NOTHING,
                                   CMD_PRIORITY | CMD_NO_KEY},

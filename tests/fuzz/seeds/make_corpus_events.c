@@ -200,6 +200,10 @@ static void seed_enforcement(struct scenario *scenario)
     apply_step(scenario, bind);
     apply_step(scenario, fixture_session(COMMAND_REPORT_SESSION_START, 1, 1, 2, "sshd pts/3"));
     apply_step(scenario, fixture_session(COMMAND_REPORT_SESSION_END, 1, 1, 0, ""));
+    struct command reports[] = {fixture_session(COMMAND_REPORT_SESSION_START, 2, 1, 2, "sshd pts/4"),
+                                fixture_session(COMMAND_REPORT_SESSION_END, 2, 1, 0, "")};
+    reports[1].principal = slice_str("user:a");
+    apply_and_seed(scenario, "record-reports", fixture_reports(reports, ARRAY_LEN(reports)));
     apply_step(scenario, fixture_about(COMMAND_REVOKE, 2, "user:ops"));
     apply_step(scenario, fixture_receipt(store_revision(scenario->store), 1, RECEIPT_FAILED, scenario->now_ms));
     apply_step(scenario, (struct command){

@@ -3,6 +3,7 @@ unit_programs += {
     'admin_roles_fixture.c', 'cluster/test_cluster_time.c', 'enforcement/test_barriers.c',
     'enforcement/test_exposure_windows.c', 'enforcement/test_exposures.c', 'enforcement/test_many_points.c',
     'enforcement/test_named_barriers.c', 'enforcement/test_points.c', 'enforcement/test_points_model.c',
+    'enforcement/test_report_batches.c',
     'enforcement/test_probe_results.c', 'enforcement/test_standing_access.c', 'enforcement/test_use_records.c',
     'governed_fixture.c', 'grants/test_bulk_revocations.c', 'grants/test_bulk_revocations_random.c',
     'grants/test_provenance.c', 'grants/test_reviews.c', 'grants/test_scheduled_grants.c', 'grants/test_tokens.c', 'identity/test_accounts.c',

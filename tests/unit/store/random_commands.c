@@ -300,6 +300,23 @@ static void record_use(struct random_commands *world, struct command *command)
                                     .record_use = {.node = slice_str("node 1"), .batch = command->record_use.batch}};
 }
 
+/* Generates RECORD_REPORTS with up to three session reports, and sometimes a point's usage record. */
+static void record_reports(struct random_commands *world, struct command *command)
+{
+    struct command reports[4];
+    uint32_t n = 0;
+    for (const uint32_t n_sessions = 1 + random_pick(world, 3); n < n_sessions; n++) {
+        reports[n] = (struct command){.type = random_chance(world, 50) ? COMMAND_REPORT_SESSION_START
+                                                                       : COMMAND_REPORT_SESSION_END};
+        about_point(world, &reports[n]);
+    }
+    record_use(world, &reports[n]);
+    n += reports[n].principal.len > 0 && random_chance(world, 50);
+    for (uint32_t i = 0; i < n; i++)
+        reports[i].domains_revision = store_local_domains(world->store)->revision;
+    *command = fixture_reports(reports, n);
+}
+
 static void give_receipt(struct random_commands *world, struct command *command)
 {
     uint64_t barrier = recent_revision(world);
@@ -690,6 +707,9 @@ static void fill_command(struct random_commands *world, struct command *command)
     case COMMAND_RECORD_USE:
         record_use(world, command);
         break;
+    case COMMAND_RECORD_REPORTS:
+        record_reports(world, command);
+        break;
     case COMMAND_SET_ROLE_EXPIRY:
         set_role_expiry(world, command);
         break;
@@ -760,6 +780,7 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_RECORD_CLOCK_OFFSET, 1},
         {COMMAND_PREFER_LEADER, 4},
         {COMMAND_RECORD_USE, 20},
+        {COMMAND_RECORD_REPORTS, 15},
         {COMMAND_REPORT_PROBE_RESULT, 20},
         {COMMAND_REPORT_STANDING_ACCESS, 20},
         {COMMAND_SET_CATALOG, 15},
@@ -797,7 +818,7 @@ static bool takes_a_key(enum command_type type)
            type != COMMAND_SET_WEBHOOK_CURSOR && type != COMMAND_REPORT_SESSION_START &&
            type != COMMAND_REPORT_SESSION_END && type != COMMAND_REGISTER_POINT && type != COMMAND_BEGIN_EPOCH &&
            type != COMMAND_MARK_TIME_UNVERIFIED && type != COMMAND_ALLOW_DISTANT_NODES &&
-           type != COMMAND_REPORT_EXPOSURES && type != COMMAND_RECORD_CLOCK_OFFSET;
+           type != COMMAND_REPORT_EXPOSURES && type != COMMAND_RECORD_CLOCK_OFFSET && type != COMMAND_RECORD_REPORTS;
 }
 
 /* --- public functions --------------------------------------------------------------------------------------------- */

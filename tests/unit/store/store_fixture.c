@@ -1,6 +1,7 @@
 #include "tests/unit/store/store_fixture.h"
 
 #include "base/check.h"
+#include "proto/command/command_internal.h"
 #include "proto/model.h"
 #include "proto/policy/policy.h"
 
@@ -230,6 +231,24 @@ struct command fixture_record_use(uint64_t instance, struct use_batch batch, uin
     return (struct command){.type = COMMAND_RECORD_USE,
                             .principal = slice_str("user:ep"),
                             .record_use = {.instance = fixture_random_id(instance), .batch = buf_slice(&bytes)}};
+}
+
+struct command fixture_reports(const struct command *reports, uint32_t n)
+{
+    static struct buf list;
+    buf_free(&list);
+    buf_init(&list, REPORTS_BYTES_MAX);
+    for (uint32_t i = 0; i < n; i++) {
+        struct command report = reports[i];
+        struct buf bytes;
+        if (request_key_is_zero(&report.key))
+            report.key = fixture_key(1000000ull + command_content_hash(&report));
+        buf_init(&bytes, LIMIT_COMMAND_BYTES);
+        CHECK(lapse_is_ok(command_encode(&report, &bytes)));
+        CHECK(lapse_is_ok(reports_add(&list, buf_slice(&bytes))));
+        buf_free(&bytes);
+    }
+    return (struct command){.type = COMMAND_RECORD_REPORTS, .record_reports.reports = buf_slice(&list)};
 }
 
 struct store_outcome fixture_apply(struct store *store, struct command command, int64_t time_ms)

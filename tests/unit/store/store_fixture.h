@@ -55,6 +55,9 @@ struct command fixture_report_probe(const char *prober, const struct probe_repor
 /* Returns RECORD_USE by user:ep for `batch` with one use of `grant`, or none if `grant` is 0. Its bytes are valid until
  * the next call. */
 struct command fixture_record_use(uint64_t instance, struct use_batch batch, uint64_t grant, struct grant_use use);
+/* Returns RECORD_REPORTS with the `n` reports. A report without a request key gets one that depends on its content. The
+ * command is valid until the next call. */
+struct command fixture_reports(const struct command *reports, uint32_t n);
 
 struct store_outcome fixture_apply(struct store *store, struct command command, int64_t time_ms);
 /* Like fixture_apply, but the command must succeed. */

@@ -573,6 +573,10 @@ static void run_point_commands(struct run *run)
                                                  .terminate_session = {fixture_random_id(1), S("suspected")}}));
     measure(run, "", fixture_session(COMMAND_REPORT_SESSION_END, 1, 1, run->root, "closed"));
     measure(run, "",
+            fixture_reports((struct command[]){fixture_session(COMMAND_REPORT_SESSION_START, 2, 1, run->root, "shell"),
+                                               fixture_session(COMMAND_REPORT_SESSION_END, 2, 1, run->root, "closed")},
+                            2));
+    measure(run, "",
             fixture_record_use(1, (struct use_batch){.sequence = 1, .through_ms = run->now_ms}, run->root,
                                (struct grant_use){.count = 1, .first_ms = run->now_ms, .last_ms = run->now_ms}));
     measure(run, "",

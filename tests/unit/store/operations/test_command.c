@@ -75,7 +75,7 @@ Test(command, every_command_survives_a_round_trip)
         struct buf bytes = encode_command(&command);
         expect(lapse_is_ok(command_decode(buf_slice(&bytes), &decoded)));
         expect_eq(decoded.type, type);
-        expect(!command_has_key(buf_slice(&bytes)));
+        expect_eq(command_has_key(buf_slice(&bytes)), type == COMMAND_RECORD_REPORTS);
         expect_eq(command_content_hash(&decoded), command_content_hash(&command));
         buf_free(&bytes);
     }

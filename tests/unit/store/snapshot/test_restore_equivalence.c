@@ -111,7 +111,7 @@ static void compare_foreseen(const struct world *world, const struct command *co
     /* Some commands change state without an event. An empty use batch advances the time up to which the point's use
      * records are complete. A catalog has no event, and an exposure report may change only its version. */
     bool is_silent = (command->type == COMMAND_RECORD_USE || command->type == COMMAND_SET_CATALOG ||
-                      command->type == COMMAND_REPORT_EXPOSURES) &&
+                      command->type == COMMAND_REPORT_EXPOSURES || command->type == COMMAND_RECORD_REPORTS) &&
                      outcome->error.code == LAPSE_OK && !outcome->repeated;
     expect_eq(would, outcome->n_events > 0 || is_silent, "seed %llu: command %d: %s", seed, command->type,
               outcome->error.message);
@@ -120,6 +120,7 @@ static void compare_foreseen(const struct world *world, const struct command *co
     expect_str_eq(foreseen->error.message, outcome->error.message, "seed %llu: command %d", seed, command->type);
     expect(foreseen->error.code == outcome->error.code && foreseen->revision == outcome->revision &&
                foreseen->time_ms == outcome->time_ms && foreseen->repeated == outcome->repeated &&
+               foreseen->rejected_reports == outcome->rejected_reports &&
                grant_id_compare(foreseen->grant, outcome->grant) == 0,
            "seed %llu: command %d has another outcome than was foreseen", seed, command->type);
 }
