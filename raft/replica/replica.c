@@ -581,7 +581,8 @@ void replica_get_status(const struct replica *replica, struct replica_status *st
         .snapshot_index = consensus_tail(replica->core)->snapshot_index,
         .time_ms = upper == 0 ? 0 : upper / 1000 + 1,
         .reached_ms = (estimate > replica->clock.floor_us ? estimate : replica->clock.floor_us) / 1000,
-        .writes_waiting = replica->writes.waiting[LANE_ENDS] + replica->writes.waiting[LANE_OTHERS],
+        .writes_waiting = replica->writes.waiting[LANE_ENDS] + replica->writes.waiting[LANE_OTHERS] +
+                          replica->writes.waiting[LANE_REPORTS],
         .disk_stalled_ms = replica->disk.stalled_us / 1000,
         .disk_hangs = replica_disk_hangs(replica),
         .round_trip_us = replica->round_trip_us,

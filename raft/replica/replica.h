@@ -143,8 +143,11 @@ struct replica_read {
     void (*done)(struct replica_read *read, lapse_result result, int64_t time_ms);
     void *owner;
     /* If the caller sets this, the store must also reflect the uncommitted entries that were in the leader's log when
-     * it responded. */
+     * it responded, and the reports that were waiting there for an entry. */
     bool whole_log;
+    /* If the caller sets this, the read waits for those entries only until this boot time, and then completes as a read
+     * without `whole_log`. */
+    int64_t whole_log_until_us;
     /* The remaining members are private. */
     /* The leader's round of quorum confirmation, or the follower's READ request, that covers this read. */
     uint64_t round;

@@ -78,6 +78,7 @@ static lapse_result apply_item(struct replica *replica, uint64_t index, const st
     if (command.type == COMMAND_SET_TIME || command.type == COMMAND_MARK_TIME_UNVERIFIED ||
         command.type == COMMAND_RECORD_CLOCK_OFFSET)
         replica_clock_set(replica, command.principal.len == 0);
+    replica_batch_applied(replica, &command, item->command.len);
     if (item->node == replica->options.node_id) {
         replica_write_applied(replica, item->sequence, &outcome);
     } else if (own_advance) {

@@ -1,13 +1,17 @@
 /* The leader's side of writing. Waiting commands are batched into one entry per loop iteration.
  *
  *   forwarded by other nodes --+--> commands that end access --.
- *   accepted by this node -----'--> all other commands --------+--> entry of up to LIMIT_ENTRY_COMMANDS, one time
+ *   accepted by this node -----+--> all other commands --------+--> entry of up to LIMIT_ENTRY_COMMANDS, one time
+ *                              '--> batches of reports --------'
  *   expired deadlines --> ADVANCE, in a separate entry after that one; at most one is in the log at a time
  *
  * A command in the log cannot be overtaken. The log therefore holds only as many unapplied commands that do not end
  * access as are needed to keep the disks busy (LIMIT_OTHERS_AHEAD_BYTES). The rest wait here, where a revocation can
  * overtake them. Conversely, part of each entry is reserved for the commands that do not end access, so that they
  * cannot starve.
+ *
+ * Batches of reports wait for up to LIMIT_REPORT_WAIT_MS for an entry that is written anyway. They have their own share
+ * of the unapplied log (docs/design/replication.md#batches-of-reports).
  *
  * raft/time/throttle.h determines the timing and the number of deadlines per ADVANCE. The store, not this file,
  * deduplicates request keys. */
@@ -19,14 +23,19 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "proto/command/levels.h"
 #include "store/command_table.h"
 #include "store/operations/command_validate.h"
 
-/* Percentage of an entry's commands and bytes that commands that end access may use. The rest of the entry is left for
- * other commands. */
+/* An entry is filled with reports, then with commands that end access, and then with all other commands. The first two
+ * stop at these percentages of the entry's commands and bytes. */
+#define REPORTS_PERCENT 25u
 #define ENDS_PERCENT 75u
+_Static_assert(LIMIT_ENTRY_BYTES / 100 * REPORTS_PERCENT > LIMIT_COMMAND_BYTES, "the share must hold any batch");
 _Static_assert(LIMIT_ENTRY_BYTES / 100 * (100 - ENDS_PERCENT) > LIMIT_COMMAND_BYTES, "the rest must hold any command");
+/* Time after a TERMINATE_SESSION during which reports do not wait. It is the default timeout of that call. */
+#define TERMINATION_AWAITED_US (5ll * 1000 * 1000)
 
 /* --- Commands from other nodes ------------------------------------------------------------------------------------ */
 
@@ -121,20 +130,83 @@ void replica_batch_clear(struct replica *replica)
         while (replica->batch.lanes[lane].n > 0)
             pop_forwarded(&replica->batch.lanes[lane]);
     replica->batch.advancing = replica->batch.setting_time = false;
+    replica->batch.reports.wait_until_us = 0;
+    replica->batch.reports.ahead_bytes = 0;
+}
+
+static bool is_lane_empty(const struct replica *replica, enum write_lane lane)
+{
+    return replica->batch.lanes[lane].n == 0 && TAILQ_EMPTY(&replica->writes.lists[WRITE_UNSENT + lane]);
+}
+
+/* --- Reports ------------------------------------------------------------------------------------------------------ */
+
+/* Starts the wait when the first report has arrived, and resets it when the queue is empty. */
+static void update_report_wait(struct replica *replica)
+{
+    struct report_schedule *reports = &replica->batch.reports;
+    const int64_t now_us = replica->now.boot_us;
+    if (is_lane_empty(replica, LANE_REPORTS))
+        reports->wait_until_us = 0;
+    else if (reports->wait_until_us == 0)
+        reports->wait_until_us = now_us < reports->awaited_until_us ? now_us : now_us + LIMIT_REPORT_WAIT_MS * 1000ll;
+}
+
+bool replica_batch_expedite_reports(struct replica *replica)
+{
+    if (is_lane_empty(replica, LANE_REPORTS))
+        return false;
+    replica->batch.reports.wait_until_us = replica->now.boot_us;
+    return true;
+}
+
+/* Returns the earliest time at which the next batch of reports may be added to any entry. */
+static int64_t reports_allowed_us(const struct replica *replica)
+{
+    const struct report_schedule *reports = &replica->batch.reports;
+    return max_i64(replica->throttle.commands_us,
+                   reports->ahead_bytes < LIMIT_REPORTS_AHEAD_BYTES ? 0 : reports->paced_us);
+}
+
+/* Charges a batch that was added to an entry. The allowance of one waiting period can be saved. Only paced batches are
+ * charged, so that a period of fast commits does not delay the reports afterwards. */
+static void charge_reports(struct replica *replica, size_t size)
+{
+    struct report_schedule *reports = &replica->batch.reports;
+    if (reports->ahead_bytes >= LIMIT_REPORTS_AHEAD_BYTES)
+        reports->paced_us = max_i64(reports->paced_us, replica->now.boot_us - LIMIT_REPORT_WAIT_MS * 1000ll) +
+                            (int64_t)size * 1000000 / LIMIT_REPORT_BYTES_PER_SECOND;
+    reports->ahead_bytes += size;
+}
+
+void replica_batch_applied(struct replica *replica, const struct command *command, size_t size)
+{
+    struct report_schedule *reports = &replica->batch.reports;
+    if (command->type == COMMAND_RECORD_REPORTS) {
+        /* A batch that another leader has appended was never counted. */
+        reports->ahead_bytes -= size < reports->ahead_bytes ? size : reports->ahead_bytes;
+    } else if (command->type == COMMAND_TERMINATE_SESSION) {
+        /* The caller waits for the report of the session's end. */
+        reports->awaited_until_us = replica->now.boot_us + TERMINATION_AWAITED_US;
+        (void)replica_batch_expedite_reports(replica);
+    }
 }
 
 /* --- Entries ------------------------------------------------------------------------------------------------------ */
 
-/* Returns the earliest time at which commands from the queue `lane` may be appended, or INT64_MAX if that queue is
- * empty or blocked. */
+/* Returns the earliest time at which the queue `lane` causes an entry, or INT64_MAX if that queue is empty or
+ * blocked. */
 static int64_t lane_due_us(const struct replica *replica, enum write_lane lane)
 {
-    if (replica->batch.lanes[lane].n == 0 && TAILQ_EMPTY(&replica->writes.lists[WRITE_UNSENT + lane]))
+    const struct report_schedule *reports = &replica->batch.reports;
+    if (is_lane_empty(replica, lane))
         return INT64_MAX;
+    if (lane == LANE_REPORTS)
+        return max_i64(reports->wait_until_us, reports_allowed_us(replica));
     if (lane == LANE_ENDS)
         return replica->throttle.ends_us;
     uint64_t ahead = tail_bytes(consensus_tail(replica->core), replica->applied + 1, UINT64_MAX);
-    return ahead < LIMIT_OTHERS_AHEAD_BYTES ? replica->throttle.commands_us : INT64_MAX;
+    return ahead < LIMIT_OTHERS_AHEAD_BYTES + reports->ahead_bytes ? replica->throttle.commands_us : INT64_MAX;
 }
 
 static bool may_batch(const struct replica *replica)
@@ -176,11 +248,18 @@ void replica_batch_add_own(struct entry_writer *writer, const struct command *co
 }
 
 /* Adds a command, unless the entry would then exceed the share that the queue `lane` may use. */
-static bool add_within_share(struct entry_writer *writer, enum write_lane lane, struct entry_item item)
+static bool add_within_share(struct replica *replica, struct entry_writer *writer, enum write_lane lane,
+                             struct entry_item item)
 {
-    const uint32_t percent = lane == LANE_ENDS ? ENDS_PERCENT : 100;
-    return writer->n < LIMIT_ENTRY_COMMANDS * percent / 100 &&
-           writer->bytes.len + item.command.len <= LIMIT_ENTRY_BYTES * percent / 100 && entry_add(writer, item);
+    const uint32_t percent = lane == LANE_REPORTS ? REPORTS_PERCENT : lane == LANE_ENDS ? ENDS_PERCENT : 100;
+    if (lane == LANE_REPORTS && reports_allowed_us(replica) > replica->now.boot_us)
+        return false;
+    const bool is_added = writer->n < LIMIT_ENTRY_COMMANDS * percent / 100 &&
+                          writer->bytes.len + item.command.len <= LIMIT_ENTRY_BYTES * percent / 100 &&
+                          entry_add(writer, item);
+    if (is_added && lane == LANE_REPORTS)
+        charge_reports(replica, item.command.len);
+    return is_added;
 }
 
 /* Adds commands from the queue `lane` to the entry in order of arrival, first forwarded ones and then local ones. */
@@ -193,13 +272,13 @@ static void fill_from_lane(struct replica *replica, enum write_lane lane, struct
         struct entry_item item = {first->node, first->sequence, slice_of(first->bytes, first->len)};
         /* After a pause, the sender has given up, and the store may have forgotten the key of another attempt. */
         const bool has_expired = replica->now.boot_us - first->received_us > LIMIT_MAJORITY_MS * 1000ll;
-        if (!has_expired && !add_within_share(writer, lane, item))
+        if (!has_expired && !add_within_share(replica, writer, lane, item))
             return;
         pop_forwarded(list);
     }
     while ((write = TAILQ_FIRST(&replica->writes.lists[WRITE_UNSENT + lane])) != NULL) {
         struct entry_item item = {replica->options.node_id, write->sequence, buf_slice(&write->command)};
-        if (!add_within_share(writer, lane, item))
+        if (!add_within_share(replica, writer, lane, item))
             return;
         replica_write_sent(replica, write);
     }
@@ -217,6 +296,7 @@ void replica_batch_flush(struct replica *replica)
             replica->term_entry = tail_last(consensus_tail(replica->core));
     }
     replica_clock_check(replica);
+    update_report_wait(replica);
     if (!may_batch(replica))
         return;
 
@@ -225,6 +305,12 @@ void replica_batch_flush(struct replica *replica)
     struct entry_writer writer;
     uint32_t n = 0;
     entry_begin(&writer, time_ms);
+    /* Reports come first, so that the revocation or deregistration that they have waited for does not overtake them. */
+    if (replica_batch_due_us(replica) <= now_us) {
+        fill_from_lane(replica, LANE_REPORTS, &writer);
+        (void)replica_batch_expedite_reports(replica); /* A backlog does not wait. */
+        update_report_wait(replica);
+    }
     if (lane_due_us(replica, LANE_ENDS) <= now_us)
         fill_from_lane(replica, LANE_ENDS, &writer);
     CHECK(writer.n < LIMIT_ENTRY_COMMANDS); /* Commands that end access cannot starve the other commands. */

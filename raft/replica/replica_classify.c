@@ -6,6 +6,8 @@
 
 enum write_lane replica_lane_of(const struct replica *replica, const struct command *command)
 {
+    if (command->type == COMMAND_RECORD_REPORTS)
+        return LANE_REPORTS;
     const bool has_priority = (command_spec_of(command->type)->flags & CMD_PRIORITY) != 0;
     return has_priority && command_needs_of(replica->store, command) == NEEDS_NOTHING ? LANE_ENDS : LANE_OTHERS;
 }

@@ -70,8 +70,9 @@ struct replica_peer {
 };
 
 /* Commands that end access have their own queue (lane) to the log, with its own capacity, so they never wait behind
- * commands that grant access. The order of two concurrent commands is not guaranteed. */
-enum write_lane { LANE_ENDS, LANE_OTHERS, LANES };
+ * commands that grant access. Batches of reports have a third queue, because they may wait. The order of two concurrent
+ * commands is not guaranteed. */
+enum write_lane { LANE_ENDS, LANE_OTHERS, LANE_REPORTS, LANES };
 
 /* The stages of a write, each of which has a list. UNSENT has one list per lane.
  *
@@ -115,6 +116,7 @@ TAILQ_HEAD(read_list, replica_read);
 /* A follower's read request, to which the leader responds once a majority has confirmed the leader's term. */
 struct remote_read {
     uint64_t from, sequence;
+    bool flushes_reports;
 };
 #define REMOTE_READS_MAX 256u
 
@@ -151,8 +153,17 @@ struct forwarded_list {
     size_t bytes;
 };
 
+/* The leader's schedule for the queue LANE_REPORTS. All times are boot times. */
+struct report_schedule {
+    int64_t wait_until_us;    /* When the waiting reports get their own entry, or 0 if no report is waiting. */
+    int64_t awaited_until_us; /* Before this time, a caller may wait for a report, so no report is delayed. */
+    int64_t paced_us;         /* When the pace allows the next batch (LIMIT_REPORT_BYTES_PER_SECOND). */
+    uint64_t ahead_bytes;     /* Size of the batches that this leader has appended and not applied yet. */
+};
+
 struct replica_batch {
     struct forwarded_list lanes[LANES];
+    struct report_schedule reports;
     /* An ADVANCE (the command that processes expired deadlines) of this term is in the log and not applied yet. */
     bool advancing;
     bool setting_time;    /* An unapplied SET_TIME, MARK_TIME_UNVERIFIED or RECORD_CLOCK_OFFSET is in the log. */
@@ -366,6 +377,10 @@ lapse_result replica_can_apply(const struct replica *replica, uint64_t index, co
 void replica_batch_forwarded(struct replica *replica, uint64_t from, const struct message *message);
 void replica_batch_flush(struct replica *replica);
 void replica_batch_clear(struct replica *replica);
+/* Updates the schedule of reports after a command of `size` encoded bytes was applied. */
+void replica_batch_applied(struct replica *replica, const struct command *command, size_t size);
+/* Makes the waiting reports due at once. Returns true if any report is waiting. */
+bool replica_batch_expedite_reports(struct replica *replica);
 void replica_batch_submit(struct replica *replica, struct log_entry *entries, uint32_t n);
 /* Adds a command that the cluster itself issues. */
 void replica_batch_add_own(struct entry_writer *writer, const struct command *command, uint64_t sequence);

@@ -19,6 +19,7 @@
 
 #include "base/check.h"
 #include "base/drift.h"
+#include "proto/command/levels.h"
 
 #define PROBE_RETRY_US (50ll * 1000)
 #define READ_RETRY_US (100ll * 1000)
@@ -46,6 +47,13 @@ static void move_read(struct replica_reads *reads, struct replica_read *read, en
 
 /* --- Starting and finishing --------------------------------------------------------------------------------------- */
 
+/* Makes the replica run when the read stops waiting for the whole log. */
+static void schedule_whole_log_timeout(struct replica *replica, const struct replica_read *read)
+{
+    if (read->whole_log_until_us > replica->now.boot_us && read->whole_log_until_us < replica->reads.due_us)
+        replica->reads.due_us = read->whole_log_until_us;
+}
+
 void replica_read(struct replica *replica, struct replica_read *read, int64_t timeout_ms)
 {
     struct replica_reads *reads = &replica->reads;
@@ -61,6 +69,7 @@ void replica_read(struct replica *replica, struct replica_read *read, int64_t ti
     link_last(reads, read, lapse_is_ok(read->result) ? READ_NEW : READ_FINISHED);
     if (read->deadline_us < reads->due_us)
         reads->due_us = read->deadline_us;
+    schedule_whole_log_timeout(replica, read);
 }
 
 void replica_cancel_read(struct replica *replica, struct replica_read *read)
@@ -98,6 +107,8 @@ void replica_reads_finish(struct replica *replica, int64_t until_us)
     struct replica_read *next;
     for (struct replica_read *read = TAILQ_FIRST(&reads->lists[READ_APPLYING]); read != NULL; read = next) {
         next = TAILQ_NEXT(read, link);
+        if (read->whole_log_until_us != 0 && read->whole_log_until_us <= replica->now.boot_us)
+            read->end = 0;
         if (read->index <= replica->applied && read->end <= replica->applied)
             move_read(reads, read, READ_FINISHED);
     }
@@ -158,11 +169,13 @@ static void begin_round(struct replica *replica)
 static uint32_t respond_to_followers(struct replica *replica, struct remote_read *remote, uint32_t n, uint64_t stamp,
                                      uint64_t index)
 {
-    uint64_t end = tail_last(consensus_tail(replica->core));
+    const uint64_t last = tail_last(consensus_tail(replica->core));
     /* A command that was forwarded just before the READ is not in the log yet, so include the next entry. */
-    end += replica->batch.lanes[LANE_ENDS].n + replica->batch.lanes[LANE_OTHERS].n > 0;
+    const bool has_commands = replica->batch.lanes[LANE_ENDS].n + replica->batch.lanes[LANE_OTHERS].n > 0;
     uint32_t left = 0;
     for (uint32_t i = 0; i < n; i++) {
+        const bool has_reports = remote[i].flushes_reports && replica_batch_expedite_reports(replica);
+        const uint64_t end = last + (has_commands || has_reports);
         struct message response = {.type = MESSAGE_READ_INDEX,
                                    .read_index = {.sequence = remote[i].sequence, .index = index, .end = end}};
         if (quorum_evidence_since_for_reader(&replica->evidence, replica->options.node_id, remote[i].from) >= stamp)
@@ -180,8 +193,10 @@ static void end_round(struct replica *replica)
     uint64_t end = tail_last(consensus_tail(replica->core));
     reads->round_running = false;
     struct replica_read *read;
-    while ((read = TAILQ_FIRST(&reads->lists[READ_REQUESTED])) != NULL)
-        set_read_index(replica, read, reads->round_index, end, time_us, replica->now.boot_us);
+    while ((read = TAILQ_FIRST(&reads->lists[READ_REQUESTED])) != NULL) {
+        const bool has_reports = read->whole_log && replica_batch_expedite_reports(replica);
+        set_read_index(replica, read, reads->round_index, end + has_reports, time_us, replica->now.boot_us);
+    }
 }
 
 static void run_rounds(struct replica *replica)
@@ -219,10 +234,12 @@ void replica_reads_on_request(struct replica *replica, uint64_t from, const stru
             continue;
         if (reads->remote[1][i].sequence < message->read.sequence)
             reads->remote[1][i].sequence = message->read.sequence;
+        reads->remote[1][i].flushes_reports |= message->read.flushes_reports;
         return;
     }
     if (reads->n_remote[1] < REMOTE_READS_MAX)
-        reads->remote[1][reads->n_remote[1]++] = (struct remote_read){from, message->read.sequence};
+        reads->remote[1][reads->n_remote[1]++] =
+            (struct remote_read){from, message->read.sequence, message->read.flushes_reports};
 }
 
 /* --- The follower's requests -------------------------------------------------------------------------------------- */
@@ -276,6 +293,10 @@ void replica_reads_flush(struct replica *replica)
             TAILQ_FIRST(&reads->lists[READ_NEW])->round = request.read.sequence;
             move_read(reads, TAILQ_FIRST(&reads->lists[READ_NEW]), READ_REQUESTED);
         }
+        /* The response also covers the reads of earlier requests. */
+        const struct replica_read *read;
+        TAILQ_FOREACH (read, &reads->lists[READ_REQUESTED], link)
+            request.read.flushes_reports |= read->whole_log && store_level(replica->store) >= LEVEL_THIRD;
         reads->requested_us = replica->now.boot_us;
         replica_send(replica, replica->leader, &request);
     }
@@ -291,6 +312,7 @@ static void expire_list(struct replica *replica, enum read_stage stage)
             fail_read(reads, read);
         else if (read->deadline_us < reads->due_us)
             reads->due_us = read->deadline_us;
+        schedule_whole_log_timeout(replica, read);
     }
 }
 

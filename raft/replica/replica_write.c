@@ -242,8 +242,10 @@ void replica_write_encoded(struct replica *replica, struct replica_write *write,
 /* Returns the next write to send, or NULL. */
 static struct replica_write *next_unsent(const struct replica *replica)
 {
-    const struct write_list *lists = &replica->writes.lists[WRITE_UNSENT];
-    return TAILQ_FIRST(&lists[TAILQ_EMPTY(&lists[LANE_ENDS]) ? LANE_OTHERS : LANE_ENDS]);
+    struct replica_write *write = NULL;
+    for (int lane = 0; lane < LANES && write == NULL; lane++)
+        write = TAILQ_FIRST(&replica->writes.lists[WRITE_UNSENT + lane]);
+    return write;
 }
 
 void replica_write_sent(struct replica *replica, struct replica_write *write)

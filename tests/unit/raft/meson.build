@@ -6,6 +6,7 @@ unit_programs += {'raft': [files(
     'peers/test_peers.c', 'replica/test_replica.c', 'replica/test_replica_backup.c', 'replica/test_replica_disk.c',
     'replica/test_replica_lease.c', 'replica/test_replica_log.c', 'replica/test_replica_peer_auth.c',
     'replica/test_replica_prefer.c', 'replica/test_replica_read.c', 'replica/test_replica_recovery.c',
+    'replica/test_replica_reports.c',
     'replica/test_replica_resend.c', 'replica/test_replica_silence.c', 'replica/test_replica_snapshot.c',
     'replica/test_replica_space.c', 'replica/test_replica_time.c', 'replica/test_replica_yield.c',
     'replica_fixture.c', 'test_replica_parts.c', 'time/test_throttle.c') + virtual_disk, replica_dep],

@@ -97,6 +97,7 @@ static struct message full_message(enum message_type type, struct buf *list)
         break;
     case MESSAGE_READ:
         message.read.sequence = 14;
+        message.read.flushes_reports = true;
         break;
     case MESSAGE_READ_INDEX:
         message.read_index = (struct message_read_index){.sequence = 14, .index = 15, .end = 16};
