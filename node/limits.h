@@ -65,6 +65,11 @@
 #define LIMIT_LOGIN_REQUEST (48u * 1024)
 /* Maximum size of the certificate chain that the login port returns. */
 #define LIMIT_LOGIN_PEM (64u * 1024)
+/* Maximum time for which an edge gathers reports before it wakes the core for them (node/edge/report_batch.h). */
+#define LIMIT_REPORT_GATHER_MS 10u
+/* Maximum time for which a read of the audit log or of the sessions waits for reports that are not committed yet. The
+ * read then proceeds without them, so that it also works while the disks are stalled. */
+#define LIMIT_REPORTS_READ_MS 1000
 /* Maximum number of exposures in the response to GetBarrier. */
 #define LIMIT_BARRIER_EXPOSURES 100u
 /* Maximum number of grants that a response lists as remaining after a revocation or lock. */

@@ -324,6 +324,8 @@ static lapse_result handle_ack(struct point_stream *stream, const lapse_v1_Subsc
     lapse_result result = check_revision(stream, ack->received, error);
     if (lapse_is_ok(result))
         result = validate_ack(ack, error);
+    if (lapse_is_ok(result) && ack->closing)
+        point_writes_expedite(stream);
     if (lapse_is_ok(result) && forward_ack(stream, ack->received, ack->enforced))
         advance_sync(stream);
     return result;
@@ -420,7 +422,9 @@ static lapse_result handle_session_ended(struct point_stream *stream, const laps
                                .description = slice_str(ended->description),
                                .started_ms = ended->started_ms,
                                .ended_ms = ended->ended_ms < 0 ? 0 : ended->ended_ms}};
-    begin_report(stream, new_session_write(stream, session, ended->sequence), &command,
+    struct point_write *write = new_session_write(stream, session, ended->sequence);
+    write->ends_session = true;
+    begin_report(stream, write, &command,
                  ended->grant_id[0] == '\0' ? lapse_ok()
                                             : parse_grant_id(ended->grant_id, &command.report_session_end.grant, error),
                  error);
@@ -466,6 +470,8 @@ static lapse_result handle_use_batch(struct point_stream *stream, struct slice b
     if (!lapse_is_ok(fill_write(stream, write, &command, error)))
         write->outcome = *error;
     stream->has_batch = true;
+    if (batch.last) /* A guard of release 0.6.0 does not set Ack.closing. */
+        point_writes_expedite(stream);
     point_write_begin(stream, write);
     return result;
 }

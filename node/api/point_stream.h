@@ -26,7 +26,9 @@ struct point_write {
     TAILQ_ENTRY(point_write) link;
     struct point_stream *stream;
     enum point_write_kind kind;
-    int64_t received_us;
+    enum point_path path;
+    struct batched_report report;          /* Its member `received_us` is valid on both paths. */
+    bool ends_session;                     /* SESSION: the report is the session's end. */
     bool repeats;                          /* REGISTER: the instance is already registered. */
     bool is_urgent;                        /* The write is submitted before the stream's queued writes. */
     struct buf command;                    /* The encoded command. */
@@ -39,6 +41,14 @@ struct point_write {
 struct point_write_list {
     TAILQ_HEAD(, point_write) writes;
     uint32_t n;
+};
+
+/* A stream's writes on one path. */
+struct point_queue {
+    struct point_stream *stream;
+    struct point_write_list waiting;   /* Writes that are not submitted yet. */
+    struct point_write_list submitted; /* Writes that have no outcome yet. */
+    struct fair_entry in_line;         /* Entry in the edge's window, while the next write waits for a slot. */
 };
 
 /* The first synchronization of an instance (rule P10 in docs/design/leases.md). The lease protocol enforces the rule.
@@ -108,11 +118,9 @@ struct point_stream {
 
     bool has_batch; /* A batch of grant uses from this point is in flight. */
     struct h2_budget pings, messages, refusals, urgent_reports;
-    /* Writes that were submitted to the core. This list and `results` hold at most LIMIT_POINT_WRITES in total. */
-    struct point_write_list submitted;
-    struct point_write_list waiting; /* Writes that are not submitted yet. */
+    bool is_closing; /* The point is shutting down and waits for its reports, so they are no longer batched. */
+    struct point_queue queues[POINT_PATHS];
     struct point_write_list results; /* Results that wait for the stream to become writable. */
-    struct fair_entry in_line; /* Entry in the edge's queue of streams whose next write waits for a slot at the core. */
 };
 
 /* service_enforcement.c */
@@ -161,6 +169,7 @@ lapse_result point_parse_registration(struct point_stream *stream, struct slice 
 bool point_notify_core(struct point_stream *stream, const struct core_point_notice *notice);
 
 /* point_writes.c */
+void point_writes_init(struct point_stream *stream);
 struct point_write *point_write_new(struct point_stream *stream, enum point_write_kind kind);
 void point_write_free(struct point_write *write);
 /* Takes ownership of `write` and queues it for the core. The outcome is sent to the point or logged. A committed
@@ -169,6 +178,8 @@ void point_write_free(struct point_write *write);
 void point_write_begin(struct point_stream *stream, struct point_write *write);
 /* Sends the pending results and resumes the writes that waited for them. Call it when the stream becomes writable. */
 void point_writes_resume(struct point_stream *stream);
+/* Stops delaying the stream's reports, because the point is shutting down and waits for them. */
+void point_writes_expedite(struct point_stream *stream);
 /* Drops the queued writes. Writes that were already submitted to the core are dropped when they complete. */
 void point_writes_drop(struct point_stream *stream);
 

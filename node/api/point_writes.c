@@ -1,15 +1,21 @@
 /* Writes a point's registration, sessions and uses to the log.
  *
- *   point_write_begin --> waiting --slot free--> asked (at the core) --response--> results --writable--> sent
- *                            |                                     '-> log (refused sessions), point_registered
+ *   point_write_begin --> waiting --slot free--> submitted --outcome--> results --writable--> sent
+ *                            |                                  '-> log (refused sessions), point_registered
  *                            '--too many: the stream is closed
  *
- * Writes start in order, but several are in flight at once. The start and the end of one session are never in flight
- * together, so that the end cannot overtake the start if the leader changes in between.
+ * There are two paths, each with its own queue in the stream and its own slots in the edge. From feature level 3,
+ * session reports and usage records take the batched path, on which they may be delayed (node/edge/report_batch.h). All
+ * other writes take the direct path, so they never wait behind a delayed report. A report that is rejected in a batch
+ * is retried on the direct path, which returns the reason and counts the refusal.
  *
- * The streams of an edge share LIMIT_EDGE_POINT_WRITES slots at the core. When all are taken, the streams queue for the
- * next free one. The queue is round-robin over principals, and then over a principal's streams, one slot at a time.
- * Thus a thousand streams with fifty reports each delay neither a stream with one report nor another caller's write.
+ * The writes on one path start in order, but several are in flight at once. The reports of one session start in order
+ * across both paths. They are never in flight together, so that the end cannot overtake the start if the leader changes
+ * in between.
+ *
+ * When all slots of a path are taken, the streams queue for the next free one. The queue is round-robin over
+ * principals, and then over a principal's streams, one slot at a time. Thus a thousand streams with fifty reports each
+ * delay neither a stream with one report nor another caller's write.
  *
  * The registration of a reconnecting point takes no slot, and must not wait, because the point's lease is running out.
  * It is only checked against the store (docs/design/replication.md#commands-that-change-nothing). It must never enter
@@ -22,6 +28,7 @@
 #include "node/api/limits.h"
 #include "node/api/point_stream.h"
 #include "proto/api/encode.h"
+#include "proto/command/levels.h"
 
 static void append_write(struct point_write_list *list, struct point_write *write)
 {
@@ -50,7 +57,7 @@ struct point_write *point_write_new(struct point_stream *stream, enum point_writ
     struct point_write *write = mem_calloc(1, sizeof *write);
     write->stream = stream;
     write->kind = kind;
-    write->received_us = clock_boot_us();
+    write->report.received_us = clock_boot_us();
     buf_init(&write->command, LIMIT_COMMAND_BYTES);
     return write;
 }
@@ -118,42 +125,117 @@ static void complete_write(struct point_stream *stream, struct point_write *writ
     point_write_free(write);
 }
 
-/* --- The edge's queue of streams ---------------------------------------------------------------------------------- */
+/* --- Paths -------------------------------------------------------------------------------------------------------- */
 
-static struct point_reports *reports_of(const struct point_stream *stream)
+/* The maximum numbers of submitted writes on each path. */
+static const struct {
+    uint32_t per_stream, per_edge;
+} slots[POINT_PATHS] = {[POINT_PATH_DIRECT] = {LIMIT_POINT_WRITES, LIMIT_EDGE_POINT_WRITES},
+                        [POINT_PATH_BATCHED] = {LIMIT_POINT_REPORTS, LIMIT_EDGE_POINT_REPORTS}};
+
+void point_writes_init(struct point_stream *stream)
 {
-    return &stream->subscription.edge->reports;
+    TAILQ_INIT(&stream->results.writes);
+    for (int path = 0; path < POINT_PATHS; path++) {
+        stream->queues[path].stream = stream;
+        TAILQ_INIT(&stream->queues[path].waiting.writes);
+        TAILQ_INIT(&stream->queues[path].submitted.writes);
+    }
 }
 
-static void enqueue_stream(struct point_stream *stream)
+static struct point_window *window_of(const struct point_stream *stream, enum point_path path)
+{
+    return &stream->subscription.edge->windows[path];
+}
+
+static void enqueue_stream(struct point_stream *stream, enum point_path path)
 {
     uint32_t owner = fair_queue_owner(slice_str(stream->subscription.core_request->principal));
-    fair_queue_put(&reports_of(stream)->line, owner, &stream->in_line);
+    fair_queue_put(&window_of(stream, path)->line, owner, &stream->queues[path].in_line);
+}
+
+/* Returns true if `write` is a session report, and the list has a report of the same session. */
+static bool has_same_session(const struct point_write_list *list, const struct point_write *write)
+{
+    const struct point_write *other;
+    if (write->kind != POINT_WRITE_SESSION)
+        return false;
+    TAILQ_FOREACH (other, &list->writes, link)
+        if (other->kind == POINT_WRITE_SESSION && random_id_equal(&other->session, &write->session))
+            return true;
+    return false;
+}
+
+static enum point_path choose_path(const struct point_stream *stream, const struct point_write *write)
+{
+    const struct point_queue *batched = &stream->queues[POINT_PATH_BATCHED];
+    if ((write->kind != POINT_WRITE_SESSION && write->kind != POINT_WRITE_USE_BATCH) ||
+        core_feature_level(stream->subscription.edge->core) < LEVEL_THIRD)
+        return POINT_PATH_DIRECT;
+    /* The direct path must not overtake an earlier report of the same session. */
+    return !stream->is_closing || has_same_session(&batched->waiting, write) ||
+                   has_same_session(&batched->submitted, write)
+               ? POINT_PATH_BATCHED
+               : POINT_PATH_DIRECT;
 }
 
 /* --- Submission --------------------------------------------------------------------------------------------------- */
 
 static void start_writes(struct point_stream *stream);
-static void serve_queue(struct point_reports *reports);
+static void serve_window(struct edge *edge, enum point_path path);
 
-static void on_core_response(struct core_call *call)
+static void take_slot(struct point_stream *stream, struct point_write *write)
 {
-    struct point_write *write = call->owner;
+    append_write(&stream->queues[write->path].submitted, write);
+    window_of(stream, write->path)->n_submitted += !write->repeats;
+    subscription_hold(&stream->subscription);
+}
+
+/* Handles the outcome of a submitted write, and passes on its slot. A NULL `outcome` moves it to the direct path. */
+static void release_slot(struct point_write *write, const struct lapse_error *outcome, uint64_t revision)
+{
     struct point_stream *stream = write->stream;
-    remove_write(&stream->submitted, write);
-    reports_of(stream)->n_submitted -= !write->repeats;
-    edge_log_call(call, &call->error);
-    if (stream->subscription.stage != SUBSCRIPTION_ENDED)
-        complete_write(stream, write, &call->error, call->revision);
-    else
+    const enum point_path path = write->path;
+    remove_write(&stream->queues[path].submitted, write);
+    window_of(stream, path)->n_submitted -= !write->repeats;
+    if (stream->subscription.stage == SUBSCRIPTION_ENDED) {
         point_write_free(write);
-    core_call_free(call);
-    serve_queue(reports_of(stream));
+    } else if (outcome != NULL) {
+        complete_write(stream, write, outcome, revision);
+    } else {
+        write->path = POINT_PATH_DIRECT;
+        append_write(&stream->queues[POINT_PATH_DIRECT].waiting, write);
+    }
+    serve_window(stream->subscription.edge, path);
     start_writes(stream);
     subscription_release(&stream->subscription);
 }
 
-static void submit_write(struct point_stream *stream, struct point_write *write)
+static void on_core_response(struct core_call *call)
+{
+    edge_log_call(call, &call->error);
+    release_slot(call->owner, &call->error, call->revision);
+    core_call_free(call);
+}
+
+static void on_report_done(struct batched_report *report, const struct lapse_error *outcome)
+{
+    release_slot(CONTAINER_OF(report, struct point_write, report), outcome, 0);
+}
+
+static void submit_batched(struct point_stream *stream, struct point_write *write)
+{
+    struct edge *edge = stream->subscription.edge;
+    take_slot(stream, write);
+    write->report.done = on_report_done;
+    report_batch_add(edge, &write->report, buf_slice(&write->command));
+    if (stream->is_closing && stream->queues[POINT_PATH_BATCHED].waiting.n == 0)
+        report_batch_flush(edge);
+    else if (write->ends_session) /* The batch leaves after this iteration, in time for the entry with the receipts. */
+        subscription_scheduler_message_queued(&edge->scheduler);
+}
+
+static void submit_direct(struct point_stream *stream, struct point_write *write)
 {
     const struct core_call *caller = stream->subscription.core_request;
     struct core_call *call = core_call_new(CORE_WRITE, caller->principal, CALL_TIMEOUT_MS_DEFAULT);
@@ -164,16 +246,14 @@ static void submit_write(struct point_stream *stream, struct point_write *write)
     call->write.command = write->command;
     buf_init(&write->command, LIMIT_COMMAND_BYTES);
     call->method = stream->subscription.core_request->method;
-    call->requested_us = write->received_us;
+    call->requested_us = write->report.received_us;
     const char *id = write->request_id[0] != '\0' ? write->request_id : stream->subscription.core_request->request_id;
     (void)snprintf(call->request_id, sizeof call->request_id, "%s", id);
     call->owner = write;
     call->reply_to = &stream->subscription.edge->mailbox;
     call->on_response = on_core_response;
     if (core_submit(stream->subscription.edge->core, call)) {
-        append_write(&stream->submitted, write);
-        reports_of(stream)->n_submitted += !write->repeats;
-        subscription_hold(&stream->subscription);
+        take_slot(stream, write);
         return;
     }
     core_call_free(call);
@@ -182,62 +262,67 @@ static void submit_write(struct point_stream *stream, struct point_write *write)
     complete_write(stream, write, &outcome, 0);
 }
 
-static bool is_in_flight(const struct point_stream *stream, const struct random_id *session)
+/* Returns whether the stream's own limits, and the order of a session's reports, allow its next write to start. */
+static bool is_ready(const struct point_stream *stream, enum point_path path)
 {
-    const struct point_write *write;
-    TAILQ_FOREACH (write, &stream->submitted.writes, link)
-        if (write->kind == POINT_WRITE_SESSION && memcmp(&write->session, session, sizeof *session) == 0)
-            return true;
-    return false;
+    const struct point_queue *queue = &stream->queues[path], *direct = &stream->queues[POINT_PATH_DIRECT];
+    const struct point_write *write = TAILQ_FIRST(&queue->waiting.writes);
+    if (write == NULL || queue->submitted.n + stream->results.n >= slots[path].per_stream ||
+        has_same_session(&queue->submitted, write))
+        return false;
+    /* If both paths have a report of one session, the report on the direct path is the earlier one (choose_path). */
+    return queue == direct ||
+           !(has_same_session(&direct->waiting, write) || has_same_session(&direct->submitted, write));
 }
 
-/* Returns whether the stream's own limits allow its next write to start. */
-static bool is_ready(const struct point_stream *stream)
+static void start_next_write(struct point_stream *stream, enum point_path path)
 {
-    const struct point_write *write = TAILQ_FIRST(&stream->waiting.writes);
-    return write != NULL && stream->submitted.n + stream->results.n < LIMIT_POINT_WRITES &&
-           !(write->kind == POINT_WRITE_SESSION && is_in_flight(stream, &write->session));
-}
-
-static void start_next_write(struct point_stream *stream)
-{
-    struct point_write *write = TAILQ_FIRST(&stream->waiting.writes);
-    remove_write(&stream->waiting, write);
+    struct point_write *write = TAILQ_FIRST(&stream->queues[path].waiting.writes);
+    remove_write(&stream->queues[path].waiting, write);
     if (write->outcome.code != LAPSE_OK) {
         const struct lapse_error outcome = write->outcome;
         complete_write(stream, write, &outcome, 0);
+    } else if (path == POINT_PATH_BATCHED) {
+        submit_batched(stream, write);
     } else {
-        submit_write(stream, write);
+        submit_direct(stream, write);
     }
 }
 
-static bool has_free_slot(const struct point_reports *reports)
+static bool has_free_slot(const struct edge *edge, enum point_path path)
 {
-    return reports->n_submitted < LIMIT_EDGE_POINT_WRITES;
+    return edge->windows[path].n_submitted < slots[path].per_edge;
 }
 
-/* Starts the stream's ready writes. A write that needs a slot at the core waits behind the streams that are already
- * queued for one. */
+/* Starts the stream's ready writes. A write that needs a slot waits behind the streams that are already queued for
+ * one. */
 static void start_writes(struct point_stream *stream)
 {
-    const struct point_reports *reports = reports_of(stream);
-    while (!stream->in_line.is_queued && is_ready(stream)) {
-        if (TAILQ_FIRST(&stream->waiting.writes)->repeats ||
-            (has_free_slot(reports) && fair_queue_is_empty(&reports->line)))
-            start_next_write(stream);
-        else
-            enqueue_stream(stream);
+    const struct edge *edge = stream->subscription.edge;
+    for (enum point_path path = 0; path < POINT_PATHS; path++) {
+        const struct point_queue *queue = &stream->queues[path];
+        while (!queue->in_line.is_queued && is_ready(stream, path)) {
+            if (TAILQ_FIRST(&queue->waiting.writes)->repeats ||
+                (has_free_slot(edge, path) && fair_queue_is_empty(&edge->windows[path].line)))
+                start_next_write(stream, path);
+            else
+                enqueue_stream(stream, path);
+        }
     }
 }
 
-static void serve_queue(struct point_reports *reports)
+/* Assigns the free slots of a path to the queued streams. */
+static void serve_window(struct edge *edge, enum point_path path)
 {
-    while (has_free_slot(reports) && !fair_queue_is_empty(&reports->line)) {
-        struct point_stream *stream = CONTAINER_OF(fair_queue_take(&reports->line), struct point_stream, in_line);
-        if (is_ready(stream))
-            start_next_write(stream);
-        if (is_ready(stream))
-            enqueue_stream(stream);
+    struct fair_queue *line = &edge->windows[path].line;
+    while (has_free_slot(edge, path) && !fair_queue_is_empty(line)) {
+        struct point_stream *stream = CONTAINER_OF(fair_queue_take(line), struct point_queue, in_line)->stream;
+        if (is_ready(stream, path))
+            start_next_write(stream, path);
+        if (is_ready(stream, path))
+            enqueue_stream(stream, path);
+        /* A write that has failed at once may have unblocked a report of its session on the other path. */
+        start_writes(stream);
     }
 }
 
@@ -247,13 +332,22 @@ void point_writes_resume(struct point_stream *stream)
     start_writes(stream);
 }
 
+void point_writes_expedite(struct point_stream *stream)
+{
+    if (!stream->is_closing && stream->queues[POINT_PATH_BATCHED].submitted.n > 0)
+        report_batch_flush(stream->subscription.edge);
+    stream->is_closing = true;
+}
+
 /* Charges the write's memory to its principal, so that all of the principal's streams and calls share one limit.
  * Returns false if a limit is reached. */
 static bool charge_write(struct point_stream *stream, struct point_write *write)
 {
     uint64_t bytes = sizeof *write + write->command.len;
     struct lapse_error error;
-    if (stream->waiting.n >= LIMIT_POINT_WRITES_WAITING ||
+    const uint32_t n_waiting =
+        stream->queues[POINT_PATH_DIRECT].waiting.n + stream->queues[POINT_PATH_BATCHED].waiting.n;
+    if (n_waiting >= LIMIT_POINT_WRITES_WAITING ||
         !lapse_is_ok(admission_hold(stream->subscription.edge->admission, stream->subscription.entry, bytes, &error)))
         return false;
     write->held = bytes;
@@ -268,17 +362,20 @@ void point_write_begin(struct point_stream *stream, struct point_write *write)
                          "too many sessions and uses were reported at once: reconnect, and report fewer at a time");
         return;
     }
+    write->path = choose_path(stream, write);
     if (write->is_urgent && write->outcome.code == LAPSE_OK) {
-        submit_write(stream, write);
+        submit_direct(stream, write);
         return;
     }
-    append_write(&stream->waiting, write);
+    append_write(&stream->queues[write->path].waiting, write);
     start_writes(stream);
 }
 
 void point_writes_drop(struct point_stream *stream)
 {
-    fair_queue_remove(&reports_of(stream)->line, &stream->in_line);
-    drop_all(&stream->waiting);
+    for (enum point_path path = 0; path < POINT_PATHS; path++) {
+        fair_queue_remove(&window_of(stream, path)->line, &stream->queues[path].in_line);
+        drop_all(&stream->queues[path].waiting);
+    }
     drop_all(&stream->results);
 }

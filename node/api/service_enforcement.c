@@ -399,7 +399,7 @@ static void on_ended(struct subscription *subscription)
 static void free_stream(struct subscription *subscription)
 {
     struct point_stream *stream = stream_of(subscription);
-    CHECK(stream->submitted.n == 0);
+    CHECK(stream->queues[POINT_PATH_DIRECT].submitted.n == 0 && stream->queues[POINT_PATH_BATCHED].submitted.n == 0);
     point_write_free(stream->registration);
     buf_free(&stream->history);
     free(stream);
@@ -430,9 +430,7 @@ static void open_stream(struct grpc_call *grpc, struct slice message)
     h2_budget_init(&stream->refusals, 2 * LIMIT_GUARD_REFUSAL_SETS, 2 * LIMIT_GUARD_REFUSAL_SETS, now_ms);
     h2_budget_init(&stream->urgent_reports, LIMIT_POINT_URGENT_REPORTS_PER_SECOND, LIMIT_POINT_URGENT_REPORTS, now_ms);
     h2_budget_init(&stream->messages, LIMIT_POINT_MESSAGES_PER_SECOND, LIMIT_POINT_MESSAGES_PER_SECOND, now_ms);
-    TAILQ_INIT(&stream->submitted.writes);
-    TAILQ_INIT(&stream->waiting.writes);
-    TAILQ_INIT(&stream->results.writes);
+    point_writes_init(stream);
     lapse_result result =
         subscription_init(&stream->subscription, grpc, CORE_GUARD_OPEN, &subscription_handler, &error);
     stream->registration = point_write_new(stream, POINT_WRITE_REGISTER);

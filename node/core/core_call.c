@@ -10,8 +10,10 @@
  * code. */
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "node/core/core_internal.h"
 #include "node/core/core_refusals.h"
+#include "node/limits.h"
 #include "node/shared/metrics.h"
 #include "store/command_table.h"
 
@@ -64,7 +66,7 @@ static bool may_write(const struct core_call *call)
 {
     const struct store *store = core_call_store(call);
     struct command command;
-    if (core_call_roles(call) != 0)
+    if (core_ops[call->op].is_internal || core_call_roles(call) != 0)
         return true;
     if (store_roles_bound(store, slice_str(call->principal)) == 0)
         return false;
@@ -86,7 +88,8 @@ static void on_write_done(struct replica_write *proposal, const struct store_out
             core_call_respond(call);
         return;
     }
-    metric_took(HISTOGRAM_COMMIT, clock_boot_us() - call->write.begun_us);
+    if (call->op != CORE_REPORTS) /* Reports wait by design, which would distort the latency of commits. */
+        metric_took(HISTOGRAM_COMMIT, clock_boot_us() - call->write.begun_us);
     call->epoch = store_epoch(core_call_store(call));
     call->revision = call->write.revision = outcome->revision;
     call->write.repeated = outcome->repeated;
@@ -237,6 +240,10 @@ static void begin_read(struct core_call *call)
 {
     metric_add(METRIC_READS, 1);
     call->read = (struct replica_read){.done = on_read, .owner = call};
+    if (core_ops[call->op].sees_reports) {
+        call->read.whole_log = true;
+        call->read.whole_log_until_us = clock_boot_us() + min_i64(call->timeout_ms / 2, LIMIT_REPORTS_READ_MS) * 1000;
+    }
     replica_read(call->core->replica, &call->read, call->timeout_ms);
 }
 

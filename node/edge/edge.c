@@ -342,7 +342,8 @@ lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, stru
     edge->admission = options->admission;
     edge->identity = tls_identity_ref(options->identity);
     TAILQ_INIT(&edge->with_slot);
-    fair_queue_init(&edge->reports.line);
+    for (int path = 0; path < POINT_PATHS; path++)
+        fair_queue_init(&edge->windows[path].line);
     /* Accept at most LIMIT_REFUSALS refusal reports per second from points, because the node's table holds no more. */
     h2_budget_init(&edge->refusals, LIMIT_REFUSALS, LIMIT_REFUSALS, clock_boot_ms());
     lapse_result result = tls_listen(loop, options->config->client.host, options->port, options->use, edge->identity,
@@ -355,6 +356,7 @@ lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, stru
     mailbox_init(&edge->mailbox, edge->loop, EDGE_MAILBOX_MAX, METRIC_EDGE_MAIL);
     subscription_scheduler_open(edge);
     standby_open(edge);
+    report_batch_open(edge);
     CHECK(async_notify_init(&edge->ring_wake, edge->loop, on_ring_wake));
     CHECK(uv_timer_init(edge->loop, &edge->tick) == 0);
     edge->tick.data = edge;
@@ -402,6 +404,8 @@ void edge_drain(struct edge *edge, uint32_t grace_ms, void (*drained)(void *arg)
     edge->drained = drained;
     edge->drained_arg = arg;
     subscription_end_all(edge);
+    if (edge->windows[POINT_PATH_BATCHED].n_submitted > 0)
+        report_batch_flush(edge);
     standby_end_all(edge);
     struct edge_connection *connection;
     LIST_FOREACH (connection, &edge->connections, link)
@@ -414,6 +418,7 @@ void edge_close(struct edge *edge)
     mailbox_close(&edge->mailbox);
     subscription_scheduler_close(edge);
     standby_close(edge);
+    report_batch_close(edge);
     health_free(edge->health);
     async_notify_close(&edge->ring_wake, NULL);
     uv_close((uv_handle_t *)&edge->tick, NULL);

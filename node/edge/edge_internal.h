@@ -5,6 +5,7 @@
 #include "base/fair_queue.h"
 #include "net/http2/h2_budget.h"
 #include "node/edge/edge.h"
+#include "node/edge/report_batch.h"
 #include "node/edge/standby.h"
 #include "node/edge/subscription_scheduler.h"
 #include "proto/api/health.h"
@@ -15,11 +16,17 @@
 struct subscription;
 struct point_stream;
 
-/* The pending reports of all point streams of an edge (node/api/point_writes.c). */
-struct point_reports {
-    uint32_t n_submitted; /* Number of reports at the core, at most LIMIT_EDGE_POINT_WRITES. */
-    /* Point streams that wait until they may submit a report to the core. A stream that submits one moves to the
-     * back. */
+/* The two paths on which a point's writes reach the log (node/api/point_writes.c). */
+enum point_path {
+    POINT_PATH_DIRECT,  /* The write is a command of its own, which is proposed at once. */
+    POINT_PATH_BATCHED, /* The write is a report in a batch (report_batch.h). */
+    POINT_PATHS
+};
+
+/* The slots that all point streams of an edge share on one path. */
+struct point_window {
+    uint32_t n_submitted; /* Number of writes that hold a slot. */
+    /* Point streams that wait for a slot. A stream that gets one moves to the back. */
     struct fair_queue line;
 };
 
@@ -77,7 +84,8 @@ struct edge {
     struct edge_connections with_slot;       /* Connections with a slot, least recently checked first. */
     struct subscription_scheduler scheduler; /* Watches and enforcement points. */
     struct standby_table standbys;
-    struct point_reports reports;
+    struct point_window windows[POINT_PATHS];
+    struct report_batch reports;
     struct h2_budget refusals; /* Rate limit on the refusals that all points report. */
     struct refusals_logged refusals_logged[REFUSALS_LOGGED_ROWS];
     struct core_membership membership; /* This edge's copy of the cluster membership. */

@@ -184,7 +184,8 @@ static void on_slice(uv_check_t *check)
     struct subscription *subscription = NULL;
     struct subscription_progress progress = {.now_ms = clock_boot_ms()};
     uint64_t oldest = 0;
-    if (scheduler->wakes_core)
+    /* The gathered reports share the wakeup, and reach the leader together with the acknowledgements. */
+    if (scheduler->wakes_core && !report_batch_submit(edge))
         core_points_wake(edge->core);
     scheduler->wakes_core = false;
     /* Read this before ring_bounds, so that the bounds include every event committed before this time. */
@@ -247,6 +248,10 @@ void subscription_scheduler_ring_grew(struct edge *edge)
     struct subscription_scheduler *scheduler = &edge->scheduler;
     if (!match_new_events(scheduler, core_ring(edge->core)))
         restart_cursor(scheduler, core_ring(edge->core));
+    /* Another entry often follows, such as the receipts of a revocation. The gathered reports must not miss it merely
+     * because no point of this edge will send an acknowledgement. */
+    if (first_due(scheduler) == NULL)
+        (void)report_batch_submit(edge);
     run_if_due(scheduler);
 }
 

@@ -154,6 +154,18 @@ void guard_send_acks(struct lapse_guard *guard, int64_t now_us)
     }
 }
 
+/* Repeats the last acknowledgement with `closing` once lapse_guard_close waits for the reports, so that the cluster
+ * stops delaying them. */
+static void announce_close(struct lapse_guard *guard)
+{
+    struct guard_sender *sender = &guard->stream.sender;
+    if (!guard->batches.is_closing || sender->has_announced_close)
+        return;
+    const struct guard_ack ack = {.received = sender->received, .enforced = sender->enforced, .closing = true};
+    send_request(guard, lapse_v1_SubscribeRequest_ack_tag, &schema_guard_ack, &ack);
+    sender->has_announced_close = true;
+}
+
 /* --- Pings -------------------------------------------------------------------------------------------------------- */
 
 /* Returns when the next ping is due. Pings to a silent node stop, because they would exceed its rate limit when they
@@ -386,6 +398,7 @@ int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us)
     if (!guard_stream_is_usable(&guard->stream))
         return INT64_MAX;
     guard_send_acks(guard, now_us);
+    announce_close(guard);
     if (now_us >= next_ping_us(sender)) {
         send_ping(guard);
         send_refusals(guard, now_us);

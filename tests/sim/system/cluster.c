@@ -214,6 +214,16 @@ bool cluster_has_converged(void)
     return true;
 }
 
+/* --- Batches of reports --- */
+
+WRAP(bool, replica_batch_expedite_reports, (struct replica * replica))
+{
+    const bool were_waiting = __real_replica_batch_expedite_reports(replica);
+    if (were_waiting)
+        oracle_count(COUNT_WAITING_REPORTS);
+    return were_waiting;
+}
+
 /* --- The feature level --- */
 
 /* With level-changes, the cluster starts at the level of the previous release. */
@@ -221,6 +231,10 @@ WRAP(void, store_apply,
      (struct store * store, const struct command *command, int64_t time_ms, store_event_cb on_event, void *arg,
       struct store_outcome *outcome))
 {
+    if (command->type == COMMAND_RECORD_REPORTS) {
+        CHECK(store_level(store) >= LEVEL_THIRD);
+        oracle_count(COUNT_REPORT_BATCHES);
+    }
     if (command->type != COMMAND_INIT || !feature_is_enabled(WITH_LEVEL_CHANGES)) {
         __real_store_apply(store, command, time_ms, on_event, arg, outcome);
         return;

@@ -22,6 +22,8 @@
 
 #define EXIT_USAGE 2
 #define AGEING_SEEDS_MIN 20
+/* Number of seeds among which at least one must commit a batch of reports. */
+#define BATCHING_SEEDS_MIN 10u
 
 #define BREAK_ROW(identifier, name, description) {name, description},
 static const struct {
@@ -294,6 +296,16 @@ static void print_totals(void)
     putchar('\n');
 }
 
+/* Returns false if many seeds have recorded sessions without a batch of reports, which every new cluster should use. */
+static bool has_batched_reports(void)
+{
+    if (totals.runs < BATCHING_SEEDS_MIN || totals.counts[COUNT_AUDITED] == 0 ||
+        totals.counts[COUNT_REPORT_BATCHES] > 0)
+        return true;
+    printf("FAILED: the runs had no %s\n", counter_names[COUNT_REPORT_BATCHES]);
+    return false;
+}
+
 /* Returns false if the profile "ageing" has run many seeds without one of the events that it exists for. */
 static bool has_aged(void)
 {
@@ -335,5 +347,5 @@ WRAP(int, main, (int argc, char **argv))
         puts("FAILED: no seed caught the defect");
         return EXIT_FAILURE;
     }
-    return totals.failures == 0 && has_aged() ? EXIT_SUCCESS : EXIT_FAILURE;
+    return totals.failures == 0 && has_aged() && has_batched_reports() ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -31,6 +31,8 @@
     X(COUNT_ATTESTATIONS, "attestations")                                                                              \
     X(COUNT_PERMITS, "permits")                                                                                        \
     X(COUNT_AUDITED, "audited sessions")                                                                               \
+    X(COUNT_REPORT_BATCHES, "batches of reports")                                                                      \
+    X(COUNT_WAITING_REPORTS, "reads that found waiting reports")                                                       \
     X(COUNT_UNRECORDED, "short unrecorded sessions")                                                                   \
     X(COUNT_UNRECORDED_AT_CRASH, "unrecorded sessions in flight at a crash")                                           \
     X(COUNT_SNAPSHOTS, "installed snapshots")                                                                          \

@@ -92,6 +92,12 @@ int64_t core_time_ms(const struct core *core)
     return 1000000 + f.now_ms;
 }
 
+uint32_t core_feature_level(const struct core *core)
+{
+    (void)core;
+    return f.feature_level;
+}
+
 void core_refusals_report(struct core *core, const struct refusal *refusal)
 {
     (void)core;
@@ -166,10 +172,17 @@ bool core_submit(struct core *core, struct core_call *call)
     (void)core;
     if (f.is_busy)
         return false;
+    if (call->op == CORE_FLUSH_REPORTS) {
+        f.n_flushes++;
+        core_call_return(call);
+        return true;
+    }
     CHECK(f.n_asked < ASKED_MAX);
     f.asked[f.n_asked++] = call;
     if (call->op == CORE_WRITE) {
         take_write(call);
+    } else if (call->op == CORE_REPORTS) {
+        f.n_batches++;
     } else if (call->op == CORE_GUARD_OPEN) {
         f.n_guard++;
         expect(slice_to_cstr(state->scope, f.scope, sizeof f.scope));
@@ -384,7 +397,9 @@ void fixture_begin(void)
     buf_init(&f.locks[1], 1 << 20);
     CHECK(uv_loop_init(&loop) == 0);
     f.edge = (struct edge){.loop = &loop, .config = &config};
-    fair_queue_init(&f.edge.reports.line);
+    for (int path = 0; path < POINT_PATHS; path++)
+        fair_queue_init(&f.edge.windows[path].line);
+    report_batch_open(&f.edge);
     mailbox_init(&f.edge.mailbox, &loop, 1024, METRIC_EDGE_MAIL);
     subscription_scheduler_open(&f.edge);
     f.edge.admission = admission_new(&admission_limits);
@@ -403,12 +418,16 @@ void fixture_end(void)
 {
     grpc_channel_close(channel);
     fixture_run();
+    (void)report_batch_submit(&f.edge);
     while (f.n_asked > 0)
         respond_to_call(f.asked[0], &f.write);
     fixture_run();
     expect(channel_closed && server_closed);
     expect(TAILQ_EMPTY(&f.edge.scheduler.all), "no feed is left");
-    expect(f.edge.reports.n_submitted == 0 && fair_queue_is_empty(&f.edge.reports.line), "nor a report");
+    for (int path = 0; path < POINT_PATHS; path++)
+        expect(f.edge.windows[path].n_submitted == 0 && fair_queue_is_empty(&f.edge.windows[path].line),
+               "nor a report");
+    report_batch_close(&f.edge);
     expect_eq(f.n_opened, f.n_closed, "every stream of the leases is closed, once");
     expect_eq(metric_get(METRIC_POINT_STREAMS), 0);
     admission_leave(f.edge.admission, server.entry);

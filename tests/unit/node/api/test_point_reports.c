@@ -6,6 +6,9 @@
 #include "net/grpc/grpc_client.h"
 #include "node/api/limits.h"
 #include "node/api/point_stream.h"
+#include "node/limits.h"
+#include "proto/api/codec.h"
+#include "proto/command/levels.h"
 #include "tests/unit/node/exposure_report.h"
 #include "tests/unit/node/api/point_stream_fixture.h"
 #include "tests/unit/unit.h"
@@ -142,7 +145,7 @@ Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_fairly)
     register_and_admit();
     f.holds_writes = true;
     /* Simulate other streams that occupy all but two of the node's slots for pending reports. */
-    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES - 2;
+    f.edge.windows[POINT_PATH_DIRECT].n_submitted = LIMIT_EDGE_POINT_WRITES - 2;
     for (unsigned i = 1; i <= 5; i++)
         send_session(true, i);
     expect_eq(f.n_asked, 2);
@@ -154,19 +157,19 @@ Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_fairly)
     expect_eq(f.n_asked, 2);
     expect_eq(f.written[f.n_written - 2].type, COMMAND_REPORT_SESSION_START, "the earliest report goes first");
     expect_eq(f.written[f.n_written - 1].type, COMMAND_REGISTER_POINT, "and not all that he has before the next one");
-    f.edge.reports.n_submitted = 2;
+    f.edge.windows[POINT_PATH_DIRECT].n_submitted = 2;
 }
 
 Test(point_reports, a_returning_point_does_not_wait_for_reports_of_others)
 {
     /* Simulate other streams that occupy all of the node's slots for pending reports. */
-    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES;
+    f.edge.windows[POINT_PATH_DIRECT].n_submitted = LIMIT_EDGE_POINT_WRITES;
     f.registered = true;
     register_and_admit();
-    expect_eq(f.edge.reports.n_submitted, LIMIT_EDGE_POINT_WRITES);
+    expect_eq(f.edge.windows[POINT_PATH_DIRECT].n_submitted, LIMIT_EDGE_POINT_WRITES);
     send_session(true, 1);
     expect_eq(f.n_written, 1, "its own reports wait as all do");
-    f.edge.reports.n_submitted = 0;
+    f.edge.windows[POINT_PATH_DIRECT].n_submitted = 0;
 }
 
 Test(point_reports, a_pong_reports_the_reconnect_window_of_the_node)
@@ -326,11 +329,11 @@ Test(point_reports, G8_bounded_a_flood_of_exposure_reports_is_queued)
 {
     register_and_admit();
     /* Other streams occupy all of the node's slots for pending reports. */
-    f.edge.reports.n_submitted = LIMIT_EDGE_POINT_WRITES;
+    f.edge.windows[POINT_PATH_DIRECT].n_submitted = LIMIT_EDGE_POINT_WRITES;
     for (unsigned i = 0; i <= LIMIT_POINT_URGENT_REPORTS; i++)
         send_exposures(2 + i);
     expect_eq(f.n_written, 1 + LIMIT_POINT_URGENT_REPORTS);
-    f.edge.reports.n_submitted = 0;
+    f.edge.windows[POINT_PATH_DIRECT].n_submitted = 0;
 }
 
 Test(point_reports, a_stream_has_one_exposure_report_at_a_time)
@@ -344,4 +347,158 @@ Test(point_reports, a_stream_has_one_exposure_report_at_a_time)
     send_exposures(3);
     expect(f.ended);
     expect_eq(f.code, LAPSE_INVALID_ARGUMENT);
+}
+
+/* --- Batches ------------------------------------------------------------------------------------------------------ */
+
+/* Registers the point in a cluster that batches reports, and stops the automatic responses to writes. */
+static void register_at_third_level(void)
+{
+    f.feature_level = LEVEL_THIRD;
+    register_and_admit();
+    f.holds_writes = true;
+}
+
+/* Sends the starts of the sessions `first` to `first + n - 1`, which arrive in one iteration of the edge's loop. Each
+ * report's sequence number is its session's. */
+static void send_starts(unsigned first, unsigned n)
+{
+    for (unsigned id = first; id < first + n; id++) {
+        lapse_v1_SubscribeRequest message = {.which_kind = SAYS(session_started),
+                                             .kind.session_started = {.session.size = 16, .sequence = id}};
+        struct buf bytes;
+        memcpy(message.kind.session_started.session.bytes, &id, sizeof id);
+        grant_id_format(some_grant(), message.kind.session_started.grant_id);
+        buf_init(&bytes, LIMIT_MESSAGE_IN);
+        expect(lapse_is_ok(proto_encode(lapse_v1_SubscribeRequest_fields, &message, &bytes)));
+        point_handle(CONTAINER_OF(first_subscription(), struct point_stream, subscription), buf_slice(&bytes));
+        buf_free(&bytes);
+    }
+}
+
+static uint32_t count_reports(const struct core_call *call)
+{
+    struct command batch, report;
+    uint32_t n = 0;
+    expect(call->op == CORE_REPORTS && lapse_is_ok(command_decode(buf_slice(&call->write.command), &batch)));
+    while (reports_next(&batch.record_reports.reports, &report))
+        n++;
+    return n;
+}
+
+static void respond_to_batch(uint64_t rejected)
+{
+    f.asked[0]->state.rejected_reports = rejected;
+    respond_to_call(f.asked[0], &f.write);
+    fixture_run();
+}
+
+Test(point_reports, reports_are_gathered_until_a_timeout_and_get_their_results_after_the_commit)
+{
+    register_at_third_level();
+    send_starts(1, 3);
+    expect_eq(f.n_asked, 0);
+    expect_leq(uv_timer_get_due_in(&f.edge.reports.timer), LIMIT_REPORT_GATHER_MS);
+    while (f.n_asked == 0)
+        (void)uv_run(f.edge.loop, UV_RUN_ONCE);
+    fixture_run();
+    expect_eq(count_reports(f.asked[0]), 3);
+    expect_eq(count_seen(KIND(write_result)), 0);
+    respond_to_batch(0);
+    expect_eq(count_seen(KIND(write_result)), 3);
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_OK);
+}
+
+Test(point_reports, gathered_reports_reach_the_core_with_an_acknowledgement_or_the_end_of_a_session)
+{
+    register_at_third_level();
+    send_starts(1, 2);
+    CHECK(uv_timer_stop(&f.edge.reports.timer) == 0);
+    send_message(&(lapse_v1_SubscribeRequest){.which_kind = SAYS(ack), .kind.ack = {newest(), newest()}});
+    expect(f.n_asked == 1 && count_reports(f.asked[0]) == 2);
+    send_starts(3, 1);
+    CHECK(uv_timer_stop(&f.edge.reports.timer) == 0);
+    send_session(false, 9);
+    expect(f.n_asked == 2 && count_reports(f.asked[1]) == 2);
+}
+
+Test(point_reports, gathered_reports_reach_the_core_after_a_revocation_at_other_points)
+{
+    register_at_third_level();
+    send_starts(1, 2);
+    (void)append_event(STORE_EVENT_REVOKED, GRANT_REVOKED, "web/shop");
+    expect(f.n_asked == 1 && count_reports(f.asked[0]) == 2);
+}
+
+Test(point_reports, a_report_that_is_rejected_in_a_batch_is_retried_alone_before_the_end_of_its_session)
+{
+    register_at_third_level();
+    send_starts(1, 3);
+    expect(report_batch_submit(&f.edge));
+    send_session(false, 2);
+    expect_eq(f.n_asked, 1, "the end waits for the start");
+    respond_to_batch(1u << 1);
+    expect_eq(count_seen(KIND(write_result)), 2);
+    expect(f.n_asked == 1 && f.asked[0]->op == CORE_WRITE, "the end still waits");
+    respond_to_call(f.asked[0], &(struct lapse_error){LAPSE_PERMISSION_DENIED, "outside the scope"});
+    fixture_run();
+    expect_str_eq(last_seen(KIND(write_result))->text, "session report 2");
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_PERMISSION_DENIED);
+    expect(f.n_asked == 1 && count_reports(f.asked[0]) == 1);
+}
+
+Test(point_reports, the_reports_of_a_failed_batch_are_retried_alone_unless_there_is_no_leader)
+{
+    register_at_third_level();
+    send_starts(1, 2);
+    expect(report_batch_submit(&f.edge));
+    respond_to_call(f.asked[0], &(struct lapse_error){LAPSE_UNKNOWN, "the write timed out"});
+    fixture_run();
+    expect(f.n_asked == 0 && count_seen(KIND(write_result)) == 2);
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_UNKNOWN);
+    send_starts(1, 2);
+    expect(report_batch_submit(&f.edge));
+    respond_to_call(f.asked[0], &(struct lapse_error){LAPSE_RESOURCE_EXHAUSTED, "a voter is low on memory"});
+    fixture_run();
+    expect(f.n_asked == 2 && f.asked[0]->op == CORE_WRITE && f.asked[1]->op == CORE_WRITE);
+}
+
+Test(point_reports, G8_a_full_window_of_reports_delays_no_claim_of_a_use_and_no_registration)
+{
+    lapse_v1_SubscribeRequest other = registration();
+    other.kind.registration.instance.bytes[0] = 9;
+    register_at_third_level();
+    send_starts(1, LIMIT_POINT_REPORTS + 10);
+    expect_eq(f.n_batches, LIMIT_POINT_REPORTS / REPORTS_PER_COMMAND);
+    expect_eq(f.edge.windows[POINT_PATH_BATCHED].n_submitted, LIMIT_POINT_REPORTS);
+    send_use("u-1", grant_text(), 1);
+    expect_eq(f.written[f.n_written - 1].type, COMMAND_USE);
+    subscribe(&other);
+    expect_eq(f.written[f.n_written - 1].type, COMMAND_REGISTER_POINT);
+}
+
+Test(point_reports, G8_bounded_batched_reports_of_all_streams_share_a_window)
+{
+    register_at_third_level();
+    f.edge.windows[POINT_PATH_BATCHED].n_submitted = LIMIT_EDGE_POINT_REPORTS - 2;
+    send_starts(1, 3);
+    expect(report_batch_submit(&f.edge));
+    expect_eq(count_reports(f.asked[0]), 2);
+    respond_to_batch(0);
+    (void)report_batch_submit(&f.edge);
+    expect_eq(count_reports(f.asked[0]), 1);
+    f.edge.windows[POINT_PATH_BATCHED].n_submitted = 1;
+}
+
+Test(point_reports, the_reports_of_a_closing_point_do_not_wait)
+{
+    register_at_third_level();
+    send_starts(1, 1);
+    send_message(&(lapse_v1_SubscribeRequest){.which_kind = SAYS(ack), .kind.ack.closing = true});
+    expect(f.n_batches == 1 && f.n_flushes == 1);
+    send_session(false, 1);
+    send_session(false, 2);
+    expect(f.n_asked == 2 && f.asked[1]->op == CORE_WRITE, "the first end waits for its start");
+    respond_to_batch(0);
+    expect(f.n_batches == 2 && f.n_flushes == 2);
 }
