@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/thread.h"
 #include "bench/lapse/points_host.h"
 #include "client/lib/guard/guard_internal.h"
 
@@ -20,6 +21,9 @@
  * maximum length. */
 #define END_MS 1u
 #define POLL_INTERVAL_MS 50
+/* Number of points that close concurrently. Each waits for its own commits, so thousands would need minutes in
+ * sequence. */
+#define CLOSING_MAX 64u
 
 struct point {
     struct lapse_guard *guard;
@@ -34,6 +38,7 @@ struct lapse_points {
     struct lapse_points_counts counts;
     struct points_host **hosts;
     uint32_t n, n_hosts;
+    atomic_uint next_to_close; /* Index in `here`. */
 };
 
 /* The point has no sessions, so there is nothing to terminate. */
@@ -164,12 +169,31 @@ lapse_result lapse_points_open(struct system *system, const struct lapse_points_
     return hosts_open(*out, system, options, each, error);
 }
 
+static void *close_remaining_guards(void *arg)
+{
+    struct lapse_points *points = arg;
+    for (uint32_t i; (i = atomic_fetch_add(&points->next_to_close, 1)) < points->n;)
+        lapse_guard_close(points->here[i].guard);
+    return NULL;
+}
+
+static void close_guards(struct lapse_points *points)
+{
+    pthread_t threads[CLOSING_MAX - 1];
+    uint32_t n_threads = 0;
+    while (n_threads < ARRAY_LEN(threads) && n_threads + 1 < points->n &&
+           thread_start(&threads[n_threads], close_remaining_guards, points) == 0)
+        n_threads++;
+    (void)close_remaining_guards(points);
+    while (n_threads > 0)
+        CHECK(pthread_join(threads[--n_threads], NULL) == 0);
+}
+
 void lapse_points_close(struct lapse_points *points)
 {
     if (points == NULL)
         return;
-    for (uint32_t i = 0; i < points->n; i++)
-        lapse_guard_close(points->here[i].guard);
+    close_guards(points);
     for (uint32_t i = 0; i < points->n_hosts; i++)
         points_host_close(points->hosts[i]);
     free(points->hosts);
