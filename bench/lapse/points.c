@@ -213,6 +213,14 @@ struct lapse_points_state lapse_points_read_counts(const struct lapse_points *po
     return state;
 }
 
+uint64_t lapse_points_cpu_us(const struct lapse_points *points)
+{
+    uint64_t cpu_us = process_cpu_us(&(struct process){.pid = getpid()});
+    for (uint32_t i = 0; i < points->n_hosts; i++)
+        cpu_us += points_host_cpu_us(points->hosts[i]);
+    return cpu_us;
+}
+
 bool lapse_points_check(struct lapse_points *points, uint32_t i, uint32_t item)
 {
     char subject[CLUSTER_TEXT_SIZE], resource[CLUSTER_TEXT_SIZE];

@@ -84,6 +84,11 @@ const struct lapse_points_counts *points_host_counts(const struct points_host *h
     return host->shared;
 }
 
+uint64_t points_host_cpu_us(const struct points_host *host)
+{
+    return process_cpu_us(&host->process);
+}
+
 /* --- the host's side ---------------------------------------------------------------------------------------------- */
 
 int points_host_main(int argc, char **argv)

@@ -24,6 +24,8 @@ void points_host_close(struct points_host *host);
 /* Returns UNAVAILABLE, with the child process's output, if that process has exited. */
 lapse_result points_host_check(struct points_host *host, struct lapse_error *error) LAPSE_MUST_USE;
 const struct lapse_points_counts *points_host_counts(const struct points_host *host);
+/* Returns the CPU time that the child process has used so far, in microseconds. */
+uint64_t points_host_cpu_us(const struct points_host *host);
 
 /* The main function of the child process that runs the points. It receives its arguments from points_host_open. */
 int points_host_main(int argc, char **argv);

@@ -15,6 +15,7 @@
 #define BACK_MS 60000
 #define STOP_MS 30000
 #define POLL_INTERVAL_MS 250
+#define STANDBY_QUIET_MS 500
 
 static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
@@ -58,15 +59,34 @@ static lapse_result register_all(struct bench *bench, struct lapse_points **poin
     return result;
 }
 
-/* Measures the nodes while the points only renew their leases. */
-static void measure_idle(struct bench *bench)
+/* Waits until the points have stopped opening standby connections. They spread these handshakes over several seconds
+ * after they are ready, which would otherwise count as the cost of idle points. */
+static void await_standby_connections(struct system *system)
+{
+    const int64_t until_ns = bench_now_ns() + BACK_MS * BENCH_NS_PER_MS;
+    for (double before = -1, sum = 0; sum > before && bench_now_ns() < until_ns && !bench_interrupted();) {
+        bench_pause_ms(STANDBY_QUIET_MS);
+        before = sum;
+        sum = 0;
+        for (uint32_t node = 1; node <= system->n_nodes; node++) {
+            double value = 0;
+            if (lapse_is_ok(system->kind->metric(system, node, "lapse_standby_connections", &value, NULL)))
+                sum += value;
+        }
+    }
+}
+
+/* Measures the nodes and the points while the points only renew their leases. */
+static void measure_idle(struct bench *bench, const struct lapse_points *points)
 {
     int64_t began_ns = bench_now_ns();
-    uint64_t cpu_us = system_cpu_us(bench->system), resident = 0;
+    uint64_t cpu_us = system_cpu_us(bench->system), points_cpu_us = lapse_points_cpu_us(points), resident = 0;
     bench_pause_ms(bench->settings.seconds * 1000);
     double took_us = (double)(bench_now_ns() - began_ns) / 1e3;
     report_value(bench->report, "rest_cpu", "CPU cores that the nodes use while the points are idle", "cores",
                  (double)(system_cpu_us(bench->system) - cpu_us) / took_us);
+    report_value(bench->report, "rest_points_cpu", "CPU cores that the idle points use", "cores",
+                 (double)(lapse_points_cpu_us(points) - points_cpu_us) / took_us);
     for (uint32_t i = 0; i < bench->system->n_nodes; i++) {
         uint64_t one = process_resident(&bench->system->nodes[i]);
         resident = one > resident ? one : resident;
@@ -74,17 +94,20 @@ static void measure_idle(struct bench *bench)
     report_value(bench->report, "resident", "resident memory of the largest node", "MB", (double)resident / 1e6);
 }
 
-static lapse_result revoke_all(struct bench *bench, uint32_t leader, struct lapse_error *error)
+static lapse_result revoke_all(struct bench *bench, const struct lapse_points *points, uint32_t leader,
+                               struct lapse_error *error)
 {
     const struct propagation_options options = {.node = leader, .writes = bench->settings.writes};
     struct propagation *propagation = NULL;
-    uint64_t cpu_us = system_cpu_us(bench->system);
+    uint64_t cpu_us = system_cpu_us(bench->system), points_cpu_us = lapse_points_cpu_us(points);
     lapse_result result = propagation_open(bench, &options, &propagation, error);
     if (lapse_is_ok(result))
         result = propagation_run(propagation, error);
     propagation_close(propagation);
     report_value(bench->report, "revoke_cpu", "CPU time of the nodes per revocation", "ms",
                  (double)(system_cpu_us(bench->system) - cpu_us) / 1e3 / bench->settings.writes);
+    report_value(bench->report, "revoke_points_cpu", "CPU time of the points per revocation", "ms",
+                 (double)(lapse_points_cpu_us(points) - points_cpu_us) / 1e3 / bench->settings.writes);
     return result;
 }
 
@@ -167,9 +190,10 @@ static lapse_result run_points(struct bench *bench, struct lapse_error *error)
     if (lapse_is_ok(result))
         result = bench->system->kind->leader(bench->system, &leader, error);
     if (lapse_is_ok(result)) {
-        measure_idle(bench);
+        await_standby_connections(bench->system);
+        measure_idle(bench, points);
         cluster_set_wait(bench->system, LAPSE_WAIT_ENFORCED);
-        result = revoke_all(bench, leader, error);
+        result = revoke_all(bench, points, leader, error);
     }
     bool is_leader = bench->settings.victim != NULL && strcmp(bench->settings.victim, "leader") == 0;
     if (lapse_is_ok(result))
