@@ -3,9 +3,9 @@
  * Every message, timer and call from another thread leads to run_iteration(), which always works in this order:
  *
  *   publish a view          new checks use it; grants removed from the cache are already invisible
- *   acknowledge `received`
  *   terminate sessions      on_terminate_session, for sessions whose grants have ended or passed their deadlines
- *   acknowledge `enforced`  up to the oldest closing session, if the set of unverified sessions is committed
+ *   acknowledge             `received`, and `enforced` up to the oldest closing session, if the set of unverified
+ *                           sessions is committed
  *   send the other messages, and sleep until the next due time
  */
 #include <openssl/rand.h>
@@ -467,7 +467,6 @@ static void run_iteration(struct lapse_guard *guard)
     int64_t due_us = check_sessions(guard);
     report_state(guard, now_us);
     guard_state_receive(&guard->state);
-    guard_send_acks(guard, now_us);
     run_session_callbacks(guard);
     confirm_sessions(guard);
     due_us = min_i64(due_us, guard->state.valid_until_us > now_us ? guard->state.valid_until_us : INT64_MAX);

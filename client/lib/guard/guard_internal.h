@@ -316,7 +316,6 @@ int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us);
 uint64_t guard_send_early_ping(struct lapse_guard *guard, struct grpc_request *request, int64_t now_us);
 /* Reschedules the next ping after a pong, which `is_refused` if it has not renewed the lease. */
 void guard_send_on_pong(struct lapse_guard *guard, bool is_refused);
-void guard_send_acks(struct lapse_guard *guard, int64_t now_us);
 void guard_deregister(struct lapse_guard *guard, bool leaves_work);
 /* Handles the result of a session or exposure report. Returns false if the result is for another request. */
 bool guard_reports_result(struct lapse_guard *guard, const struct guard_write_result *result);

@@ -131,7 +131,7 @@ static bool can_confirm(const struct lapse_guard *guard)
     return guard->stream.state == GUARD_STREAM_ESTABLISHED && guard->state.complete && !guard->state.resyncing;
 }
 
-void guard_send_acks(struct lapse_guard *guard, int64_t now_us)
+static void send_acks(struct lapse_guard *guard, int64_t now_us)
 {
     int64_t gained = (now_us - guard->tokens_us) * LIMIT_GUARD_MESSAGES_PER_SECOND / 1000000;
     if (gained > 0) {
@@ -385,7 +385,7 @@ int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us)
     const struct guard_sender *sender = &guard->stream.sender;
     if (!guard_stream_is_usable(&guard->stream))
         return INT64_MAX;
-    guard_send_acks(guard, now_us);
+    send_acks(guard, now_us);
     if (now_us >= next_ping_us(sender)) {
         send_ping(guard);
         send_refusals(guard, now_us);

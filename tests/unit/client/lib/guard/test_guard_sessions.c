@@ -42,6 +42,18 @@ Test(guard_sessions, a_session_is_reported_and_delays_the_confirmation)
     end(&f);
 }
 
+Test(guard_sessions, a_revocation_that_is_enforced_at_once_needs_one_acknowledgement)
+{
+    struct fixture f;
+    begin(&f);
+    WAIT_FOR(f.edge, f.edge->messages.enforced == 11);
+    const uint32_t before = f.edge->messages.n_acks;
+    const uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
+    WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
+    expect_eq(f.edge->messages.n_acks - before, 1);
+    end(&f);
+}
+
 Test(guard_sessions, sessions_of_descendants_of_an_ended_grant_end_too)
 {
     struct fixture f;
