@@ -132,6 +132,13 @@ static void end_all_requests(struct h2 *h2)
     }
 }
 
+/* Returns whether the timer fires in the second half of the keepalive interval that the last input has started. */
+static bool is_keepalive_timer_recent(const struct grpc_channel *channel)
+{
+    const int64_t after_ms = channel->h2.timer_at_ms - channel->h2.last_input_ms;
+    return after_ms > channel->options.keepalive_ms / 2 && after_ms <= channel->options.keepalive_ms;
+}
+
 static void on_deferred(struct h2 *h2)
 {
     struct grpc_channel *channel = of_h2(h2);
@@ -152,10 +159,10 @@ static void on_deferred(struct h2 *h2)
     /* The calls can be retried elsewhere while the closing stream still waits for an unresponsive server. */
     if (h2->state == H2_ENDING)
         end_all_requests(h2);
-    /* Received input has postponed the next keepalive PING. If there is only one request, move the timer now to avoid a
-     * needless wake-up. */
+    /* Received input has postponed the next keepalive PING. If there is only one request, move the timer to avoid a
+     * needless wake-up. Frequent input moves it only twice per keepalive interval. */
     if (channel->n_requests == 1 && LIST_FIRST(&channel->requests)->deadline_ms == INT64_MAX &&
-        channel->ping_sent_ms == INT64_MAX)
+        channel->ping_sent_ms == INT64_MAX && !is_keepalive_timer_recent(channel))
         h2_timer_set(h2, h2->last_input_ms + channel->options.keepalive_ms);
 }
 

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "net/grpc/grpc_call.h"
 #include "net/grpc/grpc_client.h"
+#include "net/grpc/grpc_request.h"
 #include "net/grpc/grpc_server.h"
 #include "net/grpc/grpc_trace.h"
 #include "net/grpc/grpc_wire.h"
@@ -602,6 +603,34 @@ Test(grpc, a_connection_that_the_application_refuses_is_closed)
     channel = grpc_channel_new(&loop, a, &(struct grpc_channel_options){.authority = "x"}, &client, NULL);
     while (!channel_closed)
         (void)uv_run(&loop, UV_RUN_ONCE);
+    teardown();
+}
+
+/* Exchanges one message on an open call, and runs the channel's deferred step. */
+static void exchange_message(struct record *chat)
+{
+    const unsigned before = chat->n_messages;
+    (void)grpc_request_send(chat->request, slice_str("x"));
+    while (chat->n_messages == before)
+        (void)uv_run(&loop, UV_RUN_ONCE);
+    h2_run_deferred(&channel->h2);
+}
+
+Test(grpc, input_postpones_the_keepalive_timer_only_after_half_of_its_interval)
+{
+    enum { KEEPALIVE_MS = 3600 * 1000 };
+    struct record chat = {0};
+    setup(0, NULL);
+    grpc_channel_set_keepalive(channel, KEEPALIVE_MS, KEEPALIVE_MS);
+    start_call(&chat, ECHO_CHAT, slice_of(NULL, 0), true, -1);
+    struct h2 *h2 = &channel->h2;
+    const int64_t late_ms = h2_now(h2) + KEEPALIVE_MS * 3 / 4;
+    h2_timer_set(h2, late_ms);
+    exchange_message(&chat);
+    expect_eq(h2->timer_at_ms, late_ms);
+    h2_timer_set(h2, h2_now(h2) + KEEPALIVE_MS / 4);
+    exchange_message(&chat);
+    expect_eq(h2->timer_at_ms, h2->last_input_ms + KEEPALIVE_MS);
     teardown();
 }
 
