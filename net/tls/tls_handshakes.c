@@ -1,9 +1,9 @@
-/* Schedules the handshake steps of accepted connections, so that an overloaded server still completes handshakes and
- * keeps serving its open streams (docs/design/network.md#handshakes-under-overload).
+/* Schedules handshake steps, so that an overloaded loop still completes handshakes and keeps serving its open streams
+ * (docs/design/network.md#handshakes-under-overload).
  *
- * A step processes the input that a client has sent. Steps wait in three queues, which are served in this order:
+ * A step processes the input that the peer has sent. Steps wait in three queues, which are served in this order:
  *
- *   RESPONDED   the input follows a response of the server, whose cost would be wasted by a delay
+ *   RESPONDED   the input follows a message of this side, whose cost would be wasted by a delay
  *   NEW         all other input
  *   LATE        a ClientHello whose client will probably give up soon
  *

@@ -310,8 +310,10 @@ static void count_control_message(int sent, int version, int content_type, const
                                   void *arg)
 {
     (void)version, (void)bytes, (void)len, (void)arg;
+    if (sent || content_type != SSL3_RT_HANDSHAKE)
+        return;
     struct tls_stream *stream = SSL_get_app_data(ssl);
-    if (sent || content_type != SSL3_RT_HANDSHAKE || stream->state < TLS_OPEN)
+    if (stream->state < TLS_OPEN)
         return;
     uint64_t now = uv_now(stream->loop->loop);
     if (now - stream->control_window >= 10000) {

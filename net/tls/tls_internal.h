@@ -97,11 +97,11 @@ struct tls_stream {
     uint32_t grace_extension_ms;              /* Addition to the grace period, after the handshake had to wait. */
     TAILQ_ENTRY(tls_stream) pending_entry;
 
-    /* State of an accepted connection's handshake (tls_handshakes.c). */
+    /* State of the handshake (tls_handshakes.c). */
     enum tls_step_kind step_kind; /* The queue for the next step. It must not change while the step is queued. */
     struct fair_entry step_entry;
     uint64_t step_queued_at; /* Value of uv_now when the step's input was read. */
-    bool has_responded;      /* The server has sent a handshake message. */
+    bool has_responded;      /* This side has sent a handshake message. */
 
     /* Reading. */
     struct slice input; /* Ciphertext that OpenSSL may consume. It is set only during a call into OpenSSL. */

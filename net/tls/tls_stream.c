@@ -296,7 +296,8 @@ static lapse_result tls_send(struct stream *stream, struct slice bytes)
  * exhausted. */
 static void read_records(struct tls_stream *stream)
 {
-    while (stream->state == TLS_OPEN && !stream->paused && tls_loop_has_time(stream)) {
+    while (stream->state == TLS_OPEN && !stream->paused && tls_loop_has_time(stream) &&
+           (stream->input.len > 0 || SSL_has_pending(stream->ssl))) {
         size_t len = 0;
         uint64_t since_ns = uv_hrtime();
         clear_stale_errors();
@@ -403,13 +404,13 @@ static bool run_cleartext_opening(struct tls_stream *stream)
     return stream->opened && stream->state == TLS_HANDSHAKE; /* Sending the response may have closed the stream. */
 }
 
-/* Passes `input` to OpenSSL. The unconsumed bytes remain in stream->input. A server's handshake step is only queued
- * unless `is_step_due` is set, because unauthenticated peers can trigger signatures and must not delay known peers. */
+/* Passes `input` to OpenSSL. The unconsumed bytes remain in stream->input. A handshake step is only queued unless
+ * `is_step_due` is set, because its signatures must not delay the open streams of the loop. */
 static void process_input(struct tls_stream *stream, struct slice input, bool is_step_due)
 {
     stream->input = input;
     if (stream->state == TLS_HANDSHAKE && read_proxy_header(stream) && run_cleartext_opening(stream)) {
-        if (is_step_due || !SSL_is_server(stream->ssl))
+        if (is_step_due)
             step_handshake(stream);
         else if (stream->input.len > 0)
             tls_handshakes_add(stream);
@@ -433,11 +434,12 @@ static void process_held_input(struct tls_stream *stream, bool is_step_due)
     stream->input = slice_of(NULL, 0);
 }
 
+/* Provides no buffer while earlier input is held. libuv then reads nothing, and calls on_read with an error. */
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buffer)
 {
     struct tls_stream *stream = handle->data;
     (void)suggested;
-    *buffer = uv_buf_init((char *)stream->loop->input, TLS_READ_BYTES);
+    *buffer = uv_buf_init((char *)stream->loop->input, stream->held.len == 0 ? TLS_READ_BYTES : 0);
 }
 
 static void on_end_of_file(struct tls_stream *stream, int status)
@@ -458,6 +460,12 @@ static void on_end_of_file(struct tls_stream *stream, int status)
 static void on_read(uv_stream_t *tcp, ssize_t n, const uv_buf_t *buffer)
 {
     struct tls_stream *stream = tcp->data;
+    if (stream->held.len > 0) {
+        /* More input or a close has arrived. libuv reports it again when the stream resumes reading. */
+        CHECK(n < 0);
+        set_reading(stream);
+        return;
+    }
     if (n == 0)
         return;
     stream->has_sent_data = stream->has_sent_data || n > 0;
@@ -475,7 +483,6 @@ static void on_read(uv_stream_t *tcp, ssize_t n, const uv_buf_t *buffer)
         stream->iteration = stream->loop->iteration;
         stream->iteration_bytes = 0;
     }
-    CHECK(stream->held.len == 0);
     process_input(stream, slice_of(buffer->base, (size_t)n), false);
     lapse_result result = buf_append(&stream->held, stream->input.data, stream->input.len);
     CHECK(lapse_is_ok(result)); /* The buffer holds at most one read. */
@@ -484,7 +491,10 @@ static void on_read(uv_stream_t *tcp, ssize_t n, const uv_buf_t *buffer)
         stream->is_throttled = true;
         tls_loop_mark(stream);
     }
-    set_reading(stream);
+    /* A queued stream keeps polling its socket until more input arrives. When thousands of peers each send one message,
+     * stopping and restarting every stream would double the system calls. */
+    if (stream->held.len == 0 || !stream->queue_entry.is_queued)
+        set_reading(stream);
 }
 
 static bool wants_reading(const struct tls_stream *stream)
@@ -718,7 +728,9 @@ struct tls_stream *tls_stream_new(uv_loop_t *loop, struct tls_identity *identity
     stream->loop = tls_loop_get(loop);
     stream->identity = tls_identity_ref(identity);
     stream->settings = *settings;
-    stream->step_kind = TLS_STEP_NEW;
+    /* A client's first step with input follows its own ClientHello. */
+    stream->step_kind = server ? TLS_STEP_NEW : TLS_STEP_RESPONDED;
+    stream->has_responded = !server;
     buf_init(&stream->held, 2 * TLS_READ_BYTES);
     buf_init(&stream->plain, 2 * settings->send_max);
     tls_stream_attach_ssl(stream, server);

@@ -308,7 +308,7 @@ const char *write_deny_list(const char *word)
     return path;
 }
 
-static uint16_t raw_serve(struct raw *raw)
+uint16_t raw_serve(struct raw *raw)
 {
     struct sockaddr_in address = {.sin_family = AF_INET};
     socklen_t len = sizeof address;

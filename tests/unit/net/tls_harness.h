@@ -60,6 +60,8 @@ void connect_to(uint16_t port, const char *name, const char *expect, struct end 
 void connect_as(const char *name, const char *expect, struct end *end);
 void close_both(struct end *client);
 void raw_start(struct raw *raw);
+/* Starts the peer as a server, and returns its port. The caller closes `raw->socket`. */
+uint16_t raw_serve(struct raw *raw);
 void raw_release(struct raw *raw);
 void raw_join(struct raw *raw);
 /* Connects a raw client and expects the server to close the connection with this code and message. */

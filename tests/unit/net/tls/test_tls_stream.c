@@ -1,5 +1,6 @@
 /* Tests data transfer and closing of TLS streams. Uses real sockets and a real event loop. */
 #include <netinet/tcp.h>
+#include <poll.h>
 
 #include "net/tls/limits.h"
 #include "tests/unit/net/tls_harness.h"
@@ -332,6 +333,7 @@ Test(tls_stream, established_streams_precede_a_handshake_burst_which_still_compl
             expect(handshakes->credit_ns < -910 * (int64_t)LIMIT_ITERATION_NS && burst_opened == opened);
     }
     handshakes->credit_ns = 0;
+    server.busy_ns = 32 * LIMIT_ITERATION_NS; /* The block must earn the CPU time for both sides of each handshake. */
     RUN_UNTIL(burst_opened == BURST_SIZE);
     expect_lt(server.received, sizeof block, "the burst did not wait for the end of the block");
     server.busy_ns = 0;
@@ -339,6 +341,107 @@ Test(tls_stream, established_streams_precede_a_handshake_burst_which_still_compl
         stream_close(clients[i].stream, NULL);
     RUN_UNTIL(burst_closed == BURST_SIZE);
     close_both(&client);
+}
+
+static void await_readable(const struct stream *stream)
+{
+    struct pollfd socket = {.fd = tls_stream_socket(stream), .events = POLLIN};
+    while (poll(&socket, 1, -1) != 1)
+        continue;
+}
+
+Test(tls_stream, established_streams_precede_an_outgoing_handshake)
+{
+    static uint8_t block[4000000];
+    struct end client = {0}, outgoing = {0};
+    struct raw raw = {.certificate = "node"};
+    options.handshake_timeout_ms = 10 * 60 * 1000;
+    listen_as("node", NULL);
+    connect_as("user", NULL, &client);
+    RUN_UNTIL(client.opened && server.opened);
+    connect_to(raw_serve(&raw), "user", NULL, &outgoing);
+    const struct tls_stream *dialled = (const struct tls_stream *)outgoing.stream;
+    server.busy_ns = LIMIT_ITERATION_NS;
+    expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
+    RUN_UNTIL(dialled->state == TLS_HANDSHAKE);
+    await_readable(outgoing.stream);
+    await_readable(server.stream);
+    dialled->loop->handshakes.credit_ns = -3600 * 1000 * (int64_t)LIMIT_ITERATION_NS;
+    (void)uv_run(&loop, UV_RUN_ONCE);
+    expect(dialled->step_entry.is_queued);
+    server.busy_ns = 0;
+    RUN_UNTIL(outgoing.opened);
+    stream_close(outgoing.stream, NULL);
+    RUN_UNTIL(outgoing.closed);
+    raw_join(&raw);
+    (void)close(raw.socket);
+    close_both(&client);
+}
+
+enum { EXPENSIVE_STREAMS = 8 };
+
+/* Opens connections whose server sides use up the loop's time budget with each record. */
+static void open_expensive_streams(struct end *clients, struct end *servers)
+{
+    listen_as("node", NULL);
+    for (int i = 0; i < EXPENSIVE_STREAMS; i++) {
+        connect_as("user", NULL, &clients[i]);
+        RUN_UNTIL(clients[i].opened && server.opened);
+        servers[i] = server;
+        servers[i].busy_ns = LIMIT_ITERATION_NS;
+        stream_set_handler(servers[i].stream, handler, &servers[i]);
+        server = (struct end){0};
+    }
+}
+
+static void send_to_all(struct end *clients, const struct end *servers, const char *message)
+{
+    for (int i = 0; i < EXPENSIVE_STREAMS; i++) {
+        expect(lapse_is_ok(stream_send(clients[i].stream, slice_str(message))));
+        await_readable(servers[i].stream);
+    }
+}
+
+static unsigned count_queued(const struct end *servers, bool is_polled)
+{
+    unsigned n = 0;
+    for (int i = 0; i < EXPENSIVE_STREAMS; i++) {
+        const struct tls_stream *stream = (const struct tls_stream *)servers[i].stream;
+        n += stream->queue_entry.is_queued && (uv_is_active((const uv_handle_t *)&stream->tcp) != 0) == is_polled;
+    }
+    return n;
+}
+
+Test(tls_stream, a_queued_stream_stops_polling_its_socket_only_when_more_input_arrives)
+{
+    static struct end clients[EXPENSIVE_STREAMS], servers[EXPENSIVE_STREAMS];
+    open_expensive_streams(clients, servers);
+    send_to_all(clients, servers, "first");
+    (void)uv_run(&loop, UV_RUN_ONCE);
+    expect_geq(count_queued(servers, true), EXPENSIVE_STREAMS - 2, "one record during the poll, and one after it");
+    expect_eq(count_queued(servers, false), 0);
+    send_to_all(clients, servers, "second");
+    (void)uv_run(&loop, UV_RUN_ONCE);
+    expect_geq(count_queued(servers, false), EXPENSIVE_STREAMS - 3);
+    for (int i = 0; i < EXPENSIVE_STREAMS; i++) {
+        RUN_UNTIL(servers[i].received == strlen("firstsecond"));
+        stream_close(clients[i].stream, NULL);
+        RUN_UNTIL(clients[i].closed && servers[i].closed);
+    }
+}
+
+Test(tls_stream, queued_input_is_delivered_before_the_reset_that_follows_it)
+{
+    static struct end clients[EXPENSIVE_STREAMS], servers[EXPENSIVE_STREAMS];
+    open_expensive_streams(clients, servers);
+    send_to_all(clients, servers, "last bytes");
+    for (int i = 0; i < EXPENSIVE_STREAMS; i++) /* Connecting to AF_UNSPEC resets a TCP connection. */
+        expect_eq(connect(tls_stream_socket(clients[i].stream), &(struct sockaddr){AF_UNSPEC}, sizeof(struct sockaddr)),
+                  0);
+    for (int i = 0; i < EXPENSIVE_STREAMS; i++) {
+        RUN_UNTIL(clients[i].closed && servers[i].closed);
+        expect_eq(servers[i].received, strlen("last bytes"));
+    }
 }
 
 Test(tls_stream, an_urgent_stream_bypasses_the_queue)
