@@ -94,6 +94,20 @@ static void measure_idle(struct bench *bench, const struct lapse_points *points)
     report_value(bench->report, "resident", "resident memory of the largest node", "MB", (double)resident / 1e6);
 }
 
+/* Fails if a point denies all access although no node has failed. A revocation does not wait for a point whose lease
+ * has expired, so its latency would describe a smaller fleet. */
+static lapse_result require_all_leases(const struct bench *bench, const struct lapse_points *points,
+                                       struct lapse_error *error)
+{
+    const uint32_t n = bench->settings.points, deciding = lapse_points_read_counts(points).deciding;
+    if (deciding >= n)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_UNAVAILABLE,
+                      "%u of %u points have lost their leases without a node failure, probably because this machine is "
+                      "overloaded: use fewer --points or a longer --lease",
+                      n - deciding, n);
+}
+
 static lapse_result revoke_all(struct bench *bench, const struct lapse_points *points, uint32_t leader,
                                struct lapse_error *error)
 {
@@ -193,8 +207,12 @@ static lapse_result run_points(struct bench *bench, struct lapse_error *error)
         await_standby_connections(bench->system);
         measure_idle(bench, points);
         cluster_set_wait(bench->system, LAPSE_WAIT_ENFORCED);
-        result = revoke_all(bench, points, leader, error);
+        result = require_all_leases(bench, points, error);
     }
+    if (lapse_is_ok(result))
+        result = revoke_all(bench, points, leader, error);
+    if (lapse_is_ok(result))
+        result = require_all_leases(bench, points, error);
     bool is_leader = bench->settings.victim != NULL && strcmp(bench->settings.victim, "leader") == 0;
     if (lapse_is_ok(result))
         result = bench->system->kind->leader(bench->system, &leader, error);

@@ -48,7 +48,7 @@ SCENARIOS = {
         ["closed_1", "enforced_1", "closed_8", "after_8"],
         ["prepared_16_direct_per_s", "prepared_16_proxy_ratio", "prepared_16_logged_ratio"],
     ),
-    "points": (["ack"], ["registered_after", "rest_cpu", "revoke_cpu", "moved_after", "denied"]),
+    "points": (["ack"], ["registered_after", "rest_cpu", "rest_points_cpu", "revoke_cpu", "moved_after", "denied"]),
     "floor": (["sync", "round_trip"], []),
 }
 
