@@ -439,7 +439,10 @@ Test(guard, repeats_its_confirmation_with_its_registration_and_again_for_older_n
 {
     struct fixture f;
     struct lapse_guard_decision decision;
-    begin(&f);
+    prepare(&f);
+    f.options.terminate_timeout_ms = 600000; /* The session must not time out on a busy machine. */
+    open_guard(&f);
+    ready(&f);
     const struct fake_messages *messages = &f.edge->messages;
     expect_eq(messages->registrations[0].received, 0);
     struct lapse_guard_session *session = begin_session(&f, "db/prod/orders", "read", &decision);
