@@ -10,4 +10,5 @@ test('the page of limits matches the headers', python, args: [files('check_limit
 test('rewritten files contain no retired word', python, args: [files('check_words.py')], suite: 'house', timeout: 900)
 test('each rule of the leases is needed', python, args: files('check_model.py', '../../docs/model/leases.pml'), suite: 'house', timeout: 900)
 test('each rule about lag is needed', python, args: files('check_model.py', '../../docs/model/lag.pml'), suite: 'house', timeout: 900)
+test('each rule of the second stream is needed', python, args: files('check_model.py', '../../docs/model/streams.pml'), suite: 'house', timeout: 900)
 test('each rule of the exposures is needed', python, args: files('check_model.py', '../../docs/model/exposures.pml'), suite: 'house', timeout: 900)
