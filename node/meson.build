@@ -54,7 +54,7 @@ node_lib = static_library('lapse-node', lease_sources, audit_codecs,
     'api/point_heads.c', 'api/point_messages.c', 'api/point_writes.c', 'api/service_audit.c', 'api/service_cluster.c',
     'api/service_enforcement.c', 'api/service_follow.c', 'api/service_governance.c', 'api/service_grants.c',
     'api/service_parse.c', 'api/service_points.c', 'api/service_unary.c',
-    'api/service_watch.c'),
+    'api/service_second_stream.c', 'api/service_watch.c'),
   files(
     'certificates.c', 'http.c', 'node.c'),
   c_args: version_args, implicit_include_directories: false, dependencies: node_deps)

@@ -29,5 +29,8 @@
 /* Maximum time for which a node keeps an enforcement point's stream open after the point's Goodbye message, to wait
  * until the deregistration is committed. */
 #define LIMIT_POINT_LEAVE_MS 3000u
+/* Maximum output of an enforcement point's second stream in KiB, per second and in a burst. The burst occupies the
+ * slowest supported link, of 16 Mbit/s, for 66 ms. */
+#define LIMIT_SECOND_STREAM_KIB 128u
 
 #endif

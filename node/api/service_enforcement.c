@@ -214,6 +214,8 @@ static void send_pong(struct point_stream *stream)
     pong.reconnect_window_ms = (uint32_t)(metric_get(METRIC_POINT_STREAMS) * 1000 / RECONNECTS_PER_SECOND);
     if (2 * metric_get(METRIC_POINT_STREAMS) <= subscription->edge->config->standby_connections)
         pong.standby_window_ms = STANDBY_WINDOW_MS_MIN + STANDBY_WINDOW_FACTOR * pong.reconnect_window_ms;
+    pong.offers_second_stream = pong.standby_window_ms != 0 && subscription->edge->config->has_second_streams &&
+                                core_feature_level(subscription->edge->core) >= LEVEL_THIRD;
     if (stream->marks_in_pongs && subscription->stage == SUBSCRIPTION_STREAMING && !stream->owes_mark) {
         subscription->sent_ms = clock_boot_ms();
         subscription_scheduler_advance_idle(subscription);

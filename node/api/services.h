@@ -6,8 +6,9 @@
 #include "proto/api/metadata.h"
 
 /* Each function returns the table of methods from the file of the same name. service_follow.c has
- * Grants.RevokeAndFollow, service_watch.c has Grants.Watch, and service_enforcement.c has Enforcement.Subscribe. The
- * methods of the grants, points, cluster and governance files are unary. */
+ * Grants.RevokeAndFollow, service_watch.c has Grants.Watch, service_enforcement.c has Enforcement.Subscribe, and
+ * service_second_stream.c has Enforcement.OpenSecondStream. The methods of the grants, points, cluster and governance
+ * files are unary. */
 const struct grpc_method *service_grants_methods(size_t *n);
 const struct grpc_method *service_cluster_methods(size_t *n);
 const struct grpc_method *service_watch_methods(size_t *n);
@@ -15,6 +16,7 @@ const struct grpc_method *service_follow_methods(size_t *n);
 const struct grpc_method *service_points_methods(size_t *n);
 const struct grpc_method *service_governance_methods(size_t *n);
 const struct grpc_method *service_enforcement_methods(size_t *n);
+const struct grpc_method *service_second_stream_methods(size_t *n);
 const struct grpc_method *service_audit_methods(size_t *n);
 
 /* service_unary.c: the steps that all unary methods share. `prepare` decodes and validates a request into `call`. If it

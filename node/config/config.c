@@ -88,6 +88,8 @@ const struct setting settings[] = {
              "revocation; longer requested leases are shortened"},
     {"limits", "standby-connections", .fallback = "2000", NUMBER(0, 1000000, standby_connections),
      .help = "Maximum number of standby connections from clients of other nodes; 0 disables them"},
+    {"limits", "second-streams", .fallback = "yes", .parse = setting_switch, MEMBER(has_second_streams),
+     .help = "Whether enforcement points also receive their events on their standby connections"},
     {"limits", "event-buffer-size", .fallback = "65536", NUMBER(64, 16777216, ring_events),
      .help =
          "Number of events buffered for slow subscribers; a subscriber that falls further behind must load a snapshot"},

@@ -45,6 +45,7 @@ struct config {
     uint32_t requests_per_second;       /* Per principal. Default 20000. */
     uint32_t writes_per_second;         /* Per principal. Default 1000. */
     uint32_t standby_connections;
+    bool has_second_streams;
     uint32_t lease_ms_max; /* Maximum lease of an enforcement point. Default 15000. */
     uint32_t ring_events;  /* Maximum number of events buffered for subscribers. Default 65536. */
     uint64_t ring_bytes;   /* Maximum total size of the buffered events. Default 64MiB. */

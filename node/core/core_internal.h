@@ -87,7 +87,8 @@ struct core {
     struct {
         _Atomic(uint64_t) ids[LIMIT_PEERS]; /* Unused elements are 0. */
         _Atomic(uint64_t) version;
-    } silent; /* core_failover.c */
+    } silent;                        /* core_failover.c */
+    _Atomic(uint32_t) feature_level; /* A copy of store_level for the edges. */
 
     /* Runs just before the loop polls. It flushes the work of timers, starts the timer `due` and completes the
      * iteration. */
@@ -254,8 +255,8 @@ core_step core_offers_list, core_offers_find;
 core_step core_points_list, core_exposures_list, core_points_find, core_points_barrier;
 core_step core_explain;
 core_step core_sessions_list;
-core_step core_subscriptions_open_watch, core_subscriptions_open_guard, core_subscriptions_scan,
-    core_subscriptions_scan_locks;
+core_step core_subscriptions_open_watch, core_subscriptions_open_guard, core_subscriptions_open_second_stream,
+    core_subscriptions_scan, core_subscriptions_scan_locks;
 core_step core_upgrade;
 void core_login_respond(struct core_call *call, const struct store_outcome *outcome);
 

@@ -82,6 +82,7 @@ const struct core_op_spec core_ops[CORE_OPS] = {
     [CORE_AUDIT_OPEN] = {core_call_respond, .quorum = true, .stale = true},
     [CORE_WATCH_OPEN] = {core_subscriptions_open_watch, .quorum = true, .may_begin = core_may_subscribe},
     [CORE_GUARD_OPEN] = {core_subscriptions_open_guard, .quorum = true},
+    [CORE_SECOND_STREAM_OPEN] = {core_subscriptions_open_second_stream, .quorum = true},
     [CORE_SCAN] = {core_subscriptions_scan, .is_long = true, .is_snapshot = true, .may_begin = core_may_subscribe},
     [CORE_SCAN_LOCKS] = {core_subscriptions_scan_locks, .is_long = true, .is_snapshot = true,
                          .may_begin = core_may_subscribe},

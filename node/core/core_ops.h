@@ -47,8 +47,9 @@ enum core_op {
     CORE_AUDIT_OPEN, /* -> the caller's permissions, and the revision up to which it reads the audit */
     CORE_WATCH_OPEN, /* `subscription` -> the caller's permissions, and the current revision */
     CORE_GUARD_OPEN, /* Like CORE_WATCH_OPEN, for an enforcement point -> the cluster's history in a Registered */
-    CORE_SCAN,       /* `subscription` -> length-prefixed snapshot_grant messages, one WatchResponse each */
-    CORE_SCAN_LOCKS, /* `subscription` -> length-prefixed snapshot_lock messages */
+    CORE_SECOND_STREAM_OPEN, /* `subscription` -> the scope, ID and locations of an activated instance */
+    CORE_SCAN,               /* `subscription` -> length-prefixed snapshot_grant messages, one WatchResponse each */
+    CORE_SCAN_LOCKS,         /* `subscription` -> length-prefixed snapshot_lock messages */
 
     CORE_STATUS,               /* -> StatusResponse */
     CORE_ROLES,                /* -> ListRolesResponse */
@@ -142,6 +143,7 @@ struct core_registration {
     uint64_t activation_revision; /* The revision at which the instance was activated, or 0. */
     uint32_t feature_level;       /* The cluster's feature level. */
     const char *cluster;          /* The cluster's ID. The core owns the string. */
+    struct slice id, locations;   /* Set by CORE_SECOND_STREAM_OPEN. */
 };
 
 /* The filter of a subscription and the position of its snapshot. A subscription uses one call for its lifetime. */

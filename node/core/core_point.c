@@ -22,6 +22,7 @@
 struct core_point {
     struct core *core;
     struct random_id instance;
+    bool is_second;
     struct validity certificate;
     struct renewal_gate gate;
     atomic_uint n_in_flight; /* Messages sent and not yet processed. A ping counts until its pong returns. */
@@ -151,27 +152,47 @@ static void run_open(struct mail *mail)
     struct lease_node *node = core_lease_node(point->core);
     if (node == NULL || point->core->closing)
         return;
-    point->stream = lease_node_open(node, point->instance, point, clock_boot_us());
-    lease_node_delegate(point->stream, &point->gate);
+    if (point->is_second) {
+        point->stream = lease_node_open_second(node, point->instance, point, clock_boot_us());
+    } else {
+        point->stream = lease_node_open(node, point->instance, point, clock_boot_us());
+        lease_node_delegate(point->stream, &point->gate);
+    }
     LIST_INSERT_HEAD(&point->core->points.open, point, in_open);
+}
+
+static struct core_point *open_point(const struct core_point *settings)
+{
+    struct core_point *point = mem_alloc(sizeof *point);
+    *point = *settings;
+    point->open_mail.run = run_open;
+    renewal_gate_init(&point->gate, &point->core->points.renewals);
+    if (mailbox_post(core_mailbox(point->core), &point->open_mail))
+        return point;
+    free(point);
+    return NULL;
 }
 
 struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, struct random_id instance,
                                    struct validity certificate, const struct core_point_handler *handler, void *owner)
 {
-    struct core_point *point = mem_calloc(1, sizeof *point);
-    *point = (struct core_point){.core = core,
-                                 .instance = instance,
-                                 .certificate = certificate,
-                                 .reply_to = reply_to,
-                                 .handler = *handler,
-                                 .owner = owner,
-                                 .open_mail = {.run = run_open}};
-    renewal_gate_init(&point->gate, &core->points.renewals);
-    if (mailbox_post(core_mailbox(core), &point->open_mail))
-        return point;
-    free(point);
-    return NULL;
+    return open_point(&(struct core_point){.core = core,
+                                           .instance = instance,
+                                           .certificate = certificate,
+                                           .reply_to = reply_to,
+                                           .handler = *handler,
+                                           .owner = owner});
+}
+
+struct core_point *core_point_open_second(struct core *core, struct mailbox *reply_to, struct random_id instance,
+                                          const struct core_point_handler *handler, void *owner)
+{
+    return open_point(&(struct core_point){.core = core,
+                                           .instance = instance,
+                                           .is_second = true,
+                                           .reply_to = reply_to,
+                                           .handler = *handler,
+                                           .owner = owner});
 }
 
 /* Frees the point. close_mail is the point's last mail, so all earlier mails to the edge have run. */
@@ -239,6 +260,8 @@ static void run_point_message(struct mail *mail)
     }
     if (stream != NULL && notice->type == POINT_ACK)
         lease_node_ack(node, stream, notice->received, notice->enforced);
+    else if (stream != NULL && notice->type == POINT_CONFIRM)
+        lease_node_confirm(node, stream, notice->enforced);
     else if (stream != NULL)
         lease_node_deregister(node, stream, notice->not_ended);
     atomic_fetch_sub(&queued->point->n_in_flight, 1);

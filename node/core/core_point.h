@@ -33,16 +33,21 @@ struct core_point_handler {
 struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, struct random_id instance,
                                    struct validity certificate, const struct core_point_handler *handler, void *owner);
 
+/* Opens a second stream (lease_node_open_second), or returns NULL like core_point_open. Its only notice is
+ * POINT_CONFIRM, and its only callback is on_ended. */
+struct core_point *core_point_open_second(struct core *core, struct mailbox *reply_to, struct random_id instance,
+                                          const struct core_point_handler *handler, void *owner);
+
 /* Renews the point's lease on the edge, in response to a ping (renewal_gate.h). If it returns no renewal, forward the
  * ping to the core. This function returns no renewal while an earlier message is in flight, because a pong confirms to
  * the point that everything before its ping has been processed. */
 struct lease_renewal core_point_renew(struct core_point *point);
 
-enum core_point_notice_type { POINT_PING, POINT_ACK, POINT_DEREGISTER };
+enum core_point_notice_type { POINT_PING, POINT_ACK, POINT_DEREGISTER, POINT_CONFIRM };
 struct core_point_notice {
     enum core_point_notice_type type;
     uint64_t sequence;           /* PING */
-    uint64_t received, enforced; /* ACK */
+    uint64_t received, enforced; /* ACK. CONFIRM has only `enforced`. */
     bool not_ended;              /* DEREGISTER */
 };
 /* Queues a message for the core, which may not run it until core_points_wake. Returns false if the core's mailbox is

@@ -1,5 +1,6 @@
 /* Calls of a subscription (node/edge/subscription.h): opening it, and reading its snapshot one slice at a time. */
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/wire.h"
 #include "node/core/core_internal.h"
 #include "node/leases/lease_node.h"
@@ -71,6 +72,36 @@ void core_subscriptions_open_guard(struct core_call *call)
         core_call_refuse(call, LAPSE_PERMISSION_DENIED,
                          "the caller is not an enforcer for the entire scope: an operator can assign the role with "
                          "`lapse cluster roles set`");
+}
+
+/* The filter comes from the committed registration, so it equals that of the instance's first stream (P11). */
+void core_subscriptions_open_second_stream(struct core_call *call)
+{
+    const struct store *store = core_call_store(call);
+    struct core_subscription *state = &call->state.subscription;
+    struct core_registration *registration = &state->registration;
+    struct point point;
+    if (store_level(store) < LEVEL_THIRD) {
+        core_call_refuse(call, LAPSE_FAILED_PRECONDITION,
+                         "a second stream requires feature level 3: an operator can run `lapse cluster upgrade`");
+        return;
+    }
+    if (!store_point_get(store, registration->instance, &point) || point.fenced || point.synchronizing ||
+        !slice_equal(point.principal, slice_str(call->principal)) ||
+        !store_may_guard(store, point.principal, point.scope)) {
+        core_call_refuse(call, LAPSE_FAILED_PRECONDITION,
+                         "cannot open a second stream: the caller guards no activated instance with this ID. Register "
+                         "the instance with Subscribe, and wait for its first lease");
+        return;
+    }
+    if (state->scope.len == 0) { /* The call is repeated whenever roles may have changed. */
+        state->scope = core_call_keep(call, point.scope);
+        registration->id = core_call_keep(call, point.id);
+        registration->locations = core_call_keep(call, point.locations);
+        registration->activation_revision = max_u64(point.revision, point.activation_revision);
+        registration->cluster = call->core->cluster;
+    }
+    core_call_respond(call);
 }
 
 /* --- Snapshot of the grants --------------------------------------------------------------------------------------- */

@@ -37,9 +37,10 @@ struct edge_connection {
     struct grpc_connection *grpc;
     /* The principal's entry in the admission table. NULL until the handshake is complete. */
     struct admission_entry *entry;
-    uint32_t verified; /* The value of the edge's counter `identities` when the certificate was last verified. */
-    uint32_t watches;  /* Open calls that count against LIMIT_WATCHES_PER_CONNECTION. */
-    bool has_standby;  /* A Cluster.Standby call is open. */
+    uint32_t verified;      /* The value of the edge's counter `identities` when the certificate was last verified. */
+    uint32_t watches;       /* Open calls that count against LIMIT_WATCHES_PER_CONNECTION. */
+    bool has_standby;       /* A Cluster.Standby call is open. */
+    bool has_second_stream; /* The connection carries an enforcement point's second stream. */
     /* edge_slots.c */
     enum slot_kind slot_kind;
     struct core_call *role_lookup; /* The pending lookup of the principal's roles, or NULL. */

@@ -1,6 +1,8 @@
 /* Hints are sent in rounds, which limit the rate at which clients move. A round first serves the enforcement points
- * that a revocation waits for, and then the clients that are not enforcement points. Other points receive no hint:
- * their leases outlast a short outage of their node, and they reconnect elsewhere by themselves after a long outage. */
+ * that a revocation waits for, and then the clients that are not enforcement points. Points with a second stream come
+ * last: they delay no revocation, but their uses and exposure reports need a first stream. Other points receive no
+ * hint: their leases outlast a short outage of their node, and they reconnect elsewhere by themselves after a long
+ * outage. */
 #include "node/edge/standby.h"
 
 #include <stdlib.h>
@@ -62,17 +64,28 @@ static bool is_awaited(const struct standby *standby, struct slice awaited)
                                       sizeof standby->instance, random_id_compare) != NULL;
 }
 
-/* Sends at most `budget` hints, either to the points that a revocation waits for (`awaited`) or to the clients that are
- * not points. Returns the unused budget. */
-static uint32_t send_hints(struct edge *edge, bool to_points, struct slice awaited, uint32_t budget)
+enum hint_priority { HINT_AWAITED_POINT, HINT_OTHER_CLIENT, HINT_SECOND_STREAM, HINT_NEVER };
+
+/* `awaited` lists the points that a revocation waits for. */
+static enum hint_priority find_priority(const struct standby *standby, struct slice awaited)
+{
+    if (!standby->is_point)
+        return HINT_OTHER_CLIENT;
+    if (is_awaited(standby, awaited))
+        return HINT_AWAITED_POINT;
+    return edge_connection_of(standby->call)->has_second_stream ? HINT_SECOND_STREAM : HINT_NEVER;
+}
+
+/* Sends at most `budget` hints to the clients of one priority. Returns the unused budget. */
+static uint32_t send_hints(struct edge *edge, enum hint_priority priority, struct slice awaited, uint32_t budget)
 {
     const int64_t now_ms = clock_boot_ms();
     struct standby *next;
     for (struct standby *standby = TAILQ_FIRST(&edge->standbys.streams); standby != NULL && budget > 0;
          standby = next) {
         next = TAILQ_NEXT(standby, entry);
-        if (standby->is_point != to_points || now_ms < standby->next_hint_ms ||
-            !core_is_node_silent(edge->core, standby->primary_node) || (to_points && !is_awaited(standby, awaited)))
+        if (now_ms < standby->next_hint_ms || !core_is_node_silent(edge->core, standby->primary_node) ||
+            find_priority(standby, awaited) != priority)
             continue;
         budget--;
         standby->next_hint_ms = now_ms + HINT_REPEAT_MS;
@@ -87,7 +100,9 @@ static uint32_t send_hints(struct edge *edge, bool to_points, struct slice await
 
 static void finish_round(struct edge *edge, struct slice awaited)
 {
-    (void)send_hints(edge, false, awaited, send_hints(edge, true, awaited, HINTS_PER_ROUND));
+    uint32_t budget = HINTS_PER_ROUND;
+    for (enum hint_priority priority = HINT_AWAITED_POINT; priority < HINT_NEVER; priority++)
+        budget = send_hints(edge, priority, awaited, budget);
     schedule_round(edge, ROUND_MS);
 }
 
@@ -141,8 +156,7 @@ static bool may_use_reserve(const struct edge_connection *connection)
     return connection->slot_kind == SLOT_NONE ? connection->role_lookup != NULL : connection->slot_kind != SLOT_OTHER;
 }
 
-/* A standby connection uses only spare capacity, so that it never keeps another client out. */
-static lapse_result check_availability(struct edge_connection *connection, struct lapse_error *error)
+lapse_result standby_check_availability(struct edge_connection *connection, struct lapse_error *error)
 {
     const struct edge *edge = connection->edge;
     if (edge->draining || !health_is_serving())
@@ -188,7 +202,7 @@ static void on_request(struct grpc_call *call, struct slice bytes)
     struct lapse_error error;
     if (!lapse_is_ok(proto_decode(lapse_v1_StandbyRequest_fields, bytes, &request, &error)) ||
         !lapse_is_ok(validate_request(edge, &request, &error)) ||
-        !lapse_is_ok(check_availability(connection, &error))) {
+        !lapse_is_ok(standby_check_availability(connection, &error))) {
         grpc_call_finish(call, error.code, error.message);
         return;
     }
@@ -231,7 +245,7 @@ void standby_tick(struct edge *edge)
         struct standby *standby = TAILQ_FIRST(&table->streams);
         TAILQ_REMOVE(&table->streams, standby, entry);
         TAILQ_INSERT_TAIL(&table->streams, standby, entry);
-        if (!lapse_is_ok(check_availability(edge_connection_of(standby->call), &error)))
+        if (!lapse_is_ok(standby_check_availability(edge_connection_of(standby->call), &error)))
             end_standby(edge, standby, error.code, error.message);
     }
 }

@@ -11,6 +11,7 @@
 #include "net/grpc/grpc_server.h"
 
 struct edge;
+struct edge_connection;
 
 struct standby_table {
     /* The open Standby streams, in the order in which they were last checked against the node's spare capacity. */
@@ -29,6 +30,9 @@ void standby_open(struct edge *edge);
 void standby_wake(struct edge *edge);
 /* Closes streams if the node cannot serve, or needs their connections for other clients. Call it periodically. */
 void standby_tick(struct edge *edge);
+/* Checks that the node can serve and has spare capacity for this standby connection, which must never keep another
+ * client out. Fails with UNAVAILABLE or RESOURCE_EXHAUSTED. */
+lapse_result standby_check_availability(struct edge_connection *connection, struct lapse_error *error) LAPSE_MUST_USE;
 /* Closes all streams with UNAVAILABLE. */
 void standby_end_all(struct edge *edge);
 /* Closes the timer. The edge no longer has connections. */

@@ -240,7 +240,10 @@ static void stream_events(struct subscription *subscription)
     while (subscription->writable && !subscription->recheck && n == PUMP_BATCH) {
         uint64_t before = subscription->revision;
         if (ring_read(ring, subscription->epoch, &subscription->revision, events, PUMP_BATCH, &n) == RING_RESYNC) {
-            subscription_snapshot(subscription, FELL_OFF);
+            if (subscription->handler->refuses_snapshots)
+                subscription_end(subscription, LAPSE_OUT_OF_RANGE, FELL_OFF);
+            else
+                subscription_snapshot(subscription, FELL_OFF);
             return;
         }
         send_batch(subscription, events, n, before);

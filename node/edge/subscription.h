@@ -59,6 +59,7 @@ struct subscription_handler {
     void (*free)(struct subscription *subscription);
     bool is_point;                /* The subscriber is an enforcement point. */
     bool locks;                   /* Snapshots include the locks on subjects and resources. */
+    bool refuses_snapshots;       /* The subscription is closed if its cursor falls off the ring. */
     const char *shutdown_message; /* Error message, with the next step, for when the node stops. */
     enum metric resyncs;          /* The metric that counts resyncs. */
 };

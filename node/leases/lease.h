@@ -1,5 +1,5 @@
 /* Constants and time arithmetic of the enforcement leases. docs/design/leases.md gives the correctness argument and
- * defines the rules P1 to P10.
+ * defines the rules P1 to P11.
  *
  * The leader grants each node a node lease. While a node holds one, it may renew the leases of its enforcement points.
  * The functions are pure, and times are microseconds on a node's own boot clock. */

@@ -143,11 +143,14 @@ void lease_leader_applied(struct lease_leader *leader, bool ready, int64_t now_u
 static void handle_acks(struct lease_leader *leader, struct lease_point *point, const struct lease_item *item,
                         int64_t now_us)
 {
-    if (item->received <= point->received && item->enforced <= point->enforced)
+    /* A second stream's confirmation only creates receipts (P11). Pacing and FAILED depend on the first stream. */
+    const uint64_t enforced = max_u64(item->enforced, point->decided == 0 && !point->fenced ? item->confirmed : 0);
+    if (item->received <= point->received && enforced <= point->enforced)
         return;
-    point->stalled_us = NEVER;
-    point->received = item->received > point->received ? item->received : point->received;
-    point->enforced = item->enforced > point->enforced ? item->enforced : point->enforced;
+    if (item->received > point->received || item->enforced > point->enforced)
+        point->stalled_us = NEVER;
+    point->received = max_u64(item->received, point->received);
+    point->enforced = max_u64(enforced, point->enforced);
     (void)lease_settle_confirmed(leader, point, now_us); /* On failure, the point's next check retries. */
     if (point->enforced >= point->behind || point->settled >= point->behind) {
         point->behind = point->received > point->enforced ? point->received : 0;

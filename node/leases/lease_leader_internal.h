@@ -82,9 +82,9 @@ struct lease_point {
     int64_t floor_us;  /* The latest time at which a lease that a removed node renewed can expire. */
     int64_t absent_us; /* Since when the point has had no stream at any node. */
 
-    uint64_t received, enforced;
-    int64_t stalled_us; /* Since when a batch has waited for `received` to advance, or NEVER. */
-    uint64_t settled;   /* Receipts were created for all barriers up to this revision. */
+    uint64_t received, enforced; /* A second stream advances only `enforced`, which may then exceed `received`. */
+    int64_t stalled_us;          /* Since when a batch has waited for `received` to advance, or NEVER. */
+    uint64_t settled;            /* Receipts were created for all barriers up to this revision. */
     /* A revision that the point has received but has not enforced since `behind_us`. If the point has not enforced it
      * one lease duration later, its receipt is FAILED. */
     uint64_t behind;

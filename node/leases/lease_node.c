@@ -69,6 +69,7 @@ void lease_node_free(struct lease_node *node)
         struct lease_entry *entry = node->entries;
         close_gate(entry);
         free(entry->stream);
+        free(entry->second);
         lease_entry_free(node, entry);
     }
     while ((follow = TAILQ_FIRST(&node->follows)) != NULL) {
@@ -131,6 +132,7 @@ void lease_entry_request(struct lease_node *node, struct lease_entry *entry)
 {
     lease_entry_set(node, entry, LEASE_REQUESTED);
     entry->request = ++node->last_request;
+    entry->requested_us = INT64_MAX;
     lease_entry_mark_dirty(node, entry, true);
 }
 
@@ -183,25 +185,42 @@ void lease_entry_end(struct lease_node *node, struct lease_entry *entry, enum le
     detach_stream(node, stream);
 }
 
+void lease_entry_end_second(struct lease_node *node, struct lease_entry *entry, enum lease_end reason)
+{
+    struct lease_stream *stream = entry->second;
+    if (stream == NULL)
+        return;
+    TAILQ_INSERT_TAIL(&node->noted, stream, noted);
+    stream->ended = reason;
+    stream->entry = NULL;
+    entry->second = NULL;
+}
+
 void *lease_node_find_owner(const struct lease_node *node, struct random_id instance)
 {
     const struct lease_entry *entry = lease_entry_find(node, &instance);
     return entry == NULL || entry->stream == NULL ? NULL : entry->stream->owner;
 }
 
+static struct lease_entry *find_or_add_entry(struct lease_node *node, struct random_id instance)
+{
+    struct lease_entry *entry = lease_entry_find(node, &instance);
+    if (entry != NULL)
+        return entry;
+    entry = mem_alloc(sizeof *entry);
+    *entry = (struct lease_entry){.instance = instance, .state = LEASE_GONE, .renewed_until_us = INT64_MIN};
+    node->n_in[LEASE_GONE]++;
+    HASH_ADD(hh, node->entries, instance, sizeof entry->instance, entry);
+    TAILQ_INSERT_TAIL(&node->in_state[LEASE_GONE], entry, in_state);
+    return entry;
+}
+
 struct lease_stream *lease_node_open(struct lease_node *node, struct random_id instance, void *owner, int64_t now_us)
 {
     lease_suspend_scan(node, now_us);
-    struct lease_entry *entry = lease_entry_find(node, &instance);
-    if (entry == NULL) {
-        entry = mem_alloc(sizeof *entry);
-        *entry = (struct lease_entry){.instance = instance, .state = LEASE_GONE, .renewed_until_us = INT64_MIN};
-        node->n_in[LEASE_GONE]++;
-        HASH_ADD(hh, node->entries, instance, sizeof entry->instance, entry);
-        TAILQ_INSERT_TAIL(&node->in_state[LEASE_GONE], entry, in_state);
-    } else if (entry->stream != NULL) {
+    struct lease_entry *entry = find_or_add_entry(node, instance);
+    if (entry->stream != NULL)
         lease_entry_end(node, entry, LEASE_END_REPLACED);
-    }
     struct lease_stream *stream = mem_alloc(sizeof *stream);
     *stream = (struct lease_stream){.entry = entry, .owner = owner};
     entry->stream = stream;
@@ -225,12 +244,27 @@ struct lease_stream *lease_node_open(struct lease_node *node, struct random_id i
     return stream;
 }
 
+struct lease_stream *lease_node_open_second(struct lease_node *node, struct random_id instance, void *owner,
+                                            int64_t now_us)
+{
+    lease_suspend_scan(node, now_us);
+    struct lease_entry *entry = find_or_add_entry(node, instance);
+    lease_entry_end_second(node, entry, LEASE_END_REPLACED);
+    struct lease_stream *stream = mem_alloc(sizeof *stream);
+    *stream = (struct lease_stream){.entry = entry, .owner = owner};
+    entry->second = stream;
+    lease_suspend_check_registration(node, entry);
+    return stream;
+}
+
 void lease_node_close(struct lease_node *node, struct lease_stream *stream, int64_t now_us)
 {
     (void)now_us;
     if (is_noted(stream))
         TAILQ_REMOVE(&node->noted, stream, noted);
-    if (stream->entry != NULL)
+    if (stream->entry != NULL && stream->entry->second == stream)
+        stream->entry->second = NULL;
+    else if (stream->entry != NULL)
         detach_stream(node, stream);
     free(stream);
 }
@@ -286,6 +320,14 @@ uint32_t lease_node_renew(struct lease_node *node, struct lease_stream *stream, 
 
 /* --- Messages from points ----------------------------------------------------------------------------------------- */
 
+/* Schedules the report of an acknowledgement, which waits for the next ping unless a barrier is open. */
+static void schedule_ack(struct lease_node *node, struct lease_entry *entry)
+{
+    const bool is_awaited = store_barriers_open(node->store) > 0;
+    node->collects |= is_awaited;
+    lease_entry_mark_dirty(node, entry, is_awaited && node->n_lagging < COLLECT_FROM);
+}
+
 void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64_t received, uint64_t enforced)
 {
     struct lease_entry *entry = stream->entry;
@@ -296,13 +338,20 @@ void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64
     received = received > entry->enforced ? received : entry->enforced;
     node->collects |= received >= entry->received + BATCH_REVISIONS;
     lease_entry_set_revisions(node, entry, received > entry->received ? received : entry->received, entry->awaited);
-    bool is_awaited = store_barriers_open(node->store) > 0;
-    node->collects |= is_awaited;
-    lease_entry_mark_dirty(node, entry, is_awaited && node->n_lagging < COLLECT_FROM);
+    schedule_ack(node, entry);
     if (entry->state == LEASE_SUSPENDED && entry->received >= entry->awaited)
         lease_entry_request(node, entry);
     else if (!stream->is_open)
         (void)allow_renewals(node, entry);
+}
+
+void lease_node_confirm(struct lease_node *node, struct lease_stream *stream, uint64_t enforced)
+{
+    struct lease_entry *entry = stream->entry;
+    if (entry == NULL || enforced <= entry->confirmed)
+        return;
+    entry->confirmed = enforced;
+    schedule_ack(node, entry);
 }
 
 void lease_node_deregister(struct lease_node *node, struct lease_stream *stream, bool not_ended)
@@ -452,7 +501,7 @@ void lease_node_tick(struct lease_node *node, int64_t now_us)
         struct lease_entry *entry, *next;
         for (entry = TAILQ_FIRST(&node->in_state[LEASE_GONE]); entry != NULL; entry = next) {
             next = TAILQ_NEXT(entry, in_state);
-            if ((!entry->dirty || node->session == 0) && entry->renewed_until_us <= now_us)
+            if ((!entry->dirty || node->session == 0) && entry->renewed_until_us <= now_us && entry->second == NULL)
                 lease_entry_free(node, entry);
         }
         /* Retry with a new request number, so that a response still in flight applies only to the old one. */

@@ -93,6 +93,11 @@ void *lease_node_find_owner(const struct lease_node *node, struct random_id inst
 /* Opens a stream for an instance whose registration this node has applied. An older stream of the instance on this node
  * is closed with LEASE_END_REPLACED. */
 struct lease_stream *lease_node_open(struct lease_node *node, struct random_id instance, void *owner, int64_t now_us);
+/* Opens a second stream of an instance (P11), for which only lease_node_confirm and lease_node_close may be called. It
+ * is never admitted, and changes nothing that the node reports about the instance's lease. It is closed when the
+ * instance is fenced or deregistered, and by a newer second stream. */
+struct lease_stream *lease_node_open_second(struct lease_node *node, struct random_id instance, void *owner,
+                                            int64_t now_us);
 void lease_node_close(struct lease_node *node, struct lease_stream *stream, int64_t now_us);
 /* Renews the point's lease in response to a ping. Returns how many milliseconds the point may use its cached grants,
  * counted from when it sent the ping, or 0 if the renewal is refused. The renewal counts as issued on return. Read
@@ -108,6 +113,9 @@ void lease_node_delegate(struct lease_stream *stream, struct renewal_gate *gate)
 /* Advances the revisions that the point has received and enforced, and ignores smaller values. The caller must have
  * checked that neither exceeds the last revision sent to the point. */
 void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64_t received, uint64_t enforced);
+/* Forwards to the leader a revision that the point has confirmed as enforced on its second stream. The caller must have
+ * checked it as for lease_node_ack. */
+void lease_node_confirm(struct lease_node *node, struct lease_stream *stream, uint64_t enforced);
 /* Records that the point has deregistered and makes no further decisions. `not_ended` means that existing sessions are
  * still open. */
 void lease_node_deregister(struct lease_node *node, struct lease_stream *stream, bool not_ended);

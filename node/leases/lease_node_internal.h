@@ -48,20 +48,22 @@ struct applied_barrier {
 };
 
 /* This node's state for one instance of a point. The entry outlives the instance's stream until the last lease renewal
- * has expired. */
+ * has expired. A second stream keeps the entry too, so that a new leader also receives its confirmation. */
 struct lease_entry {
     UT_hash_handle hh;
     struct random_id instance;
     struct lease_stream *stream; /* NULL in state GONE. */
+    struct lease_stream *second; /* The second stream, or NULL. It does not affect `state`. */
     enum lease_state state;
     uint64_t request;     /* REQUESTED: the request number, which the response echoes. */
-    int64_t requested_us; /* When the request was sent. */
+    int64_t requested_us; /* When the request was first sent, or INT64_MAX before that. */
     uint64_t revision;    /* ADMITTED: renewals require that the store has applied this revision. */
     /* The time by which the last lease renewal has expired, even if the point's clock is slow, or INT64_MIN if none was
      * issued. */
     int64_t renewed_until_us;
     uint64_t received, enforced;
-    uint64_t awaited; /* The revision of the newest applied barrier that waits for the point. */
+    uint64_t confirmed; /* The revision that a second stream has confirmed as enforced. */
+    uint64_t awaited;   /* The revision of the newest applied barrier that waits for the point. */
     /* While `received` is below `awaited`: the oldest barrier that the point has not received. It is advanced
      * lazily. */
     struct applied_barrier oldest;
@@ -150,6 +152,8 @@ void lease_entry_request(struct lease_node *node, struct lease_entry *entry);
 void lease_entry_mark_dirty(struct lease_node *node, struct lease_entry *entry, bool urgent);
 /* Closes the entry's stream. on_ended is called later. */
 void lease_entry_end(struct lease_node *node, struct lease_entry *entry, enum lease_end reason);
+/* Like lease_entry_end, for the second stream. Does nothing if there is none. */
+void lease_entry_end_second(struct lease_node *node, struct lease_entry *entry, enum lease_end reason);
 void lease_entry_free(struct lease_node *node, struct lease_entry *entry);
 void lease_note_admitted(struct lease_node *node, struct lease_stream *stream, bool again);
 
@@ -168,7 +172,7 @@ void lease_suspend_restart_delay(struct lease_node *node, struct lease_entry *en
 void lease_suspend_lift(struct lease_node *node, int64_t now_us);
 /* Withdraws the admission of the points that lag for too long, or that are silent and about to lose their lease. */
 void lease_suspend_report(struct lease_node *node, int64_t now_us);
-/* Closes the entry's stream if its instance is fenced or no longer registered. */
+/* Closes the entry's streams if its instance is fenced or no longer registered. */
 void lease_suspend_check_registration(struct lease_node *node, struct lease_entry *entry);
 
 /* --- lease_report.c --- */

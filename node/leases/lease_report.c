@@ -57,14 +57,17 @@ static void put_entries(struct lease_node *node, struct buf *out, int64_t now_us
     while (!lease_frame_is_full(out) && (entry = TAILQ_FIRST(&node->dirty_entries)) != NULL) {
         TAILQ_REMOVE(&node->dirty_entries, entry, in_dirty);
         entry->dirty = false;
-        entry->requested_us = now_us;
+        /* Further acknowledgements must not postpone the retry of a request whose response was lost. */
+        if (entry->requested_us == INT64_MAX)
+            entry->requested_us = now_us;
         struct lease_item item = {.instance = entry->instance,
                                   .state = entry->state,
                                   .request = entry->request,
                                   .received = entry->received,
                                   .enforced = entry->enforced,
                                   .is_leaving = entry->is_leaving,
-                                  .not_ended = entry->not_ended};
+                                  .not_ended = entry->not_ended,
+                                  .confirmed = entry->confirmed};
         if (entry->state != LEASE_ADMITTED) {
             /* The leader relies on `left_us`, so no edge thread may be able to renew the lease (P6). */
             CHECK(entry->stream == NULL || !entry->stream->is_open);

@@ -258,10 +258,10 @@ static enum lease_end find_end_reason(const struct lease_node *node, const struc
 void lease_suspend_check_registration(struct lease_node *node, struct lease_entry *entry)
 {
     struct point point;
-    if (entry->stream == NULL)
+    const bool is_registered = store_point_get(node->store, entry->instance, &point);
+    if (is_registered && !point.fenced)
         return;
-    if (!store_point_get(node->store, entry->instance, &point))
-        lease_entry_end(node, entry, find_end_reason(node, entry));
-    else if (point.fenced)
-        lease_entry_end(node, entry, LEASE_END_FENCED);
+    lease_entry_end_second(node, entry, is_registered ? LEASE_END_FENCED : LEASE_END_UNKNOWN);
+    if (entry->stream != NULL)
+        lease_entry_end(node, entry, is_registered ? LEASE_END_FENCED : find_end_reason(node, entry));
 }

@@ -96,6 +96,8 @@
       "Number of calls that are waiting for a revocation to be confirmed")                                             \
     X(METRIC_STANDBY_CONNECTIONS, gauge, "lapse_standby_connections",                                                  \
       "Number of standby connections from clients of other nodes")                                                     \
+    X(METRIC_SECOND_STREAMS, gauge, "lapse_second_streams",                                                            \
+      "Number of enforcement points that also receive their events on a standby connection to this node")              \
     X(METRIC_UNRESPONSIVE_NODES, gauge, "lapse_unresponsive_nodes",                                                    \
       "Number of other nodes that do not respond to the leader")                                                       \
     X(METRIC_FAILOVER_HINTS, counter, "lapse_failover_hints_total",                                                    \

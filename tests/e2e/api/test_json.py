@@ -229,7 +229,8 @@ class Calls(unittest.TestCase):
                 self.assertEqual("get" in item, operator.send("GET", path + "?message=[]").status_code == 400)
         metrics = self.cluster.nodes[0].http("/metrics")[1]
         served = set(re.findall(r'grpc_service="(lapse[^"]*)",grpc_method="([^"]*)"', metrics)) - {
-            ("lapse.v1.Enforcement", "Subscribe")
+            ("lapse.v1.Enforcement", "Subscribe"),
+            ("lapse.v1.Enforcement", "OpenSecondStream"),
         }
         self.assertEqual({tuple(path[1:].split("/")) for path in self.document["paths"]}, served)
 

@@ -14,6 +14,7 @@
 #include "node/limits.h"
 #include "proto/api/codec.h"
 #include "proto/api/encode.h"
+#include "proto/command/levels.h"
 #include "tests/support/stream_pair.h"
 #include "tests/unit/watch_event.h"
 #include "tests/unit/unit.h"
@@ -84,6 +85,12 @@ struct ring *core_ring(struct core *core)
 void core_membership_copy(struct core *core, struct core_membership *copy)
 {
     (void)core, (void)copy;
+}
+
+uint32_t core_feature_level(const struct core *core)
+{
+    (void)core;
+    return LEVEL_THIRD;
 }
 
 int64_t core_time_ms(const struct core *core)

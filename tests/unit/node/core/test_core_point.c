@@ -82,6 +82,20 @@ struct lease_stream *lease_node_open(struct lease_node *node, struct random_id i
     return (struct lease_stream *)&a_stream;
 }
 
+struct lease_stream *lease_node_open_second(struct lease_node *node, struct random_id instance, void *owner,
+                                            int64_t now)
+{
+    record_sent("second", instance.bytes[0]);
+    return lease_node_open(node, instance, owner, now);
+}
+
+void lease_node_confirm(struct lease_node *node, struct lease_stream *stream, uint64_t enforced)
+{
+    (void)node;
+    (void)stream;
+    record_sent("confirmed", enforced);
+}
+
 static struct renewal_gate *gate;
 
 void lease_node_delegate(struct lease_stream *stream, struct renewal_gate *its)

@@ -570,6 +570,78 @@ Test(lease, G11_a_batch_waits_for_a_lagging_point_but_not_for_a_stalled_one)
     finish_scenario(world);
 }
 
+/* --- Second streams (P11) --- */
+
+static struct lease_stream *open_second_stream(struct world_node *node, struct world_point *point)
+{
+    return lease_node_open_second(node->node, fixture_random_id(point->number), point, world_clock(node));
+}
+
+/* Confirms everything that the node has applied. */
+static void confirm_on_second_stream(struct world_node *node, struct world_point *point, struct lease_stream *second)
+{
+    point->enforced = store_revision(node->store);
+    lease_node_confirm(node->node, second, point->enforced);
+}
+
+Test(lease, a_confirmation_on_a_second_stream_reaches_the_next_leader)
+{
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
+    struct world_point *point = world_point(world, 1);
+    struct world_node *standby = &world->nodes[2];
+    struct lease_stream *second = open_second_stream(standby, point);
+    point->silent = true;
+    const uint64_t barrier = world_revoke(world);
+    world_run(world, 1);
+    world->refuse = true;
+    confirm_on_second_stream(standby, point, second);
+    world_run(world, 500);
+    expect_not(world_barrier(world, barrier).done);
+    world->refuse = false;
+    world_elect(world, 1);
+    expect_geq(world_wait(world, barrier, 100), 0);
+    expect_eq(world_barrier(world, barrier).enforced, 1);
+    expect_eq(standby->admitted, 0);
+    finish_scenario(world);
+}
+
+Test(lease, a_second_stream_neither_shortens_nor_extends_the_wait_for_a_lease)
+{
+    for (int closes = 0; closes < 2; closes++) {
+        struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
+        struct world_point *point = world_point(world, 1);
+        struct world_node *standby = &world->nodes[2];
+        struct lease_stream *second = open_second_stream(standby, point);
+        confirm_on_second_stream(standby, point, second);
+        world_run(world, 200);
+        world->nodes[1].cut_off = point->deaf = true;
+        const uint64_t barrier = world_revoke(world);
+        if (closes)
+            lease_node_close(standby->node, second, world_clock(standby));
+        expect_geq(world_wait(world, barrier, NODE_MS_MAX), LEASE_MS);
+        expect_eq(world_barrier(world, barrier).lease_expired, 1);
+        world_run(world, 10);
+        expect_eq(standby->ended, !closes, "the end of the instance closes its second stream");
+        finish_scenario(world);
+    }
+}
+
+Test(lease, G11_a_batch_waits_for_the_first_stream_although_the_second_has_confirmed)
+{
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
+    struct world_point *point = world_point(world, 1);
+    struct world_node *standby = &world->nodes[2], *leader = world_leader(world);
+    struct lease_stream *second = open_second_stream(standby, point);
+    point->deaf = true;
+    expect_not(allows_batch_after(world, 1000000, 0));
+    confirm_on_second_stream(standby, point, second);
+    world_run(world, 300);
+    expect_not(lease_leader_allows_batch(leader->leader, world_clock(leader)));
+    finish_scenario(world);
+}
+
+/* --- Reports --- */
+
 Test(lease, a_duplicate_report_counts_once)
 {
     struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);

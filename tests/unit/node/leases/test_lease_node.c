@@ -486,3 +486,17 @@ Test(lease_node, confirmations_of_many_points_share_frames_and_none_is_reported_
     expect_leq(lease_node_next_due_us(harness->node), now_us, "the last ones don't wait");
     harness_free(harness);
 }
+
+Test(lease_node, confirmations_do_not_postpone_the_retry_of_an_admission_request)
+{
+    struct harness *harness = in_session();
+    struct lease_stream *second = lease_node_open_second(harness->node, fixture_random_id(1), harness, START_US);
+    const uint64_t request = harness->item.request;
+    for (uint64_t i = 1; i <= 20; i++) {
+        if (i % 3 == 0)
+            lease_node_confirm(harness->node, second, i);
+        lease_node_flush(harness->node, START_US + (int64_t)i * LEASE_PING_US);
+    }
+    expect_gt(harness->item.request, request);
+    harness_free(harness);
+}
