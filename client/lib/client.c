@@ -233,6 +233,13 @@ static void on_link_hedge(void *arg, struct link_connection *connection)
         client->on_hedge(client->on_move_arg, connection);
 }
 
+static void on_link_standby(void *arg)
+{
+    struct lapse_client *client = arg;
+    if (client->on_standby != NULL && !client->ending)
+        client->on_standby(client->on_move_arg);
+}
+
 static void on_link_membership(void *arg)
 {
     struct lapse_client *client = arg;
@@ -264,8 +271,8 @@ static void on_link_closed(void *arg)
     uv_close((uv_handle_t *)&client->timer, on_timer_closed);
 }
 
-static const struct link_handler link_handler = {on_link_ready, on_link_failure,    on_link_wanted_ms, on_link_move,
-                                                 on_link_hedge, on_link_membership, on_link_closed};
+static const struct link_handler link_handler = {on_link_ready, on_link_failure, on_link_wanted_ms,  on_link_move,
+                                                 on_link_hedge, on_link_standby, on_link_membership, on_link_closed};
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 

@@ -75,7 +75,9 @@ struct lapse_client {
     bool (*on_move)(void *arg, int64_t trip_us, const char *reason);
     /* Starts an attempt on a further connection, like link_handler.on_hedge. Only a guard's client sets it. */
     void (*on_hedge)(void *arg, struct link_connection *connection);
-    void *on_move_arg; /* The argument of on_move and on_hedge. */
+    /* Like link_handler.on_standby. It must not call the link. Only a guard's client sets it. */
+    void (*on_standby)(void *arg);
+    void *on_move_arg; /* The argument of on_move, on_hedge and on_standby. */
     /* Runs when a node has reported the cluster's membership; may be NULL. Set it before the first call. */
     void (*on_membership)(void *arg);
     void *on_membership_arg;

@@ -699,6 +699,11 @@ void link_call_ended(struct link_connection *connection, bool can_serve)
     }
 }
 
+bool link_connection_is_usable(const struct link_connection *connection)
+{
+    return link_is_usable(connection->link, connection);
+}
+
 const char *link_connection_endpoint(const struct link_connection *connection)
 {
     return connection->endpoint->text;

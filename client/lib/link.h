@@ -50,6 +50,8 @@ struct link_handler {
     bool (*on_move)(void *arg, int64_t trip_us, const char *cause);
     /* A connection is available for an attempt in parallel to the current connection: see link_hedge. */
     void (*on_hedge)(void *arg, struct link_connection *connection);
+    /* A standby connection has become available: see link_standby_stream. */
+    void (*on_standby)(void *arg);
     /* A node has reported the membership, which may be unchanged: see link_membership. */
     void (*on_membership)(void *arg);
     /* The last callback after link_close. The link is freed when it returns. */
@@ -96,6 +98,15 @@ void link_set_search_interval(struct client_link *link, uint32_t ms);
  * copied. */
 void link_set_standby(struct client_link *link, uint32_t window_ms, const uint8_t instance[16]);
 
+/* Returns whether the link has a usable standby connection, on which it has sent its Cluster.Standby call. */
+bool link_has_standby(struct client_link *link);
+/* Like link_stream, on the standby connection, which must exist. The call continues if the link moves to that
+ * connection, but does not keep it open, and needs no link_call_ended. `*connection` is valid until the call has
+ * ended. */
+lapse_result link_standby_stream(struct client_link *link, const char *path, struct slice message,
+                                 const struct grpc_request_handler *handler, void *owner, struct grpc_request **request,
+                                 struct link_connection **connection) LAPSE_MUST_USE;
+
 /* Makes a guard's link offer further connections through on_hedge, about one per `interval_ms` and within the retry
  * budget. The current connection is not affected. An interval of 0 suspends the offers, and keeps the connections. */
 void link_hedge(struct client_link *link, uint32_t interval_ms);
@@ -129,6 +140,8 @@ lapse_result link_stream(struct client_link *link, const char *path, struct slic
 void link_call_ended(struct link_connection *connection, bool can_serve);
 /* Resets the backoff and the failure counts after a node has responded successfully. */
 void link_succeeded(struct client_link *link);
+/* Returns whether the connection accepts calls, and its node is still a member of the cluster. */
+bool link_connection_is_usable(const struct link_connection *connection);
 /* Returns the connection's endpoint as "host:port". */
 const char *link_connection_endpoint(const struct link_connection *connection);
 

@@ -319,6 +319,8 @@ static void start_call(struct client_link *link)
     if (!lapse_is_ok(grpc_channel_call(standby->connection->channel, STANDBY_PATH, NULL, buf_slice(&bytes), false, -1,
                                        &handler, standby->connection, &standby->call)))
         link_retire(standby->connection);
+    else
+        link->handler.on_standby(link->arg);
     buf_free(&bytes);
     if (grpc_channel_ping_age_ms(link->current->channel) > 0 && !is_ping_overdue(link))
         link_standby_await_ping(link);
@@ -343,4 +345,20 @@ void link_standby_update(struct client_link *link)
         move_to_standby(link);
     else
         start_call(link);
+}
+
+/* --- Streams on the standby connection --- */
+
+bool link_has_standby(struct client_link *link)
+{
+    return link->standby.call != NULL && is_usable(link, link->standby.connection);
+}
+
+lapse_result link_standby_stream(struct client_link *link, const char *path, struct slice message,
+                                 const struct grpc_request_handler *handler, void *owner, struct grpc_request **request,
+                                 struct link_connection **connection)
+{
+    CHECK(link->standby.call != NULL);
+    *connection = link->standby.connection;
+    return grpc_channel_call((*connection)->channel, path, NULL, message, true, -1, handler, owner, request);
 }

@@ -56,6 +56,24 @@ class Interruption(WithBystander):
         self.assert_available(self.cluster.leader())
 
 
+class CutPath(WithBystander):
+    def test_G5_a_revocation_is_enforced_through_the_second_stream_while_the_guard_cannot_reach_its_node(self):
+        self.start_guard(lease_ms=60000)
+        nodes = self.cluster.nodes
+        standby = eventually(
+            "the guard has a second stream", lambda: next((n for n in nodes if n.metric("lapse_second_streams")), None)
+        )
+        self.assertTrue(self.guard.session(self.doomed))
+        endpoint = self.guard.status()["endpoint"]
+        self.network.cut([self.at_guard], [self.at_nodes[n.id - 1] for n in nodes if n.endpoint == endpoint])
+        self.addCleanup(self.network.heal)
+        response, returned_ns = self.revoke_until_ok(self.doomed, lambda: standby)
+        self.verdicts.revoked(self.doomed, returned_ns, [self.guard])
+        self.assertEqual(response.barrier.enforced, 1)
+        self.assertEqual(self.guard.status()["endpoint"], endpoint, "the lease has not moved")
+        self.assertEqual(len(self.guard.received("end_session")), 1)
+
+
 class LostMinority(WithBystander):
     n_nodes = 5
 

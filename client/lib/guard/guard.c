@@ -319,6 +319,7 @@ void guard_reset(struct lapse_guard *guard, bool fenced)
     struct guard_cache *old = guard->cache, *empty = guard_cache_new(guard->reaper, guard->settings.grants_max);
     guard_state_ended(&guard->state, fenced);
     guard_hedge_stop(guard);
+    guard_second_stream_cancel(guard);
     guard_batches_drop(guard);
     CHECK(RAND_bytes(guard->instance, sizeof guard->instance) == 1);
     guard_cache_share(empty);
@@ -470,6 +471,7 @@ static void run_iteration(struct lapse_guard *guard)
     guard_send_acks(guard, now_us);
     run_session_callbacks(guard);
     confirm_sessions(guard);
+    guard_second_stream_update(guard, now_us);
     due_us = min_i64(due_us, guard->state.valid_until_us > now_us ? guard->state.valid_until_us : INT64_MAX);
     due_us = min_i64(due_us, guard_failover_check(guard, now_us));
     due_us = min_i64(due_us, guard_send_due(guard, now_us));
@@ -558,6 +560,11 @@ lapse_result lapse_guard_reload(struct lapse_guard *guard, struct lapse_error *e
 
 /* --- Opening ------------------------------------------------------------------------------------------------------ */
 
+static void on_standby(void *guard)
+{
+    guard_wake(guard);
+}
+
 static void run_start(struct client_task *task)
 {
     struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, start_task);
@@ -565,6 +572,7 @@ static void run_start(struct client_task *task)
     guard->timer.data = guard;
     guard->client->on_move = guard_failover_on_move;
     guard->client->on_hedge = guard_hedge_start;
+    guard->client->on_standby = on_standby;
     guard->client->on_move_arg = guard;
     guard_failover_start(guard);
     run_iteration(guard);

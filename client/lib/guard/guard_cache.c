@@ -449,11 +449,24 @@ static void replace_entries(struct guard_cache *cache, struct guard_record *reco
     entry_drop(cache, old);
 }
 
+static bool parse_ids(const struct lapse_grant *grant, struct grant_id *id, struct grant_id *parent,
+                      struct grant_id *extends)
+{
+    return lapse_is_ok(grant_id_parse(slice_str(grant->id), id)) && parse_relative(grant->parent, *id, parent) &&
+           parse_relative(grant->extends, *id, extends);
+}
+
+bool guard_cache_accepts(const struct lapse_grant *grant)
+{
+    struct grant_id id, parent, extends;
+    size_t size;
+    return parse_ids(grant, &id, &parent, &extends) && (grant->state != LAPSE_STATE_ACTIVE || text_size(grant, &size));
+}
+
 bool guard_cache_put(struct guard_cache *cache, const struct lapse_grant *grant, guard_ended_cb ended, void *arg)
 {
     struct grant_id id, parent, extends;
-    if (!lapse_is_ok(grant_id_parse(slice_str(grant->id), &id)) || !parse_relative(grant->parent, id, &parent) ||
-        !parse_relative(grant->extends, id, &extends))
+    if (!parse_ids(grant, &id, &parent, &extends))
         return false;
     if (grant->state != LAPSE_STATE_ACTIVE) {
         struct guard_record *record = *find_slot(cache, id);

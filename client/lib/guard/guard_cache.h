@@ -137,6 +137,8 @@ typedef void (*guard_ended_cb)(void *arg, struct grant_id id);
 /* Adds or replaces an active grant, or removes an inactive grant with all its descendants. Returns false and changes
  * nothing if the grant is malformed (an invalid ID, or a string that is too long). `ended` may be NULL. */
 bool guard_cache_put(struct guard_cache *cache, const struct lapse_grant *grant, guard_ended_cb ended, void *arg);
+/* Returns whether guard_cache_put would succeed. */
+bool guard_cache_accepts(const struct lapse_grant *grant);
 /* Returns the entry of a visible grant, or NULL. */
 struct guard_entry *guard_cache_get(const struct guard_cache *cache, struct grant_id id);
 /* Returns true if the cached grant `later` extends the grant `earlier`, directly or through other cached grants. */

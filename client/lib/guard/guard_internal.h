@@ -8,6 +8,7 @@
  *   lapse_guard_session_*  --lock-->     guard_sessions.c   tracks sessions, their groups and their termination
  *   guard_tally_count      --list-->     guard_batches.c    reports the use of grants in batches
  *                                        guard_failover.c   decides when and where to open the next stream
+ *                                        guard_second_stream.c   receives the same events from a second node
  *
  * A *view* is the input of a check: the guard's state (guard_state.h), the locks and the cache. A view is immutable, so
  * each change of the state or of a lock publishes a new view. A grant that is removed from the cache disappears from
@@ -22,6 +23,7 @@
 #include "client/lib/guard/guard_failover.h"
 #include "client/lib/guard/guard_locks.h"
 #include "client/lib/guard/guard_refusals.h"
+#include "client/lib/guard/guard_second_stream.h"
 #include "client/lib/guard/guard_sessions.h"
 #include "client/lib/guard/guard_state.h"
 #include "client/lib/guard/guard_stream.h"
@@ -181,6 +183,7 @@ struct lapse_guard {
     SLIST_HEAD(, guard_former) former;
     struct guard_locks *staging_locks;
     struct guard_stream stream;
+    struct guard_second_stream second;
     struct guard_failover failover;
     struct guard_batches batches;
     uint8_t instance[16], process_id[16];

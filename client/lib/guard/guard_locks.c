@@ -113,14 +113,28 @@ static struct known_lock *copy_lock(const struct lapse_lock *lock)
     return known;
 }
 
+static bool affects_checks(const struct lapse_lock *lock)
+{
+    return lock->kind == LAPSE_LOCK_SUBJECT || lock->kind == LAPSE_LOCK_RESOURCE || lock->kind == LAPSE_LOCK_LOGIN;
+}
+
+bool guard_locks_accepts(const struct guard_locks *locks, const struct lapse_lock *lock)
+{
+    if (!affects_checks(lock))
+        return true;
+    const enum quota quota = quota_of((enum lock_kind)lock->kind, lock->name);
+    return is_well_formed(lock) &&
+           (find_lock(locks, lock->name) != NULL || locks->n_in_quota[quota] < quota_limits[quota]);
+}
+
 bool guard_locks_put(struct guard_locks *locks, const struct lapse_lock *lock)
 {
-    if (lock->kind != LAPSE_LOCK_SUBJECT && lock->kind != LAPSE_LOCK_RESOURCE && lock->kind != LAPSE_LOCK_LOGIN)
+    if (!guard_locks_accepts(locks, lock))
+        return false;
+    if (!affects_checks(lock))
         return true;
     struct known_lock *old = find_lock(locks, lock->name);
     const enum quota quota = quota_of((enum lock_kind)lock->kind, lock->name);
-    if (!is_well_formed(lock) || (old == NULL && locks->n_in_quota[quota] >= quota_limits[quota]))
-        return false;
     if (old != NULL && old->revision > lock->revision)
         return true;
     if (old != NULL)

@@ -25,6 +25,8 @@ void guard_locks_free(struct guard_locks *locks); /* Accepts NULL. */
  * lock on an enforcement point, and a kind of lock that a newer cluster has added. Returns false and changes nothing if
  * the lock is malformed or exceeds the cluster's limit. */
 bool guard_locks_put(struct guard_locks *locks, const struct lapse_lock *lock);
+/* Returns whether guard_locks_put would succeed. */
+bool guard_locks_accepts(const struct guard_locks *locks, const struct lapse_lock *lock);
 /* Removes a lock that was lifted or has expired at `revision`. */
 void guard_locks_lift(struct guard_locks *locks, const char *name, uint64_t revision);
 uint32_t guard_locks_count(const struct guard_locks *locks);

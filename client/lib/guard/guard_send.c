@@ -115,7 +115,7 @@ static bool is_quiet(const struct lapse_guard *guard)
 /* Limits a revision to those that this stream has delivered, because the node rejects a later one. */
 static uint64_t limit_to_stream(const struct lapse_guard *guard, uint64_t revision)
 {
-    return guard->stream.repeated != 0 && guard->stream.repeated < revision ? guard->stream.repeated : revision;
+    return min_u64(guard->stream.delivered, revision);
 }
 
 static bool acks_due(const struct lapse_guard *guard)
@@ -148,7 +148,7 @@ void guard_send_acks(struct lapse_guard *guard, int64_t now_us)
     send_request(guard, lapse_v1_SubscribeRequest_ack_tag, &schema_guard_ack, &ack);
     sender->received = ack.received;
     sender->enforced = ack.enforced;
-    if (sender->unconfirmed_us != 0 && ack.enforced >= guard->state.revision) {
+    if (sender->unconfirmed_us != 0 && ack.enforced >= guard->stream.delivered) {
         histogram_add(&guard_confirmation_times, guard_now_us(guard) - sender->unconfirmed_us);
         sender->unconfirmed_us = 0;
     }
@@ -213,7 +213,7 @@ static int64_t send_exposures(struct lapse_guard *guard, int64_t now_us)
     struct guard_exposures *exposures = &guard->sessions.exposures;
     const uint64_t settled = guard_sessions_settled(&guard->sessions);
     /* A new instance reports at once, because its snapshot can take minutes. Until then, `settled` is 0. */
-    const bool may_report = (can_confirm(guard) && guard->stream.repeated == 0) || !guard->state.complete;
+    const bool may_report = can_confirm(guard) || !guard->state.complete;
     const int64_t due_us = may_report ? guard_exposures_due_us(exposures, settled) : INT64_MAX;
     if (due_us > now_us || guard->tokens <= 0)
         return max_i64(due_us, now_us + 1000);

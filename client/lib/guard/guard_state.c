@@ -128,6 +128,15 @@ static bool follows_snapshot(const struct guard_state *state, uint64_t epoch)
     return state->complete && !state->resyncing && epoch == state->epoch;
 }
 
+enum guard_order guard_state_order(const struct guard_state *state, uint64_t delivered, uint64_t epoch,
+                                   uint64_t revision, bool is_event)
+{
+    if (!follows_snapshot(state, epoch) || revision < delivered || (is_event && revision == delivered))
+        return GUARD_ORDER_INVALID;
+    CHECK(delivered <= state->revision);
+    return revision > state->revision ? GUARD_ORDER_NEW : GUARD_ORDER_REPEATED;
+}
+
 bool guard_state_event(struct guard_state *state, uint64_t epoch, uint64_t revision)
 {
     if (!follows_snapshot(state, epoch) || revision <= state->revision)

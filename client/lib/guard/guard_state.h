@@ -92,6 +92,16 @@ void guard_state_restore_ping(struct guard_state *state, uint64_t sequence, int6
 /* Applies a pong with its `ttl_ms` and `time_us`. Unknown and duplicate sequence numbers are ignored. */
 void guard_state_pong(struct guard_state *state, uint64_t sequence, uint32_t ttl_ms, int64_t time_us);
 
+enum guard_order {
+    GUARD_ORDER_NEW,      /* The message advances the cache. */
+    GUARD_ORDER_REPEATED, /* The cache already has the revision, for example from another stream. */
+    GUARD_ORDER_INVALID   /* The message does not follow the previous one of its stream, or no snapshot precedes it. */
+};
+/* Classifies an event or a progress notice of a stream that has no gap up to the revision `delivered`, which must not
+ * exceed the cache's revision. All such streams are prefixes of one sequence, so the longest is correct (P11). */
+enum guard_order guard_state_order(const struct guard_state *state, uint64_t delivered, uint64_t epoch,
+                                   uint64_t revision, bool is_event);
+
 /* guard_state_event, _progress and _snapshot_end apply a message of the stream. They return false and change nothing if
  * it is inconsistent: an older revision, an unannounced snapshot, an event within a snapshot, or another epoch without
  * a resync. The caller must then close the stream. */

@@ -105,16 +105,6 @@ static void store_hash(struct lapse_guard *guard, const struct guard_message *me
         guard_state_hash(&guard->state, message->epoch, revision, message->hash.data);
 }
 
-/* Returns true if the message repeats a revision that the previous stream has delivered (guard_stream.repeated). */
-static bool skip_repetition(struct lapse_guard *guard, uint64_t epoch, uint64_t revision)
-{
-    struct guard_stream *stream = &guard->stream;
-    const bool repeats = stream->repeated != 0 && epoch == guard->state.epoch && revision >= stream->repeated &&
-                         revision <= guard->state.revision;
-    stream->repeated = repeats && revision < guard->state.revision ? revision : 0;
-    return repeats;
-}
-
 struct grant_removal {
     struct lapse_guard *guard;
     const struct lapse_grant *grant; /* The grant of the event. Its descendants are removed with it. */
@@ -175,20 +165,46 @@ static void apply_event(struct lapse_guard *guard, struct guard_cache *cache, st
         handle_grant_event(guard, cache, event);
 }
 
+bool guard_can_apply(const struct lapse_guard *guard, const struct lapse_event *event)
+{
+    if (event->type == LAPSE_EVENT_LOCKED)
+        return guard_locks_accepts(guard->locks, &event->lock);
+    return *event->grant.id == '\0' || guard_cache_accepts(&event->grant);
+}
+
+void guard_advance(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
+{
+    CHECK((message->has_event ? guard_state_event : guard_state_progress)(&guard->state, message->epoch, revision));
+    store_hash(guard, message, revision);
+    if (message->has_event)
+        apply_event(guard, guard->cache, guard->locks, &message->event);
+}
+
+/* Handles the revision of an event, of a progress notice or of a pong. */
+static void handle_revision(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
+{
+    const enum guard_order order =
+        guard_state_order(&guard->state, guard->stream.delivered, message->epoch, revision, message->has_event);
+    if (order == GUARD_ORDER_INVALID) {
+        guard_stream_cancel(
+            guard, message->has_event ? "the node sent an event that does not follow the previous one"
+                                      : "the node sent a progress notification for an older revision or another epoch");
+        return;
+    }
+    guard->stream.delivered = revision;
+    if (order == GUARD_ORDER_NEW)
+        guard_advance(guard, message, revision);
+    else
+        store_hash(guard, message, revision);
+}
+
 static void handle_event(struct lapse_guard *guard, const struct guard_message *message)
 {
-    const struct lapse_event *event = &message->event;
-    if (skip_repetition(guard, message->epoch, event->revision))
-        return;
-    bool follows = guard_state_event(&guard->state, message->epoch, event->revision);
-    store_hash(guard, message, event->revision);
     guard_failover_on_event(guard);
+    guard_second_stream_expect(guard, message->event.revision);
     if (guard->stream.sender.unconfirmed_us == 0)
         guard->stream.sender.unconfirmed_us = guard_now_us(guard);
-    if (follows)
-        apply_event(guard, guard->cache, guard->locks, event);
-    else
-        guard_stream_cancel(guard, "the node sent an event that does not follow the previous one");
+    handle_revision(guard, message, message->event.revision);
 }
 
 /* --- Snapshots ---------------------------------------------------------------------------------------------------- */
@@ -223,7 +239,12 @@ static bool begin_staging(struct lapse_guard *guard)
 static void handle_resync(struct lapse_guard *guard, const char *reason)
 {
     drop_staging(guard);
-    guard->stream.repeated = 0;
+    guard_second_stream_cancel(guard);
+    /* The events within this snapshot could be older than the cache, and include a lock that has been lifted. */
+    if (guard->stream.delivered < guard->state.revision) {
+        guard_stream_cancel(guard, "the node cannot resume from a revision that the cache has already passed");
+        return;
+    }
     if (!guard_state_resync(&guard->state, guard_now_us(guard))) {
         restart_instance(guard, "the cluster may have deregistered this instance; registering as a new instance");
         return;
@@ -270,6 +291,7 @@ static void handle_snapshot_end(struct lapse_guard *guard, const struct guard_me
         guard_stream_cancel(guard, "the node sent a snapshot that is older than the cache");
         return;
     }
+    guard->stream.delivered = message->snapshot_end.revision;
     store_hash(guard, message, message->snapshot_end.revision);
     guard_swap_cache(guard, before + 1);
     guard_set_message(guard, "");
@@ -279,11 +301,8 @@ static void handle_snapshot_end(struct lapse_guard *guard, const struct guard_me
 /* Applies a progress message. During a snapshot, the message only shows that the node is alive. */
 static void handle_progress(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
 {
-    if (awaits_snapshot(guard) || skip_repetition(guard, message->epoch, revision))
-        return;
-    if (!guard_state_progress(&guard->state, message->epoch, revision))
-        guard_stream_cancel(guard, "the node sent a progress notification for an older revision or another epoch");
-    store_hash(guard, message, revision);
+    if (!awaits_snapshot(guard))
+        handle_revision(guard, message, revision);
 }
 
 /* --- Lease renewal and termination -------------------------------------------------------------------------------- */
@@ -300,6 +319,8 @@ static void handle_pong(struct lapse_guard *guard, const struct guard_message *m
     if (guard_stream_is_cancelled(stream) || guard->state.pings[slot].sequence != pong->sequence ||
         stream->last_contact_us - guard->state.pings[slot].sent_us > guard_lease_us(guard))
         return;
+    guard_second_stream_on_pong(guard, pong->offers_second_stream,
+                                stream->last_contact_us - guard->state.pings[slot].sent_us);
     /* Cluster time can advance by `pause_ms` unnoticed while this machine is migrated. Add it, so that grants never
      * expire late. */
     int64_t unseen_us = pong->time_us == 0 ? 0 : guard->settings.pause_ms * 1000ll;
@@ -413,7 +434,7 @@ static void handle_message(struct lapse_guard *guard, const struct guard_message
              !guard_reports_result(guard, &message->write_result))
         guard_uses_result(guard, &message->write_result);
     if (message->has_event || message->has_progress || message->has_snapshot_end)
-        guard->stream.awaited = guard->state.revision;
+        guard->stream.awaited = guard->stream.delivered;
 }
 
 static void on_message(struct grpc_request *request, struct slice bytes)
@@ -535,11 +556,10 @@ void guard_stream_adopt(struct lapse_guard *guard, const struct guard_attempt *a
 {
     const struct slice endpoint = slice_str(link_connection_endpoint(attempt->connection));
     CHECK(guard->stream.state == GUARD_STREAM_CLOSED);
-    guard->stream =
-        (struct guard_stream){.state = GUARD_STREAM_REGISTERING,
-                              .attempt = *attempt,
-                              .last_contact_us = guard_now_us(guard),
-                              .repeated = attempt->revision < guard->state.revision ? attempt->revision : 0};
+    guard->stream = (struct guard_stream){.state = GUARD_STREAM_REGISTERING,
+                                          .attempt = *attempt,
+                                          .last_contact_us = guard_now_us(guard),
+                                          .delivered = attempt->revision};
     guard_failover_on_adopted(guard);
     pthread_mutex_lock(&guard->lock);
     CHECK(slice_to_cstr(endpoint, guard->endpoint, sizeof guard->endpoint));

@@ -17,6 +17,8 @@
 
 #include "base/result.h"
 
+struct guard_message;
+struct lapse_event;
 struct lapse_guard;
 
 enum guard_stream_state {
@@ -56,9 +58,9 @@ struct guard_stream {
     struct guard_attempt attempt;
     struct lapse_error fault; /* Why the guard has cancelled the stream; its code is OK otherwise. */
     int64_t last_contact_us;  /* Arrival time of the latest message, or the time of the stream's adoption. */
-    /* The previous stream may have advanced the cache since this stream's registration was sent. Until this stream has
-     * reached the cache's revision, this is the latest revision that it has repeated; otherwise 0. */
-    uint64_t repeated;
+    /* The latest revision that this stream has delivered, or after which it resumes. The previous stream or the second
+     * stream may have advanced the cache further. */
+    uint64_t delivered;
     uint64_t awaited; /* The latest revision that arrived in a message other than a pong. */
     struct guard_sender sender;
 };
@@ -79,6 +81,11 @@ static inline bool guard_stream_is_usable(const struct guard_stream *stream)
     return (stream->state == GUARD_STREAM_ADMITTED || stream->state == GUARD_STREAM_ESTABLISHED) &&
            !guard_stream_is_cancelled(stream);
 }
+
+/* Advances the cache by an event or a progress notice of either stream, whose order is GUARD_ORDER_NEW. An event for
+ * which guard_can_apply returns false restarts the instance. */
+void guard_advance(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision);
+bool guard_can_apply(const struct lapse_guard *guard, const struct lapse_event *event);
 
 /* Returns the revision after which a new stream would resume, or 0 if it would request a snapshot. */
 uint64_t guard_stream_resume_revision(const struct lapse_guard *guard);

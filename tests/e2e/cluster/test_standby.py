@@ -70,7 +70,7 @@ class Case(unittest.TestCase):
 
 class Points(Case):
     def check_move(self, choose_node):
-        self.start_cluster()
+        self.start_cluster(**{"limits-second-streams": "no"})
         node = choose_node(self.cluster)
         others = self.others(node)
         grant = self.cluster.request_active()
@@ -103,6 +103,21 @@ class Points(Case):
 
     def test_a_revocation_moves_the_points_that_it_waits_for_off_a_frozen_leader(self):
         self.check_move(Cluster.leader)
+
+    def test_a_point_with_a_second_stream_leaves_a_frozen_node_although_no_revocation_waits_for_it(self):
+        self.start_cluster()
+        node = self.cluster.followers()[0]
+        others = self.others(node)
+        self.start_agent("unaffected", node)
+        eventually("the point has a second stream", lambda: total(others, "lapse_second_streams") == 1)
+        self.freeze(node)
+        eventually("the point has moved", lambda: total(others, "lapse_point_streams") == 1)
+        self.assertGreaterEqual(total(others, "lapse_failover_hints_total"), 1)
+        eventually(
+            "the point has a new second stream at the third node",
+            lambda: sorted((each.metric("lapse_point_streams"), each.metric("lapse_second_streams")) for each in others)
+            == [(0, 1), (1, 0)],
+        )
 
     def test_a_point_that_has_moved_postpones_the_handshake_of_its_next_standby_connection(self):
         self.start_cluster()

@@ -22,6 +22,7 @@
 struct errand {
     STAILQ_ENTRY(errand) entry;
     enum { ERRAND_BYTES, ERRAND_RESYNC, ERRAND_FINISH, ERRAND_CUT, ERRAND_GOAWAY } kind;
+    bool is_for_second_stream;
     enum lapse_code code;
     uint64_t told; /* Revision that these bytes deliver. */
     size_t len;
@@ -53,6 +54,7 @@ struct fake_edge_node {
     bool stop, stopping, mute;     /* These flags are protected by the lock of struct fake_edge. */
     STAILQ_HEAD(, errand) errands; /* Protected by the lock of struct fake_edge. */
     _Atomic uint32_t n_streams, n_standbys;
+    struct grpc_call *second_stream;
     TAILQ_HEAD(, connection) connections;
     TAILQ_HEAD(, fake_stream) streams;
 };
@@ -214,6 +216,7 @@ static void send_numbers(struct fake_edge *edge, struct grpc_call *call, uint32_
     if (kind == lapse_v1_SubscribeResponse_pong_tag) {
         wire_put_uint(&writer, lapse_v1_Pong_reconnect_window_ms_tag, edge->reconnect_window_ms);
         wire_put_uint(&writer, lapse_v1_Pong_standby_window_ms_tag, edge->standby_window_ms);
+        wire_put_uint(&writer, lapse_v1_Pong_offers_second_stream_tag, edge->offers_second_stream);
     }
     if (kind == lapse_v1_SubscribeResponse_pong_tag && edge->pong_mark != 0) {
         wire_put_uint(&writer, lapse_v1_Pong_revision_tag, edge->pong_mark);
@@ -579,7 +582,43 @@ static void on_standby_close(struct grpc_call *call)
         atomic_fetch_sub(&node_of(call)->n_standbys, 1);
 }
 
+static void on_second_message(struct grpc_call *call, struct slice message)
+{
+    struct fake_edge_node *node = node_of(call);
+    struct fake_messages *messages = &node->edge->messages;
+    lapse_v1_SecondStreamRequest request;
+    CHECK(lapse_is_ok(proto_decode(lapse_v1_SecondStreamRequest_fields, message, &request, NULL)));
+    pthread_mutex_lock(&node->edge->lock);
+    if (grpc_call_data(call) == NULL) {
+        grpc_call_set_data(call, node);
+        node->second_stream = call;
+        messages->second.n_opened++;
+        messages->second.n_open++;
+        messages->second.revision = request.position.revision;
+        messages->second.hash = request.position.hash.bytes[0];
+    }
+    messages->second.enforced = request.enforced;
+    pthread_mutex_unlock(&node->edge->lock);
+}
+
+static void on_second_close(struct grpc_call *call)
+{
+    struct fake_edge_node *node = grpc_call_data(call);
+    if (node == NULL)
+        return;
+    pthread_mutex_lock(&node->edge->lock);
+    node->edge->messages.second.n_open--;
+    pthread_mutex_unlock(&node->edge->lock);
+    if (node->second_stream == call)
+        node->second_stream = NULL;
+}
+
 static const struct grpc_method methods[] = {
+    {.path = "/lapse.v1.Enforcement/OpenSecondStream",
+     .client_streams = true,
+     .on_message = on_second_message,
+     .on_half_close = on_half_close,
+     .on_close = on_second_close},
     {.path = "/lapse.v1.Enforcement/Subscribe",
      .client_streams = true,
      .on_message = on_message,
@@ -673,6 +712,17 @@ static void run_errand(struct fake_edge_node *node, const struct errand *errand)
     }
 }
 
+static void run_second_stream_errand(struct grpc_call *call, const struct errand *errand)
+{
+    if (errand->kind == ERRAND_FINISH) {
+        grpc_call_finish(call, errand->code, "ended");
+        return;
+    }
+    struct blob *blob = blob_new(slice_of(errand->bytes, errand->len));
+    (void)grpc_call_send(call, blob);
+    blob_unref(blob);
+}
+
 static void on_wake(uv_async_t *async)
 {
     struct fake_edge_node *node = async->data;
@@ -683,7 +733,10 @@ static void on_wake(uv_async_t *async)
         push_event(node->edge, stream);
     while ((errand = STAILQ_FIRST(&node->errands)) != NULL) {
         STAILQ_REMOVE_HEAD(&node->errands, entry);
-        run_errand(node, errand);
+        if (!errand->is_for_second_stream)
+            run_errand(node, errand);
+        else if (node->second_stream != NULL)
+            run_second_stream_errand(node->second_stream, errand);
         free(errand);
     }
     if (node->stop && !node->stopping) {
@@ -771,6 +824,7 @@ static void errand_add(struct fake_edge_node *node, int kind, enum lapse_code co
 {
     struct errand *errand = mem_calloc(1, sizeof *errand + bytes.len + 1);
     errand->kind = kind;
+    errand->is_for_second_stream = node->edge->uses_second_stream && (kind == ERRAND_BYTES || kind == ERRAND_FINISH);
     errand->told = node->edge->telling;
     errand->code = code;
     errand->len = bytes.len;
@@ -979,7 +1033,8 @@ void fake_edge_end(struct fake_edge *edge, int cause, enum lapse_code code)
     wire_put_bytes(&writer, 2, slice_str("as a test wants it"));
     wire_end(&writer, mark);
     pthread_mutex_lock(&edge->lock);
-    errand_all(edge, ERRAND_BYTES, LAPSE_OK, buf_slice(&bytes));
+    if (cause != 0)
+        errand_all(edge, ERRAND_BYTES, LAPSE_OK, buf_slice(&bytes));
     errand_all(edge, ERRAND_FINISH, code, slice_of(NULL, 0));
     pthread_mutex_unlock(&edge->lock);
     buf_free(&bytes);

@@ -79,6 +79,12 @@ struct fake_messages {
     /* Number of acknowledgements and reports that referred to data that the stream had not delivered. The fake node
      * closes the stream after each. */
     uint32_t n_false;
+    struct {
+        uint32_t n_opened, n_open;
+        uint64_t revision; /* The position in the last first message. */
+        uint8_t hash;      /* First byte of the hash of that position. */
+        uint64_t enforced; /* The last confirmation. */
+    } second;              /* Second streams. */
     char began_grant[27], description[257], record[513];
 };
 
@@ -101,12 +107,15 @@ struct fake_edge {
     int64_t time_base_us; /* Cluster time minus this machine's boot clock. */
     struct fake_messages messages;
 
-    uint32_t ttl_ms;                 /* Duration of the lease renewal in each pong. */
-    uint32_t reconnect_window_ms;    /* Sent in each pong: the period over which points spread their reconnects. */
-    uint32_t standby_window_ms;      /* Sent in each pong: if it is not 0, points keep a standby connection. */
-    uint64_t pong_mark;              /* Revision that the next pong reports as the stream's position. */
-    uint32_t lease_ms;               /* Lease granted at registration; 0 grants the requested lease. */
-    uint32_t level;                  /* The feature level that is sent at registration. */
+    uint32_t ttl_ms;              /* Duration of the lease renewal in each pong. */
+    uint32_t reconnect_window_ms; /* Sent in each pong: the period over which points spread their reconnects. */
+    uint32_t standby_window_ms;   /* Sent in each pong: if it is not 0, points keep a standby connection. */
+    uint64_t pong_mark;           /* Revision that the next pong reports as the stream's position. */
+    uint32_t lease_ms;            /* Lease granted at registration; 0 grants the requested lease. */
+    uint32_t level;               /* The feature level that is sent at registration. */
+    bool offers_second_stream;    /* Sent in each pong. */
+    /* fake_edge_progress, _event, _raw and _end send on the second stream instead of the first streams. */
+    bool uses_second_stream;
     bool mute;                       /* Sends no pongs. */
     bool no_time;                    /* Pongs carry no cluster time. */
     bool holds_registrations;        /* Receives registrations without responding. */
@@ -159,7 +168,7 @@ void fake_edge_put_silently(struct fake_edge *edge, const struct fake_grant *gra
 /* The following functions send a message on all streams. */
 void fake_edge_progress(struct fake_edge *edge, uint64_t revision); /* The hash is the revision's low byte, 32 times. */
 void fake_edge_resync(struct fake_edge *edge, uint64_t epoch, uint64_t revision);
-void fake_edge_end(struct fake_edge *edge, int cause, enum lapse_code code);
+void fake_edge_end(struct fake_edge *edge, int cause, enum lapse_code code); /* Cause 0 sends only the status. */
 void fake_edge_result(struct fake_edge *edge, const char *request_id, enum lapse_code code);
 /* Sends an event without a grant at the next revision, and returns that revision. */
 uint64_t fake_edge_notify(struct fake_edge *edge, uint32_t type);
