@@ -191,6 +191,8 @@ void availability_connect_host(const struct host *host)
         const int64_t delay_us = max_i64(trip_us - network_round_trip_us(host, node), 0) / 2;
         *network_route(host, node) = *network_route(node, host) =
             (struct route){.delay_us = delay_us, .bytes_per_second = bytes_per_second};
+        /* All nodes send through the same link of the point, so a second stream competes with the first. */
+        network_route(node, host)->bottleneck = network_route(cluster.nodes[0].host, host);
     }
 }
 

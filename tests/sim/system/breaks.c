@@ -1,6 +1,7 @@
 /* Plants the defects of --break, mostly by wrapping a function of the product. The other defects are in points.c,
- * history.c, renewals.c and cluster.c. The features low-limits, false-hints, lost-hints, slow-activation,
- * paced-revocations, old-nodes and old-guards are implemented here, too, because they wrap functions. */
+ * history.c, renewals.c, second_streams.c and cluster.c. The features low-limits, false-hints, lost-hints,
+ * slow-activation, paced-revocations, old-nodes and old-guards are implemented here, too, because they wrap
+ * functions. */
 #include "tests/sim/system/breaks.h"
 
 #include "client/lib/guard/guard_internal.h"
@@ -54,6 +55,9 @@ WRAP(bool, grpc_call_send, (struct grpc_call * call, struct blob *message))
         return true;
     if (feature_is_enabled(WITH_LOST_HINTS) && strcmp(grpc_call_method(call)->path, "/lapse.v1.Cluster/Standby") == 0 &&
         sim_chance(30))
+        return true;
+    if (is_broken(BREAK_SECOND_GAP) &&
+        strcmp(grpc_call_method(call)->path, "/lapse.v1.Enforcement/OpenSecondStream") == 0 && sim_chance(30))
         return true;
     return __real_grpc_call_send(call, message);
 }

@@ -26,6 +26,10 @@
     X(BREAK_EARLY_EVIDENCE, "early-evidence", "P10: the report of a synchronizing point resolves exposures")           \
     X(BREAK_SNAPSHOT_EVENTS, "snapshot-events", "a node sends no events until a point's snapshot is complete")         \
     X(BREAK_PACING, "pacing", "the leader does not pace bulk revocations and mass expiries")                           \
+    X(BREAK_SECOND_GAP, "second-gap", "P11: a second stream omits events")                                             \
+    X(BREAK_SECOND_CONFIRM, "second-confirm", "P11: a second stream confirms while a session is still closing")        \
+    X(BREAK_SECOND_BOUND, "second-bound", "P11: the report about a second stream replaces the bounds of all nodes")    \
+    X(BREAK_SECOND_BANDWIDTH, "second-bandwidth", "P11: a second stream does not yield its bandwidth")                 \
     X(BREAK_ACK, "ack", "a guard confirms the end of a grant that stays in its cache")                                 \
     X(BREAK_MOVE, "move", "a guard discards its lease when it follows a failover hint")                                \
     X(BREAK_CACHE_BACK, "cache-back", "a guard's cache returns to an earlier state of a grant")                        \

@@ -131,6 +131,7 @@ static void draw_config(void)
     config->edge_threads = sim_below(2);
     config->heartbeat_ms = (uint32_t)sim_between(10, 50);
     config->lease_ms_max = 60000;
+    config->has_second_streams = !feature_is_enabled(WITH_NO_SECOND_STREAMS);
     /* Use small sizes, because virtual disks are in memory. */
     config->segment_bytes = config->disk_reserve_bytes = 128u << 10;
     config->audit_reserve_bytes = 0;

@@ -194,13 +194,29 @@ static void restart_node_at_once(struct cluster_node *node)
     cluster_start_node(node);
 }
 
-/* Cuts the routes to all nodes, in both directions or in one. The same outage may restart a node. */
+/* Returns the bit set of the nodes whose routes a fault of the point's network affects. These are all nodes, or with
+ * single-paths often only one node, which is usually that of the point's first stream. */
+static uint32_t choose_paths(const struct enforcement_point *point)
+{
+    if (!feature_is_enabled(WITH_SINGLE_PATHS) || sim_chance(30))
+        return UINT32_MAX;
+    for (uint32_t i = 0; i < cluster.n_nodes && instance_has_guard(point->instance); i++)
+        if (slice_starts_with(slice_str(point->instance->guard->endpoint), slice_str(cluster.nodes[i].host->name)) &&
+            sim_chance(60))
+            return 1u << i;
+    return 1u << sim_below(cluster.n_nodes);
+}
+
+/* Cuts the routes to the nodes, in both directions or in one. The same outage may restart a node. */
 static void partition_point(struct enforcement_point *point)
 {
+    const uint32_t paths = choose_paths(point);
     const struct host *host = point->host;
     const int cuts_outgoing = sim_chance(80), cuts_incoming = !cuts_outgoing || sim_chance(75);
     for (int sign = 1; sign >= -1; sign -= 2) {
         for (uint32_t i = 0; i < cluster.n_nodes; i++) {
+            if ((paths & 1u << i) == 0)
+                continue;
             network_route(host, cluster.nodes[i].host)->partitions += sign * cuts_outgoing;
             network_route(cluster.nodes[i].host, host)->partitions += sign * cuts_incoming;
         }
@@ -219,9 +235,12 @@ static void reset_connections(struct enforcement_point *point)
 static void slow_down_link(struct enforcement_point *point)
 {
     const struct host *host = point->host;
+    const uint32_t paths = choose_paths(point);
     const int64_t delay_us = sim_spread(100, 200 * MILLISECOND);
     for (int sign = 1; sign >= -1; sign -= 2) {
         for (uint32_t i = 0; i < cluster.n_nodes; i++) {
+            if ((paths & 1u << i) == 0)
+                continue;
             network_route(cluster.nodes[i].host, host)->congestions += sign;
             network_route(cluster.nodes[i].host, host)->delay_us += sign * delay_us;
         }

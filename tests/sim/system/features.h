@@ -101,6 +101,8 @@
     X(WITH_AGEING, "ageing", 0)                                                                                        \
     X(WITH_OLD_GUARDS, "old-guards", 0)                                                                                \
     X(WITH_OLD_NODES, "old-nodes", 0)                                                                                  \
+    X(WITH_SINGLE_PATHS, "single-paths", 0)                                                                            \
+    X(WITH_NO_SECOND_STREAMS, "no-second-streams", 0)                                                                  \
     X(WITH_DELAYED_REPORTS, "delayed-reports", 0)                                                                      \
     X(WITH_SLOW_ACTIVATION, "slow-activation", 0)                                                                      \
     X(WITH_SLOW_SUBSCRIBER, "slow-subscriber", 0)

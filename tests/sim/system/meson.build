@@ -2,7 +2,7 @@
 system_sources = files(
   'runtime/loop.c', 'runtime/network.c', 'runtime/platform.c', 'runtime/scheduler.c', 'runtime/threads.c',
   'ageing.c', 'availability.c', 'breaks.c', 'catch_up.c', 'cluster.c', 'commands.c', 'envelope.c', 'exposures.c', 'faults.c', 'features.c',
-  'history.c', 'main.c', 'oracle.c', 'points.c', 'renewals.c', 'scenario.c', 'workload.c', '../break_leases.c')
+  'history.c', 'main.c', 'oracle.c', 'points.c', 'renewals.c', 'scenario.c', 'second_streams.c', 'workload.c', '../break_leases.c')
 system_wraps = custom_target('system simulation wraps', input: ['runtime/list_wraps.py', system_sources], output: 'wraps.rsp',
   command: [python, '@INPUT0@', '@OUTPUT@', system_sources])
 system_sim = executable('lapse-system-sim', system_sources, files('../events.c', '../virtual_disk.c'), sim_commit,
@@ -20,6 +20,7 @@ short_runs = ['--without', 'restore,rollback,long-leases,far-regions,transient-p
 synchronizing_runs = [short_runs, '--with', 'slow-activation,extensions,kept-sessions,stuck-sessions',
                       '--without', 'faults,five-nodes,many-derived-grants,low-limits,checker']
 overlapping_runs = [short_runs, '--with', 'revoke-ticket,paced-revocations,extensions,shared-resources']
+second_stream_runs = [short_runs, '--with', 'single-paths,point-partition,point-slow-link', '--without', 'level-changes']
 system_tests = {
   'sim G5 the barrier': ['--seeds', '200'],
   # Without faults, more commands succeed, and each success is checked.
@@ -34,6 +35,8 @@ system_tests = {
                                      '--without', 'faults,restore,rollback,far-regions,transient-points,bursts'],
   'sim G5 with lost, late and false hints': ['--first', '11001', '--seeds', '12', '--with', 'false-hints,lost-hints,node-pause,node-partition', short_runs],
   'sim G5 while points are synchronizing': ['--first', '12001', '--seeds', '12', synchronizing_runs],
+  'sim G5 with second streams': ['--first', '16001', '--seeds', '20', second_stream_runs],
+  'sim G5 without second streams': ['--first', '17001', '--seeds', '20', '--with', 'no-second-streams,single-paths', short_runs],
   'sim G5 ageing': ['--first', '14001', '--seeds', '20', '--with', 'ageing'],
   'sim G5 overlapping revocations': ['--first', '15001', '--seeds', '15', overlapping_runs],
   'sim G6 fail closed': ['--first', '1001', '--seeds', '40', '--with', 'node-partition,point-partition,quorum-loss'],
@@ -116,6 +119,10 @@ system_breaks = {
   'early-evidence': synchronizing_runs,
   'snapshot-events': ['--with', 'large-batch,sustained-load,distant-points'],
   'pacing': ['--with', 'large-batch,distant-points'],
+  'second-gap': second_stream_runs,
+  'second-confirm': [stuck_runs, '--without', 'level-changes'],
+  'second-bound': second_stream_runs,
+  'second-bandwidth': ['--with', 'large-batch,sustained-load,distant-points', '--without', 'many-derived-grants,bursts'],
   'ack': short_runs,
   'move': [short_runs, '--with', 'false-hints', '--without', 'faults'],
   'cache-back': short_runs,

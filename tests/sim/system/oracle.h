@@ -39,6 +39,7 @@
     X(COUNT_AVAILABLE_IN_FAULT, "checks of G11 during a fault")                                                        \
     X(COUNT_BYSTANDERS, "bystander sessions")                                                                          \
     X(COUNT_MOVES, "moves of guards")                                                                                  \
+    X(COUNT_SECOND_DELIVERIES, "first deliveries by second streams")                                                   \
     X(COUNT_LEVEL_CHANGES, "changes of the feature level")                                                             \
     /* With the profile "ageing", main.c requires each of the following events. Each node counts them. */              \
     X(COUNT_EXPIRED_KEYS, "evictions of request keys")                                                                 \

@@ -188,6 +188,7 @@ static void send_segment(struct socket *socket, size_t len)
     }
     const int64_t latency_us = draw_latency_us(socket->process->host, socket->remote_host);
     struct route *route = network_route(socket->process->host, socket->remote_host);
+    route = route->bottleneck != NULL ? route->bottleneck : route;
     route->busy_until_us = max_i64(route->busy_until_us, sim_now_us());
     if (route->bytes_per_second > 0)
         route->busy_until_us += (int64_t)len * SECOND / route->bytes_per_second;

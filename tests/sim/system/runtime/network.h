@@ -18,6 +18,7 @@ struct route {
     int64_t delay_us;         /* Added to the latency. */
     int64_t bytes_per_second; /* The bandwidth, or 0 for no limit. Excess bytes wait in an unlimited buffer. */
     int64_t busy_until_us;    /* When that buffer is empty. */
+    struct route *bottleneck; /* The route whose bandwidth and buffer this one shares, or NULL. */
 };
 
 struct route *network_route(const struct host *from, const struct host *to);
