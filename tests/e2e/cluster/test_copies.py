@@ -5,7 +5,6 @@ import shutil
 import signal
 import unittest
 
-from tests.support import harness
 from tests.support.harness import LAPSED, Cluster, eventually, principal, run
 
 REFUSED = 78  # With this exit code, systemd does not restart the node. See dist/lapsed.service.
@@ -36,7 +35,7 @@ class Copies(unittest.TestCase):
     def test_a_copy_does_not_start_until_an_operator_confirms_the_move(self):
         node = self.follower()
         aside = node.dir.with_suffix(".aside")
-        harness.copy_live_directory(node.dir, aside)
+        shutil.copytree(node.dir, aside)
         aside, node.dir = node.dir, aside
         self.assertEqual(node.start().wait_exit(), REFUSED)
         self.assertIn("is a copy", node.log())
@@ -52,7 +51,7 @@ class Copies(unittest.TestCase):
         grant = self.cluster.request_active()
         node = self.follower()
         old = node.dir.with_suffix(".old")
-        harness.copy_live_directory(node.dir, old)
+        shutil.copytree(node.dir, old)
         self.restart(node)
         self.cluster.grants("operator", "Revoke", grant_id=grant.id, reason="stolen laptop")
         self.cluster.assert_one_history()
