@@ -41,8 +41,6 @@ int64_t core_time_ms(const struct core *core);
 /* Returns the clock_boot_ms() at which another node's process was last found to have exited, or 0 if none was. Any
  * thread. */
 int64_t core_peer_absent_since_ms(const struct core *core);
-/* Returns the feature level that this node has applied. Any thread. */
-uint32_t core_feature_level(const struct core *core);
 /* Updates `copy`, which starts zeroed, to the current list of local domains. The call is cheap if `copy` is up to date.
  * Any thread. */
 void core_copy_local_domains(struct core *core, struct local_domain_set *copy);

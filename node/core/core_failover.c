@@ -1,6 +1,5 @@
 /* Provides the facts from which the edges derive failover hints (node/edge/standby.c): which nodes are silent (do not
- * respond to the leader), and which enforcement points a revocation waits for. Also provides the feature level, on
- * which second streams depend. */
+ * respond to the leader), and which enforcement points a revocation waits for. */
 #include <stdlib.h>
 
 #include "node/core/core_lease.h"
@@ -17,7 +16,6 @@ bool core_failover_publish(struct core *core)
     bool has_changed = false;
     const uint32_t n_silent = replica_silent_members(core->replica, ids);
     metric_set(METRIC_UNRESPONSIVE_NODES, n_silent);
-    atomic_store_explicit(&core->feature_level, store_level(replica_store(core->replica)), memory_order_relaxed);
     /* Report silent nodes only while this node holds a node lease. Without one, it could not serve the clients that
      * would move here. */
     const bool is_serving = n_silent > 0 && core_lease_is_held(core);
@@ -44,11 +42,6 @@ bool core_is_node_silent(const struct core *core, uint64_t id)
 uint64_t core_silence_version(const struct core *core)
 {
     return atomic_load(&core->silent.version);
-}
-
-uint32_t core_feature_level(const struct core *core)
-{
-    return atomic_load_explicit(&core->feature_level, memory_order_relaxed);
 }
 
 void core_failover_list_awaited(struct core_call *call)

@@ -87,8 +87,7 @@ struct core {
     struct {
         _Atomic(uint64_t) ids[LIMIT_PEERS]; /* Unused elements are 0. */
         _Atomic(uint64_t) version;
-    } silent;                        /* core_failover.c */
-    _Atomic(uint32_t) feature_level; /* A copy of store_level for the edges. */
+    } silent; /* core_failover.c */
 
     /* Runs just before the loop polls. It flushes the work of timers, starts the timer `due` and completes the
      * iteration. */
@@ -164,7 +163,7 @@ struct core {
 
     _Atomic(int64_t) time_offset_ms; /* Offset from the boot clock to core_time_ms, or CLOCK_NONE if unknown. */
     _Atomic(int64_t) peer_absent_since_ms;
-    _Atomic(uint32_t) feature_level;
+    _Atomic(uint32_t) feature_level; /* A copy of store_level for the edges. */
 };
 
 /* housekeeping.c: starts the periodic work, such as gauges, readiness, the watchdog and the promotion of new nodes. */

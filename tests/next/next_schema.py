@@ -14,7 +14,7 @@ import tempfile
 
 NUMBER = 120  # Must equal NEXT_NUMBER in next.h.
 ADDED = {
-    "lapse/disk/v1/command.proto": [("oneof type {", f"UnlockCommand note = {NUMBER};")],
+    "lapse/disk/v1/command.proto": [("in C.\n  oneof type {", f"UnlockCommand note = {NUMBER};")],
     "lapse/v1/grant.proto": [
         ("EVENT_TYPE_UNSPECIFIED = 0;", f"EVENT_NOTED = {NUMBER};"),
         ("message Event {", f"string noted_by = {NUMBER};"),

@@ -87,12 +87,6 @@ void core_membership_copy(struct core *core, struct core_membership *copy)
     (void)core, (void)copy;
 }
 
-uint32_t core_feature_level(const struct core *core)
-{
-    (void)core;
-    return LEVEL_THIRD;
-}
-
 int64_t core_time_ms(const struct core *core)
 {
     (void)core;
