@@ -286,8 +286,10 @@ static int64_t stale_from_ms(const struct subscription *subscription, const stru
 
 void subscription_serve(struct subscription *subscription, const struct subscription_progress *progress)
 {
-    if (subscription->stage != SUBSCRIPTION_STREAMING || subscription->revision != progress->revision ||
-        subscription->epoch != progress->epoch || subscription->recheck)
+    /* A match in the index has disarmed the subscription, even if it has already sent that event. Only a pump makes it
+     * idle again. */
+    if (!subscription->is_idle || subscription->revision != progress->revision ||
+        subscription->epoch != progress->epoch)
         subscription_pump(subscription);
     if (progress->now_ms >= stale_from_ms(subscription, progress))
         subscription_end(subscription, LAPSE_UNAVAILABLE, STALE);
