@@ -164,6 +164,17 @@ static void persist_entries(struct consensus *core, const struct raft_update *up
     core->effects->persist(core->arg, update->entries.index);
 }
 
+/* libraft: responds to every APPEND without entries, including the announcement of each commit. Returns true for such a
+ * response that only repeats a recent acknowledgement. The leader does not need it, because this node responds to the
+ * next entries or the next heartbeat. */
+static bool is_redundant_response(const struct consensus *core, const struct raft_message *message)
+{
+    const struct raft_append_entries_result *result = &message->append_entries_result;
+    return core->is_announcement && message->type == RAFT_APPEND_ENTRIES_RESULT && result->rejected == 0 &&
+           result->term == core->acked_term && result->last_log_index == core->acked_index &&
+           (int64_t)core->raft.now - core->responded_ms < 2 * (int64_t)core->options.heartbeat_ms;
+}
+
 static void send_message(struct consensus *core, const struct raft_message *from)
 {
     struct message message;
@@ -173,7 +184,7 @@ static void send_message(struct consensus *core, const struct raft_message *from
                                  append->prev_log_index + append->n_entries);
     } else if (from->type == RAFT_INSTALL_SNAPSHOT)
         core->effects->snapshot(core->arg, from->server_id);
-    else {
+    else if (!is_redundant_response(core, from)) {
         consensus_translate(from, &message);
         core->effects->send(core->arg, from->server_id, &message);
         /* After granting a vote, give that candidate time to win before this node starts its own election
@@ -187,8 +198,11 @@ static void send_message(struct consensus *core, const struct raft_message *from
             core->early.pre_vote_ms = (int64_t)core->raft.now;
             core->election.has_yielded = false;
         }
-        if (message.type == MESSAGE_APPEND_RESULT)
+        if (message.type == MESSAGE_APPEND_RESULT) {
             core->responded_ms = (int64_t)core->raft.now;
+            core->acked_index = message.append_result.index;
+            core->acked_term = message.append_result.rejected == 0 ? core->raft.current_term : 0;
+        }
     }
 }
 

@@ -76,6 +76,9 @@ struct consensus {
     int64_t ticked_ms;         /* Time of the latest consensus_tick. */
     uint64_t led_term, led_by; /* The latest term in which a leader sent entries, and that leader. */
     int64_t responded_ms;      /* Time at which this node last sent an APPEND_RESULT. */
+    /* The index and the term of that response. The term is 0 if there is none, or if it was a rejection. */
+    uint64_t acked_index, acked_term;
+    bool is_announcement; /* The current step handles an APPEND that has no entries and advances the commit index. */
     struct election election;
     struct early_election early;
     struct failure_detector silence;

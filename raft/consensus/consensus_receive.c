@@ -340,7 +340,9 @@ static lapse_result receive_append(struct consensus *core, int64_t now_ms, uint6
                             .content = mem_calloc(n, sizeof *append.content),
                             .n = n};
     decode_entries(message, append.entries, append.content);
+    core->is_announcement = n == 0 && append.commit > core->commit && append.index > core->commit;
     result = append_runs(core, now_ms, append, error);
+    core->is_announcement = false;
     for (uint32_t i = 0; i < n; i++)
         blob_unref(append.content[i].data);
     free(append.entries);

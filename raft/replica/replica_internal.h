@@ -58,9 +58,6 @@ struct replica_peer {
     uint64_t rtt_stamp;     /* Timestamp of the unanswered frame that measures a round trip, or 0. */
     uint64_t awaited_stamp; /* Timestamp of the oldest heartbeat or probe that the peer has not echoed, or 0. */
     int64_t full_us;        /* Time at which the peer last reported a full disk, or 0. */
-    /* The last acknowledgement that this node sent to the peer. The term is 0 if there is none or after a rejection. */
-    uint64_t acked, acked_term;
-    int64_t acked_us; /* Time at which that acknowledgement was last sent. */
     /* Whether the peer last reported that it waits to write a snapshot, or is writing one. */
     enum snapshot_status snapshot_status;
     int64_t snapshot_status_us; /* When the peer reported `snapshot_status`. */

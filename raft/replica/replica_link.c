@@ -11,8 +11,6 @@
 #define MEASURE_EVERY_US (250ll * 1000)
 /* A response may be delayed by a disk or by packet loss, so the shortest round trip within this window is used. */
 #define WINDOW_US (10ll * 1000 * 1000)
-/* Minimum interval between identical acknowledgements, which is half of the default heartbeat interval. */
-#define REPEAT_US (5ll * 1000)
 /* Upper bound of a real round trip, even around the world by satellite. */
 #define ROUND_TRIP_US_MAX (1000ll * 1000)
 
@@ -307,8 +305,8 @@ void replica_loaded(struct replica *replica, const struct storage_job *job)
     replica_unload(replica);
 }
 
-/* The follower has just acknowledged the entries, so it normally does not respond (is_redundant_ack). An announcement
- * therefore starts no measurement of a round trip or of the follower's silence. */
+/* A follower normally does not respond to an announcement (raft/consensus/consensus.c), so the frame starts no
+ * measurement of a round trip or of the follower's silence. */
 void replica_announce_commit(struct replica *replica)
 {
     struct sender_piece piece;
@@ -337,30 +335,9 @@ static void on_replicate(void *arg, uint64_t to, uint64_t index, uint64_t index_
     replica_pump(replica, to);
 }
 
-/* Returns true for a duplicate acknowledgement that can be dropped. libraft also responds to the empty APPEND that
- * announces each commit. Such a response only shows liveness, which the preceding acknowledgement has just shown. No
- * acknowledgement is dropped while a disk write is pending, because the leader would otherwise take that write's
- * acknowledgement as the response and overestimate the round trip. */
-static bool is_redundant_ack(struct replica *replica, uint64_t to, const struct message *message)
-{
-    if (message->type != MESSAGE_APPEND_RESULT)
-        return false;
-    struct replica_peer *peer = get_or_add_peer(replica, to);
-    uint64_t term = consensus_term(replica->core);
-    const bool is_duplicate =
-        message->append_result.rejected == 0 && term == peer->acked_term && message->append_result.index == peer->acked;
-    if (is_duplicate && replica->disk.unfinished == 0 && replica->now.boot_us - peer->acked_us < REPEAT_US)
-        return true;
-    peer->acked_term = message->append_result.rejected > 0 ? 0 : term;
-    peer->acked = message->append_result.index;
-    peer->acked_us = replica->now.boot_us;
-    return false;
-}
-
 static void on_send(void *arg, uint64_t to, struct message *message)
 {
-    if (!is_redundant_ack(arg, to, message))
-        replica_send(arg, to, message);
+    replica_send(arg, to, message);
 }
 
 const struct consensus_effects replica_effects = {.vote = replica_persist_vote,

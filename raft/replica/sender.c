@@ -172,11 +172,15 @@ bool sender_announce(struct sender *sender, const struct consensus_tail *tail, u
                      uint64_t commit, struct sender_piece *piece)
 {
     struct sender_peer *peer = find_peer(sender, to);
-    uint64_t term = match == 0 ? 0 : tail_term(tail, match);
-    if (peer == NULL || term == 0 || min64(commit, match) <= peer->sent_commit)
+    if (peer == NULL || match == 0)
+        return false;
+    /* A follower that accepts its entries may apply a committed entry while it is still syncing it. */
+    const uint64_t index = !peer->is_catching_up && peer->next > match ? peer->next - 1 : match;
+    const uint64_t term = tail_term(tail, index);
+    if (term == 0 || min64(commit, index) <= peer->sent_commit)
         return false;
     bool is_heartbeat_due = peer->heartbeat;
-    fill_piece(peer, piece, match, term, 0, commit);
+    fill_piece(peer, piece, index, term, 0, commit);
     peer->heartbeat = is_heartbeat_due;
     return true;
 }

@@ -13,7 +13,8 @@
  *   last entry that was sent, so the follower rejects it if anything was lost, but not if its link or disk is slow.
  * - Entries whose payloads are no longer in memory (raft/consensus/tail.h) are not sent until the caller has read them
  *   from the disk.
- * - A new commit index is sent immediately in an empty AppendEntries, instead of with the next heartbeat.
+ * - A new commit index is sent immediately in an empty AppendEntries, instead of with the next heartbeat. It does
+ *   not wait for the follower's own sync, unless the follower is catching up.
  *
  * The functions are pure and receive timestamps and the acknowledged index as arguments. Only a leader uses them, for
  * one term at a time. */

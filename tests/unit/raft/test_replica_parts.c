@@ -645,13 +645,29 @@ Test(sender, a_heartbeat_follows_the_sent_entries_and_not_the_withheld_ones)
     tail_free(&flow.tail);
 }
 
-Test(sender, a_commit_is_announced_once_and_only_as_far_as_it_was_acknowledged)
+Test(sender, a_commit_is_announced_once_and_as_far_as_entries_were_sent)
 {
     struct flow flow = flow_of(10, 100);
     struct sender_piece piece;
     uint32_t pieces;
-    sender_hint(&flow.sender, 2, 0, 0, 10, flow.stamp);
+    sender_hint(&flow.sender, 2, 0, 0, 8, flow.stamp);
     (void)send_entries(&flow, 0, &pieces);
+    expect(!sender_announce(&flow.sender, &flow.tail, 2, 0, 10, &piece), "the follower has accepted nothing yet");
+    expect(sender_announce(&flow.sender, &flow.tail, 2, 6, 10, &piece));
+    expect(piece.index == 8 && piece.n == 0);
+    expect(!sender_announce(&flow.sender, &flow.tail, 2, 8, 10, &piece));
+    tail_free(&flow.tail);
+}
+
+Test(sender, after_a_rejection_a_commit_is_announced_only_as_far_as_it_was_acknowledged)
+{
+    struct flow flow = flow_of(10, 100);
+    struct sender_piece piece;
+    sender_hint(&flow.sender, 2, 0, 0, 10, flow.stamp);
+    sender_result(&flow.sender, 2, 1, flow.stamp + 1);
+    sender_hint(&flow.sender, 2, 0, 0, 10, flow.stamp);
+    struct sender_piece entries;
+    expect(sender_next(&flow.sender, &flow.tail, 2, 0, 1, UINT32_MAX, &entries) && entries.n == 10);
     expect(!sender_announce(&flow.sender, &flow.tail, 2, 0, 10, &piece));
     expect(sender_announce(&flow.sender, &flow.tail, 2, 6, 10, &piece));
     expect(piece.index == 6 && piece.n == 0);

@@ -575,6 +575,27 @@ Test(replica, followers_learn_of_each_commit_immediately_and_do_not_acknowledge_
     fixture_free(fixture);
 }
 
+Test(replica, a_follower_applies_a_commit_without_waiting_for_its_own_sync_and_keeps_responding)
+{
+    struct fixture *fixture = three();
+    struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
+    fixture_fill(leader, 1, 100);
+    follower->hold_disk = true;
+    const uint32_t before = follower->acknowledgements;
+    for (uint32_t i = 0; i < 50; i++) {
+        struct fixture_write write;
+        fixture_write(leader, &write, 1 + i, 0, 1000);
+        fixture_run(fixture, 1);
+        expect(write.done == 1 && fixture_status(follower).applied_index == write.applied);
+    }
+    const uint32_t responses = follower->acknowledgements - before;
+    expect(responses >= 4 && responses <= 5, "one response per heartbeat interval, but %u in 50 ms", responses);
+    follower->hold_disk = false;
+    fixture_run(fixture, 20);
+    assert_equal_stores(fixture);
+    fixture_free(fixture);
+}
+
 Test(replica, a_read_on_any_node_sees_what_was_acknowledged)
 {
     struct fixture *fixture = three();
