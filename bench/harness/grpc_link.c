@@ -3,6 +3,7 @@
 
 #include "base/check.h"
 #include "bench/harness/grpc_call.h"
+#include "net/grpc/limits.h"
 
 #define REDIAL_MS 20
 #define TICK_MS 20
@@ -124,6 +125,8 @@ static void start_call(struct grpc_link *link, struct bench_grpc_call *call, con
     call->path = path;
     call->timeout_ms = timeout_ms;
     call->deadline_ns = timeout_ms == 0 ? INT64_MAX : bench_now_ns() + (int64_t)timeout_ms * 1000000;
+    if (link->up && link->next_id / 2 >= LIMIT_CALLS_PER_CONNECTION)
+        grpc_link_drop(link, "the connection has used up its stream IDs");
     if (!link->up || link->dropping || link->closing) {
         STAILQ_INSERT_HEAD(&link->failed, call, entry);
         CHECK(uv_timer_start(&link->later, on_later, 0, 0) == 0);

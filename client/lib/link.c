@@ -454,7 +454,14 @@ static void on_channel_open(struct grpc_channel *channel, const struct stream_pe
 static void on_channel_goaway(struct grpc_channel *channel)
 {
     struct link_connection *connection = grpc_channel_owner(channel);
-    const bool was_current = connection == connection->link->current;
+    struct client_link *link = connection->link;
+    const bool was_current = connection == link->current;
+    /* The node of an exhausted connection has not failed, so the next connection needs no backoff. */
+    if (was_current && grpc_channel_is_exhausted(channel)) {
+        link_renew(link);
+        link_want(link);
+        return;
+    }
     link_leave(connection);
     if (was_current)
         throttle_next_attempt(connection);

@@ -9,7 +9,7 @@
  * A connection that is replaced while calls are running on it is *retired*. It gets no new calls, and closes after its
  * last call. The backoff is reset only when a node has responded to a call, so a node that accepts and closes
  * connections cannot cause a busy loop. The certificate files are read for each connection, so a renewal needs no
- * restart.
+ * restart. A connection is also replaced before its HTTP/2 stream IDs run out.
  *
  * A second connection may be on standby. The link moves to it when its node reports that the current node is
  * unresponsive, or when the current connection fails (link_standby.c).
@@ -72,8 +72,8 @@ void link_close(struct client_link *link);
  * would differ since the previous call, which a new CRL causes even after a failure. Any thread may call it between
  * link_new and link_close. */
 lapse_result link_check_files(struct client_link *link, bool *has_changed, struct lapse_error *error) LAPSE_MUST_USE;
-/* Sends all further calls over a new connection, after a certificate renewal. Running calls continue on the old
- * connection. */
+/* Sends all further calls over a new connection, for example after a certificate renewal. Running calls continue on
+ * the old connection. */
 void link_renew(struct client_link *link);
 
 /* Makes this a guard's link: it uses only nodes that are known to be members, and receives the membership through

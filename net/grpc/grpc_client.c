@@ -142,7 +142,7 @@ static bool is_keepalive_timer_recent(const struct grpc_channel *channel)
 static void on_deferred(struct h2 *h2)
 {
     struct grpc_channel *channel = of_h2(h2);
-    if (channel->goaway && !channel->goaway_reported) {
+    if ((channel->goaway || channel->is_exhausted) && !channel->goaway_reported) {
         channel->goaway_reported = true;
         if (channel->handler.on_goaway != NULL)
             channel->handler.on_goaway(channel);
@@ -281,9 +281,14 @@ struct grpc_channel *grpc_channel_new(uv_loop_t *loop, struct stream *stream,
 bool grpc_channel_is_ready(const struct grpc_channel *channel)
 {
     const struct h2 *h2 = &channel->h2;
-    return h2->state == H2_OPEN && !channel->goaway &&
+    return h2->state == H2_OPEN && !channel->goaway && !channel->is_exhausted &&
            channel->n_requests <
                nghttp2_session_get_remote_settings(h2->session, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS);
+}
+
+bool grpc_channel_is_exhausted(const struct grpc_channel *channel)
+{
+    return channel->is_exhausted;
 }
 
 void grpc_channel_set_keepalive(struct grpc_channel *channel, uint32_t keepalive_ms, uint32_t timeout_ms)
@@ -315,6 +320,8 @@ lapse_result grpc_channel_call(struct grpc_channel *channel, const char *path, c
         grpc_request_free(created);
         return result;
     }
+    /* A client uses the odd stream IDs. The submission has scheduled on_deferred, which reports the exhaustion. */
+    channel->is_exhausted = (uint32_t)created->stream_id / 2 + 1 >= LIMIT_CALLS_PER_CONNECTION;
     struct h2 *h2 = &channel->h2;
     if (timeout_ms >= 0) {
         created->deadline_ms = h2_now(h2) + timeout_ms;

@@ -12,7 +12,8 @@ struct grpc_request;
 
 struct grpc_channel_handler {
     void (*on_open)(struct grpc_channel *channel, const struct stream_peer *peer);
-    /* The server has sent GOAWAY, so the channel accepts no new calls. */
+    /* The channel accepts no new calls, because the server has sent GOAWAY or the channel is exhausted
+     * (grpc_channel_is_exhausted). Its open calls continue. Runs at most once. */
     void (*on_goaway)(struct grpc_channel *channel);
     /* The last callback. Every call has already ended. The channel is freed when this callback returns. */
     void (*on_close)(struct grpc_channel *channel, const struct lapse_error *cause);
@@ -45,13 +46,18 @@ struct grpc_channel *grpc_channel_new(uv_loop_t *loop, struct stream *stream,
                                       const struct grpc_channel_handler *handler, void *owner);
 void *grpc_channel_owner(const struct grpc_channel *channel);
 struct stream *grpc_channel_stream(const struct grpc_channel *channel); /* Returns NULL after the stream has closed. */
-/* Returns true if the channel is open, has received no GOAWAY and is below the server's stream limit. */
+/* Returns true if the channel is open, has received no GOAWAY, is not exhausted and is below the server's limit of
+ * concurrent streams. */
 bool grpc_channel_is_ready(const struct grpc_channel *channel);
+/* Returns true if the channel has started LIMIT_CALLS_PER_CONNECTION calls. Further calls need a new connection, which
+ * may go to the same server. */
+bool grpc_channel_is_exhausted(const struct grpc_channel *channel);
 /* Replaces the channel's keepalive options, which must not be 0. They take effect with the next call at the latest. */
 void grpc_channel_set_keepalive(struct grpc_channel *channel, uint32_t keepalive_ms, uint32_t timeout_ms);
 /* Returns for how long a keepalive PING has been outstanding without any input from the server; 0 if none is. */
 int64_t grpc_channel_ping_age_ms(const struct grpc_channel *channel);
-/* Starts to close the connection. The loop then ends the open calls with UNAVAILABLE, without waiting for the server. */
+/* Starts to close the connection. The loop then ends the open calls with UNAVAILABLE, without waiting for the
+ * server. */
 void grpc_channel_close(struct grpc_channel *channel);
 
 /* Starts a call with a copy of `message`. `trace` is the call's trace ID (grpc_trace.h), or NULL. `timeout_ms` is sent

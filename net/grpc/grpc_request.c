@@ -135,7 +135,7 @@ lapse_result grpc_request_submit(struct grpc_request *request, const char *path,
     nghttp2_data_provider provider = {.read_callback = on_read};
     int32_t stream_id = nghttp2_submit_request(channel->h2.session, NULL, fields, n, &provider, request);
     if (stream_id < 0)
-        return lapse_failed(LAPSE_UNAVAILABLE); /* The connection has run out of stream IDs. */
+        return lapse_failed(LAPSE_UNAVAILABLE);
     request->stream_id = stream_id;
     h2_wake(&channel->h2);
     return lapse_ok();

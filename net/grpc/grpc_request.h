@@ -25,8 +25,9 @@ struct grpc_channel {
     LIST_HEAD(, grpc_request) requests;
     SLIST_HEAD(grpc_due_list, grpc_request) due; /* Requests whose deferred callbacks run in the next iteration. */
     uint32_t n_requests;
-    bool goaway; /* The server has sent GOAWAY. */
-    bool goaway_reported;
+    bool goaway;          /* The server has sent GOAWAY. */
+    bool is_exhausted;    /* The channel has started LIMIT_CALLS_PER_CONNECTION calls. */
+    bool goaway_reported; /* on_goaway has run. */
     bool ping_is_late;    /* The PING has timed out. One more poll without input closes the connection. */
     int64_t ping_sent_ms; /* INT64_MAX if no PING is outstanding. */
 };

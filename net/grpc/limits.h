@@ -4,6 +4,9 @@
 
 /* Maximum number of concurrent HTTP/2 streams on one connection. */
 #define LIMIT_STREAMS_PER_CONNECTION 128u
+/* Maximum number of calls that a client starts on one connection. HTTP/2 never reuses a stream ID, and a client has
+ * only 2^30 of them. */
+#define LIMIT_CALLS_PER_CONNECTION 1000000000u
 /* Maximum rate of PING, SETTINGS, PRIORITY, WINDOW_UPDATE and empty DATA frames from one connection. */
 #define LIMIT_CONTROL_FRAMES_PER_SECOND 1000u
 /* Maximum rate of stream resets by either side of one connection. A reset after a complete response counts as a

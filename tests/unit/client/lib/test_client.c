@@ -9,6 +9,8 @@
 #include "client/lib/api.h"
 #include "client/lib/call.h"
 #include "client/lib/client.h"
+#include "client/lib/link_internal.h"
+#include "net/grpc/grpc_request.h"
 #include "proto/api/codec.h"
 #include "proto/api/convert.h"
 #include "tests/unit/client/lib/fake_node.h"
@@ -155,6 +157,73 @@ Test(client, after_a_renewal_calls_go_over_a_new_connection)
     client_renew(client);
     expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK);
     expect_eq(fake_node_connections(node), 2);
+    lapse_client_free(client);
+    fake_cluster_free(cluster);
+}
+
+struct skipped_calls {
+    struct client_task task;
+    struct lapse_client *client;
+    uint32_t n_left;
+    atomic_bool is_done;
+};
+
+/* Makes the current connection behave as if it had only `n_left` stream IDs left. */
+static void skip_calls(struct client_task *task)
+{
+    struct skipped_calls *skipped = CONTAINER_OF(task, struct skipped_calls, task);
+    nghttp2_session *session = skipped->client->link->current->channel->h2.session;
+    expect_eq(nghttp2_session_set_next_stream_id(session, (int32_t)(INT32_MAX - 2 * (skipped->n_left - 1))), 0);
+    atomic_store(&skipped->is_done, true);
+}
+
+static bool has_skipped(void *skipped)
+{
+    return atomic_load(&((struct skipped_calls *)skipped)->is_done);
+}
+
+static bool has_watch(void *node)
+{
+    return fake_node_watches(node) == 1;
+}
+
+static void count_event(void *n_events, uint64_t epoch, const struct lapse_watch_event *event)
+{
+    (void)epoch, (void)event;
+    atomic_fetch_add((atomic_uint *)n_events, 1);
+}
+
+static bool has_event(void *n_events)
+{
+    return atomic_load((atomic_uint *)n_events) > 0;
+}
+
+Test(client, a_connection_is_replaced_before_its_stream_ids_run_out)
+{
+    struct fake_cluster *cluster = fake_cluster_new();
+    struct fake_node *node = fake_node_start(cluster, 0);
+    struct lapse_client *client = connect_to(cluster, fake_endpoints(cluster));
+    struct lapse_watch *watch;
+    struct lapse_error error;
+    atomic_uint n_events = 0;
+    expect(lapse_is_ok(lapse_watch_start(client, &(struct lapse_watch_options){0},
+                                         &(struct lapse_watch_callbacks){.on_event = count_event}, &n_events, &watch,
+                                         &error)));
+    wait_for(has_watch, node);
+
+    struct skipped_calls skipped[3];
+    for (uint32_t round = 0; round < ARRAY_LEN(skipped); round++) {
+        const uint32_t n_connections = fake_node_connections(node);
+        skipped[round] = (struct skipped_calls){.task.run = skip_calls, .client = client, .n_left = round + 1};
+        expect(client_post(client, &skipped[round].task));
+        wait_for(has_skipped, &skipped[round]);
+        for (uint32_t i = 0; i < 5; i++)
+            expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK, "%s", error.message);
+        expect_gt(fake_node_connections(node), n_connections);
+    }
+    fake_cluster_publish(cluster, 1);
+    wait_for(has_event, &n_events);
+    lapse_watch_stop(watch);
     lapse_client_free(client);
     fake_cluster_free(cluster);
 }

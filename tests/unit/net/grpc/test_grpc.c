@@ -13,6 +13,7 @@
 #include "net/grpc/grpc_server.h"
 #include "net/grpc/grpc_trace.h"
 #include "net/grpc/grpc_wire.h"
+#include "net/grpc/limits.h"
 #include "tests/e2e/grpc_echo/echo_service.h"
 #include "tests/support/stream_pair.h"
 #include "tests/unit/unit.h"
@@ -498,6 +499,27 @@ Test(grpc, closing_a_channel_ends_its_calls_while_the_stream_still_waits_for_the
     expect(waiting.sent);
     stream->ops = ops;
     stream_close(stream, NULL);
+    teardown();
+}
+
+Test(grpc, an_exhausted_channel_finishes_open_calls_and_accepts_no_new_ones)
+{
+    setup(0, NULL);
+    struct record chat = {0}, last = {0};
+    expect_eq(nghttp2_session_set_next_stream_id(channel->h2.session, 2 * LIMIT_CALLS_PER_CONNECTION - 3), 0);
+    start_call(&chat, ECHO_CHAT, slice_str("one"), true, -1);
+    expect(grpc_channel_is_ready(channel));
+    expect_not(grpc_channel_is_exhausted(channel));
+    start_call(&last, ECHO_UNARY, slice_str("last"), false, -1);
+    expect_not(grpc_channel_is_ready(channel));
+    expect(grpc_channel_is_exhausted(channel));
+    expect_not(goaway_seen, "nothing is called back on the caller's stack");
+    run_until_ended(&last);
+    expect_eq(last.code, LAPSE_OK);
+    expect(goaway_seen);
+    grpc_request_half_close(chat.request);
+    run_until_ended(&chat);
+    expect_eq(chat.code, LAPSE_OK);
     teardown();
 }
 
