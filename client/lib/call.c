@@ -313,6 +313,8 @@ static lapse_result reserve_call_slot(struct lapse_client *client, struct lapse_
 {
     if (atomic_load(&client->ending))
         return lapse_fail(error, LAPSE_CANCELLED, "the client is being freed");
+    if (client_thread_is_stopped(client->thread))
+        return lapse_fail(error, LAPSE_CANCELLED, "the process is exiting");
     if (atomic_fetch_add(&client->calls_open, 1) < client->calls_max)
         return lapse_ok();
     atomic_fetch_sub(&client->calls_open, 1);
@@ -428,12 +430,14 @@ static lapse_result wait_for(struct lapse_client *client, const struct call_meth
                                      waiter->deliver_message == NULL ? NULL : deliver_message_past_waiter, each};
     waiter->output = method->output;
     pthread_mutex_init(&waiter->lock, NULL);
-    pthread_cond_init(&waiter->changed, NULL);
+    clock_condition_init(&waiter->changed);
     lapse_result started = call_start(client, method, args, timeout_ms, callback, NULL, error);
     if (lapse_is_ok(started)) {
         pthread_mutex_lock(&waiter->lock);
-        while (!waiter->done)
-            pthread_cond_wait(&waiter->changed, &waiter->lock);
+        while (!waiter->done && client_thread_wait(client->thread, &waiter->changed, &waiter->lock))
+            continue;
+        if (!waiter->done)
+            (void)lapse_fail(&waiter->error, LAPSE_CANCELLED, "the process is exiting; the outcome is unknown");
         pthread_mutex_unlock(&waiter->lock);
         if (error != NULL && waiter->error.code != LAPSE_OK)
             *error = waiter->error;

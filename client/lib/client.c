@@ -1,7 +1,6 @@
 /* The lifecycle of a client, and the queue of operations that wait for a connection. See client.h. */
 #include "client/lib/client.h"
 
-#include <errno.h>
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -258,7 +257,10 @@ static void on_timer_closed(uv_handle_t *handle)
 {
     struct lapse_client *client = handle->data;
     client_thread_unschedule(client->thread, &client->deferred);
-    CHECK(sem_post(&client->closed) == 0);
+    pthread_mutex_lock(&client->lock);
+    client->is_closed = true;
+    CHECK(pthread_cond_signal(&client->closed) == 0);
+    pthread_mutex_unlock(&client->lock);
 }
 
 /* Runs when the link has closed. It runs the tasks that the last callbacks have posted, so that those tasks observe the
@@ -321,7 +323,8 @@ lapse_result client_new_on(struct client_thread *thread, const struct lapse_clie
     }
     if (thread != NULL)
         client->thread = client_thread_ref(thread);
-    CHECK(pthread_mutex_init(&client->lock, NULL) == 0 && sem_init(&client->closed, 0, 0) == 0);
+    CHECK(pthread_mutex_init(&client->lock, NULL) == 0);
+    clock_condition_init(&client->closed);
     client->deferred.run = on_deferred;
     client->timer.data = client;
     STAILQ_INIT(&client->tasks);
@@ -342,7 +345,7 @@ lapse_result lapse_client_new(const struct lapse_client_options *options, struct
 
 void lapse_client_free(struct lapse_client *client)
 {
-    if (client == NULL)
+    if (client == NULL || client_thread_is_stopped(client->thread))
         return;
     CHECK(!client_is_own_thread(client));
     /* Schedule the client's callback (`deferred`) under the lock. Otherwise an earlier run of that callback might close
@@ -350,11 +353,14 @@ void lapse_client_free(struct lapse_client *client)
     pthread_mutex_lock(&client->lock);
     client->stop = true;
     client_thread_schedule(client->thread, &client->deferred);
+    while (!client->is_closed && client_thread_wait(client->thread, &client->closed, &client->lock))
+        continue;
+    const bool is_closed = client->is_closed;
     pthread_mutex_unlock(&client->lock);
-    while (sem_wait(&client->closed) != 0)
-        CHECK(errno == EINTR);
+    if (!is_closed)
+        return;
     client_thread_unref(client->thread);
-    sem_destroy(&client->closed);
+    pthread_cond_destroy(&client->closed);
     pthread_mutex_destroy(&client->lock);
     free(client);
 }

@@ -9,7 +9,6 @@
 #define LAPSE_CLIENT_LIB_CLIENT_H
 
 #include <pthread.h>
-#include <semaphore.h>
 #include <stdatomic.h>
 #include <sys/queue.h>
 #include <uv.h>
@@ -63,11 +62,12 @@ struct lapse_client {
     TAILQ_HEAD(, lapse_call) running;
     bool started;        /* The client's callback (`deferred`) has run at least once on its thread. */
     _Atomic bool ending; /* The client is shutting down. Written by its thread, and read by any thread. */
-    sem_t closed;        /* Posted when the thread no longer references the client. */
 
-    pthread_mutex_t lock; /* Protects the two members below. */
+    pthread_mutex_t lock; /* Protects the four members below. */
     STAILQ_HEAD(, client_task) tasks;
     bool stop;
+    bool is_closed;        /* The thread no longer references the client. */
+    pthread_cond_t closed; /* Signalled when `is_closed` is set. */
 
     lapse_call_info_cb on_call_end; /* May be NULL. */
     void *on_call_end_arg;

@@ -32,6 +32,11 @@ void client_thread_unref(struct client_thread *thread);
 /* Returns the event loop, which only the thread itself may use. */
 uv_loop_t *client_thread_loop(struct client_thread *thread);
 bool client_thread_is_self(const struct client_thread *thread);
+/* Returns true if the thread has stopped permanently because the process is exiting (client_exit.h). */
+bool client_thread_is_stopped(const struct client_thread *thread);
+/* Works like pthread_cond_wait, for a condition that the thread signals, and may return spuriously. Returns false if
+ * the thread has stopped. `condition` must come from clock_condition_init. */
+bool client_thread_wait(const struct client_thread *thread, pthread_cond_t *condition, pthread_mutex_t *lock);
 
 /* Schedules `deferred` on the thread; it never runs within this call. Several requests before it starts result in one
  * run. Any thread may call it. */

@@ -1,7 +1,7 @@
 # The internal library that the command, the benchmark and the tests link with.
 client_lib = static_library('lapse-client',
   files(
-  'api.c', 'audit_api.c', 'call.c', 'client.c', 'client_thread.c', 'codec.c',
+  'api.c', 'audit_api.c', 'call.c', 'client.c', 'client_exit.c', 'client_thread.c', 'codec.c',
   'link.c', 'link_hedge.c', 'link_members.c', 'link_near.c', 'link_standby.c', 'membership.c', 'watch.c'),
   files(
   'guard/ending_times.c', 'guard/guard.c', 'guard/guard_api.c', 'guard/guard_cache.c', 'guard/guard_check.c', 'guard/guard_exposures.c', 'guard/guard_find.c',

@@ -23,4 +23,6 @@ faulty_guard = shared_module('faulty-guard', 'bench/faulty_guard.c', client_rpc[
 # Without optimization, the compiler keeps the faults and their stack frames.
 crash_probe = executable('crash-probe', 'operations/crash_probe.c', crash_sources, dependencies: base_dep,
   c_args: ['-U_FORTIFY_SOURCE', '-Wno-unused-parameter'], override_options: 'optimization=0')
-e2e_programs = [grpc_echo, guard_probe, request_grants, oidc_probe, faulty_guard, crash_probe]
+# Exits without closing its guard.
+exit_probe = executable('exit-probe', 'enforcement/exit_probe.c', dependencies: [client_dep, ssl_dep, threads_dep])
+e2e_programs = [grpc_echo, guard_probe, request_grants, oidc_probe, faulty_guard, crash_probe, exit_probe]

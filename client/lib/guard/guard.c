@@ -878,7 +878,7 @@ static bool may_flush(const struct lapse_guard *guard)
 
 void lapse_guard_close(struct lapse_guard *guard)
 {
-    if (guard == NULL || guard_is_forked(guard))
+    if (guard == NULL || guard_is_forked(guard) || client_thread_is_stopped(guard->client->thread))
         return;
     CHECK(!client_is_own_thread(guard->client));
     const struct timespec until = clock_moment_after(LIMIT_USE_CLOSE_MS);
@@ -901,9 +901,12 @@ void lapse_guard_close(struct lapse_guard *guard)
     guard->close_task.run = run_close;
     (void)client_post(guard->client, &guard->close_task);
     pthread_mutex_lock(&guard->lock);
-    while (!guard->closed)
-        CHECK(pthread_cond_wait(&guard->changed, &guard->lock) == 0);
+    while (!guard->closed && client_thread_wait(guard->client->thread, &guard->changed, &guard->lock))
+        continue;
+    const bool is_closed = guard->closed;
     pthread_mutex_unlock(&guard->lock);
+    if (!is_closed)
+        return;
     lapse_client_free(guard->client);
     guard_free(guard);
 }

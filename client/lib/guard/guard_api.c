@@ -16,6 +16,8 @@ lapse_result guard_may_call(const struct lapse_guard *guard, bool waits, struct 
 {
     if (guard_is_forked(guard))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, FORKED);
+    if (client_thread_is_stopped(guard->client->thread))
+        return lapse_fail(error, LAPSE_CANCELLED, "the process is exiting");
     if (waits && client_is_own_thread(guard->client))
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
@@ -299,8 +301,9 @@ void lapse_guard_session_close(struct lapse_guard_session *session, const struct
     struct lapse_guard_session *companion = end == NULL ? NULL : end->companion;
     pthread_mutex_lock(&guard->lock);
     while (guard->calling != NULL && (guard->calling == session || guard->calling == companion) &&
-           !client_is_own_thread(guard->client))
-        CHECK(pthread_cond_wait(&guard->changed, &guard->lock) == 0);
+           !client_is_own_thread(guard->client) &&
+           client_thread_wait(guard->client->thread, &guard->changed, &guard->lock))
+        continue;
     const struct session_time now = guard_session_time(guard);
     if (session->phase != SESSION_OPEN)
         histogram_add(&guard_termination_times, now.us - session->ending_us);

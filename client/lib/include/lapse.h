@@ -31,6 +31,10 @@
  *   Threads    Any number of threads may use one client at the same time. A client cannot be used in a forked child.
  *   Callbacks  Callbacks run on the client's own thread, one at a time, and must not block. Their arguments are valid
  *              until they return.
+ *   Exit       A program may call exit(3) without freeing its clients. The first client or guard registers an exit
+ *              handler, which stops the library's threads before OpenSSL is cleaned up. It waits at most 3 s for a
+ *              running callback. After it, no callback runs, calls fail with CANCELLED, and lapse_client_free and
+ *              lapse_guard_close do nothing. Exit handlers that were registered later run before it.
  *   Memory     The library aborts the process if an allocation fails. */
 #ifndef LAPSE_H
 #define LAPSE_H

@@ -30,6 +30,9 @@
  * and open a guard with its own ID in each child. The guard cannot detect a direct call of clone, so such a child must
  * not use it.
  *
+ * exit. A program may call exit(3) with an open guard (see lapse.h). The guard then does not deregister, so revocations
+ * wait until its lease has expired.
+ *
  * The conventions of lapse.h apply. All functions are thread-safe, except for lapse_guard_close. */
 #ifndef LAPSE_GUARD_H
 #define LAPSE_GUARD_H

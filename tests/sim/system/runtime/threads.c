@@ -1,13 +1,13 @@
-/* POSIX threads, semaphores and liburcu on the simulated scheduler. The linker redirects the product's calls here
+/* POSIX threads and liburcu on the simulated scheduler. The linker redirects the product's calls here
  * (--wrap). Shared libraries keep the real functions; they never block, because there is only one real thread.
  *
  * Each primitive keeps its state inside the caller's object, in which all zero bytes mean "initialized". */
 #include <errno.h>
 #include <pthread.h>
-#include <semaphore.h>
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "client/lib/client_exit.h"
 #include "tests/sim/system/runtime/scheduler.h"
 #include "tests/sim/system/runtime/wrap.h"
 
@@ -16,14 +16,8 @@ struct mutex {
     struct thread_queue waiters;
 };
 
-struct semaphore {
-    unsigned value;
-    struct thread_queue waiters;
-};
-
 _Static_assert(sizeof(struct mutex) <= sizeof(pthread_mutex_t), "the state fits into a mutex");
 _Static_assert(sizeof(struct thread_queue) <= sizeof(pthread_cond_t), "the state fits into a condition variable");
-_Static_assert(sizeof(struct semaphore) <= sizeof(sem_t), "the state fits into a semaphore");
 
 /* --- Threads --- */
 
@@ -57,6 +51,15 @@ WRAP(int, pthread_join, (pthread_t id, void **result))
 WRAP(pthread_t, pthread_self, (void))
 {
     return (pthread_t)thread_current();
+}
+
+/* A simulated process has no exit handlers. */
+WRAP(void, client_exit_add, (struct client_exit_thread * thread))
+{
+}
+
+WRAP(void, client_exit_remove, (struct client_exit_thread * thread))
+{
 }
 
 /* --- Mutexes --- */
@@ -142,37 +145,6 @@ WRAP(int, pthread_cond_signal, (pthread_cond_t * condition))
 WRAP(int, pthread_cond_broadcast, (pthread_cond_t * condition))
 {
     thread_wake_all((struct thread_queue *)condition);
-    return 0;
-}
-
-/* --- Semaphores --- */
-
-WRAP(int, sem_init, (sem_t * semaphore, int is_shared, unsigned value))
-{
-    *(struct semaphore *)semaphore = (struct semaphore){.value = value};
-    return 0;
-}
-
-WRAP(int, sem_destroy, (sem_t * semaphore))
-{
-    CHECK(TAILQ_EMPTY(&((struct semaphore *)semaphore)->waiters));
-    return 0;
-}
-
-WRAP(int, sem_post, (sem_t * posix))
-{
-    struct semaphore *semaphore = (struct semaphore *)posix;
-    semaphore->value++;
-    thread_wake_one(&semaphore->waiters);
-    return 0;
-}
-
-WRAP(int, sem_wait, (sem_t * posix))
-{
-    struct semaphore *semaphore = (struct semaphore *)posix;
-    while (semaphore->value == 0)
-        (void)thread_wait(&semaphore->waiters, FOREVER);
-    semaphore->value--;
     return 0;
 }
 
