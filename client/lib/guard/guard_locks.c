@@ -5,6 +5,7 @@
 #include "client/lib/guard/guard_locks.h"
 
 #include <stdlib.h>
+#include <sys/queue.h>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -13,33 +14,121 @@
 #include "base/hash_table.h"
 #include "client/rpc.h"
 
-/* --- Known locks -------------------------------------------------------------------------------------------------- */
+#define RESOURCE_SHARD GUARD_LOCK_NAME_SHARDS
+#define SHARDS (GUARD_LOCK_NAME_SHARDS + 1)
 
-struct known_lock {
-    UT_hash_handle hh;
+/* --- Hashes ------------------------------------------------------------------------------------------------------- */
+
+enum { SALT_PRINCIPAL = 1, SALT_PATH, SALT_BELOW };
+
+static uint64_t hash_principal(uint64_t seed, struct slice principal)
+{
+    return XXH3_64bits_withSeed(principal.data, principal.len, seed + SALT_PRINCIPAL);
+}
+
+static uint64_t hash_resource(uint64_t seed, struct slice resource)
+{
+    bool pattern = resource.data[resource.len - 1] == '*';
+    return XXH3_64bits_withSeed(resource.data, pattern ? resource.len - 1 : resource.len,
+                                seed + (pattern ? SALT_BELOW : SALT_PATH));
+}
+
+/* The low half of the hash selects the slot within the shard. */
+static uint32_t shard_of_name(uint64_t hash)
+{
+    return (uint32_t)(hash >> 32) % GUARD_LOCK_NAME_SHARDS;
+}
+
+/* --- Shards ------------------------------------------------------------------------------------------------------- */
+
+/* One target of a lock. A subject lock has one for each of the person's names. */
+struct lock_target {
+    uint64_t hash;
     enum lock_kind kind;
-    uint64_t revision;
-    /* Number of names in `targets`: the lock's target and, for a subject, the person's other names. */
-    uint32_t n_targets;
-    size_t targets_len;
-    char *targets; /* The target names, each terminated by NUL. They are stored after `name`. */
-    char name[];
+    struct slice name;
 };
 
-/* As in the store, the locks on logins and on leavers have separate limits. */
-enum quota { QUOTA_OPERATORS, QUOTA_LOGINS, QUOTA_LEAVERS, QUOTAS };
-static const uint32_t quota_limits[QUOTAS] = {LIMIT_LOCKS, LIMIT_LOGINS, LIMIT_LEAVERS};
+struct known_target {
+    LIST_ENTRY(known_target) in_shard;
+    struct lock_target target;
+};
+LIST_HEAD(known_targets, known_target);
 
-static enum quota quota_of(enum lock_kind kind, const char *name)
+/* An immutable hash table of targets. Its slots and strings follow it in the same allocation. */
+struct guard_lock_shard {
+    _Atomic(uint32_t) refs;
+    uint32_t n, mask;
+    uint32_t *slots; /* Open addressing. A slot is an index into `targets` plus 1, or 0 if it is free. */
+    struct lock_target targets[];
+};
+
+static struct guard_lock_shard *shard_new(const struct known_targets *list)
 {
-    return kind == LOCK_LOGIN ? QUOTA_LOGINS : lock_is_of_leaver(slice_str(name)) ? QUOTA_LEAVERS : QUOTA_OPERATORS;
+    const struct known_target *known;
+    uint32_t n = 0, n_slots = 8;
+    size_t strings_len = 0;
+    LIST_FOREACH (known, list, in_shard) {
+        n++;
+        strings_len += known->target.name.len;
+    }
+    while (n_slots < n * 2)
+        n_slots *= 2;
+    struct guard_lock_shard *shard =
+        mem_calloc(1, sizeof *shard + n * sizeof shard->targets[0] + n_slots * sizeof shard->slots[0] + strings_len);
+    atomic_init(&shard->refs, 1);
+    shard->mask = n_slots - 1;
+    shard->slots = (uint32_t *)(void *)(shard->targets + n);
+    uint8_t *strings = (uint8_t *)(shard->slots + n_slots);
+    LIST_FOREACH (known, list, in_shard) {
+        struct lock_target *target = &shard->targets[shard->n++];
+        *target = known->target;
+        target->name.data = memcpy(strings, target->name.data, target->name.len);
+        strings += target->name.len;
+        uint32_t slot = (uint32_t)target->hash & shard->mask;
+        while (shard->slots[slot] != 0)
+            slot = (slot + 1) & shard->mask;
+        shard->slots[slot] = shard->n;
+    }
+    return shard;
 }
+
+/* Releases a reference. Accepts NULL. The reaper's thread releases those of old sets. */
+static void shard_unref(struct guard_lock_shard *shard)
+{
+    if (shard != NULL && atomic_fetch_sub(&shard->refs, 1) == 1)
+        free(shard);
+}
+
+/* --- Known locks -------------------------------------------------------------------------------------------------- */
+
+/* As in the store, the locks of logins, leavers and offboardings have separate limits. */
+enum quota { QUOTA_OPERATORS, QUOTA_LOGINS, QUOTA_LEAVERS, QUOTA_OFFBOARDINGS, QUOTAS };
+static const uint32_t quota_limits[QUOTAS] = {LIMIT_LOCKS, LIMIT_LOGINS, LIMIT_LEAVERS, LIMIT_OFFBOARDINGS};
+
+static enum quota quota_of(const struct lapse_lock *lock)
+{
+    if (lock->kind == LAPSE_LOCK_LOGIN)
+        return QUOTA_LOGINS;
+    if (lock_is_of_leaver(slice_str(lock->name)))
+        return QUOTA_LEAVERS;
+    return lock->offboarded ? QUOTA_OFFBOARDINGS : QUOTA_OPERATORS;
+}
+
+/* The lock's name and the names of its targets follow it in the same allocation. */
+struct known_lock {
+    UT_hash_handle hh;
+    uint64_t revision;
+    enum quota quota;
+    uint32_t n_targets;
+    struct known_target targets[]; /* The lock's target and, for a subject, the person's other names. */
+};
 
 struct guard_locks {
     struct known_lock *known; /* A hash table by name. */
-    uint32_t n_targets;
     uint32_t n_in_quota[QUOTAS];
-    size_t text; /* Total size of all targets in bytes. */
+    uint64_t seed;
+    struct known_targets targets[SHARDS];
+    struct guard_lock_shard *shards[SHARDS]; /* Copies of `targets` for sets; NULL if empty or outdated. */
 };
 
 static struct known_lock *find_lock(const struct guard_locks *locks, const char *name)
@@ -49,18 +138,31 @@ static struct known_lock *find_lock(const struct guard_locks *locks, const char 
     return lock;
 }
 
+/* Discards the copy of the target's shard, which is about to change, and returns the shard's list. */
+static struct known_targets *invalidate_shard(struct guard_locks *locks, const struct lock_target *target)
+{
+    const uint32_t i = target->kind == LOCK_RESOURCE ? RESOURCE_SHARD : shard_of_name(target->hash);
+    shard_unref(locks->shards[i]);
+    locks->shards[i] = NULL;
+    return &locks->targets[i];
+}
+
 static void remove_lock(struct guard_locks *locks, struct known_lock *lock)
 {
-    locks->n_targets -= lock->n_targets;
-    locks->n_in_quota[quota_of(lock->kind, lock->name)]--;
-    locks->text -= lock->targets_len;
+    for (uint32_t i = 0; i < lock->n_targets; i++) {
+        (void)invalidate_shard(locks, &lock->targets[i].target);
+        LIST_REMOVE(&lock->targets[i], in_shard);
+    }
+    locks->n_in_quota[lock->quota]--;
     HASH_DEL(locks->known, lock);
     free(lock);
 }
 
 struct guard_locks *guard_locks_new(void)
 {
-    return mem_calloc(1, sizeof(struct guard_locks));
+    struct guard_locks *locks = mem_calloc(1, sizeof *locks);
+    locks->seed = hash_keyed(slice_str("guard_lock_set"));
+    return locks;
 }
 
 void guard_locks_free(struct guard_locks *locks)
@@ -91,26 +193,37 @@ static bool is_well_formed(const struct lapse_lock *lock)
                                                          : principal_validate(target, "target", NULL));
 }
 
-static struct known_lock *copy_lock(const struct lapse_lock *lock)
+static struct slice target_at(const struct lapse_lock *lock, uint32_t i)
 {
-    size_t name_len = strlen(lock->name) + 1, targets_len = strlen(lock->target) + 1;
-    for (size_t i = 0; i < lock->n_other_names; i++)
-        targets_len += strlen(lock->other_names[i]) + 1;
-    struct known_lock *known = mem_alloc(sizeof *known + name_len + targets_len);
-    known->kind = (enum lock_kind)lock->kind;
+    return slice_str(i == 0 ? lock->target : lock->other_names[i - 1]);
+}
+
+static void add_lock(struct guard_locks *locks, const struct lapse_lock *lock)
+{
+    const uint32_t n_targets = 1 + (uint32_t)lock->n_other_names;
+    const enum lock_kind kind = (enum lock_kind)lock->kind;
+    const size_t name_len = strlen(lock->name);
+    size_t strings_len = name_len;
+    for (uint32_t i = 0; i < n_targets; i++)
+        strings_len += target_at(lock, i).len;
+    struct known_lock *known = mem_alloc(sizeof *known + n_targets * sizeof known->targets[0] + strings_len);
     known->revision = lock->revision;
-    known->n_targets = 1 + (uint32_t)lock->n_other_names;
-    known->targets_len = targets_len;
-    known->targets = known->name + name_len;
-    memcpy(known->name, lock->name, name_len);
-    char *at = known->targets;
-    for (uint32_t i = 0; i < known->n_targets; i++) {
-        const char *target = i == 0 ? lock->target : lock->other_names[i - 1];
-        size_t len = strlen(target) + 1;
-        memcpy(at, target, len);
-        at += len;
+    known->quota = quota_of(lock);
+    known->n_targets = n_targets;
+    char *const name = memcpy(known->targets + n_targets, lock->name, name_len), *strings = name + name_len;
+    for (uint32_t i = 0; i < n_targets; i++) {
+        const struct slice target = target_at(lock, i);
+        struct known_target *added = &known->targets[i];
+        added->target = (struct lock_target){.hash = kind == LOCK_RESOURCE ? hash_resource(locks->seed, target)
+                                                                           : hash_principal(locks->seed, target),
+                                             .kind = kind,
+                                             .name = slice_of(memcpy(strings, target.data, target.len), target.len)};
+        strings += target.len;
+        struct known_targets *list = invalidate_shard(locks, &added->target);
+        LIST_INSERT_HEAD(list, added, in_shard);
     }
-    return known;
+    HASH_ADD_KEYPTR(hh, locks->known, name, name_len, known);
+    locks->n_in_quota[known->quota]++;
 }
 
 static bool affects_checks(const struct lapse_lock *lock)
@@ -122,7 +235,7 @@ bool guard_locks_accepts(const struct guard_locks *locks, const struct lapse_loc
 {
     if (!affects_checks(lock))
         return true;
-    const enum quota quota = quota_of((enum lock_kind)lock->kind, lock->name);
+    const enum quota quota = quota_of(lock);
     return is_well_formed(lock) &&
            (find_lock(locks, lock->name) != NULL || locks->n_in_quota[quota] < quota_limits[quota]);
 }
@@ -134,16 +247,11 @@ bool guard_locks_put(struct guard_locks *locks, const struct lapse_lock *lock)
     if (!affects_checks(lock))
         return true;
     struct known_lock *old = find_lock(locks, lock->name);
-    const enum quota quota = quota_of((enum lock_kind)lock->kind, lock->name);
     if (old != NULL && old->revision > lock->revision)
         return true;
     if (old != NULL)
         remove_lock(locks, old);
-    struct known_lock *known = copy_lock(lock);
-    HASH_ADD_STR(locks->known, name, known);
-    locks->n_targets += known->n_targets;
-    locks->n_in_quota[quota]++;
-    locks->text += known->targets_len;
+    add_lock(locks, lock);
     return true;
 }
 
@@ -154,79 +262,30 @@ void guard_locks_lift(struct guard_locks *locks, const char *name, uint64_t revi
         remove_lock(locks, lock);
 }
 
-/* --- Hashes ------------------------------------------------------------------------------------------------------- */
-
-enum { SALT_PRINCIPAL = 1, SALT_PATH, SALT_BELOW };
-
-static uint64_t hash_principal(const struct guard_lock_set *set, struct slice principal)
-{
-    return XXH3_64bits_withSeed(principal.data, principal.len, set->seed + SALT_PRINCIPAL);
-}
-
-static uint64_t hash_resource(const struct guard_lock_set *set, struct slice resource)
-{
-    bool pattern = resource.data[resource.len - 1] == '*';
-    return XXH3_64bits_withSeed(resource.data, pattern ? resource.len - 1 : resource.len,
-                                set->seed + (pattern ? SALT_BELOW : SALT_PATH));
-}
-
 /* --- The set ------------------------------------------------------------------------------------------------------ */
 
-/* One target of a lock. A subject lock has one entry for each of the person's names. */
-struct guard_set_lock {
-    uint64_t hash;
-    enum lock_kind kind;
-    struct slice target;
-};
-
-static void add_target(struct guard_lock_set *set, enum lock_kind kind, struct slice target)
+struct guard_lock_set *guard_locks_set(struct guard_locks *locks)
 {
-    uint64_t hash = kind == LOCK_RESOURCE ? hash_resource(set, target) : hash_principal(set, target);
-    set->locks[set->n++] = (struct guard_set_lock){hash, kind, target};
-    uint32_t slot = (uint32_t)hash & set->mask;
-    while (set->slots[slot] != 0)
-        slot = (slot + 1) & set->mask;
-    set->slots[slot] = set->n;
-}
-
-static void add_known_lock(struct guard_lock_set *set, const struct known_lock *known, uint8_t **text)
-{
-    memcpy(*text, known->targets, known->targets_len);
-    for (uint32_t i = 0; i < known->n_targets; i++) {
-        const struct slice target = slice_str((const char *)*text);
-        add_target(set, known->kind, target);
-        *text += target.len + 1;
-    }
-}
-
-struct guard_lock_set *guard_locks_set(const struct guard_locks *locks)
-{
-    uint8_t *text;
     if (locks->known == NULL)
         return NULL;
-    uint32_t slots = 8;
-    while (slots < locks->n_targets * 2)
-        slots *= 2;
-    size_t held = locks->n_targets * sizeof(struct guard_set_lock), found = slots * sizeof(uint32_t);
-    struct guard_lock_set *set = mem_calloc(1, sizeof *set + held + found + locks->text);
-    set->locks = (struct guard_set_lock *)(void *)(set + 1);
-    set->slots = (uint32_t *)(void *)((uint8_t *)set->locks + held);
-    set->mask = slots - 1;
-    set->seed = hash_keyed(slice_str("guard_lock_set"));
-    text = (uint8_t *)set->slots + found;
-    for (const struct known_lock *lock = locks->known; lock != NULL; lock = lock->hh.next)
-        if (lock->kind != LOCK_RESOURCE)
-            add_known_lock(set, lock, &text);
-    set->n_named = set->n;
-    for (const struct known_lock *lock = locks->known; lock != NULL; lock = lock->hh.next)
-        if (lock->kind == LOCK_RESOURCE)
-            add_known_lock(set, lock, &text);
-    CHECK(set->n == locks->n_targets);
+    struct guard_lock_set *set = mem_calloc(1, sizeof *set);
+    set->seed = locks->seed;
+    for (uint32_t i = 0; i < SHARDS; i++) {
+        if (LIST_EMPTY(&locks->targets[i]))
+            continue;
+        if (locks->shards[i] == NULL)
+            locks->shards[i] = shard_new(&locks->targets[i]);
+        set->shards[i] = locks->shards[i];
+        atomic_fetch_add(&set->shards[i]->refs, 1);
+        set->has_names = set->has_names || i != RESOURCE_SHARD;
+    }
     return set;
 }
 
 void guard_lock_set_free(struct guard_lock_set *set)
 {
+    for (uint32_t i = 0; set != NULL && i < SHARDS; i++)
+        shard_unref(set->shards[i]);
     free(set);
 }
 
@@ -237,35 +296,40 @@ void guard_lock_set_release(struct guard_garbage *garbage)
 
 /* --- Lookup ------------------------------------------------------------------------------------------------------- */
 
-/* Returns whether this lock entry denies the query. The lock's expiry time is ignored, because only an event from the
- * cluster lifts a lock. */
-static bool entry_denies(const struct guard_set_lock *held, const struct grant_query *query)
+/* Returns whether the lock on this target denies the query. The lock's expiry time is ignored, because only an event
+ * from the cluster lifts a lock. */
+static bool target_denies(const struct lock_target *target, const struct grant_query *query)
 {
-    return lock_denies(&(struct lock){.kind = held->kind, .target = held->target}, query, 0);
+    return lock_denies(&(struct lock){.kind = target->kind, .target = target->name}, query, 0);
 }
 
 bool guard_lock_denies(const struct lapse_lock *lock, const struct grant_query *query)
 {
-    struct guard_set_lock entry = {.kind = (enum lock_kind)lock->kind, .target = slice_str(lock->target)};
     if (!is_well_formed(lock))
         return false;
-    bool denies = entry_denies(&entry, query);
-    for (size_t i = 0; i < lock->n_other_names && !denies; i++) {
-        entry.target = slice_str(lock->other_names[i]);
-        denies = entry_denies(&entry, query);
-    }
-    return denies;
+    for (uint32_t i = 0; i <= lock->n_other_names; i++)
+        if (target_denies(&(struct lock_target){.kind = (enum lock_kind)lock->kind, .name = target_at(lock, i)}, query))
+            return true;
+    return false;
 }
 
-static bool denied_at(const struct guard_lock_set *set, uint64_t hash, const struct grant_query *query)
+static bool denied_at(const struct guard_lock_shard *shard, uint64_t hash, const struct grant_query *query)
 {
-    uint32_t slot = (uint32_t)hash & set->mask;
-    for (; set->slots[slot] != 0; slot = (slot + 1) & set->mask) {
-        const struct guard_set_lock *held = &set->locks[set->slots[slot] - 1];
-        if (held->hash == hash && entry_denies(held, query))
+    for (uint32_t slot = (uint32_t)hash & shard->mask; shard->slots[slot] != 0; slot = (slot + 1) & shard->mask) {
+        const struct lock_target *target = &shard->targets[shard->slots[slot] - 1];
+        if (target->hash == hash && target_denies(target, query))
             return true;
     }
     return false;
+}
+
+static bool denied_by_principal(const struct guard_lock_set *set, struct slice name, const struct grant_query *query)
+{
+    if (name.len == 0)
+        return false;
+    const uint64_t hash = hash_principal(set->seed, name);
+    const struct guard_lock_shard *shard = set->shards[shard_of_name(hash)];
+    return shard != NULL && denied_at(shard, hash, query);
 }
 
 static bool denied_by_login(const struct guard_lock_set *set, struct slice key, const struct grant_query *query)
@@ -274,63 +338,68 @@ static bool denied_by_login(const struct guard_lock_set *set, struct slice key, 
     if (key.len != LOGIN_KEY_BYTES)
         return false;
     slice_to_hex(key, hex);
-    return denied_at(set, hash_principal(set, slice_str(hex)), query);
+    return denied_by_principal(set, slice_str(hex), query);
 }
 
 static bool denied_by_name(const struct guard_lock_set *set, const struct grant_query *query)
 {
     return denied_by_login(set, query->key, query) || denied_by_login(set, query->token_login_key, query) ||
-           (query->subject.len > 0 && denied_at(set, hash_principal(set, query->subject), query)) ||
-           (query->spiffe_id.len > 0 && denied_at(set, hash_principal(set, query->spiffe_id), query)) ||
-           (query->requester.len > 0 && denied_at(set, hash_principal(set, query->requester), query));
+           denied_by_principal(set, query->subject, query) || denied_by_principal(set, query->spiffe_id, query) ||
+           denied_by_principal(set, query->requester, query);
 }
 
 /* Returns whether a lock on the path itself, or on a pattern above it, denies the query. */
 static bool denied_by_path(const struct guard_lock_set *set, const struct grant_query *query)
 {
+    const struct guard_lock_shard *shard = set->shards[RESOURCE_SHARD];
     struct slice path = query->resource;
-    bool denied = denied_at(set, XXH3_64bits_withSeed(path.data, path.len, set->seed + SALT_PATH), query);
+    bool denied = denied_at(shard, XXH3_64bits_withSeed(path.data, path.len, set->seed + SALT_PATH), query);
     for (size_t len = path.len; len > 0 && !denied; len--)
         if (path.data[len - 1] == '/')
-            denied = denied_at(set, XXH3_64bits_withSeed(path.data, len, set->seed + SALT_BELOW), query);
-    return denied || denied_at(set, XXH3_64bits_withSeed(path.data, 0, set->seed + SALT_BELOW), query);
+            denied = denied_at(shard, XXH3_64bits_withSeed(path.data, len, set->seed + SALT_BELOW), query);
+    return denied || denied_at(shard, XXH3_64bits_withSeed(path.data, 0, set->seed + SALT_BELOW), query);
 }
 
 /* Returns whether a lock denies a query for a whole subtree. A locked resource can be at any depth, so this scans all
  * resource locks. The hot path is not affected, because checks query single paths. */
 static bool denied_by_subtree(const struct guard_lock_set *set, const struct grant_query *query)
 {
+    const struct guard_lock_shard *shard = set->shards[RESOURCE_SHARD];
     bool denied = false;
-    for (uint32_t i = set->n_named; i < set->n && !denied; i++)
-        denied = entry_denies(&set->locks[i], query);
+    for (uint32_t i = 0; i < shard->n && !denied; i++)
+        denied = target_denies(&shard->targets[i], query);
     return denied;
 }
 
 bool guard_lock_set_denies(const struct guard_lock_set *set, const struct grant_query *query)
 {
-    if (set->n_named > 0 && denied_by_name(set, query))
+    if (set->has_names && denied_by_name(set, query))
         return true;
-    if (set->n == set->n_named || query->resource.len == 0)
+    if (set->shards[RESOURCE_SHARD] == NULL || query->resource.len == 0)
         return false;
     return query->resource.data[query->resource.len - 1] == '*' ? denied_by_subtree(set, query)
                                                                 : denied_by_path(set, query);
 }
 
-static bool has_lock(const struct guard_lock_set *set, const struct guard_set_lock *lock)
+/* Returns whether `set`, which may be NULL, has a lock on exactly this resource. */
+static bool has_resource(const struct guard_lock_set *set, const struct lock_target *resource)
 {
-    for (uint32_t slot = (uint32_t)lock->hash & set->mask; set->slots[slot] != 0; slot = (slot + 1) & set->mask) {
-        const struct guard_set_lock *other = &set->locks[set->slots[slot] - 1];
-        if (other->kind == lock->kind && slice_equal(other->target, lock->target))
+    const struct guard_lock_shard *shard = set == NULL ? NULL : set->shards[RESOURCE_SHARD];
+    if (shard == NULL)
+        return false;
+    for (uint32_t slot = (uint32_t)resource->hash & shard->mask; shard->slots[slot] != 0;
+         slot = (slot + 1) & shard->mask)
+        if (slice_equal(shard->targets[shard->slots[slot] - 1].name, resource->name))
             return true;
-    }
     return false;
 }
 
 bool guard_lock_set_newly_denies(const struct guard_lock_set *set, const struct guard_lock_set *earlier,
                                  const struct grant_query *query)
 {
-    bool denied = set->n_named > 0 && denied_by_name(set, query);
-    for (uint32_t i = set->n_named; i < set->n && !denied; i++)
-        denied = entry_denies(&set->locks[i], query) && (earlier == NULL || !has_lock(earlier, &set->locks[i]));
+    const struct guard_lock_shard *shard = set->shards[RESOURCE_SHARD];
+    bool denied = set->has_names && denied_by_name(set, query);
+    for (uint32_t i = 0; shard != NULL && i < shard->n && !denied; i++)
+        denied = target_denies(&shard->targets[i], query) && !has_resource(earlier, &shard->targets[i]);
     return denied;
 }

@@ -1,8 +1,11 @@
-/* The locks on subjects and resources that a guard enforces. A guard stores those of the whole cluster, which are few
- * compared with its grants.
+/* The locks on subjects and resources that a guard enforces. A guard stores those of the whole cluster, which can
+ * include hundreds of thousands of offboardings.
  *
  *   the guard's thread                                  any thread
  *   guard_locks: by name, changed by events   --set-->  guard_lock_set: immutable, indexed by hash
+ *
+ * A set consists of shards. Successive sets share the unchanged shards, so an event copies only a small part of the
+ * locks.
  *
  * A set is published with a view (guard_internal.h), and freed once no check can still access it. If nothing is
  * locked there is no set, and the cost for a check is one load. Only the event UNLOCKED lifts a lock. The guard's clock
@@ -33,17 +36,18 @@ uint32_t guard_locks_count(const struct guard_locks *locks);
 
 /* --- The set that checks read ------------------------------------------------------------------------------------- */
 
+/* The hash of a subject or a login selects one of these shards. One further shard has all locks on resources. */
+#define GUARD_LOCK_NAME_SHARDS 256u
+
 struct guard_lock_set {
     struct guard_garbage garbage;
-    uint64_t seed; /* The secret seed of the hashes. It is equal in all sets of a process. */
-    uint32_t mask;
-    uint32_t n, n_named; /* The `n_named` locks on subjects and logins come first. */
-    uint32_t *slots; /* Hash table with open addressing. A slot is an index into `locks` plus 1, or 0 if it is free. */
-    struct guard_set_lock *locks;
+    uint64_t seed;  /* The secret seed of the hashes. It is equal in all sets of a process. */
+    bool has_names; /* A subject or a login is locked. */
+    struct guard_lock_shard *shards[GUARD_LOCK_NAME_SHARDS + 1]; /* An empty shard is NULL. */
 };
 
-/* Builds a set of all locks, with copies of their strings. Returns NULL if there is no lock. */
-struct guard_lock_set *guard_locks_set(const struct guard_locks *locks);
+/* Returns a set of all locks, which stays valid when `locks` is changed or freed. Returns NULL if there is no lock. */
+struct guard_lock_set *guard_locks_set(struct guard_locks *locks);
 /* The callback for guard_reaper_defer. guard_lock_set_free frees a set immediately, and accepts NULL. */
 void guard_lock_set_release(struct guard_garbage *garbage);
 void guard_lock_set_free(struct guard_lock_set *set);

@@ -16,7 +16,7 @@ static bool put_lock(struct guard_locks *locks, enum lapse_lock_kind kind, const
     return guard_locks_put(locks, &lock);
 }
 
-static bool denies(const struct guard_locks *locks, const struct grant_query *query)
+static bool denies(struct guard_locks *locks, const struct grant_query *query)
 {
     struct guard_lock_set *set = guard_locks_set(locks);
     bool denied = set != NULL && guard_lock_set_denies(set, query);
@@ -130,6 +130,69 @@ Test(guard_locks, invalid_locks_are_rejected_and_irrelevant_ones_are_skipped)
     expect(guard_locks_put(locks, &leaver), "the locks of leavers have a separate limit");
     expect(
         denies(locks, &(struct grant_query){.subject = slice_str("user:dev2"), .spiffe_id = slice_str("user:dev1")}));
+    guard_locks_free(locks);
+}
+
+static bool put_offboarding(struct guard_locks *locks, uint32_t number)
+{
+    char name[32];
+    (void)snprintf(name, sizeof name, "user:former%u", number);
+    struct lapse_lock lock = build_lock(LAPSE_LOCK_SUBJECT, name, 1);
+    lock.offboarded = true;
+    return guard_locks_put(locks, &lock);
+}
+
+static bool set_denies_number(const struct guard_lock_set *set, uint32_t number)
+{
+    char name[32];
+    (void)snprintf(name, sizeof name, "user:former%u", number);
+    return guard_lock_set_denies(set, &(struct grant_query){.subject = slice_str(name)});
+}
+
+Test(guard_locks, offboardings_have_their_own_limit_and_all_of_them_are_denied)
+{
+    struct guard_locks *locks = guard_locks_new();
+    uint32_t n_stored = 0, n_denied = 0;
+    for (uint32_t i = 0; i <= LIMIT_OFFBOARDINGS; i++)
+        n_stored += put_offboarding(locks, i);
+    expect_eq(n_stored, LIMIT_OFFBOARDINGS);
+    expect(put_lock(locks, LAPSE_LOCK_SUBJECT, "user:dev1", 2));
+    struct guard_lock_set *set = guard_locks_set(locks);
+    guard_locks_free(locks);
+    for (uint32_t i = 0; i < LIMIT_OFFBOARDINGS; i++)
+        n_denied += set_denies_number(set, i);
+    expect_eq(n_denied, LIMIT_OFFBOARDINGS);
+    expect_not(set_denies_number(set, LIMIT_OFFBOARDINGS));
+    expect(guard_lock_set_denies(set, &(struct grant_query){.subject = slice_str("user:dev1")}));
+    guard_lock_set_free(set);
+}
+
+static uint32_t count_changed_shards(const struct guard_lock_set *a, const struct guard_lock_set *b)
+{
+    uint32_t n = 0;
+    for (size_t i = 0; i < ARRAY_LEN(a->shards); i++)
+        n += a->shards[i] != b->shards[i];
+    return n;
+}
+
+Test(guard_locks, G11_a_change_copies_one_shard_and_leaves_earlier_sets_unchanged)
+{
+    enum { N = 10000 };
+    struct guard_locks *locks = guard_locks_new();
+    for (uint32_t i = 0; i < N; i++)
+        expect(put_offboarding(locks, i));
+    struct guard_lock_set *first = guard_locks_set(locks);
+    expect(put_offboarding(locks, N));
+    struct guard_lock_set *added = guard_locks_set(locks);
+    guard_locks_lift(locks, "user:former7", 2);
+    struct guard_lock_set *lifted = guard_locks_set(locks);
+    expect_eq(count_changed_shards(first, added), 1);
+    expect_eq(count_changed_shards(added, lifted), 1);
+    expect(!set_denies_number(first, N) && set_denies_number(added, N) && set_denies_number(lifted, N));
+    expect(set_denies_number(first, 7) && set_denies_number(added, 7) && !set_denies_number(lifted, 7));
+    guard_lock_set_free(added);
+    guard_lock_set_free(first);
+    guard_lock_set_free(lifted);
     guard_locks_free(locks);
 }
 
