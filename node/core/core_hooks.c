@@ -12,6 +12,7 @@
 #include "node/webhooks/hook_body.h"
 #include "node/webhooks/hook_chat.h"
 #include "node/webhooks/hook_deliver.h"
+#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "proto/lapse/v1/audit.pb.h"
 
@@ -124,11 +125,35 @@ static void on_committed(struct replica_write *write, const struct store_outcome
         report_stall(hook, "webhook: cannot commit the delivery position", &outcome->error);
 }
 
+static bool is_configured(const struct hooks_config *config, struct slice name)
+{
+    for (uint32_t i = 0; i < config->n; i++)
+        if (slice_equal(slice_str(config->hooks[i].name), name))
+            return true;
+    return false;
+}
+
+/* Returns the removed webhook with the oldest cursor if the store has no slot for another cursor, or an empty slice.
+ * Until then the store keeps such cursors, so that a webhook that is added again resumes where it stopped. */
+static struct slice find_replaceable_cursor(const struct core *core)
+{
+    const struct store *store = replica_store(core->replica);
+    const struct object *cursor, *oldest = NULL;
+    if (store_level(store) < LEVEL_THIRD || store_object_at(store, OBJECT_HOOK, LIMIT_HOOKS - 1) == NULL)
+        return (struct slice){0};
+    for (uint32_t i = 0; (cursor = store_object_at(store, OBJECT_HOOK, i)) != NULL; i++)
+        if (!is_configured(&core->hooks->config, cursor->name) &&
+            (oldest == NULL || object_hook_revision(cursor) < object_hook_revision(oldest)))
+            oldest = cursor;
+    return oldest == NULL ? (struct slice){0} : oldest->name;
+}
+
 static void commit_cursor(struct hook *hook, uint64_t revision)
 {
-    const struct command command = {
-        .type = COMMAND_SET_WEBHOOK_CURSOR,
-        .set_webhook_cursor = {.name = slice_str(hook->options->name), .revision = revision}};
+    const struct command command = {.type = COMMAND_SET_WEBHOOK_CURSOR,
+                                    .set_webhook_cursor = {.name = slice_str(hook->options->name),
+                                                           .revision = revision,
+                                                           .replaces = find_replaceable_cursor(hook->core)}};
     hook->stage = HOOK_COMMITTING;
     hook->has_advanced = false;
     hook->write = (struct replica_write){.done = on_committed, .owner = hook, .leader_only = true};

@@ -18,7 +18,10 @@ lapse_result hooks_validate(const struct command *command, struct lapse_error *e
 {
     if (command->set_webhook_cursor.name.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the webhook's name is missing");
-    return printable_validate(command->set_webhook_cursor.name, LIMIT_POLICY, "webhook", error);
+    lapse_result result = printable_validate(command->set_webhook_cursor.name, LIMIT_POLICY, "webhook", error);
+    return lapse_is_ok(result)
+               ? printable_validate(command->set_webhook_cursor.replaces, LIMIT_POLICY, "replaces", error)
+               : result;
 }
 
 lapse_result hooks_apply(struct apply *apply)
@@ -30,6 +33,8 @@ lapse_result hooks_apply(struct apply *apply)
     uint8_t bytes[OBJECT_HOOK_BYTES];
     if (command->set_webhook_cursor.revision > store->revision)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "the cluster has not reached that revision");
+    if (was == NULL && store->objects.kinds[OBJECT_HOOK].n == LIMIT_HOOKS)
+        objects_discard(store, OBJECT_HOOK, command->set_webhook_cursor.replaces);
     if (was == NULL && store->objects.kinds[OBJECT_HOOK].n == LIMIT_HOOKS)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the cluster has reached the limit of %u webhooks",
                           LIMIT_HOOKS);

@@ -23,6 +23,7 @@ from tests.support.webhook_receiver import Receiver
 
 pytestmark = pytest.mark.slow
 
+WEBHOOKS_MAX = 64
 SECRET = "0123456789abcdef0123456789abcdef"
 ENDED = "https://schemas.openid.net/secevent/caep/event-type/session-revoked"
 
@@ -65,6 +66,28 @@ class Webhooks(unittest.TestCase):
 
     def end(self, cluster, grant, node=None):
         cluster.grants("operator", "Revoke", node, grant_id=grant.id, reason="laptop lost")
+
+    def test_a_new_webhook_replaces_the_position_of_a_removed_one(self):
+        def configuration(names):
+            return "".join(f"[{name}]\nurl = {{url}}/{name}\nevents = REVOKED\n" for name in names)
+
+        def revoke_and_await(names):
+            grant = cluster.request_active()
+            self.end(cluster, grant)
+            eventually(
+                "all webhooks receive the event", lambda: all(self.seen("REVOKED", grant, f"/{n}") for n in names)
+            )
+
+        names = [f"hook{i}" for i in range(WEBHOOKS_MAX)]
+        cluster = self.cluster(configuration(names))
+        revoke_and_await(names)
+        names = [*names[:-3], "new1", "new2"]
+        cluster.dir.joinpath("webhooks.conf").write_text(configuration(names).format(url=self.receiver.url))
+        for node in cluster.nodes:
+            node.process.send_signal(signal.SIGHUP)
+        eventually("the new webhooks are loaded", lambda: cluster.leader().metric("lapse_webhooks") == len(names))
+        revoke_and_await(names)
+        revoke_and_await(names)  # A webhook stops after its first event if it cannot store its position.
 
     def test_each_event_is_delivered_in_order_with_details_and_a_signature(self):
         cluster = self.cluster(
