@@ -274,6 +274,17 @@ uint32_t store_objects_count(const struct store *store, enum object_kind kind, s
  * of an OBJECT_TASK. */
 bool store_task_concerns(const struct store *store, const struct object *task, struct slice principal);
 
+struct store_usage {
+    uint32_t used, limit;
+};
+/* Returns the usage of the limit that applies to a new lock by an operator. The locks of logins and leavers do not
+ * count, because the limits on logins and leavers bound them. From feature level 3, offboardings do not count. */
+struct store_usage store_locks_usage(const struct store *store);
+/* Returns the usage of the limit that applies to a new offboarding. */
+struct store_usage store_offboardings_usage(const struct store *store);
+/* Returns the usage of the cluster's limit on accounts, or of an issuer's share if that is fuller. */
+struct store_usage store_accounts_usage(const struct store *store);
+
 struct store_counts {
     uint64_t live, ended, pending, active, request_ids, roles;
     uint64_t points, barriers /* open barriers only */, sessions;

@@ -23,6 +23,7 @@ static void index_account(struct store *store, const struct object *object)
     const struct account account = accounts_read(object);
     store->other_names += account_is_certificate(&account);
     accounts_index_add(store, object, account.person);
+    object_orders_set_former(store, object, locks_is_former(store, account.person, NULL));
 }
 
 static void unindex_account(struct store *store, const struct object *object)
@@ -30,6 +31,15 @@ static void unindex_account(struct store *store, const struct object *object)
     const struct account account = accounts_read(object);
     store->other_names -= account_is_certificate(&account);
     accounts_index_remove(store, object, account.person);
+    object_orders_set_former(store, object, false);
+}
+
+/* Updates whether the person's accounts are those of a former user. `removed` is a lock that is being removed, or
+ * NULL. */
+static void index_former_accounts(struct store *store, struct slice person, const struct object *removed)
+{
+    for (const struct object *account = NULL; (account = accounts_index_next(store, person, account)) != NULL;)
+        object_orders_set_former(store, account, locks_is_former(store, person, removed));
 }
 
 /* Counts locks by kind, so that lookups can be skipped in the common case that no lock of that kind exists. */
@@ -40,6 +50,9 @@ static void count_lock(struct store *store, const struct object *object, uint32_
     store->locked_subjects += kind == LOCK_SUBJECT && !lock_is_of_leaver(lock.name) ? more : 0;
     store->locked_resources += kind == LOCK_RESOURCE ? more : 0;
     store->locked_logins += kind == LOCK_LOGIN ? more : 0;
+    store->offboardings += lock.offboarded ? more : 0;
+    if (kind == LOCK_SUBJECT)
+        index_former_accounts(store, lock.target, more == 1 ? NULL : object);
     if (kind == LOCK_LOGIN)
         login_quotas_lock(store, &lock, more == 1);
 }

@@ -87,7 +87,7 @@ static lapse_result check_capacity(struct apply *apply, struct slice person)
             apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
             "%.*s has reached the limit of %u accounts; an operator can remove unused ones (lapse account remove)",
             TRUNCATED(person), LIMIT_ACCOUNTS_PER_PERSON);
-    if (apply->store->objects.kinds[OBJECT_ACCOUNT].n < LIMIT_ACCOUNTS)
+    if (accounts_count(apply->store) < LIMIT_ACCOUNTS)
         return lapse_ok();
     return lapse_fail(
         apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
@@ -99,10 +99,8 @@ static lapse_result check_capacity(struct apply *apply, struct slice person)
  * has free slots. */
 static lapse_result check_share(struct apply *apply, struct slice issuer)
 {
-    /* An account's name begins with its issuer's name, so the accounts of one issuer are adjacent. */
-    char name[ACCOUNT_NAME_SIZE];
-    uint32_t n = store_objects_count(apply->store, OBJECT_ACCOUNT, account_name(issuer, (struct slice){0}, name));
-    if (n + apply->store->objects.kinds[OBJECT_ACCOUNT].n < LIMIT_ACCOUNTS)
+    const uint32_t n = accounts_count_at(apply->store, issuer);
+    if (n + accounts_count(apply->store) < LIMIT_ACCOUNTS)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                       "cannot create the account: the quota of %u accounts for issuer %.*s is used up. An operator can "

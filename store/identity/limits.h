@@ -4,8 +4,6 @@
 
 #include "store/limits.h"
 
-/* The part of LIMIT_LOCKS that is reserved for offboarding, so that other locks cannot block it. */
-#define LIMIT_LOCKS_RESERVED 512u
 /* Maximum duration of a lock that has an expiry. */
 #define LIMIT_LOCK_MS_MAX (366LL * 24 * 3600 * 1000)
 /* Maximum number of active logins of one person. */

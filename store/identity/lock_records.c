@@ -10,18 +10,9 @@
  * names the issuer. */
 #define ISSUER_PRINCIPAL "lapse:issuer"
 
-static struct slice leaver_lock_name(struct slice person, char name[LOCK_NAME_SIZE])
-{
-    const size_t len = strlen(LEAVER_LOCK_PREFIX);
-    CHECK(len + person.len <= LOCK_NAME_SIZE);
-    memcpy(name, LEAVER_LOCK_PREFIX, len);
-    memcpy(name + len, person.data, person.len);
-    return slice_of(name, len + person.len);
-}
-
 struct slice locks_format_name(const struct lock *lock, char name[LOCK_NAME_SIZE])
 {
-    return lock->kind == LOCK_SUBJECT && lock_is_of_leaver(lock->name) ? leaver_lock_name(lock->target, name)
+    return lock->kind == LOCK_SUBJECT && lock_is_of_leaver(lock->name) ? locks_format_leaver_name(lock->target, name)
                                                                        : lock_name(lock->kind, lock->target, name);
 }
 
@@ -70,7 +61,8 @@ void locks_update_names(struct apply *apply, struct slice principal)
         if (object != NULL)
             publish_lock(apply, locks_read(object));
     }
-    const struct object *of_leaver = store_object(apply->store, OBJECT_LOCK, leaver_lock_name(person.names[0], name));
+    const struct object *of_leaver =
+        store_object(apply->store, OBJECT_LOCK, locks_format_leaver_name(person.names[0], name));
     if (of_leaver != NULL)
         publish_lock(apply, locks_read(of_leaver));
 }
@@ -108,7 +100,7 @@ void locks_update_leaver(struct apply *apply, struct slice person)
     char name_buf[LOCK_NAME_SIZE], reason[LIMIT_REASON];
     if (person.len == 0)
         return;
-    const struct slice name = leaver_lock_name(person, name_buf);
+    const struct slice name = locks_format_leaver_name(person, name_buf);
     const struct object *lock = store_object(store, OBJECT_LOCK, name);
     /* As in locks_of_principal(), a leaver has no effect on a name that now belongs to another person. */
     const struct object *leaver =

@@ -28,16 +28,6 @@
 #include "store/policy/eligibility.h"
 #include "store/policy/role_expiry.h"
 
-/* --- Counting ----------------------------------------------------------------------------------------------------- */
-
-static uint32_t count_leaver_locks(const struct store *store)
-{
-    char end[] = LEAVER_LOCK_PREFIX;
-    end[sizeof end - 2]++; /* The incremented prefix sorts after all names that start with the original prefix. */
-    return store_object_from(store, OBJECT_LOCK, slice_str(end)) -
-           store_object_from(store, OBJECT_LOCK, slice_str(LEAVER_LOCK_PREFIX));
-}
-
 /* --- Validation --------------------------------------------------------------------------------------------------- */
 
 static lapse_result reason_validate(struct slice reason, struct lapse_error *error)
@@ -79,17 +69,37 @@ lapse_result locks_validate_offboard(const struct command *command, struct lapse
 
 /* --- LOCK, UNLOCK ------------------------------------------------------------------------------------------------- */
 
-/* Locks on logins and leavers do not count towards the limit on locks, because the limits on logins and leavers bound
- * them. */
-static lapse_result check_capacity(struct apply *apply, uint32_t most)
+/* Returns the number of the person's names that an offboarding would add. */
+static uint32_t count_new_offboardings(const struct store *store, struct slice subject)
+{
+    const struct person_names person = accounts_names(store, subject);
+    uint32_t n = locks_find_offboarding(store, subject) == NULL;
+    for (uint32_t i = 0; i < person.n; i++)
+        n += !slice_equal(person.names[i], subject) && locks_find_offboarding(store, person.names[i]) == NULL;
+    return n;
+}
+
+/* Checks the limit for this kind of lock. `is_new` is false if the lock replaces another one. The store never removes a
+ * lock to free capacity, because that would restore access. */
+static lapse_result check_capacity(struct apply *apply, const struct lock *lock, bool is_new)
 {
     const struct store *store = apply->store;
-    if (store->objects.kinds[OBJECT_LOCK].n - store->locked_logins - count_leaver_locks(store) < most)
+    const struct store_usage usage = lock->offboarded ? store_offboardings_usage(store) : store_locks_usage(store);
+    if (lock->offboarded && store->level >= LEVEL_THIRD)
+        return usage.used + count_new_offboardings(store, lock->target) <= usage.limit
+                   ? lapse_ok()
+                   : lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                                "the cluster has reached the limit of %u offboarded names; lock the user instead, and "
+                                "lift the offboardings of users who can no longer authenticate (lapse unlock)",
+                                usage.limit);
+    if (!is_new || usage.used < usage.limit)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                      "the cluster has reached the limit of %u locks; lift some, such as those of former users whose "
-                      "certificates have expired",
-                      most);
+                      "the cluster has reached the limit of %u locks; lift those that are no longer needed%s",
+                      usage.limit,
+                      store->level >= LEVEL_THIRD
+                          ? " (lapse unlock)"
+                          : ", or run `lapse cluster upgrade`, after which offboardings have their own limit");
 }
 
 /* Callers cannot lock themselves, under any of their names. Callers also cannot lock the last operator who has the role
@@ -109,9 +119,7 @@ static lapse_result check_target(struct apply *apply, const struct lock *lock)
     lapse_result result = lock->kind == LOCK_SUBJECT
                               ? role_expiries_permit_lock(apply, accounts_person(store, lock->target))
                               : lapse_ok();
-    return was != NULL || !lapse_is_ok(result)
-               ? result
-               : check_capacity(apply, lock->offboarded ? LIMIT_LOCKS : LIMIT_LOCKS - LIMIT_LOCKS_RESERVED);
+    return lapse_is_ok(result) ? check_capacity(apply, lock, was == NULL) : result;
 }
 
 static lapse_result check_until(struct apply *apply, const struct lock *lock)

@@ -1,6 +1,10 @@
 #include "store/lookup/account_lookup.h"
 
+#include "base/minmax.h"
+#include "proto/command/levels.h"
+#include "store/limits.h"
 #include "store/lookup/accounts_index.h"
+#include "store/lookup/object_orders.h"
 
 struct account accounts_read(const struct object *object)
 {
@@ -37,6 +41,34 @@ bool accounts_by(const struct store *store, struct slice issuer)
     const struct object *object =
         object_at(&store->objects, OBJECT_ACCOUNT, object_lower_bound(&store->objects, OBJECT_ACCOUNT, start));
     return object != NULL && slice_starts_with(object->name, start);
+}
+
+uint32_t accounts_count(const struct store *store)
+{
+    const uint32_t n_former = store->level >= LEVEL_THIRD ? store->former_accounts.n : 0;
+    return store->objects.kinds[OBJECT_ACCOUNT].n - (uint32_t)min_u64(n_former, LIMIT_FORMER_ACCOUNTS);
+}
+
+uint32_t accounts_count_at(const struct store *store, struct slice issuer)
+{
+    /* An account's name begins with its issuer's name, so the accounts of one issuer are adjacent. */
+    char name[ACCOUNT_NAME_SIZE];
+    const uint32_t n = store_objects_count(store, OBJECT_ACCOUNT, account_name(issuer, (struct slice){0}, name));
+    return store->level >= LEVEL_THIRD ? n - object_orders_count_former(store, issuer) : n;
+}
+
+struct store_usage store_accounts_usage(const struct store *store)
+{
+    const uint32_t total = accounts_count(store);
+    const struct object *issuer;
+    uint32_t largest = 0;
+    for (uint32_t i = 0; (issuer = store_object_at(store, OBJECT_ISSUER, i)) != NULL; i++)
+        largest = (uint32_t)max_u64(largest, accounts_count_at(store, issuer->name));
+    /* An issuer gets half of the capacity that the others leave. */
+    const uint32_t share = total >= LIMIT_ACCOUNTS ? 0 : (LIMIT_ACCOUNTS - (total - largest) + 1) / 2;
+    return share > 0 && (uint64_t)largest * LIMIT_ACCOUNTS > (uint64_t)total * share
+               ? (struct store_usage){largest, share}
+               : (struct store_usage){total, LIMIT_ACCOUNTS};
 }
 
 struct slice accounts_person(const struct store *store, struct slice principal)

@@ -1,8 +1,56 @@
 #include "store/lookup/lock_lookup.h"
 
+#include "proto/command/levels.h"
 #include "proto/grant/patterns.h"
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/leaver_lookup.h"
+#include "store/lookup/limits.h"
+
+static uint32_t count_leaver_locks(const struct store *store)
+{
+    char end[] = LEAVER_LOCK_PREFIX;
+    end[sizeof end - 2]++; /* The incremented prefix sorts after all names that start with the original prefix. */
+    return store_object_from(store, OBJECT_LOCK, slice_str(end)) -
+           store_object_from(store, OBJECT_LOCK, slice_str(LEAVER_LOCK_PREFIX));
+}
+
+struct store_usage store_locks_usage(const struct store *store)
+{
+    const uint32_t n = store->objects.kinds[OBJECT_LOCK].n - store->locked_logins - count_leaver_locks(store);
+    return store->level >= LEVEL_THIRD ? (struct store_usage){n - store->offboardings, LIMIT_LOCKS}
+                                       : (struct store_usage){n, LIMIT_LOCKS - LIMIT_LOCKS_RESERVED};
+}
+
+struct store_usage store_offboardings_usage(const struct store *store)
+{
+    return store->level >= LEVEL_THIRD ? (struct store_usage){store->offboardings, LIMIT_OFFBOARDINGS}
+                                       : (struct store_usage){store_locks_usage(store).used, LIMIT_LOCKS};
+}
+
+struct slice locks_format_leaver_name(struct slice person, char name[LOCK_NAME_SIZE])
+{
+    const size_t len = strlen(LEAVER_LOCK_PREFIX);
+    CHECK(len + person.len <= LOCK_NAME_SIZE);
+    memcpy(name, LEAVER_LOCK_PREFIX, len);
+    memcpy(name + len, person.data, person.len);
+    return slice_of(name, len + person.len);
+}
+
+const struct object *locks_find_offboarding(const struct store *store, struct slice name)
+{
+    char buf[LOCK_NAME_SIZE];
+    const struct object *object =
+        store->offboardings == 0 ? NULL : store_object(store, OBJECT_LOCK, lock_name(LOCK_SUBJECT, name, buf));
+    return object != NULL && locks_read(object).offboarded ? object : NULL;
+}
+
+bool locks_is_former(const struct store *store, struct slice person, const struct object *ignored)
+{
+    char name[LOCK_NAME_SIZE];
+    const struct object *offboarding = locks_find_offboarding(store, person),
+                        *leaver = store_object(store, OBJECT_LOCK, locks_format_leaver_name(person, name));
+    return (offboarding != NULL && offboarding != ignored) || (leaver != NULL && leaver != ignored);
+}
 
 struct lock locks_read(const struct object *object)
 {

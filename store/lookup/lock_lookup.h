@@ -5,6 +5,13 @@
 
 #include "store/state/apply.h"
 
+/* Writes the name "leaver:PERSON" of a disabled person's lock to `name`, and returns it. */
+struct slice locks_format_leaver_name(struct slice person, char name[LOCK_NAME_SIZE]);
+/* Returns the lock of the offboarding of exactly this name, or NULL. */
+const struct object *locks_find_offboarding(const struct store *store, struct slice name);
+/* Returns true if the person with this primary name is offboarded or disabled, by a lock other than `ignored`, which
+ * may be NULL. */
+bool locks_is_former(const struct store *store, struct slice person, const struct object *ignored);
 /* Decodes a stored lock. */
 struct lock locks_read(const struct object *object);
 /* Returns the lock on exactly this target if it is in force at `now_ms`, or NULL. */

@@ -3,10 +3,11 @@
 #include "base/arrays.h"
 #include "base/check.h"
 #include "proto/model.h"
+#include "proto/policy/account.h"
 #include "proto/policy/login.h"
 #include "proto/policy/task.h"
 
-/* A position in an order of objects. Logins are ordered by token and name, and tasks by name. */
+/* A position in an order of objects. Logins are ordered by token and name, and other objects by name. */
 struct order_key {
     struct slice token, name;
 };
@@ -80,6 +81,23 @@ void object_orders_remove_task(struct store *store, const struct object *object)
     remove_object(&store->stopped_tasks, object);
 }
 
+void object_orders_set_former(struct store *store, const struct object *account, bool is_former)
+{
+    remove_object(&store->former_accounts, account);
+    if (is_former)
+        add_object(&store->former_accounts, account);
+}
+
+uint32_t object_orders_count_former(const struct store *store, struct slice issuer)
+{
+    char first[ACCOUNT_NAME_SIZE], end[ACCOUNT_NAME_SIZE];
+    const struct slice prefix = account_name(issuer, (struct slice){0}, first);
+    memcpy(end, first, prefix.len);
+    end[prefix.len - 1]++; /* The incremented prefix sorts after all names that start with the original prefix. */
+    return find_position(&store->former_accounts, (struct order_key){.name = slice_of(end, prefix.len)}) -
+           find_position(&store->former_accounts, (struct order_key){.name = prefix});
+}
+
 const struct object *logins_with_token_at(const struct store *store, struct slice subject, struct slice token,
                                           uint32_t i)
 {
@@ -108,10 +126,11 @@ void object_orders_free(struct store *store)
     sorted_list_free(&store->logins_by_token);
     sorted_list_free(&store->unfinished_tasks);
     sorted_list_free(&store->stopped_tasks);
+    sorted_list_free(&store->former_accounts);
 }
 
 size_t object_orders_bytes(const struct store *store)
 {
     return sorted_list_bytes(&store->logins_by_token) + sorted_list_bytes(&store->unfinished_tasks) +
-           sorted_list_bytes(&store->stopped_tasks);
+           sorted_list_bytes(&store->stopped_tasks) + sorted_list_bytes(&store->former_accounts);
 }

@@ -1,6 +1,7 @@
 /* Enumerates the names of people, resources and enforcement points that occur in the store, so that a command can
  * report that a name is unknown. */
 #include "base/check.h"
+#include "base/minmax.h"
 #include "proto/policy/names.h"
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/login_lookup.h"
@@ -23,16 +24,6 @@ static lapse_result visit_name(void *arg, struct slice *name, const char *field,
     return lapse_ok();
 }
 
-/* Returns the object at position `*i`, after advancing `*i` past the locks of logins. Those locks are adjacent, and
- * name only subjects that have logins. */
-static const struct object *skip_login_locks(const struct store *store, enum object_kind kind, uint32_t *i)
-{
-    const struct object *object = object_at(&store->objects, kind, *i);
-    if (object != NULL && kind == OBJECT_LOCK && locks_read(object).kind == LOCK_LOGIN)
-        *i += store->locked_logins;
-    return object_at(&store->objects, kind, *i);
-}
-
 /* Returns the number of grants or logins to scan. No index finds the matches of a name prefix or a group. */
 static uint32_t compute_scan_max(const struct visiting *visiting)
 {
@@ -47,13 +38,41 @@ static void visit_principal(struct visiting *visiting, uint32_t i, struct slice 
         visiting->visit(visiting->arg, name);
 }
 
-/* Visits the names and patterns in policies, locks and eligibilities. */
-static void visit_governed(const struct store *store, struct visiting *visiting)
+/* Visits the names and patterns in all objects of a kind. */
+static void visit_objects(const struct store *store, enum object_kind kind, struct visiting *visiting)
 {
     const struct object *object;
-    for (int kind = OBJECT_POLICY; kind <= OBJECT_ELIGIBILITY; kind++)
-        for (uint32_t i = 0; (object = skip_login_locks(store, (enum object_kind)kind, &i)) != NULL; i++)
-            CHECK(lapse_is_ok(object_each_name(object->kind, object->value, true, visit_name, visiting, NULL, NULL)));
+    for (uint32_t i = 0; (object = object_at(&store->objects, kind, i)) != NULL; i++)
+        CHECK(lapse_is_ok(object_each_name(kind, object->value, true, visit_name, visiting, NULL, NULL)));
+}
+
+/* Visits the names in at most LIMIT_SUGGESTION_SCAN of the locks whose names start with `prefix`. A cluster can have
+ * hundreds of thousands of offboardings and leavers, so this takes the neighbours of `nearest`, the name that a lock on
+ * the searched name would have. */
+static void visit_nearby_locks(const struct store *store, struct slice prefix, struct slice nearest,
+                               struct visiting *visiting)
+{
+    const int64_t middle = store_object_from(store, OBJECT_LOCK, nearest);
+    const uint32_t first =
+        (uint32_t)max_i64(store_object_from(store, OBJECT_LOCK, prefix), middle - LIMIT_SUGGESTION_SCAN / 2);
+    for (uint32_t i = first; i < first + LIMIT_SUGGESTION_SCAN; i++) {
+        const struct object *object = store_object_at(store, OBJECT_LOCK, i);
+        if (object == NULL || !slice_starts_with(object->name, prefix))
+            return;
+        CHECK(lapse_is_ok(object_each_name(OBJECT_LOCK, object->value, true, visit_name, visiting, NULL, NULL)));
+    }
+}
+
+/* Visits locked and disabled people. The locks of logins are omitted, because they name only subjects that have
+ * logins. */
+static void visit_locked_people(const struct store *store, struct visiting *visiting)
+{
+    char prefix[LOCK_NAME_SIZE], nearest[LOCK_NAME_SIZE];
+    struct slice name = visiting->name;
+    name.len -= name.data[name.len - 1] == '*';
+    visit_nearby_locks(store, lock_name(LOCK_SUBJECT, slice_str(""), prefix), lock_name(LOCK_SUBJECT, name, nearest),
+                       visiting);
+    visit_nearby_locks(store, slice_str(LEAVER_LOCK_PREFIX), locks_format_leaver_name(name, nearest), visiting);
 }
 
 /* Groups are known from the logins of their members. */
@@ -76,7 +95,9 @@ static void visit_people(const struct store *store, struct visiting *visiting)
     string_id last = 0;
     for (uint32_t i = 0; store_role_at(store, i, &binding); i++)
         visiting->visit(visiting->arg, binding.member);
-    visit_governed(store, visiting);
+    visit_objects(store, OBJECT_POLICY, visiting);
+    visit_locked_people(store, visiting);
+    visit_objects(store, OBJECT_ELIGIBILITY, visiting);
     visit_logins(store, visiting);
     const uint32_t max = principal_is_group(visiting->name) ? LIMIT_SUGGESTION_SCAN : compute_scan_max(visiting);
     for (uint32_t slot = 1; slot < store->records.n_items && slot < max; slot++) {
@@ -91,6 +112,18 @@ static void visit_people(const struct store *store, struct visiting *visiting)
     }
 }
 
+/* Visits the targets of all locks on resources or on enforcement points. A locked point might no longer be
+ * registered. */
+static void visit_locked(const struct store *store, enum lock_kind kind, struct visiting *visiting)
+{
+    char buf[LOCK_NAME_SIZE];
+    const struct slice prefix = lock_name(kind, slice_str(""), buf);
+    const struct object *object;
+    for (uint32_t i = store_object_from(store, OBJECT_LOCK, prefix);
+         (object = store_object_at(store, OBJECT_LOCK, i)) != NULL && slice_starts_with(object->name, prefix); i++)
+        visiting->visit(visiting->arg, locks_read(object).target);
+}
+
 /* A rule for all resources ("*") contributes no resource name. */
 static void visit_rule(void *arg, struct slice resource)
 {
@@ -102,6 +135,7 @@ static void visit_rule(void *arg, struct slice resource)
 static void visit_resources(const struct store *store, struct visiting *visiting)
 {
     string_id last = 0;
+    visit_locked(store, LOCK_RESOURCE, visiting);
     for (uint32_t slot = 1; slot < store->records.n_items && slot < LIMIT_SUGGESTION_SCAN; slot++) {
         const struct grant_record *record = store_record(store, slot);
         if (record->state != GRANT_NONE && record->resource != last)
@@ -111,23 +145,12 @@ static void visit_resources(const struct store *store, struct visiting *visiting
     policies_each_resource(store, visit_rule, visiting);
 }
 
-/* Visits the targets of locks. A locked enforcement point might no longer be registered. */
-static void visit_locked(const struct store *store, int kind, struct visiting *visiting)
-{
-    const struct object *object;
-    for (uint32_t i = 0; (object = skip_login_locks(store, OBJECT_LOCK, &i)) != NULL; i++) {
-        struct lock lock;
-        CHECK(lapse_is_ok(lock_decode(object->value, &lock, NULL)));
-        if ((int)lock.kind == kind)
-            visiting->visit(visiting->arg, lock.target);
-    }
-}
-
 /* The ID of an enforcement point stays reserved for its owner after its last instance has ended. */
 static void visit_points(const struct store *store, struct visiting *visiting)
 {
     struct point point;
     const struct object *owner;
+    visit_locked(store, LOCK_POINT, visiting);
     for (uint32_t i = 0; store_point_at(store, i, &point); i++)
         visiting->visit(visiting->arg, point.id);
     for (uint32_t i = 0; (owner = object_at(&store->objects, OBJECT_POINT_OWNER, i)) != NULL; i++)
@@ -158,7 +181,6 @@ void store_each_name(const struct store *store, int kind, struct slice name, sto
         visit(arg, match);
         return;
     }
-    visit_locked(store, kind, &visiting);
     if (kind == LOCK_RESOURCE)
         visit_resources(store, &visiting);
     else if (kind == LOCK_SUBJECT)

@@ -22,7 +22,8 @@
 /* Maximum number of a subject's active grants for one resource that a node's check examines, from feature level 2. If
  * there are more, and none of the examined grants allows the access, the check fails with RESOURCE_EXHAUSTED. */
 #define LIMIT_CHECK_ACTIVE_SCAN 10000u
-/* Maximum number of grants, and of logins, whose names a node considers as suggestions for an unknown name. */
+/* Maximum number of grants, of logins, of locked subjects and of leavers whose names a node considers as suggestions
+ * for an unknown name. */
 #define LIMIT_SUGGESTION_SCAN 4096u
 /* Maximum number of idempotency keys that are remembered. A retry with a remembered request_id gets the first
  * outcome. */

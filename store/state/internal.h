@@ -159,6 +159,8 @@ struct store {
     struct login_quotas *login_quotas; /* NULL before the first login. */
     uint32_t other_names;              /* Number of certificate names that are linked to people as additional names. */
     uint32_t locked_subjects, locked_resources; /* Number of locks of each kind. */
+    uint32_t offboardings;                      /* Number of the locks on subjects that are offboardings. */
+    struct sorted_list former_accounts;         /* See store/lookup/object_orders.h. */
     struct role_grants role_grants;
     struct task_grants task_grants;
     struct cluster_time cluster_time;

@@ -14,7 +14,7 @@ uint32_t object_kind_max(enum object_kind kind)
 {
     static const uint32_t most[OBJECT_KINDS] = {
         [OBJECT_POLICY] = LIMIT_POLICIES,
-        [OBJECT_LOCK] = LIMIT_LOCKS + LIMIT_LOGINS + LIMIT_LEAVERS, /* See locks.c. */
+        [OBJECT_LOCK] = LIMIT_LOCKS + LIMIT_LOGINS + LIMIT_LEAVERS + LIMIT_OFFBOARDINGS,
         [OBJECT_LIFTED_LOCK] = LIMIT_LIFTED_LOCKS + 1, /* The additional lock represents all further ones. */
         [OBJECT_ELIGIBILITY] = LIMIT_ELIGIBILITIES,
         [OBJECT_CAMPAIGN] = LIMIT_CAMPAIGNS,
@@ -24,7 +24,8 @@ uint32_t object_kind_max(enum object_kind kind)
         [OBJECT_ISSUER] = LIMIT_ISSUERS,
         [OBJECT_LOGIN] = LIMIT_LOGINS,
         [OBJECT_POINT_OWNER] = LIMIT_POINT_OWNERS,
-        [OBJECT_ACCOUNT] = LIMIT_ACCOUNTS,
+        /* A login stores its account before it removes the placeholder or the account that it replaces. */
+        [OBJECT_ACCOUNT] = LIMIT_ACCOUNTS + LIMIT_FORMER_ACCOUNTS + 1,
         [OBJECT_SCIM_CLIENT] = LIMIT_SCIM_CLIENTS,
         [OBJECT_SCIM_RESOURCE] = LIMIT_SCIM_RESOURCES,
         [OBJECT_SCIM_MEMBER] = LIMIT_SCIM_MEMBERS,

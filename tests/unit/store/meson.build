@@ -8,6 +8,7 @@ unit_programs += {
     'governed_fixture.c', 'grants/test_bulk_revocations.c', 'grants/test_bulk_revocations_random.c',
     'grants/test_provenance.c', 'grants/test_reviews.c', 'grants/test_scheduled_grants.c', 'grants/test_tokens.c', 'identity/test_accounts.c',
     'identity/test_local_domains.c', 'identity/test_locks.c', 'identity/test_logins.c',
+    'identity/test_former_users.c',
     'identity/test_person_locks.c', 'identity/test_responsible.c', 'lifecycle/test_leavers.c',
     'lifecycle/test_movers.c', 'lifecycle/test_movers_random.c', 'logins_fixture.c', 'lookup/test_extensions.c',
     'lookup/test_role_grants.c', 'lookup/test_rules.c', 'movers_fixture.c', 'operations/test_apply_approve.c',

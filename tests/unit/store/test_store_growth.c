@@ -463,6 +463,9 @@ static void query_cluster(struct run *run)
     QUERY(store_object_at(store, OBJECT_LOGIN, 0));
     QUERY(store_object_from(store, OBJECT_LOGIN, S(WORKLOAD)));
     QUERY(store_objects_count(store, OBJECT_LOGIN, S(WORKLOAD " ")));
+    QUERY(store_locks_usage(store));
+    QUERY(store_offboardings_usage(store));
+    QUERY(store_accounts_usage(store));
 }
 
 static void query_points(struct run *run, uint64_t barrier_id)

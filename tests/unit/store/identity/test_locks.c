@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "proto/grant/lock.h"
 #include "store/identity/limits.h"
+#include "store/lookup/limits.h"
 #include "store/lookup/lock_lookup.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"
