@@ -16,14 +16,15 @@ report_sources = files('report/page.c', 'report/page_plot.c', 'report/plot.c', '
   'report/timeline_plot.c')
 lapse_sources = files('lapse/backlog.c', 'lapse/cluster.c', 'lapse/cluster_items.c', 'lapse/cluster_metrics.c',
   'lapse/cluster_nodes.c', 'lapse/cluster_setup.c', 'lapse/cluster_watchers.c', 'lapse/cluster_writer.c',
-  'lapse/credentials.c', 'lapse/fleet.c', 'lapse/parts.c', 'lapse/points.c', 'lapse/points_host.c', 'lapse/slow_disk.c')
+  'lapse/credentials.c', 'lapse/fleet.c', 'lapse/monitor.c', 'lapse/parts.c', 'lapse/points.c', 'lapse/points_host.c',
+  'lapse/slow_disk.c')
 scenario_sources = files('scenarios/agent.c', 'scenarios/check.c',
   'scenarios/downloads.c', 'scenarios/expiry.c', 'scenarios/fanout.c', 'scenarios/floor.c', 'scenarios/floor_fanout.c',
   'scenarios/http_load.c', 'scenarios/memory.c', 'scenarios/overrun.c', 'scenarios/points.c', 'scenarios/propagation.c',
   'scenarios/restart.c', 'scenarios/revocation.c', 'scenarios/scenario.c', 'scenarios/setup.c', 'scenarios/steady.c',
   'scenarios/throughput.c', 'micro/guard_checks.c')
-profile_sources = files('profiles/commands.c', 'profiles/faults.c', 'profiles/row.c', 'profiles/verdict.c',
-  'profiles/workload_lapse.c', 'profiles/workload_peer.c')
+profile_sources = files('profiles/commands.c', 'profiles/faults.c', 'profiles/incidents.c', 'profiles/row.c',
+  'profiles/verdict.c', 'profiles/workload_lapse.c', 'profiles/workload_peer.c')
 
 # Without the proxy, lapse-bench still lists the scenario `database`, as not built.
 if features['proxy']

@@ -40,7 +40,7 @@ static const struct profile production = {"production", FAULTS_OF_PRODUCTION, 10
 static const struct profile capacity = {"capacity", FAULTS_OF_PEERS, 100000, 10, 100, true, 1};
 static const struct profile idle = {"idle", FAULTS_OF_IDLE, 0, 3, 50, false, 2};
 static const struct profile peers = {"peers", FAULTS_OF_PEERS, 0, 1, 50, false, LONG_ROUNDS_DIVISOR};
-static const struct profile running_cluster = {"running cluster", FAULTS_OF_PEERS, 0, 3, 50, false, 1};
+static const struct profile running_cluster = {RESULT_RUNNING_CLUSTER, FAULTS_OF_PEERS, 0, 3, 50, false, 1};
 
 static const uint32_t capacity_rates[] = {100, 250, 500, 1000, 1500, 2000, 3000, 4000, 6000, RATE_MAX};
 
@@ -332,8 +332,8 @@ const struct scenario command_report = {
     .flags = "--profiles --faults --rounds --rate --duration --preload --points --lease --target-p50 --target-p99 "
              "--target-kill --target-freeze --target-denials --target-terminations --html --json --brief --nodes "
              "--system --tuning --program --library --node-flag --keep",
-    .endpoint_flags = "--credentials --metrics --rate --duration --preload --points --lease --target-denials "
-                      "--target-terminations --html --json --brief --library",
+    .endpoint_flags = "--credentials --metrics --rate --duration --preload --points --lease --target-p50 --target-p99 "
+                      "--target-denials --target-terminations --html --json --brief --library",
     .needs = NEEDS_FAIL_OVER | NEEDS_THREE_NODES,
     .is_command = true,
     .check = validate_settings,

@@ -12,8 +12,10 @@
 #include "bench/harness/stall.h"
 #include "bench/lapse/backlog.h"
 #include "bench/lapse/parts.h"
+#include "bench/profiles/incidents.h"
 #include "bench/relay/relay.h"
 #include "bench/report/report_internal.h"
+#include "bench/report/result.h"
 
 /* Duration of the workload before the fault, and after its repair. */
 #define CALM_MS 1000
@@ -22,11 +24,6 @@
 #define ROUND_S_MAX 120
 #define STANDBY_TIMEOUT_MS 10000
 #define POLL_MS 100
-/* In a running cluster, a revocation is slow if it takes this multiple of the usual latency, and longer than the pauses
- * of a busy disk. */
-#define SLOW_FACTOR 4
-#define SLOW_MS_MIN 50
-#define INCIDENTS_MAX 20
 
 enum cpu_user { CPU_NODES, CPU_POINTS, CPU_GENERATOR, CPU_RELAY, CPU_OTHER, CPU_USERS };
 
@@ -49,6 +46,7 @@ struct row {
     /* The row's slowest revocation, and how much of that time the disk probe spent waiting for its syncs. */
     int64_t longest_ns, disk_pause_ns;
     json_t *timeline;
+    struct monitor *monitor; /* Set only for a running cluster, whose row has one round. */
     struct workload_counts counts;
     int64_t duration_ns, cpu_ns[CPU_USERS];
     double needless_elections, entries, syncs, backlog_growth; /* NAN if unknown. */
@@ -186,15 +184,6 @@ static lapse_result read_counters(struct system *system, struct counters *counte
 
 /* --- One round ---------------------------------------------------------------------------------------------------- */
 
-/* Returns the times of one stage of the last round. The caller frees them. */
-static struct stall_item *stage_items(const struct workload *workload, enum stage stage)
-{
-    struct stall_item *items = mem_calloc(workload->n_revocations + 1, sizeof *items);
-    for (uint32_t i = 0; i < workload->n_revocations; i++)
-        items[i] = (struct stall_item){workload->revocations[i].due_ns, workload->revocations[i].stage_ns[stage]};
-    return items;
-}
-
 static double round_ms(double ms)
 {
     return round(ms * 1000) / 1000;
@@ -209,7 +198,7 @@ static void add_latency(struct samples *samples, struct stall_item item)
 static void record_stage(struct row *row, const struct round *round, enum stage stage)
 {
     const uint32_t n = row->workload->n_revocations;
-    struct stall_item *items = stage_items(row->workload, stage);
+    struct stall_item *items = workload_stage_items(row->workload, stage);
     /* A session that was wrongly terminated before its revocation overlaps no period, so it has no latency. */
     for (const struct stall_item *item = items; item < items + n; item++)
         if (stall_overlaps(item, round->fault_ns, round->repair_ns))
@@ -253,7 +242,7 @@ static void record_disk_probe(struct row *row, struct disk_probe *probe, struct 
 static void record_round(struct row *row, const struct round *round, struct disk_probe *probe)
 {
     const struct workload *workload = row->workload;
-    struct stall_item *items = stage_items(workload, workload->fleet != NULL ? STAGE_ENFORCED : STAGE_FIRST);
+    struct stall_item *items = workload_stage_items(workload, workload->fleet != NULL ? STAGE_ENFORCED : STAGE_FIRST);
     row->rounds++;
     row->revocations += workload->n_revocations;
     for (uint32_t i = 0; i < workload->n_revocations; i++)
@@ -318,9 +307,11 @@ static lapse_result run_round(struct row *row, struct lapse_error *error)
         result = disk_probe_start(row->system->dir, &probe, error);
     if (!lapse_is_ok(result))
         return result;
-    if (!is_own_cluster)
+    if (!is_own_cluster) {
+        row->monitor = monitor_start(row->system, isnan(before.term) ? 0 : (uint64_t)before.term);
         fprintf(stderr, "lapse-bench: measuring for %u s from now on: you can kill, freeze or partition nodes\n",
                 seconds);
+    }
     if (isatty(STDERR_FILENO) == 1)
         progress(row->step, row->rounds + 1, row->options->rounds);
     add_usage(row, -1);
@@ -329,6 +320,10 @@ static lapse_result run_round(struct row *row, struct lapse_error *error)
     workload->ops->finish(workload, &row->counts);
     add_usage(row, 1);
     record_round(row, &round, probe);
+    if (!is_own_cluster) {
+        bench_pause_ms(MONITOR_DELAY_MS);
+        monitor_stop(row->monitor);
+    }
     if (lapse_is_ok(result))
         result = read_counters(row->system, &after, error);
     record_counters(row, &round, &before, &after);
@@ -465,18 +460,21 @@ static void add_cost(const struct row *row, json_t *json)
 /* Appends a row for each period in which the revocations were much slower than usual. */
 static void add_incidents(const struct row *row, int64_t usual_ns, json_t *rows)
 {
-    const int64_t slow_ns = max_i64(SLOW_FACTOR * usual_ns, SLOW_MS_MIN * BENCH_NS_PER_MS);
-    struct stall_item *items = stage_items(row->workload, STAGE_ENFORCED);
-    for (size_t i = 0, first = 0, n; i < INCIDENTS_MAX; i++, first += n) {
+    const struct workload *workload = row->workload;
+    struct stall_item *items = workload_stage_items(workload, STAGE_ENFORCED);
+    struct incident incidents[INCIDENTS_MAX];
+    const size_t n = incidents_find(workload, usual_ns, incidents);
+    for (const struct incident *incident = incidents; incident < incidents + n; incident++) {
+        const double start_ms = report_ms(incident->from_ns - workload->start_ns);
+        json_t *json = describe_row(row, "incident", "");
         struct samples samples = {0};
-        char label[48];
-        if ((n = stall_next_incident(items, row->workload->n_revocations, slow_ns, &first)) == 0)
-            break;
-        for (const struct stall_item *item = items + first; item < items + first + n; item++)
-            if (item->done_ns != 0)
-                samples_add(&samples, item->done_ns - item->due_ns);
-        snprintf(label, sizeof label, "Incident at %.1f s", report_ms(items[first].due_ns - items[0].due_ns) / 1000);
-        json_t *json = describe_row(row, "incident", label);
+        for (size_t i = 0; i < incident->n; i++)
+            add_latency(&samples, items[incident->first + i]);
+        incidents_describe(row->monitor, incident, json);
+        json_object_set_new(json, "label",
+                            json_sprintf("Incident at %.1f s: %s", start_ms / 1000, result_text(json, "observation")));
+        set_real(json, "start", start_ms);
+        set_real(json, "end", report_ms(incident->until_ns - workload->start_ns));
         json_object_set_new(json, "enforced", consume_samples(&samples, false));
         json_array_append_new(rows, json);
     }
@@ -513,9 +511,12 @@ lapse_result row_measure(struct workload *workload, const struct row_options *op
     progress_end();
     json_t *json = describe_row(&row, fault->name, is_running_cluster ? "All revocations" : fault->label);
     json_array_append_new(rows, json);
-    /* The lower quartile is the usual latency, because an incident may last for most of a short run. */
-    if (is_running_cluster && row.rounds > 0)
+    if (row.monitor != NULL) {
+        incidents_describe(row.monitor, NULL, json);
+        /* The lower quartile is the usual latency, because an incident may last for most of a short run. */
         add_incidents(&row, samples_percentile(&row.latencies[STAGE_ENFORCED], 25), rows);
+        monitor_free(row.monitor);
+    }
     add_latencies(&row, json);
     add_counts(&row, json);
     add_cpu(&row, json);

@@ -88,6 +88,17 @@ static void check_latencies(json_t *row, const struct fault *fault, const struct
                   given_ms != 0 ? given_ms : fault->margin_ms, reasons);
 }
 
+/* Checks an absolute target of a running cluster. Returns true if the target was missed by more than the generator's
+ * own lag. */
+static bool check_absolute_latency(json_t *row, const char *statistic, double target_ms, json_t *reasons)
+{
+    const double ms = result_number(result_get(row, "enforced"), statistic);
+    if (result_get(row, "targets") == NULL)
+        json_object_set_new(row, "targets", json_object());
+    check_latency(row, statistic, statistic, ms, target_ms, reasons); /* The row has no floor. */
+    return ms - result_number(result_get(row, "generator_lag"), statistic) > target_ms;
+}
+
 static bool is_saturated(const json_t *row)
 {
     return result_number(row, "incomplete") > 0 || result_number(row, "enforced.p99") > SATURATED_MS ||
@@ -107,6 +118,12 @@ void verdict_judge_row(json_t *row, const struct fault *fault, const struct benc
     enum verdict verdict = json_array_size(reasons) > 0 ? VERDICT_FAIL : VERDICT_PASS;
     if (fault != NULL && fault->target != TARGET_NONE)
         check_latencies(row, fault, targets, reasons);
+    if (result_is(row, "profile", RESULT_RUNNING_CLUSTER)) {
+        if (targets->has_p50 && check_absolute_latency(row, "p50", targets->p50_ms, reasons))
+            verdict = VERDICT_FAIL;
+        if (targets->has_p99 && check_absolute_latency(row, "p99", targets->p99_ms, reasons))
+            verdict = VERDICT_FAIL;
+    }
     /* Without its sessions, a revocation could not be verified. */
     if (verdict == VERDICT_PASS && (json_array_size(reasons) > 0 || result_number(row, "omitted_sessions") > 0))
         verdict = bottleneck != NULL ? VERDICT_INCONCLUSIVE : VERDICT_FAIL;
@@ -122,7 +139,7 @@ struct totals {
     unsigned judged, by_verdict[ARRAY_LEN(verdict_names)];
     double revocations, unenforced, checks, wrong_denials, wrong_terminations;
     const json_t *baseline; /* The first row of Lapse, which has no fault unless --faults omits "none". */
-    const json_t *slowest;  /* The row with the highest maximum among the node failures of the baseline's profile. */
+    const json_t *slowest;  /* The fault or incident of the baseline's profile with the highest maximum. */
 };
 
 static void add_row(struct totals *totals, const json_t *row)
@@ -172,14 +189,29 @@ static json_t *describe_latency(const struct totals *totals)
     if (totals->slowest == NULL)
         return json_sprintf("A revocation was enforced after a median of %s ms%s.", p50, floor_text);
     result_format_ms(result_number(totals->slowest, "enforced.max"), other);
-    /* The cause of an incident in a running cluster is unknown. */
-    if (result_is(totals->slowest, "fault", "incident"))
-        return json_sprintf(
-            "A revocation was enforced after a median of %s ms%s, and after at most %s ms in the slowest incident.",
-            p50, floor_text, other);
     return json_sprintf("A revocation was enforced after a median of %s ms%s, and after at most %s ms during the "
                         "faults that have a target (%s).",
                         p50, floor_text, other, result_text(totals->slowest, "label"));
+}
+
+/* Describes the latency of a running cluster. Only the cluster's own reports can show that a node has failed. */
+static void describe_running_cluster(const struct totals *totals, json_t *summary)
+{
+    const json_t *row = totals->baseline;
+    char text[3][RESULT_TEXT_SIZE];
+    json_array_append_new(
+        summary, json_sprintf("A revocation was enforced after a median of %s ms, a p99 of %s ms, and at most %s ms.%s",
+                              result_format_ms(result_number(row, "enforced.p50"), text[0]),
+                              result_format_ms(result_number(row, "enforced.p99"), text[1]),
+                              result_format_ms(result_number(row, "enforced.max"), text[2]),
+                              result_get(row, "targets") == NULL ? " No latency target was set." : ""));
+    if (result_get(row, "observation") == NULL) /* The result is from 0.6.0. */
+        return;
+    json_array_append_new(summary, json_sprintf("Cluster status during the run: %s.", result_text(row, "observation")));
+    if (totals->slowest != NULL)
+        json_array_append_new(summary, json_sprintf("The slowest incident started at %.1f s (%s).",
+                                                    result_number(totals->slowest, "start") / 1000,
+                                                    result_text(totals->slowest, "observation")));
 }
 
 static json_t *describe_counts(const struct totals *totals)
@@ -207,7 +239,10 @@ enum verdict verdict_conclude(json_t *result)
                                                                                : VERDICT_PASS;
     json_t *summary = json_pack("[o]", describe_verdict(&totals, verdict, n_errors));
     if (totals.baseline != NULL) {
-        json_array_append_new(summary, describe_latency(&totals));
+        if (result_is(totals.baseline, "profile", RESULT_RUNNING_CLUSTER))
+            describe_running_cluster(&totals, summary);
+        else
+            json_array_append_new(summary, describe_latency(&totals));
         json_array_append_new(summary, describe_counts(&totals));
     }
     json_object_set_new(result, "verdict",

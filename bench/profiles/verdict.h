@@ -9,7 +9,10 @@
  * The margin is kill_ms or freeze_ms if that is set, and otherwise the fault's own. The repair has no target.
  *
  * The benchmark's own delays can only add latency. If the benchmark was the bottleneck, a target that was met is
- * therefore still met, but a missed latency target makes the row inconclusive. */
+ * therefore still met, but a missed latency target makes the row inconclusive.
+ *
+ * The floor of a running cluster is unknown, so p50_ms and p99_ms are absolute there, and apply only if they were
+ * given. Such a row fails if it misses one of them by more than the generator's lag. */
 #ifndef LAPSE_BENCH_PROFILES_VERDICT_H
 #define LAPSE_BENCH_PROFILES_VERDICT_H
 

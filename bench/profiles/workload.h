@@ -11,6 +11,8 @@
 #ifndef LAPSE_BENCH_PROFILES_WORKLOAD_H
 #define LAPSE_BENCH_PROFILES_WORKLOAD_H
 
+#include "base/bytes.h"
+#include "bench/harness/stall.h"
 #include "bench/lapse/fleet.h"
 #include "bench/scenarios/scenario.h"
 
@@ -68,6 +70,15 @@ struct workload_ops {
 static inline int64_t workload_due_ns(const struct workload *workload, uint32_t i)
 {
     return workload->start_ns + i * BENCH_NS_PER_S / workload->rate;
+}
+
+/* Returns the times of one stage of the last round. The caller frees them. */
+static inline struct stall_item *workload_stage_items(const struct workload *workload, enum stage stage)
+{
+    struct stall_item *items = mem_calloc(workload->n_revocations + 1, sizeof *items);
+    for (uint32_t i = 0; i < workload->n_revocations; i++)
+        items[i] = (struct stall_item){workload->revocations[i].due_ns, workload->revocations[i].stage_ns[stage]};
+    return items;
 }
 
 /* Creates the grants, starts the enforcement points, and starts the bystanders' checks. */

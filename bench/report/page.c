@@ -187,13 +187,14 @@ static const struct table tables[] = {
       COST_COLUMN,
       BYSTANDER_COLUMNS,
       RESULT_COLUMN}},
-    {"running cluster",
+    {RESULT_RUNNING_CLUSTER,
      "Running cluster",
      is_of_profile,
      "The benchmark injected no fault. An incident is a period in which revocations took at least 50 ms and four times "
-     "their usual latency.",
+     "their usual latency. Its label has the elections and the conditions that the nodes reported at that time.",
      {{"Period", "label", format_text},
       ENFORCED_COLUMN,
+      {"Target, ms", "targets", format_targets},
       {"Samples", "enforced.n", format_count},
       BYSTANDER_COLUMNS,
       {"Elections", "needless_elections", format_elections},
@@ -480,24 +481,31 @@ static void write_environment(FILE *out, const json_t *result)
     html_facts_end(out);
 }
 
+static void write_plot(FILE *out, void (*draw)(FILE *out, const json_t *result), const json_t *result)
+{
+    fputs("<div class=\"plot\" tabindex=\"0\">", out);
+    draw(out, result);
+    fputs("</div>\n", out);
+}
+
 static void write_html(FILE *out, const json_t *result)
 {
     const char *verdict = result_text(result, "verdict.result");
+    const bool is_running_cluster = result_is_running_cluster(result);
     char text[TEXT_SIZE];
-    html_begin(out, "Revocation latency under node failure");
+    html_begin(out, is_running_cluster ? "Revocation latency of a running cluster"
+                                       : "Revocation latency under node failure");
     fprintf(out, "<div class=\"verdict %s\"><b>Verdict: ", strcmp(verdict, "pass") == 0 ? "good" : "bad");
     html_text(out, verdict);
     fputs("</b>", out);
     html_paragraph(out, format_summary(result, text));
     write_problems(out, result, html_paragraph);
-    fputs("</div>\n<div class=\"plot\" tabindex=\"0\">", out);
-    page_plot(out, result);
     fputs("</div>\n", out);
-    if (timeline_plot_has_rows(result)) {
-        fputs("<div class=\"plot\" tabindex=\"0\">", out);
-        timeline_plot(out, result);
-        fputs("</div>\n", out);
-    }
+    /* A running cluster has no faults to compare. A result of 0.6.0 has no timeline. */
+    if (!is_running_cluster || !timeline_plot_has_rows(result))
+        write_plot(out, page_plot, result);
+    if (timeline_plot_has_rows(result))
+        write_plot(out, timeline_plot, result);
     for (const struct table *table = tables; table < tables + ARRAY_LEN(tables); table++) {
         if (!has_rows(table, result))
             continue;

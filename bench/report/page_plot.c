@@ -32,7 +32,8 @@ static void draw_row(FILE *out, const json_t *row, double y)
                  max = result_number(samples, "max");
     const char *colour = svg_choose_colour(row);
     char text[3 * RESULT_TEXT_SIZE], numbers[2][RESULT_TEXT_SIZE];
-    svg_draw_text(out, SYSTEM_LEFT, y, "start", result_format_system(row, text));
+    if (!result_is(row, "profile", RESULT_RUNNING_CLUSTER)) /* The label of an incident needs this column too. */
+        svg_draw_text(out, SYSTEM_LEFT, y, "start", result_format_system(row, text));
     if (samples == NULL)
         return;
     if (result_number(row, "floor") >= 1)

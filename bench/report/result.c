@@ -38,6 +38,11 @@ const char *result_main_stage(const json_t *row)
     return result_is(row, "system", "lapse") ? "enforced" : "first";
 }
 
+bool result_is_running_cluster(const json_t *result)
+{
+    return result_is(json_array_get(result_get(result, "rows"), 0), "profile", RESULT_RUNNING_CLUSTER);
+}
+
 bool result_starts_group(const json_t *result, const json_t *row)
 {
     const json_t *first;

@@ -12,6 +12,8 @@
 /* The schema of 0.6.0. Its results can be rendered, but their floor and their samples have other definitions. */
 #define RESULT_SCHEMA_PREVIOUS "lapse-bench-report/2"
 #define RESULT_TEXT_SIZE 64
+/* The profile of a measurement with --endpoints. */
+#define RESULT_RUNNING_CLUSTER "running cluster"
 
 /* These return NULL, 0 and "" if the member is absent or null. */
 json_t *result_get(const json_t *json, const char *path);
@@ -23,6 +25,9 @@ const char *result_string(const json_t *value);
 bool result_is(const json_t *json, const char *path, const char *text);
 /* Returns the member that names the main stage of a row: "enforced" for Lapse, and "first" for a peer. */
 const char *result_main_stage(const json_t *row);
+/* Returns whether the result is that of a running cluster. Its first row then has all revocations, and each further
+ * row is an incident. */
+bool result_is_running_cluster(const json_t *result);
 /* Returns whether no earlier row of the result has the label of this row. */
 bool result_starts_group(const json_t *result, const json_t *row);
 

@@ -1,7 +1,9 @@
 #include "bench/report/timeline_plot.h"
 
 #include <math.h>
+#include <stdlib.h>
 
+#include "base/bytes.h"
 #include "bench/report/result.h"
 #include "bench/report/svg.h"
 
@@ -14,8 +16,15 @@
 #define AREA_TOP 42
 #define AREA_WIDTH 230
 #define AREA_HEIGHT 120
-#define TIME_TICKS_MAX 5
+#define PIXELS_PER_TICK 46
+/* A running cluster has one wide area, followed by one line for each incident. */
+#define WIDE_AREA_TOP 68
+#define WIDE_AREA_WIDTH 820
+#define WIDE_AREA_HEIGHT 240
+#define LEGEND_GAP 40
+#define LINE_HEIGHT 17
 
+#define TITLE "Every revocation against time"
 #define FAULT_COLOUR "#d55e00"
 /* The opacity of a time at which the fault lasted in all rounds. */
 #define FAULT_OPACITY 0.16
@@ -24,6 +33,7 @@ struct panel {
     FILE *out;
     const json_t *row;
     double left, top;      /* The upper left corner of the area. */
+    int width, height;     /* The size of the area. */
     double from_ms, to_ms; /* The range of the time axis. */
 };
 
@@ -34,12 +44,12 @@ static double due_ms(const json_t *row, const json_t *round, size_t i)
 
 static double time_position(const struct panel *panel, double ms)
 {
-    return panel->left + AREA_WIDTH * fmin(fmax((ms - panel->from_ms) / (panel->to_ms - panel->from_ms), 0), 1);
+    return panel->left + panel->width * fmin(fmax((ms - panel->from_ms) / (panel->to_ms - panel->from_ms), 0), 1);
 }
 
 static double latency_position(const struct panel *panel, double ms)
 {
-    return panel->top + AREA_HEIGHT * (1 - svg_scale_latency(ms));
+    return panel->top + panel->height * (1 - svg_scale_latency(ms));
 }
 
 static void find_time_range(struct panel *panel)
@@ -55,16 +65,16 @@ static void find_time_range(struct panel *panel)
 
 static void draw_axes(const struct panel *panel)
 {
-    const double bottom = panel->top + AREA_HEIGHT;
+    const double bottom = panel->top + panel->height;
     char text[RESULT_TEXT_SIZE];
     for (int i = 0; i <= SVG_DECADES; i++) {
         const double y = latency_position(panel, pow(10, i));
-        svg_draw_line(panel->out, panel->left, y, panel->left + AREA_WIDTH, y, SVG_GRID, 1);
+        svg_draw_line(panel->out, panel->left, y, panel->left + panel->width, y, SVG_GRID, 1);
         svg_draw_text(panel->out, panel->left - 5, y, "end", svg_decade_labels[i]);
     }
     /* The step is 1, 2 or 5 times a power of ten. */
     double step_ms = 1000;
-    for (int i = 0; panel->to_ms / step_ms > TIME_TICKS_MAX; i++)
+    for (int i = 0; panel->to_ms / step_ms > panel->width / PIXELS_PER_TICK; i++)
         step_ms *= i % 3 == 1 ? 2.5 : 2;
     for (int i = 0; i * step_ms <= panel->to_ms; i++) {
         const double x = time_position(panel, i * step_ms);
@@ -85,16 +95,17 @@ static void draw_fault(const struct panel *panel)
         fprintf(panel->out,
                 "<rect x=\"%.1f\" y=\"%.0f\" width=\"%.1f\" height=\"%d\" fill=\"" FAULT_COLOUR
                 "\" opacity=\"%.3f\"/>\n",
-                x, panel->top, time_position(panel, result_number(round, "repair")) - x, AREA_HEIGHT,
+                x, panel->top, time_position(panel, result_number(round, "repair")) - x, panel->height,
                 FAULT_OPACITY / (double)json_array_size(rounds));
-    svg_draw_line(panel->out, x, panel->top, x, panel->top + AREA_HEIGHT, FAULT_COLOUR, 1);
+    svg_draw_line(panel->out, x, panel->top, x, panel->top + panel->height, FAULT_COLOUR, 1);
 }
 
 /* Draws one dot for all revocations at the same pixel, which limits the size of the file. A revocation that never
  * completed is drawn at the upper edge. */
 static void draw_revocations(const struct panel *panel)
 {
-    bool is_drawn[AREA_WIDTH + 1][AREA_HEIGHT + 1] = {0};
+    const long stride = panel->height + 1;
+    bool *is_drawn = mem_calloc((size_t)((panel->width + 1) * stride), sizeof *is_drawn);
     const json_t *round, *latency;
     fprintf(panel->out, "<path stroke=\"%s\" stroke-width=\"2.5\" stroke-linecap=\"round\" d=\"",
             svg_choose_colour(panel->row));
@@ -104,18 +115,20 @@ static void draw_revocations(const struct panel *panel)
             const double ms = json_is_number(latency) ? json_number_value(latency) : INFINITY;
             const long x = lround(time_position(panel, due_ms(panel->row, round, i++)) - panel->left);
             const long y = lround(latency_position(panel, ms) - panel->top);
-            if (!is_drawn[x][y])
+            if (!is_drawn[x * stride + y])
                 fprintf(panel->out, "M%.0f %.0fh.1", panel->left + (double)x, panel->top + (double)y);
-            is_drawn[x][y] = true;
+            is_drawn[x * stride + y] = true;
         }
     }
     fputs("\"/>\n", panel->out);
+    free(is_drawn);
 }
 
 static void draw_panel(FILE *out, const json_t *row, int index)
 {
     const int column = index % COLUMNS, line = index / COLUMNS;
-    struct panel panel = {out, row, column * PANEL_WIDTH + AREA_LEFT, HEAD + line * PANEL_HEIGHT + AREA_TOP};
+    struct panel panel = {
+        out, row, column * PANEL_WIDTH + AREA_LEFT, HEAD + line * PANEL_HEIGHT + AREA_TOP, AREA_WIDTH, AREA_HEIGHT};
     char system[RESULT_TEXT_SIZE];
     find_time_range(&panel);
     fputs("<g font-weight=\"bold\">", out);
@@ -151,10 +164,49 @@ bool timeline_plot_has_rows(const json_t *result)
     return draw_panels(NULL, result) > 0;
 }
 
+/* Shades an incident, writes its number above the area, and its label in line `number` below the area. */
+static void draw_incident(const struct panel *panel, const json_t *incident, size_t number)
+{
+    const double left = time_position(panel, result_number(incident, "start"));
+    const double width = fmax(time_position(panel, result_number(incident, "end")) - left, 3);
+    const double y = panel->top + panel->height + LEGEND_GAP + (double)(number - 1) * LINE_HEIGHT;
+    char text[RESULT_TEXT_SIZE];
+    fprintf(panel->out,
+            "<rect x=\"%.1f\" y=\"%.0f\" width=\"%.1f\" height=\"%d\" fill=\"" FAULT_COLOUR "\" opacity=\"%.3f\"/>\n",
+            left, panel->top, width, panel->height, FAULT_OPACITY);
+    snprintf(text, sizeof text, "%zu", number);
+    svg_draw_text(panel->out, left + width / 2, panel->top - 10, "middle", text);
+    svg_draw_text(panel->out, panel->left - 8, y, "end", text);
+    svg_draw_text(panel->out, panel->left, y, "start", result_text(incident, "label"));
+}
+
+static void draw_running_cluster(FILE *out, const json_t *rows)
+{
+    const size_t n_incidents = json_array_size(rows) - 1;
+    struct panel panel = {out, json_array_get(rows, 0), AREA_LEFT, WIDE_AREA_TOP, WIDE_AREA_WIDTH, WIDE_AREA_HEIGHT};
+    find_time_range(&panel);
+    svg_begin(out, TITLE, WIDE_AREA_TOP + WIDE_AREA_HEIGHT + LEGEND_GAP + (double)n_incidents * LINE_HEIGHT);
+    svg_draw_text(out, 8, 12, "start",
+                  "A dot is the time until one revocation is enforced. Its horizontal position is the time at which it "
+                  "was due.");
+    svg_draw_text(out, 8, 29, "start",
+                  "A shaded period is an incident. Its label has the elections and the conditions that the nodes "
+                  "reported at that time.");
+    draw_axes(&panel);
+    for (size_t i = 1; i <= n_incidents; i++)
+        draw_incident(&panel, json_array_get(rows, i), i);
+    draw_revocations(&panel);
+    svg_end(out);
+}
+
 void timeline_plot(FILE *out, const json_t *result)
 {
+    if (result_is_running_cluster(result)) {
+        draw_running_cluster(out, result_get(result, "rows"));
+        return;
+    }
     const int lines = (draw_panels(NULL, result) + COLUMNS - 1) / COLUMNS;
-    svg_begin(out, "Every revocation against time", HEAD + lines * PANEL_HEIGHT);
+    svg_begin(out, TITLE, HEAD + lines * PANEL_HEIGHT);
     svg_draw_text(out, 8, 12, "start",
                   "A dot is the time until one revocation is enforced (Lapse), or until one deletion is committed "
                   "(other systems).");

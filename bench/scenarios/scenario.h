@@ -9,6 +9,7 @@
  * default. */
 struct bench_targets {
     uint32_t p50_ms, p99_ms, kill_ms, freeze_ms, denials, terminations;
+    bool has_p50, has_p99; /* The flag was given. The defaults do not apply to a running cluster. */
 };
 
 /* Settings from the command line. A scenario uses those that its help lists. 0 or NULL selects the scenario's

@@ -17,7 +17,7 @@ import xml.etree.ElementTree
 
 import pytest
 
-from tests.support.harness import BUILD, ROOT, Cluster, run
+from tests.support.harness import BUILD, ROOT, Cluster, eventually, run
 
 pytestmark = [pytest.mark.no_sanitizer, pytest.mark.slow]
 
@@ -63,7 +63,8 @@ class ReportTest(unittest.TestCase):
         self.assertEqual(self.result["verdict"]["result"], verdict)
         self.assertTrue(out.startswith(f"Verdict: {verdict}."), out)
         self.assertNotRegex(self.page, r"<script|<link|src=|href=|url\(|\b(nan|inf)\b")
-        _, self.timeline = map(xml.etree.ElementTree.fromstring, re.findall(r"<svg.*?</svg>", self.page, re.S))
+        *plots, self.timeline = map(xml.etree.ElementTree.fromstring, re.findall(r"<svg.*?</svg>", self.page, re.S))
+        self.assertEqual(len(plots), 0 if "--endpoints" in process.args else 1)
         for sentence in self.result["verdict"]["summary"]:
             self.assertIn(html.escape(sentence), self.page.partition("<svg")[0])
         self.assertNotIn("<table", self.page.partition("<details>")[0])
@@ -154,12 +155,20 @@ class ReportTest(unittest.TestCase):
         self.wait_for_output(process, "from now on")
         return process
 
+    def wait_for_revocations(self, cluster):
+        revoked = {"states": ["REVOKED"]}
+        eventually("the workload runs", lambda: cluster.grants("operator", "List", filter=revoked).grants)
+
     def test_a_running_cluster_loses_its_leader_without_harm(self):
         with Cluster() as cluster:
             leader = cluster.leader()
-            process = self.start_on(cluster, "--rate", "20", "--duration", "3s", "--lease", "12s")
+            process = self.start_on(
+                cluster, "--rate", "20", "--duration", "3s", "--lease", "12s", "--target-p99", "62s"
+            )
             leader.kill()
             row = self.finish(process, 0)[0]
+            self.assertEqual(row["targets"], {"p99": 62_000})
+            self.assertLessEqual({"election", f"node {leader.id} unreachable"}, set(row["reported"]))
             self.check_verified(row)
             self.assertEqual(row["enforced"]["n"], 60)
             self.assertEqual(cluster.output("operator", "exposures", "--output", "id"), "")
@@ -179,7 +188,40 @@ class ReportTest(unittest.TestCase):
             self.assertGreaterEqual(row["wrong_terminations"], 3 * 10, "every bystander loses its sessions")
             self.assertEqual(row["revocations"], 120)
             self.assertGreaterEqual(max(incident["enforced"]["max"] for incident in incidents), 2000)
-            self.assertIn("ms in the slowest incident.", self.page)
+            self.assertIn("The slowest incident started at", self.page)
+
+    def test_an_incident_is_labelled_with_the_node_that_the_cluster_reports(self):
+        with Cluster() as cluster:
+            victim, bystander, _ = cluster.nodes
+            process = self.start_on(cluster, "--rate", "20", "--duration", "10s", "--lease", "12s")
+            self.wait_for_revocations(cluster)
+            bystander.pause()
+            victim.kill()
+            with self.assertRaises(subprocess.TimeoutExpired):  # No revocation can complete during this time.
+                process.wait(3)
+            bystander.resume()
+            row, *incidents = self.finish(process, 0)
+            labels = [incident["label"] for incident in incidents]
+            self.assertTrue([label for label in labels if f"node {victim.id} unreachable" in label], labels)
+            self.assertLessEqual(set(labels), {text.text for text in self.timeline.findall("{*}text")})
+            self.assertEqual(len(self.timeline.findall("{*}rect[@opacity]")), len(incidents))
+            schema = (ROOT / "docs/reference/benchmark-reports.md").read_text()
+            self.assertEqual([name for name in {*row, *incidents[0]} if f"`{name}`" not in schema], [])
+
+    def test_a_pause_of_the_benchmark_is_no_node_failure_and_a_missed_target_fails(self):
+        with Cluster() as cluster:
+            process = self.start_on(
+                cluster, "--rate", "20", "--duration", "8s", "--lease", "12s", "--target-p99", "1ms"
+            )
+            self.wait_for_revocations(cluster)
+            process.send_signal(signal.SIGSTOP)
+            with self.assertRaises(subprocess.TimeoutExpired):
+                process.wait(2)
+            process.send_signal(signal.SIGCONT)
+            row, *incidents = self.finish(process, FAIL)
+            self.assertRegex(row["reasons"][0], "^p99 is .* above the target")
+            self.assertIn("the benchmark itself was delayed", " ".join(each["label"] for each in incidents))
+            self.assertNotRegex(self.page, "unreachable|killed|node failure")
 
     if shutil.which("etcd"):  # etcd is optional, so the test does not count as skipped without it.
 

@@ -93,6 +93,27 @@ Test(verdict, a_latency_that_the_benchmark_may_have_caused_is_no_result)
     expect_result(TARGET_NONE, "{\"omitted_sessions\": 1}", "inconclusive");
 }
 
+/* Judges a running cluster on a busy machine, with a p50 of 20 ms and a p99 of 100 ms. */
+static void expect_running_result(struct bench_targets given, int lag_ms, const char *expected)
+{
+    json_t *row =
+        json_pack("{s:s,s:s,s:{s:i,s:i},s:{s:i},s:{s:i}}", "system", "lapse", "profile", RESULT_RUNNING_CLUSTER,
+                  "enforced", "p50", 20, "p99", 100, "generator_lag", "p99", lag_ms, "cpu", "other", CORES);
+    verdict_judge_row(row, NULL, &given, CORES);
+    expect_str_eq(result_text(row, "result"), expected, "p50 %u, p99 %u", given.p50_ms, given.p99_ms);
+    json_decref(row);
+}
+
+Test(verdict, a_running_cluster_has_only_the_given_targets_and_they_are_absolute)
+{
+    expect_running_result(targets, 0, "pass");
+    expect_running_result((struct bench_targets){.p50_ms = 20, .p99_ms = 100, .has_p50 = true, .has_p99 = true}, 0,
+                          "pass");
+    expect_running_result((struct bench_targets){.p50_ms = 19, .has_p50 = true}, 0, "fail");
+    expect_running_result((struct bench_targets){.p99_ms = 50, .has_p99 = true}, 49, "fail");
+    expect_running_result((struct bench_targets){.p99_ms = 50, .has_p99 = true}, 50, "inconclusive");
+}
+
 static enum verdict conclude(const char *text)
 {
     json_t *result = json_loads(text, 0, NULL);
