@@ -1,8 +1,8 @@
 /* Writes the evidence document, including the checks that show which evidence is present and which is missing.
  *
  * A check is PRESENT, MISSING, OPEN (still in progress) or NOT_NEEDED. Enforcement and tool calls may also be
- * NOT_ENDED, a gateway may be ADVISORY, and a resolved exposure may be ATTESTED. The evidence is complete if no check
- * is MISSING or OPEN, and no exposure is open. */
+ * NOT_ENDED, a gateway may be ADVISORY, a resolved exposure may be ATTESTED, and uses without a session are COUNTED.
+ * The evidence is complete if no check is MISSING or OPEN, and no exposure is open. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +16,7 @@
 #include "client/audit/reports/exposure_trail.h"
 #include "client/audit/reports/session_end.h"
 #include "client/audit/reports/task_timeline.h"
+#include "client/audit/reports/use_sum.h"
 #include "proto/api/schema_index.h"
 
 #define DETAIL 512
@@ -195,6 +196,33 @@ static void check_sessions(struct checks *checks, const struct grant_evidence *e
               : evidence->end == NULL ? "OPEN"
                                       : "MISSING",
               n == 0 ? "no enforcement point reported a session" : detail);
+}
+
+/* Returns the number of uses for which the records have no session of their own. Each point is compared separately,
+ * because a point reports its uses later than its sessions. */
+static int64_t count_uses_without_session(const struct grant_evidence *evidence)
+{
+    json_t *sessions_by_point = json_object(), *item;
+    const char *key;
+    int64_t n = 0;
+    json_object_foreach (evidence->sessions, key, item) {
+        const char *point = audit_text(item, "point");
+        json_object_set_new(sessions_by_point, point,
+                            json_integer(json_integer_value(json_object_get(sessions_by_point, point)) + 1));
+    }
+    json_object_foreach (audit_member(evidence->use, "points"), key, item)
+        n += max_i64(0, audit_number(item, "count") - json_integer_value(json_object_get(sessions_by_point, key)) -
+                            audit_number(json_object_get(evidence->summarized, key), "sessions"));
+    json_decref(sessions_by_point);
+    return n;
+}
+
+static void check_counted_uses(struct checks *checks, const struct grant_evidence *evidence)
+{
+    const int64_t n = count_uses_without_session(evidence);
+    char detail[USE_SUM_TEXT_SIZE];
+    if (n > 0)
+        check_add(checks, USE_SUM_CHECK, "COUNTED", use_sum_describe_counted(n, detail));
 }
 
 /* Returns true if the records have the resolution of the session's exposure. */
@@ -575,8 +603,9 @@ json_t *evidence_document(const struct grant_evidence *evidence, const struct ev
                           int64_t generated_ms)
 {
     static void (*const all[])(struct checks *, const struct grant_evidence *) = {
-        check_request, check_policy,     check_decision,    check_access,    check_end,    check_sessions,
-        check_calls,   check_statements, check_enforcement, check_exposures, check_review, check_timeline};
+        check_request,   check_policy,       check_decision, check_access,     check_end,
+        check_sessions,  check_counted_uses, check_calls,    check_statements, check_enforcement,
+        check_exposures, check_review,       check_timeline};
     struct checks checks = {json_array(), true, false};
     CHECK(evidence->grant != NULL);
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
@@ -595,6 +624,7 @@ json_t *evidence_document(const struct grant_evidence *evidence, const struct ev
     CHECK(document != NULL);
     json_object_set_new(document, "summarized_sessions", summarized_sessions_json(evidence));
     json_object_set(document, "use", evidence->use);
+    json_object_set_new(document, "uses_without_session", json_integer(count_uses_without_session(evidence)));
     json_object_set_new(document, "exposures", exposures_json(evidence));
     if (evidence->task != NULL)
         task_timeline_extend(evidence->task, proof, document);

@@ -15,6 +15,7 @@
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/reports/audit_evidence_internal.h"
 #include "client/audit/reports/calls.h"
+#include "client/audit/reports/use_sum.h"
 
 #define DETAIL 1024
 /* Maximum number of findings that are listed individually for the task's grants other than its first. */
@@ -172,6 +173,7 @@ struct joining {
     json_t *grants, *timeline, *sessions, *summarized;
     json_t *seen; /* The enforcement entries and findings already added, which many grants have in common. */
     size_t faults;
+    int64_t uses_without_session;
     bool complete, not_ended;
 };
 
@@ -229,7 +231,14 @@ static void join_grant(struct joining *joining, const json_t *of_grant)
         json_object_set(session, "resource", audit_member(grant, "resource"));
         json_array_append(joining->sessions, session);
     }
+    joining->uses_without_session += audit_number(of_grant, "uses_without_session");
     join_timeline(joining, of_grant);
+}
+
+/* Returns whether the task has one check of this name for all its grants, which check_task adds. */
+static bool is_summed(const char *what)
+{
+    return strcmp(what, "Calls") == 0 || strcmp(what, USE_SUM_CHECK) == 0;
 }
 
 /* Returns whether another grant had the same finding, and marks it as reported. */
@@ -251,7 +260,7 @@ static void join_checks(struct joining *joining, const json_t *of_grant)
     json_array_foreach (audit_member(of_grant, "checks"), i, check) {
         const char *status = audit_text(check, "status"), *what = audit_text(check, "what");
         if ((strcmp(status, "PRESENT") == 0 && strcmp(what, "Enforcement") != 0) || strcmp(status, "NOT_NEEDED") == 0 ||
-            strcmp(what, "Calls") == 0 || (is_live && strcmp(status, "OPEN") == 0) || is_duplicate(joining, check) ||
+            is_summed(what) || (is_live && strcmp(status, "OPEN") == 0) || is_duplicate(joining, check) ||
             ++joining->faults > FAULTS_DISPLAYED)
             continue;
         snprintf(detail, sizeof detail, "grant %s: %s", audit_text(of_grant, "evidence"), audit_text(check, "detail"));
@@ -265,7 +274,7 @@ static void begin_checks(struct joining *joining)
     json_t *checks = audit_member(joining->document, "checks");
     for (size_t i = json_array_size(checks); i-- > 0;) {
         const json_t *check = json_array_get(checks, i);
-        if (strcmp(audit_text(check, "status"), "NOT_NEEDED") == 0 || strcmp(audit_text(check, "what"), "Calls") == 0)
+        if (strcmp(audit_text(check, "status"), "NOT_NEEDED") == 0 || is_summed(audit_text(check, "what")))
             json_array_remove(checks, i);
         else
             (void)is_duplicate(joining, check);
@@ -291,6 +300,8 @@ static void check_task(struct joining *joining, const struct task_timeline *time
     if (calls.ended + calls.cancel_requested > 0)
         add_check(joining, "Calls", calls.cancel_requested > 0 && joining->not_ended ? "NOT_ENDED" : "PRESENT",
                   call_sum_text(&calls, detail));
+    if (joining->uses_without_session > 0)
+        add_check(joining, USE_SUM_CHECK, "COUNTED", use_sum_describe_counted(joining->uses_without_session, detail));
     if (joining->faults > FAULTS_DISPLAYED) {
         snprintf(detail, sizeof detail, "findings not shown: %zu; run `lapse evidence` with the ID of each grant",
                  joining->faults - FAULTS_DISPLAYED);
@@ -351,6 +362,7 @@ void task_timeline_extend(const struct task_timeline *timeline, const struct evi
     json_object_set_new(document, "timeline", evidence_sorted(joining.timeline, by_revision));
     json_object_set_new(document, "sessions", evidence_sorted(joining.sessions, evidence_compare_sessions));
     json_object_set_new(document, "summarized_sessions", joining.summarized);
+    json_object_set_new(document, "uses_without_session", json_integer(joining.uses_without_session));
     json_object_set_new(document, "complete", json_boolean(joining.complete));
     json_object_set_new(document, "not_ended", json_boolean(joining.not_ended));
     json_decref(joining.seen);

@@ -1,6 +1,7 @@
 #include "client/audit/reports/use_sum.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
@@ -47,4 +48,13 @@ void use_sum_layout(struct layout *layout, const json_t *sum, const char *none)
             layout_fact(layout, "Use", "%" PRId64 " times at %s, from %s to %s", audit_number(use, "count"), point,
                         first, audit_clock(audit_number(use, "last_ms"), last));
     }
+}
+
+const char *use_sum_describe_counted(int64_t n, char out[USE_SUM_TEXT_SIZE])
+{
+    snprintf(out, USE_SUM_TEXT_SIZE,
+             "%" PRId64 " use%s only counted, because checks and short sessions (under 5 s by default) have no "
+             "record of their own",
+             n, n == 1 ? " was" : "s were");
+    return out;
 }

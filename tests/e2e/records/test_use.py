@@ -69,7 +69,10 @@ class Use(UseCase):
             self.documented("USE_RECORDED", first),
             r"(?s)times used +350\n +first use .*\n +last use .*USE_RECORDED.* at web",
         )
-        self.assertIn("7 times at web, from", self.cluster.lapse("dev1", "evidence", revoked, code=None).stdout)
+        self.assertRegex(
+            self.cluster.lapse("dev1", "evidence", revoked, code=None).stdout,
+            r"(?s)The evidence is.*Short sessions: 7 uses were only counted.*Requester.*7 times at web, from",
+        )
         self.assertIn(
             "7 times at web, from", self.cluster.output("auditor", "audit", "who", "web/revoked", "--from", "-1h")
         )

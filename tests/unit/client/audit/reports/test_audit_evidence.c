@@ -305,6 +305,37 @@ Test(evidence, G9_many_sessions_are_summarized_or_listed_and_the_end_is_always_s
     }
 }
 
+static void add_uses(struct grant_evidence *evidence, uint64_t revision, const char *point, int count)
+{
+    add_record(evidence, revision,
+               json_pack("{s:s, s:{s:s, s:s, s:i}}", "type", "EVENT_USE_RECORDED", "use", "grant_id", "g1", "point",
+                         point, "count", count));
+}
+
+Test(evidence, G9_uses_without_a_session_are_reported_as_only_counted)
+{
+    enum { SESSIONS = EVIDENCE_SESSIONS_LISTED + 10 };
+    struct grant_evidence *evidence = busy_grant(SESSIONS, false);
+    add_uses(evidence, 1000, "a", SESSIONS - 5);
+    add_uses(evidence, 1001, "b.example", 1);
+    json_t *document = evidence_document(evidence, &proof, T0);
+    expect_check_detail(document, "Short sessions", "1 use was only counted");
+    json_decref(document);
+    add_uses(evidence, 1002, "a", 5 + 2);
+    document = evidence_document(evidence, &proof, T0);
+    expect_check_status(document, "Short sessions", "COUNTED");
+    expect_eq(audit_number(document, "uses_without_session"), 3);
+    json_decref(document);
+    evidence_free(evidence);
+
+    evidence = busy_grant(SESSIONS, false);
+    add_uses(evidence, 1000, "a", SESSIONS);
+    document = evidence_document(evidence, &proof, T0);
+    expect_check_status(document, "Short sessions", "no such check");
+    json_decref(document);
+    evidence_free(evidence);
+}
+
 Test(evidence, G9_a_summary_hides_no_finding)
 {
     struct grant_evidence *evidence = busy_grant(EVIDENCE_SESSIONS_LISTED, false);
