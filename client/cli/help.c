@@ -3,9 +3,12 @@
 
 #include <string.h>
 
+#include "base/bytes.h"
 #include "client/cli/executable.h"
 
-#define NAME_WIDTH 21
+/* Widths of the column of names, for all commands and for those of the first section. */
+#define NAME_WIDTH 28
+#define EVERYDAY_NAME_WIDTH 7
 
 static void print_exits(FILE *out)
 {
@@ -14,47 +17,56 @@ static void print_exits(FILE *out)
         fprintf(out, "  %-4d%s\n", exit->code, exit->text);
 }
 
-static void print_summary(FILE *out, const struct cli_command *command)
+static void print_summary(FILE *out, const struct cli_command *command, int name_width)
 {
-    fprintf(out, "  %-28s  %s\n", command->name, command->summary);
+    fprintf(out, "  %-*s  %s\n", name_width, command->name, command->summary);
 }
 
-/* Prints one entry, such as "scim  add, list, rotate", for the commands starting at `each` whose names differ only in
- * the last word. Returns the last of these commands. */
-static const struct cli_command *const *print_family(FILE *out, const struct cli_command *const *each)
+/* Returns the length of the name of a command's group, such as "cluster roles" for "cluster roles set". A command with
+ * a name of one word is its own group. */
+static size_t measure_group_name(const char *name)
 {
-    const char *name = (*each)->name, *last = strrchr(name, ' ');
-    const size_t len = last == NULL ? 0 : (size_t)(last - name) + 1;
-    char words[512] = "", title[64];
-    int n = 0;
-    for (; len > 0 && each[n] != NULL && strncmp(each[n]->name, name, len) == 0; n++)
-        cstr_append(words, sizeof words, "%s%s", n == 0 ? "" : ", ", each[n]->name + len);
-    if (n > 1)
-        snprintf(title, sizeof title, "%.*s...", (int)len, name);
-    fprintf(out, "  %-*s", NAME_WIDTH, n > 1 ? title : name);
-    cli_print_wrapped(out, n > 1 ? words : (*each)->summary, NAME_WIDTH + 2, NAME_WIDTH + 2);
-    return n > 1 ? each + n - 1 : each;
+    const char *last = strrchr(name, ' ');
+    return last == NULL ? strlen(name) : (size_t)(last - name);
 }
 
+/* Prints the names of the groups of the commands from `first` until before `end`. */
+static void print_group_names(FILE *out, const struct cli_command *const *first, const struct cli_command *const *end)
+{
+    char names[512] = "";
+    struct slice previous = {0};
+    for (const struct cli_command *const *each = first; each < end; each++) {
+        const struct slice group = slice_of((*each)->name, measure_group_name((*each)->name));
+        if (!slice_equal(group, previous))
+            cstr_append(names, sizeof names, "%s%.*s", each == first ? "" : ", ", (int)group.len, (*each)->name);
+        previous = group;
+    }
+    cli_print_wrapped(out, names, 2, fprintf(out, "  "));
+}
+
+/* The short overview must fit in 40 lines, so only the commands of its first section have a summary. */
 void cli_print_overview(FILE *out, bool all)
 {
-    const struct cli_section *section = cli_sections;
+    const struct cli_command *const *first = cli_commands, *const * end;
     fprintf(out,
             "lapse: request, approve and revoke just-in-time access\n\nUsage: lapse COMMAND [FLAGS] [ARGUMENTS]\n");
-    for (const struct cli_command *const *each = cli_commands; *each != NULL; each++) {
-        if (*each == section->first)
-            fprintf(out, "\n%s:\n", section++->title);
-        if (all)
-            print_summary(out, *each);
-        else
-            each = print_family(out, each);
+    for (const struct cli_section *section = cli_sections; section->title != NULL; section++, first = end) {
+        for (end = first; *end != section[1].first;)
+            end++;
+        fprintf(out, "%s%s:\n", all || section <= cli_sections + 1 ? "\n" : "", section->title);
+        if (!all && section != cli_sections) {
+            print_group_names(out, first, end);
+            continue;
+        }
+        for (const struct cli_command *const *each = first; each < end; each++)
+            print_summary(out, *each, all ? NAME_WIDTH : EVERYDAY_NAME_WIDTH);
     }
     if (all) {
         cli_flags_print(out, "Flags for all commands", cli_global_flags);
         print_exits(out);
     }
-    fprintf(out, "\nRun \"lapse help COMMAND\" for details and examples, or \"lapse help --all\" for a summary of "
-                 "every command.\nThe manual: man lapse.\n");
+    fputs("\nRun \"lapse help COMMAND\" for details and examples.\n", out);
+    fputs(all ? "The manual: man lapse.\n" : "Run \"lapse help --all\" for a summary of every command.\n", out);
 }
 
 bool cli_print_group(FILE *out, const char *const *words, int n)
@@ -62,7 +74,7 @@ bool cli_print_group(FILE *out, const char *const *words, int n)
     bool any = false;
     for (const struct cli_command *const *each = cli_commands, *command; (command = *each) != NULL; each++)
         if (cli_name_begins(command->name, words, n)) {
-            print_summary(out, command);
+            print_summary(out, command, NAME_WIDTH);
             any = true;
         }
     if (any)

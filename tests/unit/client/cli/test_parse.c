@@ -439,18 +439,23 @@ static void print_overview(FILE *out, const void *all)
     cli_print_overview(out, all != NULL);
 }
 
-Test(cli, help_begins_with_ten_commands_and_omits_none)
+Test(cli, help_begins_with_ten_commands_fits_in_40_lines_and_omits_no_group)
 {
     char *brief = captured(print_overview, NULL), *all = captured(print_overview, ""), line[80];
+    size_t n_lines = 0;
     expect_eq(cli_sections[0].first, cli_commands[0]);
     expect_eq(cli_sections[1].first, cli_commands[10]);
+    for (const char *at = brief; *at != '\0'; at += strcspn(at, "\n") + 1)
+        n_lines += 1 + (strcspn(at, "\n") > 80); /* A terminal with 80 columns wraps the line. */
+    expect_leq(n_lines, 40);
     for (const struct cli_section *section = cli_sections; section->title != NULL; section++)
         expect_not_null(strstr(brief, section->title), "%s: is its first command in its place?", section->title);
     for (const struct cli_command *const *each = cli_commands; *each != NULL; each++) {
-        const char *last = strrchr((*each)->name, ' ');
-        expect_not_null(strstr(brief, last != NULL ? last : (*each)->name), "%s", (*each)->name);
-        snprintf(line, sizeof line, "\n  %s ", (*each)->name);
-        expect_not_null(strstr(all, line), "%s", (*each)->name);
+        const char *name = (*each)->name, *last = strrchr(name, ' ');
+        snprintf(line, sizeof line, " %.*s", (int)(last != NULL ? (size_t)(last - name) : strlen(name)), name);
+        expect_not_null(strstr(brief, line), "%s", name);
+        snprintf(line, sizeof line, "\n  %s ", name);
+        expect_not_null(strstr(all, line), "%s", name);
     }
     free(brief);
     free(all);
