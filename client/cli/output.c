@@ -324,24 +324,29 @@ void output_grant_view(FILE *out, const struct lapse_grant_view *view)
         output_line(out, "use", "no use on record");
 }
 
-/* Prints that a task has ended. `barrier` belongs to the revocation that ended it. */
-static void output_task_ended(FILE *out, const char *id, const struct lapse_barrier *barrier)
+/* Returns whether the call has ended a task. A task's first grant may have ended long ago, and may no longer be
+ * stored. */
+static bool ends_task(const struct cli *cli, const struct lapse_mutation *done)
 {
-    fprintf(out, "task %s has ended, with %" PRIu64 " %s\n", id, barrier->grants,
-            barrier->grants == 1 ? "grant or request" : "grants and requests");
+    return done->barrier.id != 0 && *done->barrier.grant_id == '\0' && cli->n_operands > 0 &&
+           (done->grant.task_root || *done->grant.id == '\0');
+}
+
+static void print_task_ended(const struct cli *cli, const struct lapse_mutation *done)
+{
+    fprintf(cli->out, "task %s has ended, with %" PRIu64 " %s\n",
+            done->grant.task_root ? done->grant.task_id : cli->operands[0], done->barrier.grants,
+            done->barrier.grants == 1 ? "grant or request" : "grants and requests");
 }
 
 void output_mutation(struct cli *cli, const struct lapse_mutation *done, const char *request_id)
 {
-    /* A task's first grant may have ended long ago, and may no longer be stored. */
-    const bool ends_task = done->barrier.id != 0 && *done->barrier.grant_id == '\0' && cli->n_operands > 0 &&
-                           (done->grant.task_root || *done->grant.id == '\0');
     if (cli_output(cli) == CLI_JSON)
         output_json_response(cli->out, &schema_mutation, done, request_id);
     else if (cli_output(cli) == CLI_ID)
-        fprintf(cli->out, "%s\n", ends_task ? cli->operands[0] : done->grant.id);
-    else if (ends_task)
-        output_task_ended(cli->out, done->grant.task_root ? done->grant.task_id : cli->operands[0], &done->barrier);
+        fprintf(cli->out, "%s\n", ends_task(cli, done) ? cli->operands[0] : done->grant.id);
+    else if (ends_task(cli, done))
+        print_task_ended(cli, done);
     else
         output_grant(cli->out, &done->grant, done->time_ms);
 }
@@ -374,6 +379,30 @@ void output_advice(FILE *out, const char *code, const struct reason_case *about)
         fprintf(out, "%s\n", advice);
 }
 
+void output_receipt_counts(FILE *out, const struct lapse_barrier *barrier)
+{
+    const uint32_t receipts =
+        barrier->enforced + barrier->received + barrier->failed + barrier->lease_expired + barrier->left;
+    const struct {
+        uint32_t n;
+        const char *label;
+    } counts[] = {{barrier->enforced, barrier->outcome == LAPSE_OUTCOME_ENFORCED ? "enforced" : "confirmed"},
+                  {barrier->received, "only deny"},
+                  {barrier->failed, "failed"},
+                  {barrier->lease_expired, "lease expired"},
+                  {barrier->left, "left"},
+                  {barrier->points > receipts ? barrier->points - receipts : 0, "not confirmed yet"}};
+    const char *separator = "";
+    for (size_t i = 0; i < ARRAY_LEN(counts); i++) {
+        if (counts[i].n == 0)
+            continue;
+        fprintf(out, "%s%" PRIu32 " %s", separator, counts[i].n, counts[i].label);
+        separator = ", ";
+    }
+    if (*separator == '\0')
+        fputs("no enforcement points", out);
+}
+
 void output_barrier(FILE *out, const struct lapse_barrier *barrier)
 {
     fprintf(out, "revocation %" PRIu64 "  %s\n", barrier->id,
@@ -382,16 +411,33 @@ void output_barrier(FILE *out, const struct lapse_barrier *barrier)
         fprintf(out, "  first outcome   %s\n", output_outcome(barrier->first_outcome));
     if (barrier->exposures > 0)
         fprintf(out, "  exposures       %" PRIu32 " open\n", barrier->exposures);
-    if (*barrier->grant_id != '\0')
-        fprintf(out, "  grant           %s\n", barrier->grant_id);
-    fprintf(out, "  grants ended    %" PRIu64 "\n", barrier->grants);
-    fprintf(out,
-            "  points          %" PRIu32 ": %" PRIu32 " %s, %" PRIu32 " only deny, %" PRIu32 " failed, %" PRIu32
-            " lease expired, %" PRIu32 " left\n",
-            barrier->points, barrier->enforced, barrier->outcome == LAPSE_OUTCOME_ENFORCED ? "enforced" : "confirmed",
-            barrier->received, barrier->failed, barrier->lease_expired, barrier->left);
-    if (barrier->done && barrier->done_ms >= barrier->time_ms)
+    output_line(out, "grant", barrier->grant_id);
+    if (barrier->grants > 0)
+        fprintf(out, "  grants ended    %" PRIu64 "\n", barrier->grants);
+    if (barrier->points > 0) {
+        fprintf(out, "  points          %" PRIu32 ": ", barrier->points);
+        output_receipt_counts(out, barrier);
+        fputc('\n', out);
+    } else if (barrier->done && !barrier->untracked) {
+        output_line(out, "points", "none is registered for this access");
+    }
+    if (barrier->points > 0 && barrier->done && barrier->done_ms >= barrier->time_ms)
         fprintf(out, "  done after      %" PRId64 " ms\n", barrier->done_ms - barrier->time_ms);
+}
+
+void output_revocation(struct cli *cli, const struct lapse_mutation *done)
+{
+    const struct lapse_grant *grant = &done->grant;
+    output_barrier(cli->out, &done->barrier);
+    if (ends_task(cli, done)) {
+        print_task_ended(cli, done);
+        return;
+    }
+    output_line(cli->out, "state", *grant->id != '\0' ? lapse_grant_state_name(grant->state) : "");
+    output_line(cli->out, "subject", grant->subject);
+    output_line(cli->out, "resource", grant->resource);
+    print_list_line(cli->out, "actions", grant->actions, grant->n_actions);
+    output_line(cli->out, "reason", grant->reason);
 }
 
 int output_change(struct cli *cli, const char *name, const char *what, struct lapse_change *done)

@@ -50,8 +50,12 @@ int output_change(struct cli *cli, const char *name, const char *what, struct la
 const char *output_outcome(enum lapse_outcome outcome);
 /* Returns true if the barrier completed without success. Such a barrier is worth printing even if it has no points. */
 bool output_has_exposures(const struct lapse_barrier *barrier);
+/* Prints the barrier's nonzero counts of receipts without a newline, as in "2 enforced, 1 lease expired". */
+void output_receipt_counts(FILE *out, const struct lapse_barrier *barrier);
 /* Prints a revocation's outcome, and how many enforcement points have confirmed it. */
 void output_barrier(FILE *out, const struct lapse_barrier *barrier);
+/* Prints the barrier of a response of Grants.Revoke as text, followed by the revoked access or task. */
+void output_revocation(struct cli *cli, const struct lapse_mutation *done);
 /* Prints an event as one line. */
 void output_event(FILE *out, const struct lapse_event *event);
 /* Joins words with `between`, as in "read,connect". Group names may contain a comma, but no space. */

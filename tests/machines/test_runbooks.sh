@@ -332,7 +332,7 @@ while_revoking remove_agent
 # These agents only check requests, so the offboarding reports that sessions may remain there.
 follow users.md "Remove a user" && status=0 || status=$?
 [ "$status" = 7 ] || die "the offboarding has exited with $status"
-printed '1 confirmed, 4 only deny, 0 failed'
+printed ': 1 confirmed, 4 only deny($|, [0-9]+ (lease expired|left))'
 on_machine db1 <<'END' || die "dev1 still works in the database"
 cd /
 sessions=$(runuser -u postgres -- psql -XAtc "SELECT count(*) FROM pg_stat_activity WHERE application_name LIKE 'lapse:%'")

@@ -211,10 +211,10 @@ static void print_mutation(struct cli_outcome *outcome, struct lapse_mutation *d
     done->replayed = done->replayed && outcome->failure.code == LAPSE_OK;
     if (cli_output(cli) == CLI_JSON)
         outcome_print_json(outcome, &schema_mutation, done, &done->barrier);
+    else if (cli_output(cli) == CLI_TABLE && done->barrier.id != 0)
+        output_revocation(cli, done);
     else
         output_mutation(cli, done, outcome->request_id);
-    if (cli_output(cli) == CLI_TABLE && (done->barrier.points > 0 || output_has_exposures(&done->barrier)))
-        output_barrier(cli->out, &done->barrier);
 }
 
 /* Returns an exit code. */

@@ -143,12 +143,11 @@ static void print_object(FILE *out, const struct lapse_event *event)
 static void print_enforcement(FILE *out, const struct lapse_event *event)
 {
     const struct lapse_barrier *barrier = &event->barrier;
-    if (barrier->id != 0)
-        fprintf(out,
-                "  revocation %" PRIu64 " %s: %" PRIu32 " confirmed, %" PRIu32 " only deny, %" PRIu32
-                " failed, %" PRIu32 " lease expired, %" PRIu32 " left, after %" PRId64 " ms",
-                barrier->id, output_outcome(barrier->outcome), barrier->enforced, barrier->received, barrier->failed,
-                barrier->lease_expired, barrier->left, barrier->done_ms - barrier->time_ms);
+    if (barrier->id != 0) {
+        fprintf(out, "  revocation %" PRIu64 " %s: ", barrier->id, output_outcome(barrier->outcome));
+        output_receipt_counts(out, barrier);
+        fprintf(out, ", after %" PRId64 " ms", barrier->done_ms - barrier->time_ms);
+    }
     if (*event->session.point != '\0') {
         fputs("  at ", out);
         output_text(out, event->session.point);

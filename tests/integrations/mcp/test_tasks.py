@@ -143,7 +143,7 @@ class Tasks(unittest.TestCase):
         cluster.lapse("helper5", "revoke", agent.grant, code=DENIED)
 
         output = cluster.output("operator", "revoke", agent.grant, "--reason", "enough")
-        self.assertRegex(output, rf"(?s)task {agent.grant} has ended, with 4 grants.*1 enforced")
+        self.assertRegex(output, rf"(?s)1 enforced.*task {agent.grant} has ended, with 4 grants")
         for member in agent, helper:
             member.call("echo", "after")
         self.assertEqual(server.events("began", tag="after"), [])
