@@ -66,6 +66,9 @@ bool store_point_change(const struct store *store, uint64_t number, struct rando
  * false. The cost depends on the number of matching points, not on the number of all points. */
 typedef bool (*store_point_cb)(void *arg, const struct point *point);
 bool store_visit_overlapping_points(const struct store *store, struct slice resource, store_point_cb visit, void *arg);
+/* Returns true if nothing enforces a grant for `resource`: the scope of no registered point overlaps it, and it is not
+ * an admin role, which the cluster itself enforces. */
+bool store_is_uncovered(const struct store *store, struct slice resource);
 /* Returns true if `principal` is an enforcer that may guard all of `scope`. */
 bool store_may_guard(const struct store *store, struct slice principal, struct slice scope);
 /* Returns true if `principal` is an enforcer that may guard at least a part of `resource`. */

@@ -9,12 +9,15 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/minmax.h"
 #include "client/cli/lists.h"
 #include "proto/grant/grant.h"
 
 #define CELL_SIZE 512
 /* Maximum time that a user waits for tab completion. */
 #define COMPLETE_MS 1500
+/* A warning is only advice, so its query must not delay the command for long. */
+#define WARNING_TIMEOUT_MS 2000
 #define WORDS_MAX 64
 
 /* ---- The list */
@@ -198,6 +201,25 @@ int offers_find_action(struct cli *cli, const char *resource, char action[LIMIT_
     }
     lapse_offer_found_free(&found);
     return code;
+}
+
+/* ---- After a request */
+
+void offers_warn_if_uncovered(struct cli *cli, const struct lapse_grant *grant)
+{
+    const struct lapse_find_offer_args args = {.grant_id = grant->id};
+    const uint32_t timeout_ms = (uint32_t)min_i64(cli->timeout_ms, WARNING_TIMEOUT_MS);
+    struct lapse_offer_found found;
+    struct lapse_error error;
+    if (lapse_grant_state_is_terminal(grant->state) ||
+        !lapse_is_ok(lapse_find_offer(cli->client, &args, timeout_ms, &found, &error)))
+        return;
+    if (found.uncovered) {
+        fputs("lapse: warning: no enforcement point covers ", stderr);
+        output_text(stderr, grant->resource);
+        fputs(", so the grant might have no effect. Check the spelling of the resource.\n", stderr);
+    }
+    lapse_offer_found_free(&found);
 }
 
 /* ---- Completion */

@@ -12,6 +12,10 @@ int offers_print(struct cli *cli);
  * enforcement point serves the requested access. The check is skipped with --yes or --break-glass. */
 int offers_check(struct cli *cli, const struct lapse_find_offer_args *offer_query);
 
+/* Prints a warning on standard error if the grant has not ended and no enforcement point covers its resource. Prints
+ * nothing if the query fails. The query replaces cli_request_id. */
+void offers_warn_if_uncovered(struct cli *cli, const struct lapse_grant *grant);
+
 /* Finds the action with which `lapse connect` opens the resource. Prints an error unless there is exactly one, and
  * returns an exit code. */
 int offers_find_action(struct cli *cli, const char *resource, char action[LIMIT_ACTION + 1]);

@@ -186,6 +186,10 @@ static lapse_result prepare_find_offer(const struct unary_request *request, stru
     lapse_v1_FindOfferRequest message;
     char actions[sizeof message.actions + 1] = "";
     lapse_result result = proto_decode(lapse_v1_FindOfferRequest_fields, request->bytes, &message, error);
+    if (lapse_is_ok(result) && message.grant_id[0] != '\0') {
+        call->state.offer = (struct core_find_offer){0};
+        return parse_grant_id(message.grant_id, &call->state.offer.grant, error);
+    }
     if (lapse_is_ok(result))
         result = resource_validate(slice_str(message.resource), true, error);
     for (pb_size_t i = 0; lapse_is_ok(result) && i < message.actions_count; i++) {
@@ -193,8 +197,8 @@ static lapse_result prepare_find_offer(const struct unary_request *request, stru
         cstr_append(actions, sizeof actions, "%s%s", i > 0 ? " " : "", message.actions[i]);
     }
     if (lapse_is_ok(result))
-        call->state.offer = (struct offer_query){core_call_keep(call, slice_str(message.resource)),
-                                                 core_call_keep(call, slice_str(actions)), message.connectable};
+        call->state.offer.query = (struct offer_query){core_call_keep(call, slice_str(message.resource)),
+                                                       core_call_keep(call, slice_str(actions)), message.connectable};
     return result;
 }
 

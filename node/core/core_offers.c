@@ -29,11 +29,22 @@ void core_offers_list(struct core_call *call)
     core_call_finish(call, page.result);
 }
 
+/* A grant that the caller may not read gets the same response as one that does not exist. */
+static bool is_grant_uncovered(const struct core_call *call, struct grant_id id)
+{
+    struct grant grant;
+    return store_get(core_call_store(call), id, &grant) && core_call_may_see(call, &grant) &&
+           store_is_uncovered(core_call_store(call), grant.resource);
+}
+
 void core_offers_find(struct core_call *call)
 {
     const struct store_previewer previewer = {slice_str(call->principal), core_call_login(call)};
-    struct offer_result offers;
-    store_find_offer(core_call_store(call), &previewer, call->time_ms, &call->state.offer, &offers);
+    struct offer_result offers = {0};
+    if (call->state.offer.query.resource.len > 0)
+        store_find_offer(core_call_store(call), &previewer, call->time_ms, &call->state.offer.query, &offers);
+    else
+        offers.uncovered = is_grant_uncovered(call, call->state.offer.grant);
     lapse_v1_FindOfferResponse message = {call->epoch, call->revision, call->time_ms, offers.missing};
     message.uncovered = offers.uncovered;
     (void)snprintf(message.message, sizeof message.message, "%s", offers.message);

@@ -183,7 +183,10 @@ union core_op_state {
         struct slice items;           /* Pairs of resource and action. A space follows each string. */
     } preview;
     uint64_t offers_cursor;
-    struct offer_query offer;
+    struct core_find_offer {
+        struct offer_query query;
+        struct grant_id grant; /* Used instead of `query` if that has no resource. */
+    } offer;
     struct core_explain {
         struct grant_query query; /* Without a resource, the query covers all refusals of the subject. */
         int64_t at_ms;            /* The refusals nearest to this time are returned (see ExplainRequest). */

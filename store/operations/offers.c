@@ -317,14 +317,18 @@ static bool stop_at_first_point(void *arg, const struct point *point)
     return false;
 }
 
-/* Returns true if the caller may request the query's first action, but no registered point guards the resource. The
- * cluster itself enforces the admin roles. */
+bool store_is_uncovered(const struct store *store, struct slice resource)
+{
+    return admin_role_of_resource(resource) == 0 &&
+           store_visit_overlapping_points(store, resource, stop_at_first_point, NULL);
+}
+
+/* Returns true if the caller may request the query's first action, but nothing would enforce the grant. */
 static bool is_uncovered(struct offer_search *search, const struct offer_query *query)
 {
     struct slice actions = query->actions, action;
     struct access_preview access_preview;
-    return scope_next(&actions, &action) && admin_role_of_resource(query->resource) == 0 &&
-           store_visit_overlapping_points(search->store, query->resource, stop_at_first_point, NULL) &&
+    return scope_next(&actions, &action) && store_is_uncovered(search->store, query->resource) &&
            may_request(search, query->resource, action, &access_preview);
 }
 

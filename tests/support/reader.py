@@ -167,7 +167,9 @@ class Reader:
             user,
             f"lapse request --resource {resource} --action {action} --duration 15m --reason 'order 4711 hangs' "
             f"--output id {more}",
-        ).strip()
+        ).split()[
+            0
+        ]  # A warning may follow the ID.
         if self.state(grant) == "PENDING":
             self.shell("oncall", f"lapse approve {grant}")
         return grant

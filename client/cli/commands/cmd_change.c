@@ -138,6 +138,7 @@ static int request_send(struct cli *cli, const struct lapse_request_args *args)
         return cli_fail(&error);
     /* Copy the request ID, because later calls replace it. */
     (void)snprintf(request_id, sizeof request_id, "%s", cli_request_id());
+    offers_warn_if_uncovered(cli, &done.grant);
     int code = cli_given(cli, "wait") ? wait_until_settled(cli, &done) : CLI_OK;
     output_mutation(cli, &done, request_id);
     lapse_mutation_free(&done);

@@ -349,7 +349,7 @@ class DocumentsTest(unittest.TestCase):
         self.assertIn("read-databases", reader.run_command("lapse policy diff"))
         reader.run_command("lapse policy apply")
         reader.shell("dev1", request, code=5)
-        self.assertEqual(reader.state(reader.shell("dev1", f"{request} --ticket INC-1").strip()), "ACTIVE")
+        self.assertEqual(reader.state(reader.shell("dev1", f"{request} --ticket INC-1").split()[0]), "ACTIVE")
         self.assertIn(
             "policies@" + reader.shell("dev1", "git rev-parse --short HEAD").strip(),
             reader.run_command("lapse policy list") + reader.run_command("lapse policy show"),

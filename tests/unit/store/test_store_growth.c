@@ -484,6 +484,7 @@ static void query_points(struct run *run, uint64_t barrier_id)
     QUERY(store_point_after(store, 0, &point));
     QUERY(store_point_changes(store));
     QUERY(store_visit_overlapping_points(store, S(RESOURCE), visit_point, NULL));
+    QUERY(store_is_uncovered(store, S(RESOURCE)));
     QUERY(store_may_guard(store, S("user:ep"), S("mcp/*")));
     QUERY(store_guards(store, S("user:ep"), S(RESOURCE)));
     QUERY(store_barrier_next_open(store, 0, &barrier));

@@ -30,7 +30,7 @@ import {
   useStableSlots,
 } from './ui.js';
 import { unusualOf } from './unusual.js';
-import { RequestDetails, Decided, Decision, ruleDescription, useWaiting } from './waiting.js';
+import { Coverage, RequestDetails, Decided, Decision, ruleDescription, useWaiting } from './waiting.js';
 
 const TOGETHER = 50; // Maximum number of requests in a batch, so that the approver can still read them all.
 const POLICIES = { list: 'policies', after: ['EVENT_POLICY_APPLIED', 'EVENT_POLICY_REMOVED'] };
@@ -307,6 +307,7 @@ function Together({ grants, onClose }) {
           <b>${person(grant.requester)}</b> ${shown(grant.resource)}
           ${' '}<span class="soft">${plain(grant.actions.join(', '))}, ${duration(grant.duration_ms)}</span>
           ${' '}${outcomes[grant.id]?.word && html`<${Badge}>${outcomes[grant.id].word}<//>`}
+          <${Coverage} grant=${grant} />
           <p class="soft">${shown(grant.justification)}</p>
         </li>`,
       )}</ul>

@@ -139,14 +139,19 @@ export function Decided({ id }) {
   return html`<${Badge}>${grant && awaitsLogin(grant) ? 'Approved' : (OUTCOMES[grant?.state] ?? 'Decided')}<//>`;
 }
 
+/** Warns if no enforcement point covers the resource of a request. The line is empty while loading, and if the query fails. */
+export function Coverage({ grant }) {
+  const { response } = useQuery('Grants/FindOffer', { grant_id: grant.id });
+  return html`<p class="uncovered" aria-live="polite">${response?.uncovered && 'No enforcement point covers this resource'}</p>`;
+}
+
 /**
- * Shows the requester, resource and reason of a request, and the `description` of its rule. `unusual` is the result of unusualOf.
+ * Shows the requester, actions, resource and reason of a request, and the `description` of its rule. `unusual` is the result of unusualOf.
  * `isOver` is true if the request no longer waits for this user.
  */
 export function RequestDetails({ grant, description, unusual, isOver = false }) {
   const isPending = grant.state === 'PENDING';
   const facts = [
-    ['Action', plain(grant.actions.join(', '))],
     ['For', grant.subject !== grant.requester && person(grant.subject)],
     ['Responsible', grant.responsible && person(grant.responsible)],
     ['Login claims', grant.claims?.length > 0 && shown(grant.claims.join(', '))],
@@ -186,6 +191,7 @@ export function RequestDetails({ grant, description, unusual, isOver = false }) 
   return html`
     <div class="access-head">
       <h2><b>${person(grant.requester)}</b> <span class="soft">${isPending ? 'requests' : 'requested'}</span>
+        ${' '}${plain(grant.actions.join(', '))} <span class="soft">on</span>
         ${' '}<a href=${link('request', grant.id)}>${shown(grant.resource)}</a></h2>
       ${
         isOver
@@ -195,6 +201,7 @@ export function RequestDetails({ grant, description, unusual, isOver = false }) 
             : html`<b>${duration(grant.duration_ms)}</b>`
       }
     </div>
+    ${isPending && html`<${Coverage} grant=${grant} />`}
     <blockquote>${shown(grant.justification)}</blockquote>
     ${
       unusual.length > 0 &&

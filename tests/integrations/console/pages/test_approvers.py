@@ -9,7 +9,8 @@ from selenium.webdriver.common.keys import Keys
 
 from tests.integrations.console.pages.case import Pages, is_machine_quiet, write_policy
 from tests.integrations.console.pages.visitor import NARROW
-from tests.support.harness import eventually, messages, principal
+from tests.support.harness import LONG_LEASES, eventually, messages, principal
+from tests.support.point import Point
 
 pytestmark = pytest.mark.external
 
@@ -234,6 +235,24 @@ class Queue(Pages):
         oncall.sees("1 decision to make")
         self.assertEqual(self.states(cluster, grants)["g"], "ACTIVE")
 
+    def test_the_heading_names_the_actions_and_warns_if_no_point_covers_the_resource(self):
+        cluster = self.cluster_of(1, settings=LONG_LEASES)
+        cluster.output("operator", "policy", "apply", write_policy(cluster, TOGETHER))
+        self.enterContext(Point(cluster, "orders", scope=["db/prod/orders"], lease_ms=60000))
+        self.asks(cluster, "order")
+        self.asks(cluster, "orders", actions=["read", "write"])
+        warning = "No enforcement point covers this resource"
+        oncall = self.visitor(cluster, "oncall")
+        oncall.sees("dev1 requests read on db/prod/order\n", warning)
+        ActionChains(oncall.browser).send_keys("a").perform()  # On a narrow screen, this opens the request.
+        self.nothing_serious(oncall, "uncovered request")
+        ActionChains(oncall.browser).send_keys("j").perform()
+        oncall.sees("dev1 requests read, write on db/prod/orders")
+        oncall.sees_no_more(warning)
+        self.nothing_serious(oncall, "covered request")
+        ActionChains(oncall.browser).send_keys("*t").perform()
+        oncall.sees("Decide 1 request together", warning)
+
     def test_approvers_start_on_their_pending_requests(self):
         cluster = self.cluster_of(1)
         cluster.call(
@@ -243,7 +262,7 @@ class Queue(Pages):
         dev.sees("You have no access")
         self.asks(cluster, "orders")
         dev.browser.get(f"http://{dev.console.host}/")
-        dev.sees("dev1 requests db/prod/orders")
+        dev.sees("dev1 requests read on db/prod/orders")
         dev.press("My access")
         dev.browser.refresh()
         dev.sees("You have no access")

@@ -65,7 +65,7 @@ class Outages(Pages):
             duration_ms=60000,
         ).grant
         oncall = self.visitor(cluster, "oncall")
-        oncall.sees("dev1 requests db/prod/orders", "Live")
+        oncall.sees("dev1 requests read on db/prod/orders", "Live")
         away = cluster.followers()
         self.within(2, oncall, "No quorum", lambda: [node.kill() for node in away])
         oncall.sees(
@@ -85,7 +85,7 @@ class Outages(Pages):
         self.nothing_serious(oncall, "no quorum, cluster")
         oncall.go("waiting")
         oncall.browser.refresh()
-        oncall.sees("No quorum", "dev1 requests db/prod/orders")
+        oncall.sees("No quorum", "dev1 requests read on db/prod/orders")
         for node in away:
             node.start()
         oncall.sees("Live")

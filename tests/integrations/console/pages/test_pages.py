@@ -148,7 +148,7 @@ class Access(Pages):
         dev, oncall, operator = (self.visitor(cluster, name) for name in ("dev1", "oncall", "operator"))
         oncall.press("Waiting for me")
         self.ask(dev, "db/prod/orders")
-        oncall.sees("dev1 requests db/prod/orders", "order 4711 hangs")
+        oncall.sees("dev1 requests connect, read on db/prod/orders", "order 4711 hangs")
         oncall.types("Comment", "go ahead")
         oncall.press("Approve")
         dev.sees_no_more("Waiting for approval")
@@ -579,7 +579,7 @@ class Access(Pages):
         )
         oncall = self.visitor(cluster, "oncall")
         oncall.press("Waiting for me")
-        oncall.sees("dev1 requests db/prod/orders", "Look at the ticket first")
+        oncall.sees("dev1 requests write on db/prod/orders", "Look at the ticket first")
 
     def test_two_approvers_can_decide_concurrently(self):
         cluster = self.cluster_of(1)
@@ -627,7 +627,7 @@ class Access(Pages):
         first = oncall.browser.current_window_handle
         oncall.browser.switch_to.new_window("tab")
         oncall.browser.get(address)
-        oncall.sees("dev1 requested db/prod/orders", "oncall approved")
+        oncall.sees("dev1 requested connect, read on db/prod/orders", "oncall approved")
         oncall.browser.switch_to.window(first)
         oncall.browser.get("about:blank")
         with Visitor("somebody else") as other:
@@ -987,7 +987,7 @@ class Appearance(Pages):
         oncall.press("Other grants of dev1 in the last hour")
         oncall.sees("999 other grants")
         oncall.types("Search", "table-0345")
-        oncall.sees("1 decision", "requests db/table-0345")
+        oncall.sees("1 decision", "requests read on db/table-0345")
         oncall.press("Approve")
         oncall.sees("1,000 decisions to make", "Approved")
 
