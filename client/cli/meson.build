@@ -19,7 +19,7 @@ login_dep = declare_dependency(dependencies: login_deps, link_with: static_libra
 subdir('plan')
 cli_sources = [
   files(
-  'access.c', 'restore_replay.c', 'cluster.c', 'commands.c', 'completion.c', 'ended_calls.c', 'exposures.c', 'flags.c', 'help.c', 'id_suffix.c', 'lists.c', 'man.c', 'offers.c',
+  'access.c', 'restore_replay.c', 'cluster.c', 'commands.c', 'completion.c', 'ended_calls.c', 'exposures.c', 'flags.c', 'help.c', 'id_suffix.c', 'inactive_grant.c', 'lists.c', 'man.c', 'offers.c',
   'known_name.c', 'outcome.c', 'output.c', 'policies.c', 'policy_change.c',
   'remaining.c', 'run.c', 'side_effects.c'),
   files(

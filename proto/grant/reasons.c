@@ -24,7 +24,7 @@ static const struct reason {
     {"OTHER_RESOURCE", "there is no grant for this resource", "Request one: " REQUEST},
     {"OTHER_SUBJECT", "the grant belongs to another subject", "Request your own grant: " REQUEST},
     {"OTHER_ACTION", "the grant is for other actions", "Request this action: " REQUEST},
-    {"NOT_ACTIVE", "the grant is still waiting for approval, or has ended", "Check its state: lapse get GRANT-ID"},
+    {"NOT_ACTIVE", "the grant is not active", "Check its state: lapse get GRANT-ID"},
     {"NOT_YET", "the grant is not valid yet", "Check its start time: lapse get GRANT-ID"},
     {"PAST_DEADLINE", "the grant has expired", REQUEST_AGAIN},
     {"USED_UP", "the grant has no uses left", REQUEST_AGAIN},

@@ -10,7 +10,9 @@
 #include "base/suggest.h"
 #include "client/cli/command.h"
 #include "client/cli/flags.h"
+#include "client/cli/inactive_grant.h"
 #include "client/cli/known_name.h"
+#include "client/cli/offers.h"
 #include "client/cli/output.h"
 #include "client/lib/api.h"
 #include "client/lib/text/value.h"
@@ -23,6 +25,9 @@ static int cmd_get(struct cli *cli)
     struct lapse_error error;
     if (!lapse_is_ok(lapse_get(cli->client, &args, cli->timeout_ms, &view, &error)))
         return cli_fail(&error);
+    /* An approver reads a pending request with this command. */
+    if (cli_output(cli) == CLI_TABLE && view.grant.state == LAPSE_STATE_PENDING)
+        offers_warn_if_uncovered(cli, &view.grant);
     if (cli_output(cli) == CLI_JSON)
         /* Print 64-bit integers as numbers, which scripts can use directly. */
         output_json_message_plain(cli->out, &schema_grant_view, &view);
@@ -107,32 +112,21 @@ static void print_nearest_grant(struct cli *cli, const struct lapse_check_args *
     lapse_grant_list_free(&page);
 }
 
-static void print_ended(FILE *out, const struct lapse_decision *decision)
-{
-    const struct lapse_grant *grant = &decision->grant;
-    char when[96];
-    bool past = strcmp(decision->verdict, "PAST_DEADLINE") == 0;
-    value_format_time(past || grant->ended_ms == 0 ? grant->deadline_ms : grant->ended_ms, decision->time_ms, when,
-                      sizeof when);
-    fprintf(out, "no: grant %s covers this access, but is %s since %s", grant->id,
-            past ? "EXPIRED" : lapse_grant_state_name(grant->state), when);
-    if (*grant->reason != '\0') {
-        fputs(": ", out);
-        output_text(out, grant->reason);
-    }
-}
-
 static void print_refusal(struct cli *cli, const struct lapse_check_args *requested,
                           const struct lapse_decision *decision)
 {
     const struct lapse_grant *grant = &decision->grant;
+    struct inactive_grant inactive;
     if (strcmp(decision->verdict, "LOCKED") == 0) {
         fprintf(cli->out, "no: %s", reason_text(decision->verdict));
     } else if (*grant->id == '\0' || strcmp(decision->verdict, "OTHER_RESOURCE") == 0) {
         fputs("no: no grant for this resource", cli->out);
         print_nearest_grant(cli, requested);
-    } else if (strcmp(decision->verdict, "PAST_DEADLINE") == 0 || lapse_grant_state_is_terminal(grant->state)) {
-        print_ended(cli->out, decision);
+    } else if (inactive_grant_from_check(decision->verdict, grant, decision->time_ms, &inactive)) {
+        fputs("no: ", cli->out);
+        inactive_grant_print(cli->out, &inactive, decision->time_ms);
+    } else if (lapse_grant_state_is_terminal(grant->state)) {
+        fprintf(cli->out, "no: %s", reason_text("NO_GRANT"));
     } else {
         fprintf(cli->out, "no: %s (grant %s, %s)", reason_text(decision->verdict), grant->id,
                 lapse_grant_state_name(grant->state));

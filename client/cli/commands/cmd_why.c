@@ -1,9 +1,11 @@
-/* lapse why: collects refusals from all nodes, and finds the grant that had ended before them.
+/* lapse why: collects refusals from all nodes, and explains each by the history of the subject's grants.
  *
  *   cluster_status --> members --> all endpoints are queried concurrently --> refusals, and the current verdict
  *                                                                         --> nodes without a response are listed
- *   audit query --> the last matching grant that had ended by then
- */
+ *   audit query --> the last change of a matching grant before each refusal
+ *
+ * An enforcement point caches only active grants, so it cannot distinguish a revoked grant from one that never existed.
+ * The audit log can, and a node returns only the records that the caller may read. */
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -12,8 +14,10 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
+#include "client/cli/inactive_grant.h"
 #include "client/cli/output.h"
 #include "client/lib/link.h"
 #include "client/lib/text/value.h"
@@ -21,7 +25,10 @@
 #include "proto/grant/reasons.h"
 
 #define ENDPOINTS_MAX (LINK_ENDPOINTS_MAX + LIMIT_PEERS)
-#define ENDED_MAX 200 /* Number of the subject's ended grants to search, newest first. */
+/* How much later than a denial its cause may be recorded. The time of a point's denial is an estimate, and the events
+ * of a bulk revocation or of many expiries follow their effect. */
+#define RECORD_DELAY_MS 5000
+#define EVENTS_MAX 200 /* Number of events to search for the cause of one denial, newest first. */
 
 /* --- Querying all nodes ------------------------------------------------------------------------------------------- */
 
@@ -160,6 +167,103 @@ static struct refusal_row *collect_refusals(const struct explain_state *state, i
     return rows;
 }
 
+/* --- The history of the subject's grants -------------------------------------------------------------------------- */
+
+struct history {
+    struct cli *cli;
+    int64_t now_ms;
+    bool is_unavailable; /* A query has failed, so no further one is sent. */
+};
+
+/* A denied access, and its cluster time. */
+struct denial {
+    const char *subject, *resource, *action;
+    int64_t time_ms;
+};
+
+static bool covers_denial(const json_t *event, const struct denial *denial)
+{
+    const json_t *actions = audit_member(event, "grant.actions");
+    bool has_action = false;
+    for (size_t i = 0; i < json_array_size(actions); i++)
+        has_action |= strcmp(json_string_value(json_array_get(actions, i)), denial->action) == 0;
+    return has_action && resource_covers(slice_str(audit_text(event, "grant.resource")), slice_str(denial->resource));
+}
+
+/* Returns whether the event took effect before the denial. A later end of a grant that had started by then also counts,
+ * because the denial shows that the grant was no longer in effect. */
+static bool precedes_denial(const json_t *event, const struct denial *denial)
+{
+    const int64_t activated_ms = audit_number(event, "grant.activated_ms");
+    return audit_moment(event) <= denial->time_ms || (activated_ms != 0 && activated_ms <= denial->time_ms);
+}
+
+/* Returns the last event before the denial that changed the state of a grant for the denied access, or NULL. The caller
+ * releases the event. */
+static json_t *find_last_change(struct history *history, const struct denial *denial)
+{
+    static const enum lapse_event_type types[] = {LAPSE_EVENT_REQUESTED, LAPSE_EVENT_APPROVED, LAPSE_EVENT_ACTIVATED,
+                                                  LAPSE_EVENT_EXPIRED,   LAPSE_EVENT_REVOKED,  LAPSE_EVENT_COMPLETED,
+                                                  LAPSE_EVENT_EXHAUSTED, LAPSE_EVENT_DENIED,   LAPSE_EVENT_CANCELLED,
+                                                  LAPSE_EVENT_TIMED_OUT};
+    const struct lapse_audit_query_args args = {.filter = {.subject = denial->subject,
+                                                           .resource = denial->resource,
+                                                           .covering = true,
+                                                           .types = types,
+                                                           .n_types = ARRAY_LEN(types),
+                                                           .to_ms = denial->time_ms + RECORD_DELAY_MS},
+                                                .page_size = EVENTS_MAX,
+                                                .descending = true};
+    struct lapse_audit_page page;
+    struct lapse_error error;
+    json_t *event = NULL;
+    if (history->is_unavailable)
+        return NULL;
+    if (!lapse_is_ok(lapse_audit_query(history->cli->client, &args, history->cli->timeout_ms, &page, &error))) {
+        if (error.code == LAPSE_INVALID_ARGUMENT) /* No grant can have an invalid subject or resource. */
+            return NULL;
+        history->is_unavailable = true;
+        fputs("lapse: cannot read the audit log, so earlier grants are missing from this output: ", stderr);
+        output_text(stderr, error.message);
+        fputc('\n', stderr);
+        return NULL;
+    }
+    for (size_t i = 0; i < page.n_records && event == NULL; i++) {
+        event = audit_event_json(slice_of(page.records[i].event.data, page.records[i].event.len), NULL, &error);
+        if (!covers_denial(event, denial) || !precedes_denial(event, denial)) {
+            json_decref(event);
+            event = NULL;
+        }
+    }
+    lapse_audit_page_free(&page);
+    return event;
+}
+
+/* Returns whether a check's verdict implies that no active grant covered the resource and the action. */
+static bool lacks_active_grant(const char *verdict)
+{
+    return strcmp(verdict, "NO_GRANT") == 0 || strcmp(verdict, "NOT_ACTIVE") == 0 ||
+           strcmp(verdict, "OTHER_RESOURCE") == 0 || strcmp(verdict, "OTHER_ACTION") == 0;
+}
+
+/* Prints why a check was denied with `verdict`. `grant_id` is the check's nearest grant, or "". */
+static void print_cause(struct history *history, const struct denial *denial, const char *verdict, const char *grant_id)
+{
+    FILE *out = history->cli->out;
+    json_t *event = lacks_active_grant(verdict) ? find_last_change(history, denial) : NULL;
+    struct inactive_grant inactive;
+    if (inactive_grant_from_event(event, &inactive)) {
+        inactive_grant_print(out, &inactive, history->now_ms);
+    } else if (strcmp(verdict, "OTHER_RESOURCE") == 0 || (strcmp(verdict, "NOT_ACTIVE") == 0 && *grant_id == '\0')) {
+        fputs(reason_text("NO_GRANT"), out);
+    } else {
+        output_text(out, reason_text(verdict));
+        fputs(*grant_id != '\0' ? "; grant " : "", out);
+        output_text(out, grant_id);
+    }
+    json_decref(event);
+}
+
 /* --- Text output -------------------------------------------------------------------------------------------------- */
 
 static void print_when(FILE *out, const struct lapse_refusal *refusal, int64_t now_ms)
@@ -174,10 +278,14 @@ static void print_when(FILE *out, const struct lapse_refusal *refusal, int64_t n
         fprintf(out, " %" PRIu64 " times", refusal->count);
 }
 
-static void print_refusal(FILE *out, const struct refusal_row *row, int64_t now_ms)
+/* Prints a refusal. If it occurred several times, the cause is that at the time closest to `at_ms`. */
+static void print_refusal(struct history *history, const struct refusal_row *row, int64_t at_ms)
 {
+    FILE *out = history->cli->out;
     const struct lapse_refusal *refusal = row->refusal;
-    print_when(out, refusal, now_ms);
+    const struct denial denial = {refusal->subject, refusal->resource, refusal->action,
+                                  min_i64(max_i64(at_ms, refusal->first_ms), refusal->last_ms)};
+    print_when(out, refusal, history->now_ms);
     if (*refusal->point != '\0') {
         fputs(" by enforcement point ", out);
         output_text(out, refusal->point);
@@ -194,97 +302,71 @@ static void print_refusal(FILE *out, const struct refusal_row *row, int64_t now_
         output_text(out, refusal->subject);
     }
     fputs("\n  why:  ", out);
-    output_text(out, *refusal->message != '\0' ? refusal->message : reason_text(refusal->reason));
-    if (*refusal->grant_id != '\0') {
-        fputs("; grant ", out);
-        output_text(out, refusal->grant_id);
-    }
+    if (*refusal->message != '\0')
+        output_text(out, refusal->message);
+    else
+        print_cause(history, &denial, refusal->reason, refusal->grant_id);
     fputc('\n', out);
 }
 
-/* --- Access that had ended ---------------------------------------------------------------------------------------- */
-
-static bool was_for(const json_t *event, const char *resource, const char *action)
+static void print_refusals(struct history *history, const struct refusal_row *rows, size_t n, int64_t at_ms)
 {
-    const json_t *actions = audit_member(event, "grant.actions");
-    bool acts = false;
-    for (size_t i = 0; i < json_array_size(actions); i++)
-        acts = acts || strcmp(json_string_value(json_array_get(actions, i)), action) == 0;
-    return acts && resource_covers(slice_str(audit_text(event, "grant.resource")), slice_str(resource));
-}
-
-/* Prints the last matching grant that ended, or was refused, by `before_ms`. Prints nothing for a caller who may not
- * read the records. */
-static void print_last_ended_grant(struct cli *cli, const char *subject, int64_t before_ms, int64_t now_ms)
-{
-    static const enum lapse_event_type ends[] = {LAPSE_EVENT_EXPIRED,   LAPSE_EVENT_REVOKED, LAPSE_EVENT_COMPLETED,
-                                                 LAPSE_EVENT_EXHAUSTED, LAPSE_EVENT_DENIED,  LAPSE_EVENT_CANCELLED,
-                                                 LAPSE_EVENT_TIMED_OUT};
-    const struct lapse_audit_query_args args = {
-        .filter = {.subject = subject, .types = ends, .n_types = ARRAY_LEN(ends), .to_ms = before_ms},
-        .page_size = ENDED_MAX,
-        .descending = true};
-    struct lapse_audit_page page;
-    struct lapse_error error;
-    bool is_found = false;
-    if (!lapse_is_ok(lapse_audit_query(cli->client, &args, cli->timeout_ms, &page, &error)))
-        return;
-    for (size_t i = 0; i < page.n_records && !is_found; i++) {
-        json_t *event = audit_event_json(slice_of(page.records[i].event.data, page.records[i].event.len), NULL, &error);
-        is_found =
-            event != NULL && was_for(event, cli->operands[cli->n_operands - 2], cli->operands[cli->n_operands - 1]);
-        if (is_found) {
-            char when[96];
-            value_format_time(audit_moment(event), now_ms, when, sizeof when);
-            fprintf(cli->out, "Before that: grant %s was %s at %s", audit_text(event, "grant.id"),
-                    audit_word(event, "type"), when);
-            if (*audit_text(event, "grant.reason") != '\0') {
-                fputs(": ", cli->out);
-                output_text(cli->out, audit_text(event, "grant.reason"));
-            }
-            fprintf(cli->out, "; `lapse evidence %s` shows its full history\n", audit_text(event, "grant.id"));
-        }
-        json_decref(event);
-    }
-    lapse_audit_page_free(&page);
-}
-
-/* --- The current verdict ------------------------------------------------------------------------------------------ */
-
-static void print_now(struct cli *cli, const struct lapse_explanation *response)
-{
-    char duration[32];
-    if (strcmp(response->verdict, "ALLOWS") == 0) {
-        duration_format(response->valid_for_ms, duration, sizeof duration);
-        fprintf(cli->out, "Now: allowed by grant %s, for %s more.\n", response->grant.id, duration);
-    } else if (output_awaits_login(&response->grant) && strcmp(response->verdict, "LOCKED") != 0) {
-        fprintf(cli->out, "Now: denied. Grant %s is approved, and starts when ", response->grant.id);
-        output_text(cli->out, response->subject);
-        fputs(" logs in for the first time (lapse login).\n", cli->out);
-    } else {
-        fprintf(cli->out, "Now: denied, %s.\n", reason_text(output_reason(response->verdict, &response->grant)));
-        output_advice(cli->out, output_reason(response->verdict, &response->grant),
-                      &(struct reason_case){cli->operands[cli->n_operands - 2], cli->operands[cli->n_operands - 1],
-                                            response->grant.id, cli->n_operands == 3 ? response->subject : NULL});
-    }
-}
-
-static void print_all(struct cli *cli, const struct explain_state *state, const struct refusal_row *rows, size_t n,
-                      int64_t at_ms)
-{
-    const struct lapse_explanation *any = response_of(state, 0);
-    size_t limit = cli_given(cli, "limit") ? (size_t)cli_number(cli, "limit") : 5;
+    const struct cli *cli = history->cli;
+    const size_t limit = cli_given(cli, "limit") ? (size_t)cli_number(cli, "limit") : 5;
     for (size_t i = 0; i < n && i < limit; i++)
-        print_refusal(cli->out, &rows[i], any->time_ms);
+        print_refusal(history, &rows[i], at_ms);
     if (n > limit)
         fprintf(cli->out, "%zu more: --limit %zu shows them\n", n - limit, n);
     if (n == 0)
         fputs("No refusal is recorded.\n", cli->out);
-    if (*any->verdict == '\0')
+}
+
+/* Prints the result of a check at the current time, and the next step. */
+static void print_now(struct history *history, const struct lapse_explanation *response)
+{
+    const struct cli *cli = history->cli;
+    const struct denial denial = {response->subject, cli->operands[cli->n_operands - 2],
+                                  cli->operands[cli->n_operands - 1], response->time_ms};
+    const char *reason = output_reason(response->verdict, &response->grant);
+    struct inactive_grant inactive;
+    char duration[32];
+    if (strcmp(response->verdict, "ALLOWS") == 0) {
+        duration_format(response->valid_for_ms, duration, sizeof duration);
+        fprintf(cli->out, "Now: allowed by grant %s, for %s more.\n", response->grant.id, duration);
         return;
-    int64_t refused_ms = n > 0 && rows[0].refusal->last_ms < at_ms ? rows[0].refusal->last_ms : at_ms;
-    print_last_ended_grant(cli, any->subject, refused_ms + 1, any->time_ms);
-    print_now(cli, any);
+    }
+    if (output_awaits_login(&response->grant) && strcmp(response->verdict, "NOT_ACTIVE") == 0) {
+        fprintf(cli->out, "Now: denied. Grant %s is approved, and starts when ", response->grant.id);
+        output_text(cli->out, response->subject);
+        fputs(" logs in for the first time (lapse login).\n", cli->out);
+        return;
+    }
+    fputs("Now: denied, ", cli->out);
+    if (inactive_grant_from_check(response->verdict, &response->grant, response->time_ms, &inactive))
+        inactive_grant_print(cli->out, &inactive, response->time_ms);
+    else
+        print_cause(history, &denial, reason, strcmp(reason, "NO_GRANT") == 0 ? "" : response->grant.id);
+    fputc('\n', cli->out);
+    output_advice(cli->out, reason,
+                  &(struct reason_case){denial.resource, denial.action, response->grant.id,
+                                        cli->n_operands == 3 ? response->subject : NULL});
+}
+
+/* The current verdict comes first, unless --at selects an earlier time. */
+static void print_all(struct cli *cli, const struct lapse_explanation *any, const struct refusal_row *rows, size_t n,
+                      int64_t at_ms)
+{
+    struct history history = {cli, any->time_ms};
+    const bool has_verdict = *any->verdict != '\0';
+    if (has_verdict && !cli_given(cli, "at")) {
+        print_now(&history, any);
+        fputc('\n', cli->out);
+    }
+    print_refusals(&history, rows, n, at_ms);
+    if (has_verdict && cli_given(cli, "at")) {
+        fputc('\n', cli->out);
+        print_now(&history, any);
+    }
 }
 
 /* ---- The command */
@@ -302,7 +384,7 @@ static int print_explanation(struct cli *cli, const struct explain_state *state)
         if (state->queries[i].response.node_id != 0)
             output_json_message(cli->out, &schema_explanation, &state->queries[i].response);
     if (cli_output(cli) != CLI_JSON)
-        print_all(cli, state, rows, n, at_ms);
+        print_all(cli, any, rows, n, at_ms);
     free(rows);
     for (size_t i = 0; i < state->status.n_nodes; i++) {
         const struct lapse_node_status *node = &state->status.nodes[i];
@@ -369,13 +451,15 @@ const struct cli_command command_why = {
     .operands = "[SUBJECT] [RESOURCE ACTION]",
     .operands_max = 3,
     .summary = "explain why access was denied, and what to do about it",
-    .details = "Lists the refusals that the nodes and enforcement points have recorded, with their time, count, "
-               "source and reason. The command also shows any grant that had ended before, and the result of a "
-               "current access check. Without SUBJECT, it reports on you; operators and auditors may query other "
-               "subjects. Without RESOURCE and ACTION, it shows all refusals of the subject.\n\n"
-               "Each node stores its own refusals, by default for 30 days, so --endpoints should list all nodes. A "
-               "message on standard error names the nodes that were not queried. The exit code is 6 if no refusal is "
-               "recorded.",
+    .details =
+        "Shows the result of a current access check, and lists the refusals that the nodes and enforcement points "
+        "have recorded, with their time, count, source and reason. If a grant for the access was revoked or had "
+        "expired, the reason names that grant, with the time, the user who revoked it and that user's reason. "
+        "Without SUBJECT, the command reports on you; operators and auditors may query other subjects. Without "
+        "RESOURCE and ACTION, it shows all refusals of the subject.\n\n"
+        "Each node stores its own refusals, by default for 30 days, so --endpoints should list all nodes. A "
+        "message on standard error names the nodes that were not queried. The exit code is 6 if no refusal is "
+        "recorded.",
     .flags = why_flags,
     .examples = why_examples,
     .run = cmd_why,

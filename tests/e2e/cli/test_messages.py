@@ -12,6 +12,7 @@ import unittest
 import pytest
 
 from tests.support.harness import LAPSE, LAPSED, ROOT, Cluster, eventually, principal, run
+from tests.support.point import Point
 
 pytestmark = pytest.mark.no_sanitizer
 
@@ -64,7 +65,36 @@ class Messages(unittest.TestCase):
         lost = self.active("db/lost")
         self.lapse("operator", "revoke", lost, "--reason", "laptop lost")
         output = self.lapse("dev1", "check", ME, "db/lost", "read", code=2)
-        self.assertRegex(output, f"no: grant {lost} covers this access, but is REVOKED since .*laptop lost")
+        self.assertRegex(output, f"no: grant {lost} was revoked by user:operator at .*: laptop lost")
+
+    def test_revoke_prints_its_outcome_first_and_no_zero_count(self):
+        grant = self.active("first/db")
+        with Point(self.cluster, "first", ["first/*"], lease_ms=60000) as point:
+            eventually("the point has the grant", lambda: grant in point.grants)
+            output = self.lapse("operator", "revoke", grant, "--reason", "laptop lost")
+        self.assertRegex(output, rf"^revocation \d+  ENFORCED\n  grant +{grant}\n.*\n  points +1: 1 enforced\n")
+        self.assertRegex(output, "  resource +first/db\n  actions +read\n  reason +laptop lost\n")
+        output = self.lapse("operator", "revoke", self.active("second/db"))
+        self.assertRegex(output, r"^revocation \d+  ENFORCED\n(.*\n)*  points +none is registered for this access\n")
+
+    def test_requester_and_approver_are_warned_if_no_point_covers_the_resource(self):
+        def request(resource, *flags):
+            terms = "--action", "read", "--duration", "10m", "--reason", "a slow query", "--output", "id"
+            done = self.cluster.lapse("dev1", "request", "--resource", resource, *terms, *flags)
+            return done.stdout.strip(), done.stderr
+
+        def is_uncovered(user, grant):
+            return self.cluster.grants(user, "FindOffer", grant_id=grant).uncovered
+
+        warning = "lapse: warning: no enforcement point covers site/wik, so the grant might have no effect."
+        with Point(self.cluster, "wiki", ["site/wiki"], lease_ms=60000):
+            for flags in [], ["--yes"], ["--request-id", "wik"], ["--subject", "user:visitor"]:
+                mistyped, printed = request("site/wik", *flags)
+                self.assertIn(warning, printed)
+            self.assertIn(warning, self.cluster.lapse("oncall", "get", mistyped).stderr)
+            self.assertEqual([is_uncovered(user, mistyped) for user in ("oncall", "dev2")], [True, False])
+            covered, printed = request("site/wiki")
+            self.assertEqual(printed + self.cluster.lapse("oncall", "get", covered).stderr, "")
 
     def test_a_mistyped_resource_gets_a_suggestion(self):
         self.active("db/prod/customers")
@@ -77,12 +107,13 @@ class Messages(unittest.TestCase):
         for resource, command, words in (
             ("help/new", ["check", ME], "no grant for this resource"),
             ("help/action", ["check", ME], "for other actions"),
-            ("help/ended", ["why"], "no active grant"),
+            ("help/ended", ["why"], "was released by user:dev1"),
         ):
             output = self.cluster.lapse("dev1", *command, resource, "read", code=None).stdout
             self.assertIn(words, output)
             self.assertNotRegex(output, "[A-Z]_[A-Z]")
-            self.lapse("oncall", "approve", re.search(r"\b[0-9A-Z]{26}\b", follow(self.cluster, output))[0])
+            verdict = re.match(r"(.+\n)+", output)[0]  # `lapse why` lists the refusals after an empty line.
+            self.lapse("oncall", "approve", re.search(r"\b[0-9A-Z]{26}\b", follow(self.cluster, verdict))[0])
             self.lapse("dev1", "check", ME, resource, "read")
 
     def test_where_no_request_helps_the_suggested_command_shows_the_cause(self):

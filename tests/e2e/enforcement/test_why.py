@@ -2,7 +2,9 @@
 and a flood occupies one row."""
 
 import json
+import re
 import signal
+import time
 import unittest
 
 from tests.support.harness import LAPSE, Cluster, eventually, free_ports, principal
@@ -103,14 +105,49 @@ class Why(unittest.TestCase):
                 lambda: {"edge-1", "agent-1"} <= {refusal.get("point") for refusal in self.refusals(*access)},
             )
         output = self.why("dev1", "db/prod/stock", "read").stdout
-        for words in (
-            "by enforcement point edge-1",
-            "by enforcement point agent-1",
-            f"Before that: grant {grant.id} was REVOKED",
-            "laptop lost",
-            "Request one: lapse request --resource db/prod/stock",
-        ):
-            self.assertIn(words, output)
+        cause = f"grant {grant.id} was revoked by user:operator at .*: laptop lost\n"
+        self.assertRegex(output, f"^Now: denied, {cause}Request one: lapse request --resource db/prod/stock")
+        for point in "edge-1", "agent-1":
+            self.assertRegex(output, f"by enforcement point {point}\n.*\n  why:  {cause}")
+
+    def test_each_denial_is_explained_by_the_state_of_its_own_grant_at_that_time(self):
+        def deny(resource, action="read"):
+            self.cluster.lapse("dev2", "check", principal("dev2"), resource, action, code=2)
+
+        def request(resource):
+            terms = {"actions": ["read"], "justification": "a slow query", "duration_ms": 600_000}
+            return self.cluster.grants("dev2", "Request", resource=resource, **terms).grant.id
+
+        def causes(user, *args):
+            return dict(
+                re.findall(r"  what: (own/\S+, \w+), .*\n  why:  (.*)", self.why(user, *args, "--limit", "100").stdout)
+            )
+
+        revoked, pending, denied = request("own/revoked/*"), request("own/pending"), request("own/denied")
+        self.cluster.lapse("oncall", "approve", revoked)
+        self.cluster.lapse("oncall", "deny", denied, "--reason", "no ticket")
+        self.cluster.lapse("operator", "revoke", "--resource", "own/revoked/*", "--reason", "wrong ticket")
+        for resource in "own/revoked/a", "own/pending", "own/denied", "own/never", "own/later":
+            deny(resource)
+        deny("own/revoked/a", "write")
+        self.assertIn(
+            f"Now: denied, request {pending} is still pending\n", self.why("dev2", "own/pending", "read").stdout
+        )
+        time.sleep(0.1)  # The nodes' estimates of cluster time differ slightly.
+        self.cluster.lapse("oncall", "approve", pending)
+        self.cluster.lapse("oncall", "deny", request("own/later"))
+
+        found = causes("dev2")
+        self.assertIn(revoked, causes("auditor", "user:dev2")["own/revoked/a, read"])
+        self.assertRegex(
+            found["own/revoked/a, read"], f"^grant {revoked} was revoked by user:operator at .*: wrong ticket$"
+        )
+        self.assertRegex(found["own/denied, read"], f"^request {denied} was denied by user:oncall at .*: no ticket$")
+        self.assertEqual(found["own/pending, read"], f"request {pending} was still pending")
+        for access in "own/never, read", "own/later, read":
+            self.assertEqual(found[access], "no active grant allows this access")
+        self.assertNotIn("revoked", found["own/revoked/a, write"])
+        self.assertIn("Now: denied, no active grant allows this access\n", self.why("dev2", "own/never", "read").stdout)
 
     def test_a_guard_reports_its_latest_denials_when_it_is_closed(self):
         access = (principal("dev2"), "db/prod/last", "read")
