@@ -609,12 +609,13 @@ lapse_result core_open(uv_loop_t *loop, const struct config *config, struct tls_
         core_refusals_open(core);
     if (lapse_is_ok(result))
         core_backup_open(core);
+    /* An invalid file must be detected before the replica submits disk jobs, because a failure closes the log. */
+    if (lapse_is_ok(result))
+        result = core_hooks_open(core, error);
     if (lapse_is_ok(result))
         result = open_replica(core, &state, error);
     if (lapse_is_ok(result))
         result = read_join(core, &joined, error);
-    if (lapse_is_ok(result))
-        result = core_hooks_open(core, error);
     log_state_free(&state);
     if (!lapse_is_ok(result)) {
         core_refusals_close(core);
