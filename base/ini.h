@@ -18,7 +18,7 @@ typedef lapse_result (*ini_setting_cb)(void *arg, const char *section, const cha
                                        uint32_t line, struct lapse_error *error);
 
 /* Calls `setting` for each setting of `file` in order, and stops at the first error. Returns FAILED_PRECONDITION with a
- * message that begins with "FILE: " or "FILE:LINE: ". */
+ * message that begins with "FILE: " or "FILE:LINE: ". If `setting` returns UNAVAILABLE, that code is kept. */
 lapse_result ini_read(const char *file, ini_setting_cb setting, void *arg, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -27,6 +27,7 @@ struct reader {
     uint32_t error_line; /* Line of the first error, or 0. Only the first error is reported. */
     struct slice rest;   /* The unread part of the file. */
     uint32_t line;
+    enum lapse_code code; /* Code of the first error. */
 };
 
 static lapse_result read_text(const char *file, struct buf *text, struct lapse_error *error)
@@ -46,11 +47,12 @@ static lapse_result read_text(const char *file, struct buf *text, struct lapse_e
 }
 
 /* Records an error, unless one is already recorded for the same or an earlier line. */
-static void fail_at(struct reader *reader, uint32_t line, const char *what)
+static void fail_at(struct reader *reader, uint32_t line, enum lapse_code code, const char *what)
 {
     if (reader->error_line != 0 && reader->error_line <= line)
         return;
-    (void)lapse_fail(reader->error, LAPSE_FAILED_PRECONDITION, "%s:%u: %s", reader->file, line, what);
+    (void)lapse_fail(reader->error, code, "%s:%u: %s", reader->file, line, what);
+    reader->code = code;
     reader->error_line = line;
 }
 
@@ -90,7 +92,7 @@ static char *next_line(char *out, int capacity, void *stream)
     struct slice line = read_line(reader);
     const char *problem = validate_line(line, (size_t)capacity);
     if (problem != NULL) {
-        fail_at(reader, reader->line, problem);
+        fail_at(reader, reader->line, LAPSE_FAILED_PRECONDITION, problem);
         line.len = 0;
     }
     if (line.len > 0)
@@ -104,9 +106,12 @@ static int on_value(void *arg, const char *section, const char *key, const char 
 {
     struct reader *reader = arg;
     struct lapse_error inner;
-    if (reader->error_line == 0 &&
-        !lapse_is_ok(reader->setting(reader->arg, section, key, value, reader->line, &inner)))
-        fail_at(reader, reader->line, inner.message);
+    if (reader->error_line != 0)
+        return 0;
+    const lapse_result result = reader->setting(reader->arg, section, key, value, reader->line, &inner);
+    if (!lapse_is_ok(result))
+        fail_at(reader, reader->line, result.code == LAPSE_UNAVAILABLE ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION,
+                inner.message);
     return reader->error_line == 0;
 }
 
@@ -126,10 +131,10 @@ lapse_result ini_read(const char *file, ini_setting_cb setting, void *arg, struc
          * could not parse or that the handler rejected. */
         int bad_line = ini_parse_stream(next_line, &reader, on_value, &reader);
         if (bad_line > 0)
-            fail_at(&reader, (uint32_t)bad_line, "is neither [section] nor key = value");
+            fail_at(&reader, (uint32_t)bad_line, LAPSE_FAILED_PRECONDITION, "is neither [section] nor key = value");
         CHECK(bad_line >= 0);
         if (reader.error_line != 0)
-            result = lapse_failed(LAPSE_FAILED_PRECONDITION);
+            result = lapse_failed(reader.code);
     }
     buf_free(&text);
     return result;

@@ -108,7 +108,7 @@ struct settings_part {
 
 /* Reads a file that consists of `n` parts. The caller sets the defaults beforehand. Returns FAILED_PRECONDITION with
  * "FILE:LINE: ..." for the first unknown, invalid or duplicate setting, or with "FILE: ..." if a required setting is
- * missing. */
+ * missing. The code is UNAVAILABLE instead if a setting's parser returns that for a file which it cannot read yet. */
 lapse_result settings_read(const char *file, const struct settings_part *parts, size_t n,
                            struct lapse_error *error) LAPSE_MUST_USE;
 

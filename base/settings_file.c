@@ -78,7 +78,7 @@ static lapse_result on_setting(void *arg, const char *section, const char *key, 
     if (lapse_is_ok(result))
         return result;
     const char *separator = named ? ": " : *section == '\0' ? "" : ".";
-    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s%s%s: %s", section, separator, key, inner.message);
+    return lapse_fail(error, result.code, "%s%s%s: %s", section, separator, key, inner.message);
 }
 
 lapse_result settings_read(const char *file, const struct settings_part *parts, size_t n, struct lapse_error *error)

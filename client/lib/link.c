@@ -12,6 +12,7 @@
 #include "client/rpc.h"
 #include "net/host_port.h"
 #include "net/resolver.h"
+#include "net/tls/pem_file.h"
 #include "proto/api/metadata.h"
 
 /* The handshake timeout doubles after each timeout, so that a client of overloaded nodes keeps its turn. */
@@ -143,7 +144,8 @@ static lapse_result renew_identity(const struct client_link *link, struct tls_id
 {
     const struct tls_files files = {link->certificate, link->key, link->ca_file, NULL};
     /* A guard's registration belongs to its principal. */
-    return tls_identity_renew(&files, link->confirms_nodes ? TLS_USE_FIXED_CLIENT : TLS_USE_CLIENT, identity, error);
+    const enum tls_use use = link->confirms_nodes ? TLS_USE_FIXED_CLIENT : TLS_USE_CLIENT;
+    return pem_file_as_argument_error(tls_identity_renew(&files, use, identity, error), error);
 }
 
 lapse_result link_check_files(struct client_link *link, bool *has_changed, struct lapse_error *error)

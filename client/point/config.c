@@ -197,9 +197,8 @@ lapse_result point_config_check(const struct point_config *config, struct lapse_
     tls_identity_unref(identity);
     if (lapse_is_ok(result))
         return result;
-    /* An expired certificate keeps its own error code, because a later start succeeds once the certificate has been
-     * renewed. */
-    return lapse_fail(error, result.code == LAPSE_UNAUTHENTICATED ? LAPSE_UNAUTHENTICATED : LAPSE_FAILED_PRECONDITION,
+    /* The other codes mean that a later start succeeds once the files have been written or renewed. */
+    return lapse_fail(error, result.code == LAPSE_INVALID_ARGUMENT ? LAPSE_FAILED_PRECONDITION : result.code,
                       "[cluster] %s", inner.message);
 }
 

@@ -55,7 +55,7 @@ lapse_result point_config_finish(const char *file, struct point_config *config,
 lapse_result point_config_resolve_stale(const char *file, struct point_config *config, enum end_when_stale fallback,
                                         struct lapse_error *error) LAPSE_MUST_USE;
 /* Checks that the certificate, its key and the CA certificates are usable. Returns UNAUTHENTICATED if the certificate
- * has expired, and FAILED_PRECONDITION with the file and the cause for other failures. */
+ * has expired, UNAVAILABLE if a file is missing or incomplete (net/tls/pem_file.h), or else FAILED_PRECONDITION. */
 lapse_result point_config_check(const struct point_config *config, struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns true if `text` is "unix:/PATH", "IPV4:PORT" or "[IPV6]:PORT". Sets `*local` if only this machine can
  * connect. */

@@ -38,8 +38,8 @@ lapse_result https_certificate_read(const struct tls_files *files, struct https_
         CHECK(gnutls_certificate_allocate_credentials(&certificate->credentials) == GNUTLS_E_SUCCESS);
         int status = gnutls_certificate_set_x509_key_mem(certificate->credentials, &pem, &key_pem, GNUTLS_X509_FMT_PEM);
         if (status < 0)
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot serve HTTPS with %s and %s: %s",
-                                files->certificate, files->key, gnutls_strerror(status));
+            result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot serve HTTPS with %s and %s: %s", files->certificate,
+                                files->key, gnutls_strerror(status));
         else
             certificate->validity = validity_of(certificate->credentials);
     }

@@ -15,8 +15,8 @@ struct https_certificate {
     struct validity validity;
 };
 
-/* Reads files->certificate and files->key. Returns INVALID_ARGUMENT or UNAUTHENTICATED with the name of the file. The
- * caller frees `certificate` even on failure. */
+/* Reads files->certificate and files->key. Returns INVALID_ARGUMENT or UNAVAILABLE (see pem_file.h) with the name of
+ * the file. The caller frees `certificate` even on failure. */
 lapse_result https_certificate_read(const struct tls_files *files, struct https_certificate *certificate,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 void https_certificate_free(struct https_certificate *certificate);

@@ -38,7 +38,7 @@ static lapse_result read_certificate(const char *path, X509 **certificate, struc
         *certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL);
         BIO_free(bio);
         if (*certificate == NULL)
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no PEM certificate", path);
+            result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s contains no PEM certificate", path);
     }
     buf_free(&bytes);
     return result;
@@ -48,7 +48,7 @@ static lapse_result check_signer(struct login_signer *signer, const char *path, 
 {
     signer->validity = certificate_validity(signer->certificate);
     if (X509_check_private_key(signer->certificate, signer->key) != 1)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the login signer's key does not belong to %s", path);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "the login signer's key does not belong to %s", path);
     if (X509_check_ca(signer->certificate) != 1 || X509_get_pathlen(signer->certificate) != 0 ||
         X509_self_signed(signer->certificate, 0) != 0 ||
         !certificate_authority_domain(signer->certificate, signer->domain))

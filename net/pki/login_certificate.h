@@ -18,8 +18,8 @@
 /* A node's intermediate CA for login certificates. It is immutable, so any thread may use it. */
 struct login_signer;
 
-/* Loads a signer from the PEM files that `lapse pki login-signer` creates. Returns INVALID_ARGUMENT or UNAUTHENTICATED
- * with the file's name and the problem. The caller frees `*signer`. */
+/* Loads a signer from the PEM files that `lapse pki login-signer` creates. Returns INVALID_ARGUMENT, UNAUTHENTICATED
+ * or UNAVAILABLE (see pem_file.h) with the file's name and the problem. The caller frees `*signer`. */
 lapse_result login_signer_load(const char *certificate, const char *key, struct login_signer **signer,
                                struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns whether a CA file contains the login CA that issued the signer. */

@@ -276,7 +276,7 @@ static lapse_result get_subject_key(const struct pki_request *request, EVP_PKEY 
         *key = EVP_EC_gen("P-256");
         return *key == NULL ? pki_failed(error, "cannot generate a key") : lapse_ok();
     }
-    lapse_result result = pem_file_read(request->key_from, false, &bytes, error);
+    lapse_result result = pem_file_as_argument_error(pem_file_read(request->key_from, false, &bytes, error), error);
     if (lapse_is_ok(result)) {
         BIO *bio = pem_bio(&bytes);
         X509_REQ *found = PEM_read_bio_X509_REQ(bio, NULL, pem_no_passphrase, NULL);

@@ -33,7 +33,7 @@ static lapse_result read_fd(int fd, const char *path, bool secret, struct buf *o
         if (n < 0 && errno == EINTR)
             continue;
         if (n < 0)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s: %s", path, strerror(errno));
+            return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s: %s", path, strerror(errno));
         if (n == 0)
             break;
         out->len += (size_t)n;
@@ -46,10 +46,19 @@ lapse_result pem_file_read(const char *path, bool secret, struct buf *out, struc
     buf_init(out, LIMIT_TLS_FILE);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot open %s: %s", path, strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot open %s: %s", path, strerror(errno));
     lapse_result result = read_fd(fd, path, secret, out, error);
     (void)close(fd);
     return result;
+}
+
+lapse_result pem_file_as_argument_error(lapse_result result, struct lapse_error *error)
+{
+    if (result.code != LAPSE_UNAVAILABLE)
+        return result;
+    if (error != NULL)
+        error->code = LAPSE_INVALID_ARGUMENT;
+    return lapse_failed(LAPSE_INVALID_ARGUMENT);
 }
 
 BIO *pem_bio(const struct buf *bytes)
@@ -85,8 +94,11 @@ lapse_result pem_file_key(const char *path, EVP_PKEY **key, struct lapse_error *
         BIO *bio = pem_bio(&bytes);
         EVP_PKEY *read = PEM_read_bio_PrivateKey(bio, NULL, pem_no_passphrase, NULL);
         BIO_free(bio);
+        static const char encrypted[] = "ENCRYPTED";
+        const bool is_encrypted = bytes.len > 0 && memmem(bytes.data, bytes.len, encrypted, strlen(encrypted)) != NULL;
         if (read == NULL)
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no unencrypted PEM private key", path);
+            result = lapse_fail(error, is_encrypted ? LAPSE_INVALID_ARGUMENT : LAPSE_UNAVAILABLE,
+                                "%s contains no unencrypted PEM private key", path);
         else
             *key = read;
     }

@@ -31,8 +31,8 @@ struct tls_files {
     const char *deny_list;
 };
 
-/* Loads an identity with one reference. Returns UNAUTHENTICATED or INVALID_ARGUMENT with the file's name and the
- * problem. Any thread may call this function. */
+/* Loads an identity with one reference. Returns UNAUTHENTICATED, INVALID_ARGUMENT or UNAVAILABLE (see pem_file.h)
+ * with the file's name and the problem. Any thread may call this function. */
 lapse_result tls_identity_load(const struct tls_files *files, struct tls_identity **identity,
                                struct lapse_error *error) LAPSE_MUST_USE;
 /* Checks the identity's certificate as a peer with the same CA file and deny list would: as a client and, with
@@ -150,7 +150,7 @@ enum tls_port {
     TLS_PORT_NEXT   /* An additional listener on a port that this process already uses. */
 };
 /* Starts listening. Port 0 selects a free port, which tls_listener_port returns. Returns UNAVAILABLE if the port is in
- * use. */
+ * use, or if `host` cannot be resolved. */
 lapse_result tls_listen(uv_loop_t *loop, const char *host, uint16_t port, enum tls_port use,
                         struct tls_identity *identity, const struct tls_options *options, tls_accept_cb accept,
                         void *arg, struct tls_listener **listener, struct lapse_error *error) LAPSE_MUST_USE;

@@ -24,7 +24,7 @@ static lapse_result use_chain(SSL_CTX *context, BIO *bio, const char *path, stru
     X509 *certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL);
     lapse_result result = lapse_ok();
     if (certificate == NULL || SSL_CTX_use_certificate(context, certificate) != 1)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no usable PEM certificate", path);
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s contains no usable PEM certificate", path);
     X509_free(certificate);
     while (lapse_is_ok(result) && (certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL)) != NULL) {
         if (SSL_CTX_add1_chain_cert(context, certificate) != 1)
@@ -52,8 +52,8 @@ static lapse_result load_key(SSL_CTX *context, const struct tls_files *files, st
     EVP_PKEY *key = NULL;
     lapse_result result = pem_file_key(files->key, &key, error);
     if (lapse_is_ok(result) && SSL_CTX_use_PrivateKey(context, key) != 1)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the key %s does not belong to the certificate %s",
-                            files->key, files->certificate);
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "the key %s does not belong to the certificate %s", files->key,
+                            files->certificate);
     EVP_PKEY_free(key);
     return result;
 }
@@ -116,9 +116,9 @@ static lapse_result use_authorities(struct tls_identity *identity, const struct 
     BIO_free(bio);
     ERR_clear_error();
     if (count == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no PEM CA certificate", path);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s contains no PEM CA certificate", path);
     if (!usable)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: certificate %d is damaged", path, count + 1);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: certificate %d is damaged", path, count + 1);
     return lapse_ok();
 }
 
@@ -137,7 +137,7 @@ static lapse_result load_crls(struct tls_identity *identity, const struct buf *b
     BIO_free(bio);
     ERR_clear_error();
     if (!whole)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: a certificate revocation list (CRL) is damaged", path);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: a certificate revocation list (CRL) is damaged", path);
     return lapse_ok();
 }
 

@@ -77,7 +77,7 @@ static lapse_result resolve_listen(uv_loop_t *loop, const char *host, uint16_t p
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
     int status = uv_getaddrinfo(loop, &request, NULL, host, NULL, &hints);
     if (status != 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot listen on %s: %s", host, uv_strerror(status));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot listen on %s: %s", host, uv_strerror(status));
     memcpy(address, request.addrinfo->ai_addr, request.addrinfo->ai_addrlen);
     uv_freeaddrinfo(request.addrinfo);
     if (address->ss_family == AF_INET6)

@@ -34,7 +34,7 @@ lapse_result private_file_open(const char *file, FILE **stream, struct lapse_err
     struct stat state = {0};
     int fd = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     if (fd < 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s", file);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s", file);
     if (fstat(fd, &state) != 0 || !S_ISREG(state.st_mode) || !file_is_private(&state)) {
         (void)close(fd);
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
@@ -70,6 +70,6 @@ lapse_result setting_ca_file(const struct setting *setting, const char *value, v
     if (stream != NULL)
         (void)fclose(stream);
     return ok ? setting_text(setting, value, config, error)
-              : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s cannot be read or contains no certificate in PEM format",
+              : lapse_fail(error, LAPSE_UNAVAILABLE, "%s cannot be read or contains no certificate in PEM format",
                            value);
 }

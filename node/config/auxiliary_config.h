@@ -16,7 +16,7 @@ lapse_result setting_ca_file(const struct setting *setting, const char *value, v
                              struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Opens a file, which must satisfy file_is_private. Never blocks, even on a pipe. The stream is unbuffered, so
- * that no copy of a secret remains. */
+ * that no copy of a secret remains. Returns UNAVAILABLE if it cannot be opened, because it may not exist yet. */
 lapse_result private_file_open(const char *file, FILE **stream, struct lapse_error *error) LAPSE_MUST_USE;
 /* Reads the text of a file that satisfies file_is_private, without trailing newlines. */
 lapse_result private_file_read(const char *file, uint8_t *bytes, size_t size, size_t *len,

@@ -89,7 +89,7 @@ lapse_result config_load(struct config *config, const char *file, char *const *e
 /* Returns a table with one flag for each setting. Call it only from the main thread. */
 const struct cli_flag *config_flags(void);
 /* Checks the constraints between settings and on this machine, such as readable files, distinct ports and a short
- * enough heartbeat interval. Fails with FAILED_PRECONDITION and a message that names the setting. */
+ * enough heartbeat interval. Returns UNAVAILABLE for an unreadable file, or else FAILED_PRECONDITION. */
 lapse_result config_check(const struct config *config, struct lapse_error *error) LAPSE_MUST_USE;
 /* Copies from `fresh` the settings that a running node can change (`live` in struct setting), and keeps the others.
  * Appends the names of the settings that differed, separated by commas: to `changed` if they were applied, and to

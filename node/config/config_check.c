@@ -17,7 +17,7 @@ static lapse_result check_file(const char *setting, const char *path, struct lap
     if (path[0] == '\0')
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s is not set", setting);
     if (stat(path, &status) != 0 || access(path, R_OK) != 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: cannot read %s: %s", setting, path, strerror(errno));
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: cannot read %s: %s", setting, path, strerror(errno));
     if (!S_ISREG(status.st_mode))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: %s is not a file", setting, path);
     return lapse_ok();

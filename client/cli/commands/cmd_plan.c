@@ -139,11 +139,23 @@ static lapse_result append_list(const struct cli *cli, const char *flag, struct 
     return result;
 }
 
+/* The previous backup machine would keep its key and the operator role, so it must be removed first. */
+static lapse_result set_backup(const struct cli *cli, struct plan *plan, struct lapse_error *error)
+{
+    char previous[sizeof plan->backup];
+    memcpy(previous, plan->backup, sizeof previous);
+    lapse_result result = plan_set(plan, "backup", cli_text(cli, "backup"), error);
+    if (lapse_is_ok(result) && *previous != '\0' && strcmp(previous, plan->backup) != 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the plan already has backups on %s; first use --remove backup, and run run.sh", previous);
+    return result;
+}
+
 static lapse_result apply_flags_to_plan(const struct cli *cli, struct plan *plan, struct lapse_error *error)
 {
     lapse_result result = set_packages(cli, plan, error);
     if (lapse_is_ok(result) && cli_given(cli, "backup"))
-        result = plan_set(plan, "backup", cli_text(cli, "backup"), error);
+        result = set_backup(cli, plan, error);
     if (lapse_is_ok(result) && cli_given(cli, "metrics-from"))
         result = plan_set(plan, "metrics_from", cli_text(cli, "metrics-from"), error);
     if (lapse_is_ok(result))
@@ -184,7 +196,7 @@ static lapse_result remove_parts(const struct cli *cli, struct plan *plan, struc
 static lapse_result read_ca_certificate(const char *file, struct buf *pem, struct lapse_error *error)
 {
     static const char certificate[] = "-----BEGIN CERTIFICATE-----", key[] = "PRIVATE KEY-----";
-    lapse_result result = pem_file_read(file, false, pem, error);
+    lapse_result result = pem_file_as_argument_error(pem_file_read(file, false, pem, error), error);
     if (lapse_is_ok(result) &&
         (pem->len == 0 || memmem(pem->data, pem->len, certificate, strlen(certificate)) == NULL ||
          memmem(pem->data, pem->len, key, strlen(key)) != NULL))

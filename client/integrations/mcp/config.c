@@ -156,12 +156,14 @@ lapse_result mcp_config_read_secret(const struct mcp_config *config, struct buf 
                       memchr(file.data, ' ', file.len) == NULL;
         if (!usable || !lapse_is_ok(buf_printf(line, "%s: %s%.*s%c", config->secret_header, bearer ? "Bearer " : "",
                                                (int)file.len, (const char *)file.data, '\0')))
-            result = lapse_fail(&inner, LAPSE_INVALID_ARGUMENT, "%s must contain exactly one line with the secret",
-                                config->secret_file);
+            result = lapse_fail(&inner, file.len == 0 ? LAPSE_UNAVAILABLE : LAPSE_INVALID_ARGUMENT,
+                                "%s must contain exactly one line with the secret", config->secret_file);
     }
     buf_wipe(&file);
-    return lapse_is_ok(result) ? result
-                               : lapse_fail(error, LAPSE_FAILED_PRECONDITION, "server.secret-file: %s", inner.message);
+    if (lapse_is_ok(result))
+        return result;
+    return lapse_fail(error, result.code == LAPSE_UNAVAILABLE ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION,
+                      "server.secret-file: %s", inner.message);
 }
 
 const char mcp_config_example[] =

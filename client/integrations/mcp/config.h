@@ -47,7 +47,8 @@ void mcp_config_apply_live(struct mcp_config *config, const struct mcp_config *f
                            struct buf *held);
 
 /* Writes the header line with the server's secret to `line`, which stays empty if there is no secret. Initializes
- * `line` even on failure, and the caller wipes it. Fails with FAILED_PRECONDITION. */
+ * `line` even on failure, and the caller wipes it. Returns UNAVAILABLE if the file is missing, unreadable or empty, and
+ * FAILED_PRECONDITION for other failures. */
 lapse_result mcp_config_read_secret(const struct mcp_config *config, struct buf *line,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -32,7 +32,7 @@ static lapse_result read_ca_certificates(const char *path, struct buf *out, stru
     BIO *bio = pem_bio(out);
     X509 *first = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL);
     if (first == NULL)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains no PEM certificate", path);
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s contains no PEM certificate", path);
     X509_free(first);
     BIO_free(bio);
     ERR_clear_error();

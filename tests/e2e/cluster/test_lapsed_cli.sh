@@ -147,7 +147,7 @@ hold 'verify changes nothing' test "$before" = "$(cksum "$dir"/2/*)"
 # --- Configuration
 for file in node.pem node.key authorities.pem; do echo x >"$dir/$file"; done
 sed "s,/etc/lapse,$dir,; s,^# data-dir = .*,data-dir = $dir/1," "$root/dist/lapsed.conf" >"$dir/lapsed.conf"
-expect 78 'node.pem contains no usable PEM certificate' "$lapsed" --config "$dir/lapsed.conf" --check-config
+expect 74 'node.pem contains no usable PEM certificate' "$lapsed" --config "$dir/lapsed.conf" --check-config
 expect 0 "data-dir = $dir/1" "$lapsed" --config "$dir/lapsed.conf" --print-config
 "$lapsed" --config "$dir/lapsed.conf" --print-config >"$dir/printed.conf"
 "$lapsed" --config "$dir/printed.conf" --print-config >"$dir/again.conf"

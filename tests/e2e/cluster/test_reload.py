@@ -63,5 +63,5 @@ class Reload(unittest.TestCase):
         other = self.cluster.pki.files("operator")[0]
         self.cluster.settings["tls-certificate"] = other
         done = run(LAPSED, *self.node.flags(), "--check-config", check=False)
-        self.assertEqual(done.returncode, 78)
+        self.assertEqual(done.returncode, 74)
         self.assertIn("does not belong to the certificate", done.stderr)

@@ -874,6 +874,7 @@ class Usage(unittest.TestCase):
             ([*good, "--listen", "http://0.0.0.0:1"], 64, "unencrypted"),
             ([*good, "--listen", "127.0.0.1:1"], 64, "https://ADDRESS:PORT"),
             ([*good, "--secret-file", open_secret], 5, "server.secret-file"),
+            ([*good, "--secret-file", cluster.dir / "late-secret"], 4, "server.secret-file"),
             ([*good, "--listen", f"http://127.0.0.1:{gateways['old'].port}"], 4, str(gateways["old"].port)),
         ):
             self.assertIn(output, cluster.output("proxy1", "mcp", *flags, code=code))

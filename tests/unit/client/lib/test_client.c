@@ -675,7 +675,7 @@ Test(client, invalid_options_are_rejected_with_the_next_step)
         expect_eq(lapse_client_new(&options, &client, &error).code, LAPSE_INVALID_ARGUMENT, "\"%s\"", bad[i]);
     }
     struct lapse_client_options missing = {"[::1]:7400", "/nonexistent.pem", files.key, files.ca_file};
-    expect(!lapse_is_ok(lapse_client_new(&missing, &client, &error)));
+    expect_eq(lapse_client_new(&missing, &client, &error).code, LAPSE_INVALID_ARGUMENT);
     expect_not_null(strstr(error.message, "/nonexistent.pem"), "%s", error.message);
     expect_null(client);
     fake_cluster_free(cluster);

@@ -431,11 +431,16 @@ static void make_checked(struct config *config)
     (void)snprintf(config->ca_file, sizeof config->ca_file, "%s", path);
 }
 
-static void assert_check_fails(const struct config *config, const char *expected)
+static void assert_check_fails_with(const struct config *config, enum lapse_code code, const char *expected)
 {
     struct lapse_error error;
-    expect_eq(config_check(config, &error).code, LAPSE_FAILED_PRECONDITION, "%s was not noticed", expected);
+    expect_eq(config_check(config, &error).code, code, "%s was not noticed", expected);
     expect_not_null(strstr(error.message, expected), "\"%s\" is not in: %s", expected, error.message);
+}
+
+static void assert_check_fails(const struct config *config, const char *expected)
+{
+    assert_check_fails_with(config, LAPSE_FAILED_PRECONDITION, expected);
 }
 
 Test(config, a_complete_configuration_passes)
@@ -489,13 +494,13 @@ Test(config, files_that_are_missing_or_accessible_to_others_are_rejected)
     assert_check_fails(&config, "tls.key is not set");
     config = good;
     (void)snprintf(config.ca_file, sizeof config.ca_file, "%s/none", directory);
-    assert_check_fails(&config, "tls.ca-file");
+    assert_check_fails_with(&config, LAPSE_UNAVAILABLE, "tls.ca-file");
     config = good;
     (void)snprintf(config.certificate, sizeof config.certificate, "%s", directory);
     assert_check_fails(&config, "is not a file");
     config = good;
     (void)snprintf(config.deny_list, sizeof config.deny_list, "%s/none", directory);
-    assert_check_fails(&config, "tls.deny-list");
+    assert_check_fails_with(&config, LAPSE_UNAVAILABLE, "tls.deny-list");
     expect_eq(chmod(good.key, 0640), 0);
     assert_check_fails(&good, "chmod 600");
 }

@@ -379,7 +379,9 @@ Test(hooks, wrong_settings_are_refused_with_their_line)
         struct lapse_error error;
         write_file("hooks.conf", cases[i].text, 0644);
         lapse_result result = hooks_config_read("hooks.conf", &config, &error);
-        expect_eq(result.code, LAPSE_FAILED_PRECONDITION, "case %zu", i);
+        const bool may_be_late =
+            strcmp(cases[i].words, "cannot read") == 0 || strcmp(cases[i].words, "no certificate") == 0;
+        expect_eq(result.code, may_be_late ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION, "case %zu", i);
         expect_not_null(strstr(error.message, cases[i].words), "case %zu: %s", i, error.message);
         expect_not_null(strstr(error.message, "hooks.conf"), "case %zu: %s", i, error.message);
     }
