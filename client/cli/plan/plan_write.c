@@ -411,6 +411,7 @@ lapse_result plan_write(const char *dir, const struct plan *plan, struct lapse_e
     (void)snprintf(writer.part, sizeof writer.part, ".");
     writer.machine = &backup;
     write_file(&writer, "restore.sh", template_restore_sh, GENERATED, NULL);
+    write_file(&writer, "roles.sh", template_roles_sh, GENERATED, NULL);
     write_file(&writer, "run.sh", template_run_sh, SCRIPT, NULL);
     return writer.result;
 }

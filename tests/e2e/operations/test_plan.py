@@ -50,6 +50,7 @@ class Plan(unittest.TestCase):
             self.dir / "run.sh",
             *(self.dir / part / "install.sh" for part in ("node1", "backup", "orders-db", "agent-web1.example.org")),
             self.dir / "restore.sh",
+            self.dir / "roles.sh",
         )
 
     def test_concurrent_changes_of_a_plan_are_all_kept(self):
@@ -95,6 +96,7 @@ class Plan(unittest.TestCase):
         self.plan("192.0.2.1", refused="--domain")
         (self.work / "both.pem").write_text("-----BEGIN CERTIFICATE-----\n-----BEGIN PRIVATE KEY-----\n")
         self.plan("a.org", "--external-ca", self.work / "both.pem", refused="no private key")
+        self.plan("a.org", "--external-ca", self.work / "missing.pem", refused="cannot open")
         self.assertIn("has no backups yet", self.plan(*HOSTS))
         before = self.files()
         self.plan("other.example.org", refused="use --add or --replace")
@@ -103,6 +105,8 @@ class Plan(unittest.TestCase):
         self.plan("--replace", *HOSTS[:2], refused="already runs node 2")
         self.plan("--database", "db1.org/a,db2.org/a", refused="already has a database a")
         self.assertEqual(self.files(), before)
+        self.plan("--backup", "backup1.example.org")
+        self.plan("--backup", "backup2.example.org", refused="already has backups on backup1.example.org")
         (self.dir / "plan.conf").unlink()
         self.plan(*HOSTS, refused="has files, but no plan.conf")
 
@@ -409,6 +413,22 @@ class Machine(unittest.TestCase):
             for path in self.etc / "authorities.pem", next(self.etc.glob("plan/*/node1")) / "ca.pem.next":
                 path.write_text(other)
             self.assert_installs(first, refusal)
+
+    def test_a_ca_file_that_was_changed_or_deleted_on_the_machine_is_noticed(self):
+        self.prepare_node()
+        installed, empty = self.etc / "authorities.pem", (self.pki / "ca.pem").read_text()
+        first = self.revoked_in(empty, "dev1")
+        self.assert_installs(first)
+        installed.write_text(first + "# A comment.\n")
+        done = self.steps("revoke")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertIn("was changed on this machine", done.stderr)
+        installed.write_text(empty)
+        self.assert_installs(first, "lacks a CA certificate or a CRL")
+        installed.unlink()
+        (self.pki / "ca.pem").write_text(empty)
+        self.assertIn("has no CRL", self.steps("revoke").stderr)
+        self.assert_installs(first)
 
     def test_a_crl_is_compared_only_with_those_of_its_own_ca_while_that_ca_is_trusted(self):
         self.prepare_node()

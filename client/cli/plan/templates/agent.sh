@@ -5,6 +5,8 @@
 #   install.sh prepare   installs the packages, and creates a key and its signing request in
 #                        /etc/lapse/plan/@TOKEN@/@PART@/agent.csr
 #   install.sh start     starts the service, or reloads it. Requires agent.pem, ca.pem and the enforcer role
+#   install.sh certificate
+#                        installs only agent.pem and ca.pem
 #   install.sh trust     installs only ca.pem
 #   install.sh remove    stops the service, and deletes its key
 #
@@ -24,19 +26,29 @@ step_prepare() {
 
 # Prints the settings that a reload does not apply.
 startup_settings() { awk '/^\[/ { is_live = /^\[(map |log\])/ } !is_live && /^[^#;[]/' "$1"; }
+list_scope() { sed -nE 's/^\s*scope\s*=\s*//p' "$1" | sort; }
 
-step_start() {
+suggest_restart() { echo "$part has $1. A restart briefly denies access, so run this at a suitable time: systemctl restart lapse-agent"; }
+
+step_certificate() {
   install_ca_file
   install_certificate agent lapse-agent $identity
+}
+
+step_start() {
+  local running=$state/agent.conf.running
+  step_certificate
   lapse agent --config agent.conf --check-config >/dev/null
+  note_running_config lapse-agent agent.conf
   install_file agent.conf /etc/lapse/agent.conf
   if ! systemctl is-active --quiet lapse-agent; then
     systemctl enable --quiet --now lapse-agent || die_with_log lapse-agent
-  elif is_new agent.conf; then
-    systemctl reload lapse-agent || die_with_log lapse-agent
-    cmp -s <(startup_settings agent.conf) <(startup_settings "$state/agent.conf") ||
-      echo "$part has new settings. A restart briefly denies access, so run this at a suitable time:" \
-        "systemctl restart lapse-agent"
+  elif [ -n "$(comm -23 <(list_scope /etc/lapse/agent.conf) <(list_scope "$running"))" ]; then
+    # A reload would apply maps for resources that the running agent denies, because they are outside its scope.
+    suggest_restart "a new scope, so none of its new settings and maps is in effect yet"
+  else
+    ! is_new agent.conf || systemctl reload lapse-agent || die_with_log lapse-agent
+    cmp -s <(startup_settings /etc/lapse/agent.conf) <(startup_settings "$running") || suggest_restart "new settings"
   fi
   remember agent.conf
 }

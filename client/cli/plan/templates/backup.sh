@@ -4,6 +4,8 @@
 #
 #   install.sh prepare   installs the packages, and creates a key and its signing request in /etc/lapse/plan/@TOKEN@/backup/backup.csr
 #   install.sh start     starts the timers and takes first backups. Requires backup.pem, ca.pem and the operator role
+#   install.sh certificate
+#                        installs only backup.pem and ca.pem
 #   install.sh trust     installs only ca.pem
 #   install.sh stop      stops the timers until the next `start`
 #   install.sh remove    stops the timers, and deletes the key. The backups remain
@@ -36,12 +38,20 @@ step_prepare() {
   request backup $identity
 }
 
-# run_once SERVICE: runs a service unless it has succeeded with the current settings, so that errors are reported now.
+# run_once SERVICE: runs a service so that errors are reported now. It skips a service that has succeeded with the
+# current settings and certificate, unless its last run has failed.
 run_once() {
-  [ ! -e "$state/$1.succeeded" ] || return 0
+  [[ ! -e $state/$1.succeeded || $(systemctl show --value -p Result "$1") != success ]] || return 0
+  rm -f "$state/$1.succeeded"
   systemctl reset-failed "$1" &>/dev/null || true # Resets the limit on the number of starts.
   systemctl restart "$1" || die_with_log "$1"
   touch "$state/$1.succeeded"
+}
+
+step_certificate() {
+  cmp -s backup.pem /etc/lapse/backup.pem || rm -f "$state"/*.succeeded
+  install_ca_file
+  install_certificate backup lapse-backup $identity
 }
 
 step_start() {
@@ -49,15 +59,14 @@ step_start() {
   if systemctl cat lapse-audit-backup.timer &>/dev/null; then
     services+=(lapse-audit-backup)
   else
-    echo "$part on $HOSTNAME: warning: the audit log is not backed up; upgrade lapse-server, and run run.sh again" >&2
+    warn "the audit log is not backed up; upgrade lapse-server, and run run.sh again"
   fi
-  install_ca_file
-  install_certificate backup lapse-backup $identity
-  ! is_new backup.env || rm -f "$state"/*.succeeded
+  step_certificate
+  ! needs_install backup.env /etc/lapse/backup.env || rm -f "$state"/*.succeeded
   install_file backup.env /etc/lapse/backup.env
   remember backup.env
-  if [ -e copy-backups ] && is_new copy-backups; then
-    rm -f "$state/lapse-audit-backup.succeeded"
+  if [ -e copy-backups ]; then
+    ! needs_install copy-backups /etc/lapse/copy-backups || rm -f "$state/lapse-audit-backup.succeeded"
     install_file copy-backups /etc/lapse/copy-backups 755
     remember copy-backups
   fi

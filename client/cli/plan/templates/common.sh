@@ -12,6 +12,8 @@ die() {
   exit 1
 }
 
+warn() { echo "$part on $HOSTNAME: warning: $*" >&2; }
+
 die_with_log() { die "$1 failed:"$'\n'"$(journalctl -u "$1" -n 5 -o cat)"; }
 
 # run_step STEP [ARGUMENT...]: runs a step under a lock, because an earlier step may still be running after its ssh
@@ -116,9 +118,9 @@ put() {
 is_new() { ! cmp -s "$1" "$state/$1"; }
 remember() { put "$1" "$state/$1"; }
 
-# needs_install FILE TARGET: succeeds if the plan's file has changed. It also succeeds if TARGET is another version from
-# a run that stopped before `remember FILE`.
-needs_install() { is_new "$1" || { cmp -s "$state/$1.next" "$2" && ! cmp -s "$1" "$2"; }; }
+# needs_install FILE TARGET: succeeds if the plan's file has changed, or if TARGET is missing. It also succeeds if TARGET
+# is another version from a run that stopped before `remember FILE`.
+needs_install() { is_new "$1" || [ ! -e "$2" ] || { cmp -s "$state/$1.next" "$2" && ! cmp -s "$1" "$2"; }; }
 
 # is_ours FILE: fails if the machine has a configuration file that did not come from this plan.
 is_ours() {
@@ -128,11 +130,27 @@ is_ours() {
 
 # install_file FILE TARGET [MODE]: installs a file. Like dpkg, it never overwrites changes made on this machine.
 install_file() {
-  needs_install "$1" "$2" || return 0
+  if ! needs_install "$1" "$2"; then
+    cmp -s "$1" "$2" || warn "$2 was changed on this machine, and differs from $part/$1 in the plan"
+    return 0
+  fi
   [ ! -e "$state/$1" ] || [ ! -e "$2" ] || cmp -s "$1" "$2" || cmp -s "$state/$1" "$2" || cmp -s "$state/$1.next" "$2" ||
     die "$2 was changed on this machine, and $part/$1 was changed in the plan; make the two files identical, and try again"
   put "$1" "$state/$1.next"
   put "$@"
+}
+
+# note_running_config UNIT FILE: keeps the configuration with which the service was started in $state/FILE.running.
+# Call it before that configuration is replaced.
+note_running_config() {
+  local invocation
+  invocation=$(systemctl show --value -p InvocationID "$1")
+  if ! systemctl is-active --quiet "$1"; then
+    rm -f "$state/invocation"
+  elif ! grep -qsxF "$invocation" "$state/invocation"; then
+    if [ -e "/etc/lapse/$2" ]; then put "/etc/lapse/$2" "$state/$2.running"; else put "$2" "$state/$2.running"; fi
+    echo "$invocation" >"$state/invocation"
+  fi
 }
 
 # split_pem FILE PREFIX: writes each certificate of a CA file to PREFIX-N.crt, and each CRL to PREFIX-N.crl.
@@ -186,7 +204,9 @@ explain_older_crl() {
 # CRLs undoes none.
 refuse_older_crls() (
   installed=/etc/lapse/${ca_file:-ca.pem}
-  { [ -e ca.pem ] && needs_install ca.pem "$installed" && grep -qs 'BEGIN X509 CRL' "$installed"; } || exit 0
+  { [ -e ca.pem ] && needs_install ca.pem "$installed"; } || exit 0
+  [ -e "$installed" ] || installed=$state/ca.pem.next # The file was deleted, and this is its last version.
+  grep -qs 'BEGIN X509 CRL' "$installed" || exit 0
   shopt -s nullglob inherit_errexit
   work=$(mktemp -d)
   trap 'rm -r "$work"' EXIT
@@ -208,12 +228,23 @@ refuse_older_crls() (
 
 install_ca_file() {
   refuse_older_crls
+  needs_install ca.pem "/etc/lapse/${ca_file:-ca.pem}" || return 0 # step_trust reports changes on this machine.
   install_file ca.pem "/etc/lapse/${ca_file:-ca.pem}"
   remember ca.pem
 }
 
-# A machine on which this plan has installed nothing may belong to another cluster.
-step_trust() { [ ! -e "$state/ca.pem.next" ] || install_ca_file; }
+# Prints each certificate and CRL of a file as one line.
+list_pem_blocks() { awk '/^-----BEGIN / { block = "" } { block = block $0 } /^-----END / { print block }' "$1" | tr -d '\r' | sort -u; }
+
+step_trust() {
+  local installed=/etc/lapse/${ca_file:-ca.pem}
+  [ -e "$state/ca.pem.next" ] || return 0 # A machine on which this plan has installed nothing may belong to another cluster.
+  install_ca_file
+  ! cmp -s ca.pem "$installed" || return 0
+  [ -z "$(comm -23 <(list_pem_blocks ca.pem) <(list_pem_blocks "$installed"))" ] ||
+    die "$installed was changed on this machine, and lacks a CA certificate or a CRL of the plan; make it identical to pki/ca.pem"
+  warn "$installed was changed on this machine, and has more content than pki/ca.pem"
+}
 
 # disable UNIT...: stops these units if they are installed, and prevents them from starting at boot.
 disable() {
@@ -228,8 +259,8 @@ disable() {
 uninstall() {
   if [ -e "$state/$2.next" ]; then
     disable "${@:3}"
-    rm -f "/etc/lapse/$1".{key,pem}
     [ ! -e "/etc/lapse/$2" ] || mv "/etc/lapse/$2" "/etc/lapse/$2.removed"
   fi
+  [[ ! -e $state/$2.next && ! -e $state/ca.pem.next ]] || rm -f "/etc/lapse/$1".{key,pem}
   rm -r "$state"
 }

@@ -8,7 +8,9 @@
 #                        First create the file `initialised` in the plan's node@ID@/
 #   install.sh restart   restarts the node if lapsed.conf has changed. Restart one node at a time
 #   install.sh trust     installs only ca.pem
-#   install.sh stop      stops the node until the next `start`, and reports its log position and whether it lacks a key
+#   install.sh peers     prints the IDs of the nodes to which this node has ever been connected. Never run `init` for those
+#   install.sh stop      stops the node until the next `start`, and reports its log position and whether it lacks a key.
+#                        It undoes a restore from a backup that was not followed by `start`
 #   install.sh restore   starts a new epoch from lapse.backup, or from the node's data if that file does not exist.
 #                        Requires a new value in the file restore-id. With that value, `init` rejoins another node
 #   install.sh adopt     takes over a node that was installed manually, and prints its lapsed.conf
@@ -47,17 +49,45 @@ is_before_restore() { [ -e restore-id ] && is_new restore-id; }
 # Succeeds if, in addition, the cluster was restored on another node. A failed restore leaves this node's data valid.
 is_waiting_to_rejoin() { is_before_restore && [ ! -e initialised ]; }
 
-# Keeps the data, whose audit/ directory may have records that no backup contains. lapsed ignores hidden directories.
+# move_data FROM TO
+move_data() {
+  find "$1/" -mindepth 1 -maxdepth 1 ! -name '.*' ! -name lost+found -exec mv -t "$2" {} +
+  sync -f "$2"
+}
+
+# set_data_aside NAME [FILE]: keeps the data, whose audit/ directory may have records that no backup contains. lapsed
+# ignores hidden directories. The path of the new directory is first written to FILE.
 set_data_aside() {
   local old
-  disable lapsed
-  if has_data "$data_now"; then
-    old=$(mktemp -d "$data_now/.before-restore-$(<restore-id)-XXXX")
-    find "$data_now/" -mindepth 1 -maxdepth 1 ! -name '.*' ! -name lost+found -exec mv -t "$old" {} +
-    sync -f "$old"
-    echo "the old data of $part is now in $old" >&2
+  has_data "$data_now" || return 0
+  old=$(mktemp -d "$data_now/.$1-XXXX")
+  [ -z "${2:-}" ] || { echo "$old" >"$2" && sync "$2"; }
+  move_data "$data_now" "$old"
+  echo "the old data of $part is now in $old" >&2
+}
+
+# Until the restored cluster is open, these files in $state allow the restore to start again from another source:
+#
+#   restore-source   the output of the first recovery from this node's own data
+#   grants-revoked   a recovery has revoked the grants in that data
+#   displaced        a backup has replaced this node's own data; the file has the path of that data, if there was any
+#   moving           the same path, while the own data is being moved away or back
+forget_restore() { rm -f "$state"/{restore-source,grants-revoked,displaced,moving}; }
+
+undo_backup_restore() {
+  local own
+  if [ -e "$state/displaced" ]; then
+    set_data_aside restored-backup
+    mv "$state/displaced" "$state/moving"
   fi
-  rm -f "$state/started" "$state/restore-source"
+  [ -e "$state/moving" ] || return 0
+  own=$(<"$state/moving")
+  if [[ -d $own && ! -L $own && -O $own ]]; then # The user lapse could have replaced the directory with a link.
+    move_data "$own" "$data_now"
+    rmdir "$own"
+    echo "$part has its own data again, which an earlier restore had replaced with a backup" >&2
+  fi
+  rm "$state/moving"
 }
 
 install_files() {
@@ -83,7 +113,10 @@ step_init() {
     --operator spiffe://@DOMAIN@/user/operator --recovery-key /etc/lapse/recovery.pub)
   refuse_foreign_data
   if is_waiting_to_rejoin; then
-    set_data_aside
+    disable lapsed
+    set_data_aside "before-restore-$(<restore-id)"
+    rm -f "$state/started"
+    forget_restore
     remember restore-id
   fi
   refuse_lost_data
@@ -113,7 +146,7 @@ start_node() {
 
 step_start() {
   start_node
-  rm -f "$state/restore-source"
+  forget_restore
 }
 
 step_restart() {
@@ -124,6 +157,11 @@ step_restart() {
   echo "$part was restarted with its new lapsed.conf"
 }
 
+# The file homes has a line for each node whose data directory this node has seen.
+step_peers() {
+  [ ! -e "$state/begun" ] || is_waiting_to_rejoin || grep -saoP '^[0-9]+(?= [0-9a-f]{16} )' "$data_now/homes" || true
+}
+
 as_node() { (cd / && runuser -u lapse -- lapsed "$@"); }
 
 # A restore raises the term, which must not make its node the best survivor if the restore starts again. Until the
@@ -131,34 +169,49 @@ as_node() { (cd / && runuser -u lapse -- lapsed "$@"); }
 step_stop() {
   refuse_foreign_data
   disable lapsed
+  undo_backup_restore
   [ -e /etc/lapse/node.key ] || [ -e "$state/node.key" ] || echo "no key"
   if ! has_data "$data_now" || is_waiting_to_rejoin; then return; fi
   grep -s '^position' "$state/restore-source" || as_node recover --data-dir "$data_now" | grep '^position' ||
     echo "the data of $part is unusable" >&2
 }
 
+# restore_backup PEER-ADDRESS [FLAG...]
+restore_backup() {
+  local copy=$data/.restore.backup
+  lapsed inspect lapse.backup >/dev/null
+  touch "$state/moving"
+  set_data_aside "before-restore-$(<restore-id)" "$state/moving"
+  mv "$state/moving" "$state/displaced"
+  install -d -m 700 -o lapse -g lapse "$data"
+  runuser -u lapse -- dd of="$copy" status=none <lapse.backup
+  as_node restore --from "$copy" --node-id "$id" --data-dir "$data" --address "$@" >"$state/restored"
+  rm "$copy"
+}
+
+# recover_own_data PEER-ADDRESS [FLAG...]
+recover_own_data() {
+  if [[ " $* " = *" --keep-grants "* && -e $state/grants-revoked ]]; then
+    die "the grants cannot be kept, because an earlier restore has revoked them on this node; omit --keep-grants, or choose another source"
+  fi
+  [ ! -e "$state/restore-source" ] || warn "this data includes the changes that were made during the review of the earlier restore"
+  as_node recover --yes --data-dir "$data_now" --address "$@" >"$state/restored"
+  [[ " $* " = *" --keep-grants "* ]] || touch "$state/grants-revoked"
+  [ -e "$state/restore-source" ] || put "$state/restored" "$state/restore-source"
+}
+
 # step_restore PEER-ADDRESS [FLAG...]: prints the output of lapsed restore or lapsed recover, also when it is repeated.
 # After a second recovery it prints that of the first, because the lost records follow the first one's revision.
 step_restore() {
-  local copy=$data/.restore.backup
   if is_before_restore; then
     disable lapsed
+    undo_backup_restore
     install_files
-    if [ -e lapse.backup ]; then
-      lapsed inspect lapse.backup >/dev/null
-      set_data_aside
-      install -d -m 700 -o lapse -g lapse "$data"
-      runuser -u lapse -- dd of="$copy" status=none <lapse.backup
-      as_node restore --from "$copy" --node-id "$id" --data-dir "$data" --address "$@" >"$state/restored"
-      rm "$copy"
-    else
-      as_node recover --yes --data-dir "$data_now" --address "$@" >"$state/restored"
-    fi
-    [ -e "$state/restore-source" ] || put "$state/restored" "$state/restore-source"
+    if [ -e lapse.backup ]; then restore_backup "$@"; else recover_own_data "$@"; fi
     remember restore-id
   fi
   start_node
-  cat "$state/restore-source"
+  if [ -e "$state/displaced" ]; then cat "$state/restored"; else cat "$state/restore-source"; fi
 }
 
 step_adopt() {

@@ -6,6 +6,8 @@
 #   install.sh prepare   installs the packages, and creates a key and its signing request in /etc/lapse/plan/@TOKEN@/@DATABASE@-db/proxy.csr
 #   install.sh start     runs roles*.sql, adds the proxy's lines to PostgreSQL's configuration, and starts the service.
 #                        Requires proxy.pem, ca.pem and the enforcer role
+#   install.sh certificate
+#                        installs only proxy.pem and ca.pem
 #   install.sh trust     installs only ca.pem
 #   install.sh remove    stops the service, which terminates its sessions, and deletes its key. The roles remain
 #
@@ -67,17 +69,23 @@ step_prepare() {
   request proxy $identity
 }
 
-step_start() {
-  local each
+step_certificate() {
   install_ca_file
   install_certificate proxy lapse-proxy $identity
+}
+
+step_start() {
+  local each
+  step_certificate
+  note_running_config lapse-proxy proxy.conf
   install_file proxy.conf /etc/lapse/proxy.conf
   for each in "${databases[@]}"; do
     select_database "$each"
     if is_added || ! systemctl is-active --quiet lapse-proxy; then set_up_database; fi
   done
   if systemctl is-active --quiet lapse-proxy; then
-    ! is_new proxy.conf || echo "$part has a new proxy.conf. A restart terminates its sessions, so run this at a suitable time: systemctl restart lapse-proxy"
+    cmp -s /etc/lapse/proxy.conf "$state/proxy.conf.running" ||
+      echo "$part has a new proxy.conf. A restart terminates its sessions, so run this at a suitable time: systemctl restart lapse-proxy"
   else
     install -d -m 750 -o lapse-proxy /var/log/lapse
     (cd / && runuser -u lapse-proxy -- lapse proxy --check --config /etc/lapse/proxy.conf)

@@ -11,7 +11,6 @@
 #   lapse.backup   the backup, unless a surviving node is the source
 #   audit/         the audit records since the restored revision, if the backup machine has any
 #   ready          the cluster awaits the review
-#   opening        `lapse cluster open` has been started
 # shellcheck shell=bash disable=SC2034,SC2154 # run.sh defines and reads the global variables.
 
 # Stops each node that has not been stopped yet. A machine that does not respond is presumed lost.
@@ -55,6 +54,15 @@ choose_seed() {
   [ "${term:-}" != 0 ] || die "there is no usable data on $seed; restore from a backup: ./run.sh restore backup"
   date -u +%Y%m%dT%H%M%SZ >restore/id
   echo "$seed" >restore/seed
+}
+
+# A machine that was unreachable when the seed was chosen may have more recent data.
+warn_of_better_survivor() {
+  local positions term entry best
+  positions=$(list_positions)
+  read -r term entry best <<<"$positions"
+  grep -qx "$term $entry $seed" <<<"$positions" ||
+    warnings+=("$best has more recent data than $seed. To restore from it instead, run: ./run.sh restore $best")
 }
 
 # fetch_backup SOURCE
@@ -123,7 +131,7 @@ assign_lost_roles() {
   for part in "${parts[@]:${#node_ids[@]}}"; do
     [[ -e $part/has-role && -e $part/role-time && $(<"$part/role-time") -ge $1 ]] || continue
     read -ra words <"$part/has-role"
-    lapse cluster roles set "spiffe://$domain/${principal[$part]}" "${words[@]}" --yes "${at_seed[@]}"
+    lapse cluster roles set "$(member_of "$part")" "${words[@]}" --yes "${at_seed[@]}"
   done
 }
 
@@ -147,10 +155,10 @@ print_review() {
   echo "Then run: ./run.sh open${unstopped:+ --old-nodes-stopped}"
 }
 
-# has_quorum alone is not sufficient, because it also fails if the operator's certificate or role has expired.
+# A read from the cluster is not sufficient, because it also fails if the operator's certificate or role has expired.
 may_have_quorum() {
   local id n_running=0
-  ! has_quorum 5s 2>/dev/null || return 0
+  ! lapse locks --timeout 5s &>/dev/null || return 0
   for id in "${node_ids[@]}"; do
     ! time_limit=30 at "node$id" systemctl is-active --quiet lapsed </dev/null || n_running=$((n_running + 1))
   done
@@ -174,6 +182,9 @@ restore_cluster() {
   if [ ! -e restore/seed ] && may_have_quorum; then
     die "a majority of the nodes is running, so nothing was changed; to restore anyway, first stop lapsed on them"
   fi
+  if [ -e restore/ready ] && seed=$(<restore/seed) && use_seed && (! is_closed) 2>/dev/null; then
+    die "the restored cluster is already open, so nothing was changed; complete that restore with: ./run.sh open"
+  fi
   if ! grep -qsxF "$source$flags$checksum" restore/arguments; then
     rm -rf restore
     mkdir -m 700 restore
@@ -186,6 +197,7 @@ restore_cluster() {
   stop_nodes
   [ -e restore/seed ] || choose_seed "$source"
   seed=$(<restore/seed)
+  [ "$source" != survivor ] || warn_of_better_survivor
   prepare_nodes
   announce "$seed: restoring"
   cp restore/id "$seed/restore-id"
@@ -224,11 +236,11 @@ open_cluster() {
   [[ " $* " != *" --export"* ]] || exports=()
   [[ " $* " = *" --unsigned "* ]] || command=(with_passphrase lapse)
   [[ " $* " = *" --unsigned "* || " $* " = *" --recovery-key"* ]] || flags+=(--recovery-key recovery/recovery.key)
-  if [ ! -e restore/opening ] || is_closed; then
-    touch restore/opening
+  if is_closed; then
     "${command[@]}" cluster open "${flags[@]}" "${exports[@]}" "${at_seed[@]}"
     ! is_closed || die "the cluster is still closed; see the output above"
   fi
+  on "$seed" start || exit # From now on, a later restore does not undo this one.
   for id in "${node_ids[@]}"; do
     [ "node$id" != "$seed" ] || continue
     rm -f "node$id"/{initialised,member}

@@ -2,7 +2,7 @@
 # Usage: run.sh                  runs all steps. They are idempotent, so run it again after an interruption or a change
 #        run.sh STEP...          runs only these steps. The steps keys and sign need no network
 #        run.sh renew [PART...]  renews the keys and certificates of these parts (node1, operator) or of all of them,
-#                                and then runs all steps
+#                                extends the backup job's role, runs all steps, and shows when people's roles expire
 #        run.sh restore SOURCE [--keep-grants] [--sole-operator]
 #                                stops all nodes, restores one of them, and leaves the cluster closed for your review.
 #                                SOURCE is `survivor`, a node (node3), `backup` or a backup file.
@@ -14,7 +14,7 @@
 #   sign      signs the certificates. With an external CA, it stops until you have supplied them
 #   nodes     creates the data directories, starts the services, removes replaced nodes and adds new ones
 #   others    starts the backups and enforcement points with their roles, and stops those that were removed
-#   revoke    revokes the certificates of replaced nodes and removed parts, and sends pki/ca.pem to all machines
+#   revoke    revokes the certificates of replaced machines and removed parts, and sends pki/ca.pem to all machines
 #   check     runs lapse cluster check
 #   adopt     takes over manually installed nodes, with their lapsed.conf. This step runs only if you specify it
 #
@@ -22,6 +22,7 @@
 # It prompts for the passphrase once, or reads it from the file $LAPSE_PASSPHRASE_FILE.
 # If a machine fails, it continues with the others, but restarts and removes no node while another node has failed.
 # It then lists what remains, which the next run completes. It never replaces a machine's CRL with an older one.
+# It reports a role or a file that was changed outside the plan, and never assigns a role again that was removed or has expired.
 # The exit code is 0 on success, and 3 if you must supply certificates or CRLs. Any other code is a failure.
 # `lapse cluster plan` overwrites this file.
 set -euo pipefail
@@ -45,6 +46,10 @@ split_address() {
   [[ $1 =~ ^(\[(.*)\]|[^:]*):?(.*)$ ]]
   url_host=${BASH_REMATCH[1]} machine=${BASH_REMATCH[2]:-${BASH_REMATCH[1]}} port=${BASH_REMATCH[3]}
 }
+# read_scope KEY FILE: prints all values of this key, separated by commas.
+read_scope() {
+  grep -oP "^\s*$1\s*=\s*\K\S+" "$2" | awk '!seen[$0]++' | paste -sd , || { echo "run.sh: $2 has no $1; add one" >&2 && exit 1; }
+}
 for node in ${nodes//,/ }; do
   id=${node%%=*} part=node${node%%=*}
   split_address "${node#*=}"
@@ -55,20 +60,17 @@ for node in ${nodes//,/ }; do
 done
 for database in ${databases//,/ }; do
   split_address "${database%/*}"
-  if [ -n "${proxy_on[$machine]:-}" ]; then # One proxy serves all databases of a machine.
-    role[${proxy_on[$machine]}]+=,db/$name/${database#*/}
-    continue
-  fi
+  [ -z "${proxy_on[$machine]:-}" ] || continue # One proxy serves all databases of a machine.
   part=${database#*/}-db
-  parts+=("$part") proxy_on[$machine]=$part host[$part]=$machine package[$part]=lapse-proxy role[$part]="enforcer --scope db/$name/${database#*/}"
+  scopes=$(read_scope resource "$part/proxy.conf")
+  parts+=("$part") proxy_on[$machine]=$part host[$part]=$machine package[$part]=lapse-proxy role[$part]="enforcer --scope $scopes"
   add_certificate "$part" "$part" proxy "proxy/$part"
 done
 IFS=, read -ra agent_list <<<"$agents"
 for agent in "${agent_list[@]}"; do
   split_address "${agent%%/*}"
   part=agent-${machine//:/-}
-  scopes=$(grep -oP '^\s*scope\s*=\s*\K\S+' "$part/agent.conf" | paste -sd ,) ||
-    { echo "run.sh: $part/agent.conf has no scope; add one" >&2 && exit 1; }
+  scopes=$(read_scope scope "$part/agent.conf")
   parts+=("$part") host[$part]=$machine package[$part]=lapse-agent role[$part]="enforcer --scope $scopes"
   add_certificate "$part" "$part" agent "proxy/$part"
 done
@@ -83,6 +85,9 @@ export LAPSE_ENDPOINTS=${endpoints#,} LAPSE_CA_FILE=$PWD/pki/ca.pem LAPSE_CERTIF
 
 announce() { echo "== $*"; }
 die() { echo "run.sh: $*" >&2 && exit 1; }
+warn() { echo "run.sh: warning: $*" >&2; }
+# first_error OUTPUT: prints the error message in the output of a failed `lapse` command.
+first_error() { grep -m 1 -oP '^lapse: \K.*' <<<"$1" || head -n 1 <<<"$1"; }
 
 # The work that this run could not do, by part. A part that is listed here is skipped in later steps.
 declare -A remaining=() is_unreachable=()
@@ -136,7 +141,7 @@ on() {
   0) return 0 ;;
   124 | 255)
     is_unreachable[$1]=yes
-    postpone "$1" "${host[$1]} is unreachable, and may lack new certificates, CRLs and settings"
+    postpone "$1" "${host[$1]} is unreachable, and may lack new certificates, CRLs and settings; see the error of ssh above"
     ;;
   90)
     is_plan_outdated=yes
@@ -193,6 +198,19 @@ list_package_files() {
   [ "$1" != lapse-server ] || newest 'libraft[0-9]*.deb'
 }
 
+# find_orphans CERTIFICATE: a machine deletes its old key when it installs a renewed certificate. If this machine has
+# none of the superseded certificates, their key may be on a previous machine or disk. They then move to pki/orphaned.
+find_orphans() {
+  local file files installed
+  mapfile -t files < <(compgen -G "pki/before/$1.pem*")
+  [ ${#files[@]} -gt 0 ] || return 0
+  file=/etc/lapse/${file_of[$1]}.pem
+  installed=$(at "${part_of[$1]}" "[ ! -e $file ] || cat $file" </dev/null) || return 1
+  for file in "${files[@]}"; do [ "$installed" != "$(plain <"$file")" ] || return 0; done
+  mkdir -p pki/orphaned
+  mv --backup=numbered "${files[@]}" pki/orphaned
+}
+
 step_prepare() {
   local part certificate files
   for certificate in "${certificates[@]}"; do # A machine generates a key for each certificate that it does not receive.
@@ -216,7 +234,7 @@ step_prepare() {
   for certificate in "${certificates[@]}"; do
     part=${part_of[$certificate]}
     if [ -s "pki/$certificate.pem" ] || has_failed "$part"; then continue; fi
-    if at "$part" cat "/etc/lapse/plan/$token/$part/${file_of[$certificate]}.csr" </dev/null >pki/new.csr; then
+    if find_orphans "$certificate" && at "$part" cat "/etc/lapse/plan/$token/$part/${file_of[$certificate]}.csr" </dev/null >pki/new.csr; then
       mv pki/new.csr "pki/$certificate.csr"
     else
       postpone "$part" "${host[$part]} returned no signing request for $certificate; see the error above"
@@ -276,27 +294,45 @@ step_sign() {
 }
 
 # The marker file is created before a node first starts. From then on, install.sh rejects an empty data directory.
+mark_initialised() { { date >"$1/initialised" && sync "$1/initialised"; } || die "cannot write $1/initialised"; }
+
 initialise() {
   [ ! -e "$1/initialised" ] || return 0
   announce "$1: creating its data directory"
   on "$1" init || return 1
-  { date >"$1/initialised" && sync "$1/initialised"; } || die "cannot write $1/initialised"
+  mark_initialised "$1"
+}
+
+# An older copy of the plan lacks the marker files, and a reinstalled machine has no record either. A node is therefore
+# initialised only if no other node has ever been connected to it.
+initialise_first_nodes() {
+  local id unmarked=() known=
+  for id in "${node_ids[@]}"; do
+    [[ ,$first != *,$id=* || -e node$id/restore-id || -e node$id/initialised ]] || has_failed "node$id" || unmarked+=("$id")
+  done
+  [ ${#unmarked[@]} -gt 0 ] || return 0
+  for id in "${node_ids[@]}"; do
+    has_failed "node$id" || known+=$(on "node$id" peers || true)$'\n'
+  done
+  for id in "${unmarked[@]}"; do
+    if grep -qx "$id" <<<"$known"; then mark_initialised "node$id"; else initialise "node$id" || true; fi
+  done
 }
 
 # wait_for_voters COUNT
 wait_for_voters() {
-  lapse cluster status --voters "$1" --timeout "${LAPSE_TIMEOUT:-5m}" >/dev/null && return
-  postpone cluster "it does not have $1 healthy voters. Wait if a node is still fetching audit records. Otherwise, check that the nodes can reach each other's peer port (7401)"
+  local errors
+  errors=$(lapse cluster status --voters "$1" --timeout "${LAPSE_TIMEOUT:-5m}" 2>&1 >/dev/null) && return
+  postpone cluster "it does not have $1 healthy voters: $(first_error "$errors"). Wait if a node is still fetching audit records. Otherwise, check that the nodes can reach each other's peer port (7401)"
   return 1
 }
 
-# has_quorum TIMEOUT: makes a linearizable read, because a node also reports its status without a quorum.
-has_quorum() { lapse locks --timeout "$1" >/dev/null; }
-
-# Sets `status` to the output of `lapse cluster status`, which is_member and has_failed_node read.
+# Sets `status` to the output of `lapse cluster status`, which is_member and has_failed_node read. A node also reports
+# its status without a quorum, so the roles are read first.
 read_status() {
-  has_quorum "${LAPSE_TIMEOUT:-1m}" && status=$(lapse cluster status) && return
-  postpone cluster "it has no quorum; check the client port (7400) from here, and the next port between the nodes"
+  read_roles || return 1
+  status=$(lapse cluster status --timeout "${LAPSE_TIMEOUT:-1m}" 2>&1) && return
+  postpone cluster "its status cannot be read: $(first_error "$status")"
   return 1
 }
 is_member() { grep -q "^$1 " <<<"$status"; }
@@ -334,7 +370,7 @@ add_node() {
     postpone "node$id" "it is not added while a member of the cluster has failed"
     return
   fi
-  awk '$1 == "cluster" { print $2 }' <<<"$status" >"node$id/cluster-id"
+  awk '$1 == "cluster" { print $2; exit }' <<<"$status" >"node$id/cluster-id"
   { initialise "node$id" && on "node$id" start; } || return 0
   if lapse cluster add-node "$id" "${peer[node$id]}" --timeout "${LAPSE_TIMEOUT:-1m}"; then
     read_status && wait_for_voters "$(grep -cE '^[0-9]+ ' <<<"$status")" || return 0
@@ -358,10 +394,7 @@ restart_changed_nodes() {
 
 step_nodes() {
   local id status
-  for id in "${node_ids[@]}"; do
-    if [[ ,$first != *,$id=* || -e node$id/restore-id ]] || has_failed "node$id"; then continue; fi
-    initialise "node$id" || true
-  done
+  initialise_first_nodes
   for id in "${node_ids[@]}"; do
     if [ ! -e "node$id/initialised" ] || has_failed "node$id"; then continue; fi
     announce "node$id: starting"
@@ -371,25 +404,18 @@ step_nodes() {
   remove_replaced_nodes
   for id in "${node_ids[@]}"; do
     is_member "$id" || has_failed "node$id" || add_node "$id"
-    ! is_member "$id" || touch "node$id/member"
+    is_member "$id" || continue
+    touch "node$id/member"
+    if [ ! -e "node$id/initialised" ] && ! has_failed "node$id"; then # Another copy of the plan has added this node.
+      mark_initialised "node$id"
+      on "node$id" start || true
+    fi
   done
+  while read -r id; do
+    [[ ,$nodes,$removed = *,$id=* ]] || warn "node $id is a member of the cluster, but is not in this copy of the plan"
+  done < <(grep -oP '^[0-9]+(?= )' <<<"$status")
   restart_changed_nodes
   grep -qx "$name" <<<"$(lapse profile list --output id)" || { lapse profile add "$name" >/dev/null && lapse profile use "$name"; }
-}
-
-# assign_role PART: a role is assigned again only if it has changed in the plan, so that a role that an operator has
-# removed is not restored.
-assign_role() {
-  local words
-  ! grep -qsxF "${role[$1]}" "$1/has-role" || return 0
-  announce "$1: assigning the role ${role[$1]}"
-  read -ra words <<<"${role[$1]}"
-  if ! lapse cluster roles set "spiffe://$domain/${principal[$1]}" "${words[@]}" --yes; then
-    postpone "$1" "its role could not be assigned; see the error above"
-    return 1
-  fi
-  date +%s >"$1/role-time"
-  echo "${role[$1]}" >"$1/has-role"
 }
 
 # retire DIRECTORY: the service is stopped first, so that it can deregister. It loses its role even if that fails.
@@ -404,30 +430,52 @@ retire() {
   fi
   lapse cluster roles set "spiffe://$domain/$path" --remove >/dev/null || status=$?
   if [[ $status = [036] ]]; then # 3 and 6 mean that it had no role.
-    touch "$1/has-no-role"
+    last_role_change "spiffe://$domain/$path" >"$1/has-no-role" || true
   else
     postpone "$1" "its role could not be removed; see the error above"
   fi
 }
 
-# wait_for_agent PART: an agent's service is active before it has reached the cluster.
-wait_for_agent() {
-  local deadline=$((SECONDS + 60))
-  until grep -qE " registered .*[/:]$1 " <<<"$(lapse points)"; do
-    ((SECONDS < deadline)) || { postpone "$1" "it has not registered; see: journalctl -u lapse-agent" && return; }
+# wait_for_point PART: sets `scope` to the scope with which the enforcement point has registered. Its service is active
+# before it has reached the cluster.
+wait_for_point() {
+  local deadline=$((SECONDS + 60)) points state
+  while true; do
+    points=$(lapse points --output json --timeout "${LAPSE_TIMEOUT:-1m}" 2>&1) ||
+      { postpone "$1" "the enforcement points cannot be listed: $(first_error "$points")" && return 1; }
+    scope=$(grep -F "\"$(member_of "$1")\"" <<<"$points" | grep -vP '"(fenced|synchronizing)": ?true|"absent_since_ms": ?"?[1-9]' |
+      grep -oP '"scope": ?\[\K[^]]+' | tr -d '" ' | paste -sd ,) && return
+    ((SECONDS < deadline)) || break
     sleep 0.5
   done
+  state=$(time_limit=30 at "$1" systemctl show --value -p StatusText "${package[$1]}" </dev/null) || true
+  postpone "$1" "it has not registered${state:+ ($state)}; see: journalctl -u ${package[$1]}"
+  return 1
+}
+
+# start_part PART: without its role, a part receives only its certificate. New settings could take its access away.
+start_part() {
+  local scope
+  announce "$1: starting"
+  if ! widen_role "$1"; then
+    on "$1" certificate
+    return 1
+  fi
+  certify_role "$1" || true
+  on "$1" start || return 1
+  [ "$1" = backup ] || { wait_for_point "$1" && narrow_role "$1" "$scope"; }
 }
 
 step_others() {
   local part
   for part in "${retiring[@]}"; do retire "$part"; done
-  for part in "${parts[@]:${#node_ids[@]}}"; do
-    ! has_failed "$part" || continue
-    announce "$part: starting"
-    { assign_role "$part" && on "$part" start; } || continue
-    [ ! -e "$part/agent.conf" ] || has_failed cluster || wait_for_agent "$part"
+  for part in "${parts[@]:${#node_ids[@]}}"; do has_failed "$part" || start_part "$part" || true; done
+  for part in */has-role; do
+    part=${part%/*}
+    [[ ! -d $part || -n ${role[$part]:-} ]] ||
+      postpone "$part" "it is no longer in plan.conf, but keeps its role and certificate. Undo that edit, and run: lapse cluster plan --out $PWD --remove $part"
   done
+  show_role_expiries
 }
 
 # certificates_of NAME...: prints the files of these certificates, including those that `renew` has superseded.
@@ -446,10 +494,15 @@ needs_revocation() {
 
 # revoke_certificates NAME...: appends the files that it cannot revoke to `pending`.
 revoke_certificates() {
-  local file files key
-  files=$(certificates_of "$@")
-  [ -n "$files" ] || echo "run.sh: warning: pki/ contains no certificate of $1, so none was revoked" >&2
-  for file in $files; do
+  local files
+  mapfile -t files < <(certificates_of "$@")
+  [ ${#files[@]} -gt 0 ] || warn "pki/ contains no certificate of $1, so none was revoked"
+  revoke_files "${files[@]}"
+}
+
+revoke_files() {
+  local file key
+  for file in "$@"; do
     needs_revocation "$file" || continue
     key=pki/ca.key
     [[ $file != */login-signer-* ]] || key=pki/login-ca.key
@@ -468,7 +521,7 @@ supersede() {
 # This step runs last, so that a node that is still running leaves the cluster before its peers reject it, and so that a
 # missing CA key does not delay the replacement. It requires no quorum.
 step_revoke() {
-  local node id part n_pending pending=()
+  local node id part certificate files n_pending pending=()
   for node in ${removed//,/ }; do
     id=${node%%=*}
     if [ -e "removed/node$id/member" ]; then
@@ -485,13 +538,17 @@ step_revoke() {
     mkdir -p removed
     mv -T --backup=numbered "$part" "removed/${part#retiring/}"
   done
+  for certificate in "${certificates[@]}"; do # The previous machine keeps its access until the new one works.
+    mapfile -t files < <(compgen -G "pki/orphaned/$certificate.pem*")
+    has_failed "${part_of[$certificate]}" || revoke_files "${files[@]}"
+  done
   announce "installing the CA certificates and CRLs"
   for part in "${parts[@]}"; do
     cp pki/ca.pem "$part"
     time_limit=60 on "$part" trust || true
   done
   [ ${#pending[@]} -gt 0 ] || return 0
-  printf '%s\n' "These certificates of removed machines are still valid, because their CA's key is not here:" \
+  printf '%s\n' "These certificates of removed or replaced machines are still valid, because their CA's key is not here:" \
     "${pending[@]/#/  }" \
     "Run 'lapse pki revoke FILE' where the key is, or append your CA's CRL (PEM) to pki/ca.pem. Then run this script again." \
     "If your CA publishes no CRL, delete the file: the certificate then remains valid until it expires." >&2
@@ -527,6 +584,8 @@ renew() {
   for certificate in "${certificates[@]}"; do
     [[ $# -gt 0 && " $* " != *" ${part_of[$certificate]} "* ]] || supersede "$certificate"
   done
+  touch renewal
+  [[ -z $backup || ($# -gt 0 && " $* " != *" backup "*) ]] || touch backup/certify-role
   [[ $# = 0 || " $* " = *" operator "* ]] || return 0
   install_operator_certificate
   [[ -e pki/operator-next.key || ! -e pki/operator.pem ]] || create_key operator-next
@@ -536,6 +595,8 @@ if [[ " $* " = *" --help "* ]]; then sed -n '2,/^set /s/^# \?//p' run.sh && exit
 exec 9<.
 flock -n 9 || die "another run.sh is running in this directory; wait until it finishes"
 trap report_remaining EXIT
+# shellcheck source=/dev/null
+. ./roles.sh
 if [[ ${1:-} = @(restore|open) ]]; then
   # shellcheck source=/dev/null
   . ./restore.sh
