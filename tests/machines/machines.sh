@@ -4,6 +4,7 @@
 #    machines_begin DIR           Call once. DIR has the packages from scripts/package. All machines stop when the script exits.
 #                                 With the second argument "fresh", the machines must also install the packages' dependencies.
 #    machines_begin_debian13      Call it instead of machines_begin for Debian 13 machines that have no package files.
+#    machines_begin_build BUILD   Call it instead for machines that have this build's node and agent, and the units of dist/.
 #    machines_start lapse1 ...    Boots machines. The package files are in /root, but are not installed.
 #    on_machine lapse1 <<<'date'  Runs a script on the machine as root, and stops at the first command that fails.
 #    machine_kill lapse1          Simulates a power failure. The machine keeps its disk for the next start.
@@ -36,6 +37,26 @@ machines_begin_debian13() {
   machines_prepare
   image=$(machines_layer trixie "$1" "$(declare -f machines_make_debian)")
   { flock 9; [ -d "$image" ] || machines_make_debian "$image" trixie "$1"; } 9>"$machines_cache/lock"
+}
+
+# machines_begin_build BUILD [PROGRAM...]: installs the programs in /usr/bin, with the libraries of this machine, which must
+# run Debian 12. The directory /opt/lapse/bin makes a plan skip the installation of packages.
+machines_begin_build() {
+  local debian layer library
+  machines_prepare
+  debian=$(machines_layer "$(declare -f machines_make_debian)") layer=$work/build
+  { flock 9; [ -d "$debian" ] || machines_make_debian "$debian" bookworm; } 9>"$machines_cache/lock"
+  install -Dt "$layer/usr/sbin" "$1/node/lapsed"
+  install -Dt "$layer/usr/bin" "$1"/client/lapse{,-agent} "$(command -v openssl)" "${@:2}"
+  install -Dm 644 -t "$layer/usr/lib/systemd/system" "$root"/dist/*.{service,timer}
+  install -Dm 644 -t "$layer/usr/lib/ssl" /usr/lib/ssl/openssl.cnf
+  install -Dm 644 <(cat "$root"/debian/lapse-{server,agent}.sysusers) "$layer/usr/lib/sysusers.d/lapse.conf"
+  mkdir -p "$layer/opt/lapse/bin"
+  ln -s /usr/bin/lapse "$layer/opt/lapse/bin"
+  for library in $(ldd "$layer"/usr/*bin/* | grep -oP '=> (/usr)?\K/lib/\S+' | sort -u); do
+    [ -e "$debian/usr$library" ] || install -D "/usr$library" "$layer/usr$library"
+  done
+  image=$layer:$debian
 }
 
 machines_prepare() {
