@@ -27,8 +27,9 @@ class Renewal(PlannedCase):
         self.lapse("cluster", "set-time", "now")
 
     def follow_advice(self, done, user=None):
-        """Runs the command that run.sh has suggested for a missing role."""
-        self.lapse(*shlex.split(re.search(r"lapse (cluster roles set .*)", done.stderr)[1]), "--yes", user=user)
+        """Runs the command that run.sh has suggested for an expired role."""
+        command, verb = re.search(r"run\w*: lapse (cluster roles (set|certify) .*)", done.stderr).groups()
+        self.lapse(*shlex.split(command), *["--yes"] * (verb == "set"), user=user)
 
     def test_a_renewal_extends_the_role_of_the_backup_job_but_not_those_of_people(self):
         self.install(NODES[:1], "--backup", BACKUP)
@@ -78,7 +79,7 @@ class Renewal(PlannedCase):
         self.issue("oncall", "oncall-new")
         self.lapse("cluster", "roles", "certify", "user:oncall")
         self.lapse("cluster", "roles", "certify", "user:operator", user="oncall-new")
-        self.follow_advice(self.run_sh(error="backup: its role has expired or was removed"))
+        self.follow_advice(self.run_sh(error="backup: its role has expired"))
         self.run_until_check()
 
         self.assertEqual(set(self.expiries()), {"user:operator", "user:oncall", JOB})

@@ -158,6 +158,17 @@ certify_role() {
   rm "$1/certify-role"
 }
 
+# report_kept_role PART: if all operators' roles expire together, the cluster keeps them until one of them is certified.
+report_kept_role() {
+  local member table
+  member=$(member_of "$1")
+  if ! table=$(lapse cluster roles list --standing --timeout "${LAPSE_TIMEOUT:-1m}" 2>&1); then
+    postpone "$1" "the expiry of its role cannot be read: $(first_error "$table")"
+  elif grep -qP "^\Q$member\E .* EXPIRED: " <<<"$table"; then
+    postpone "$1" "its role has expired, and is kept only until another operator's role is certified. If it is still needed, run: lapse cluster roles certify $member"
+  fi
+}
+
 # After a renewal, shows when the roles expire. A person's role is never extended here, because that needs a second person.
 show_role_expiries() {
   [ -e renewal ] && read_roles || return 0

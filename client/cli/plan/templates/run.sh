@@ -463,7 +463,11 @@ start_part() {
   fi
   certify_role "$1" || true
   on "$1" start || return 1
-  [ "$1" = backup ] || { wait_for_point "$1" && narrow_role "$1" "$scope"; }
+  if [ "$1" = backup ]; then
+    report_kept_role "$1"
+  else
+    wait_for_point "$1" && narrow_role "$1" "$scope"
+  fi
 }
 
 step_others() {
