@@ -208,7 +208,7 @@ expect 0 'is still empty: run lapsed init' "$lapsed" "${conf[@]}" --data-dir "$d
 expect 78 'which needs a certificate for spiffe://' "$lapsed" "${conf[@]}" --node-id 2 --check-config
 expect 78 'run lapsed init' "$lapsed" "${conf[@]}" --data-dir "$dir/empty"
 expect 78 'belongs to node 1' "$lapsed" "${conf[@]}" --node-id 2
-expect 78 'node.pem' "$lapsed" "${conf[@]}" --tls-certificate "$dir/node.pem"
+expect 74 'node.pem' "$lapsed" "${conf[@]}" --tls-certificate "$dir/node.pem"
 expect 77 'accessible to other users' "$lapsed" "${conf[@]}" --data-dir "$dir/6"
 expect 74 'listen.http' "$lapsed" "${conf[@]:0:6}" --listen-http 192.0.2.1:7402
 
