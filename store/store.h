@@ -319,7 +319,20 @@ struct store_admin_counts {
     /* Role assignments that expire, or reach a campaign's deadline, within LIMIT_ROLE_EXPIRY_WARN_MS. */
     uint32_t ending;
     uint32_t retained; /* Expired role assignments that are kept because the cluster has no other operator. */
+    uint32_t expired;  /* Role assignments with the problem STORE_ROLE_EXPIRED or STORE_ROLE_VACANT. */
 };
+enum store_role_problem {
+    STORE_ROLE_EXPIRING, /* The assignment expires, or reaches a campaign's deadline, within the given time. */
+    STORE_ROLE_RETAINED, /* It has expired, but is kept because the cluster has no other operator. */
+    STORE_ROLE_EXPIRED,  /* It expired within LIMIT_ROLE_EXPIRY_WARN_MS, and other members have its roles. */
+    STORE_ROLE_VACANT    /* It has expired, and belonged to a workload or to the last member with one of its roles. */
+};
+struct role_expiry;
+typedef void (*store_role_problem_cb)(void *arg, const struct role_expiry *expiry, enum store_role_problem problem);
+/* Visits the long-term assignments of admin roles that need an operator's decision. Expired assignments are recorded
+ * from feature level 3, until the member's roles are set or removed. `expiry` is valid during the callback. */
+void store_visit_role_problems(const struct store *store, int64_t now_ms, int64_t within_ms,
+                               store_role_problem_cb visit, void *arg);
 /* Counts admin roles. Scans all role expiries and role grants. */
 void store_admin_counts(const struct store *store, int64_t now_ms, struct store_admin_counts *counts);
 /* Reads the principal's live login with this key or, if the key is empty, a person's newest login. Returns false if

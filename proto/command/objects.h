@@ -44,6 +44,8 @@ enum object_kind {
     /* lapse.v1.Lock: a lifted lock that an enforcement point may have missed. Needs feature level 2. */
     OBJECT_LIFTED_LOCK = 29,
     OBJECT_EXPOSURE_SUMMARY = 30, /* See store/enforcement/exposure_summary.c. */
+    /* lapse.v1.RoleExpiry: an assignment that has expired, until an operator decides. Needs feature level 3. */
+    OBJECT_EXPIRED_ROLE = 31,
     OBJECT_KINDS
 };
 

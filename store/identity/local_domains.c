@@ -86,6 +86,9 @@ static void search_roles(struct search *search)
     struct role_binding binding;
     for (uint32_t i = 0; store_role_at(search->store, i, &binding); i++)
         (void)match_name(search, &binding.member, NULL, NULL);
+    const struct object *expired;
+    for (uint32_t i = 0; (expired = store_object_at(search->store, OBJECT_EXPIRED_ROLE, i)) != NULL; i++)
+        (void)match_name(search, &(struct slice){expired->name.data, expired->name.len}, NULL, NULL);
 }
 
 static lapse_result check_unnamed(struct apply *apply, struct slice domain)

@@ -226,6 +226,7 @@ void locks_strip(struct apply *apply, struct slice principal)
 {
     if (roles_bound(&apply->store->roles, principal) != 0)
         role_expiries_bind(apply, STORE_EVENT_ROLES_CHANGED, principal, 0, (struct slice){0});
+    objects_discard(apply->store, OBJECT_EXPIRED_ROLE, principal);
     (void)eligibility_remove_all(apply, principal);
 }
 

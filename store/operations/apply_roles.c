@@ -34,10 +34,11 @@ static lapse_result check_binding(struct apply *apply, const struct command_set_
         return lapse_fail(
             apply_error(apply), LAPSE_INVALID_ARGUMENT,
             "the enforcer role cannot be assigned to a group; assign it to each enforcement point by name");
-    if (bound == 0 && change->roles == 0)
+    /* Removing the roles of a member whose assignment has expired confirms the expiry. */
+    if (bound == 0 && change->roles == 0 && store_object(apply->store, OBJECT_EXPIRED_ROLE, change->member) == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "that member has no role binding; check the list of roles");
-    if (bound == 0 && roles->n >= LIMIT_ROLE_BINDINGS)
+    if (bound == 0 && change->roles != 0 && roles->n >= LIMIT_ROLE_BINDINGS)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "the cluster has reached the limit of %u role bindings; bind roles to name prefixes that end "
                           "in an asterisk instead",

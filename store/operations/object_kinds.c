@@ -54,6 +54,7 @@ static const struct object_module *const modules[OBJECT_KINDS] = {
     [OBJECT_STANDING_SCAN] = &standing_scan_module,
     [OBJECT_STANDING_FINDING] = &standing_finding_module,
     [OBJECT_ROLE_EXPIRY] = &role_expiry_module,
+    [OBJECT_EXPIRED_ROLE] = &expired_role_module,
     [OBJECT_TASK] = &task_module,
     [OBJECT_TASK_MEMBER] = &task_member_module,
     [OBJECT_TASK_CARRIED] = &task_member_module,

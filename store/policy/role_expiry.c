@@ -10,9 +10,13 @@
  * operators whose roles expire together can still log in.
  *
  * The owner and expiry are stored in an object with the member's name. That object changes together with the role
- * assignment, and one event reports both changes. */
+ * assignment, and one event reports both changes.
+ *
+ * An assignment that has expired leaves a record (OBJECT_EXPIRED_ROLE), so that its warning does not disappear at the
+ * moment of the expiry. The record grants nothing. */
 #include "store/policy/role_expiry.h"
 
+#include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "store/changes/events.h"
 #include "store/grants/mover_queue.h"
@@ -217,6 +221,7 @@ static void set_binding(struct apply *apply, enum store_event_type type, struct 
 void role_expiries_bind(struct apply *apply, enum store_event_type type, struct slice member, uint32_t roles,
                         struct slice scope)
 {
+    objects_discard(apply->store, OBJECT_EXPIRED_ROLE, member);
     set_binding(apply, type, member, roles, scope, apply->command->type == COMMAND_OFFBOARD ? "OFFBOARDED" : "REMOVED");
 }
 
@@ -241,11 +246,31 @@ void role_expiries_begin(struct apply *apply, struct slice except)
 
 /* --- Expiry ------------------------------------------------------------------------------------------------------- */
 
+/* Records an assignment that is about to lose its admin roles. At the limit, the oldest record is dropped. */
+static void record_expired(struct apply *apply, struct role_expiry expiry)
+{
+    struct store *store = apply->store;
+    const struct object *oldest = store_object_at(store, OBJECT_EXPIRED_ROLE, 0), *other;
+    if (store->level < LEVEL_THIRD || expiry.short_lived)
+        return;
+    if (store->objects.kinds[OBJECT_EXPIRED_ROLE].n == object_kind_max(OBJECT_EXPIRED_ROLE)) {
+        for (uint32_t i = 1; (other = store_object_at(store, OBJECT_EXPIRED_ROLE, i)) != NULL; i++)
+            oldest = other->due_ms < oldest->due_ms ? other : oldest;
+        objects_discard(store, OBJECT_EXPIRED_ROLE, oldest->name);
+    }
+    expiry.expires_ms = min_i64(expiry.expires_ms, apply->now_ms);
+    struct object record = object_of(store, &expiry);
+    record.kind = OBJECT_EXPIRED_ROLE;
+    record.due_ms = min_i64(apply->now_ms + LIMIT_ROLE_EXPIRY_MS_MAX, LIMIT_TIME_MS_MAX);
+    objects_write(store, &record);
+}
+
 bool role_expiry_end(struct apply *apply, const struct object *object, const char *ended)
 {
     struct store *store = apply->store;
     struct role_expiry expiry = role_expiries_read(object);
     if (!role_expiries_is_retained(store, expiry.member, apply->now_ms)) {
+        record_expired(apply, expiry);
         set_binding(apply, STORE_EVENT_ROLES_CHANGED, expiry.member,
                     roles_bound(&store->roles, expiry.member) & ~ADMIN_ROLE_MASK,
                     roles_scope(&store->roles, expiry.member), ended);
@@ -264,17 +289,57 @@ static void expire_binding(struct apply *apply, const struct object *object)
     (void)role_expiry_end(apply, object, "EXPIRED");
 }
 
-void store_admin_counts(const struct store *store, int64_t now_ms, struct store_admin_counts *counts)
+static void discard_expired(struct apply *apply, const struct object *object)
+{
+    objects_discard(apply->store, OBJECT_EXPIRED_ROLE, object->name);
+}
+
+/* Returns true if no other member replaces the expired assignment. `assigned` has the roles of all members. */
+static bool is_vacant(const struct role_expiry *expiry, uint32_t assigned)
+{
+    for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)
+        for (uint32_t i = 0; i < expiry->n_roles; i++)
+            if ((assigned & role) == 0 && slice_equal(expiry->roles[i], slice_str(role_name(role))))
+                return true;
+    return !principal_is_person(expiry->member) && !principal_is_group(expiry->member);
+}
+
+void store_visit_role_problems(const struct store *store, int64_t now_ms, int64_t within_ms,
+                               store_role_problem_cb visit, void *arg)
 {
     const struct object *object;
-    *counts = (struct store_admin_counts){0};
+    uint32_t assigned = 0;
     for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_ROLE_EXPIRY, i)) != NULL; i++) {
         const struct role_expiry expiry = role_expiries_read(object);
         if (expiry.kept_until_ms != 0)
-            counts->retained++;
-        else if (!expiry.short_lived && role_expiries_is_due(store, object, now_ms + LIMIT_ROLE_EXPIRY_WARN_MS))
-            counts->ending++;
+            visit(arg, &expiry, STORE_ROLE_RETAINED);
+        else if (!expiry.short_lived && role_expiries_is_due(store, object, now_ms + within_ms))
+            visit(arg, &expiry, STORE_ROLE_EXPIRING);
     }
+    for (uint32_t i = 0; i < store->roles.n; i++)
+        assigned |= store->roles.entries[i].roles;
+    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_EXPIRED_ROLE, i)) != NULL; i++) {
+        const struct role_expiry expiry = role_expiries_read(object);
+        if (is_vacant(&expiry, assigned))
+            visit(arg, &expiry, STORE_ROLE_VACANT);
+        else if (now_ms - expiry.expires_ms < LIMIT_ROLE_EXPIRY_WARN_MS)
+            visit(arg, &expiry, STORE_ROLE_EXPIRED);
+    }
+}
+
+static void count_problem(void *arg, const struct role_expiry *expiry, enum store_role_problem problem)
+{
+    struct store_admin_counts *counts = arg;
+    (void)expiry;
+    counts->ending += problem == STORE_ROLE_EXPIRING;
+    counts->retained += problem == STORE_ROLE_RETAINED;
+    counts->expired += problem == STORE_ROLE_EXPIRED || problem == STORE_ROLE_VACANT;
+}
+
+void store_admin_counts(const struct store *store, int64_t now_ms, struct store_admin_counts *counts)
+{
+    *counts = (struct store_admin_counts){0};
+    store_visit_role_problems(store, now_ms, LIMIT_ROLE_EXPIRY_WARN_MS, count_problem, counts);
     for (uint32_t i = 0; i < store->role_grants.n; i++)
         counts->temporary += state_at(store, store->role_grants.slots[i], now_ms) == GRANT_ACTIVE;
 }
@@ -289,4 +354,14 @@ static const char *check_expiry_object(const struct store *store, const struct o
     return expiry.revision > store->revision ? "a role expiry is newer than the snapshot" : NULL;
 }
 
+static const char *check_expired_object(const struct store *store, const struct object *object)
+{
+    struct role_expiry expiry = {0};
+    const bool is_valid = role_expiry_read(object->value, &expiry) && slice_equal(expiry.member, object->name) &&
+                          lapse_is_ok(member_validate(expiry.member, NULL)) && expiry.expires_ms > 0 &&
+                          object->due_ms > 0 && store->level >= LEVEL_THIRD;
+    return is_valid ? NULL : "invalid record of an expired role";
+}
+
 const struct object_module role_expiry_module = {.check = check_expiry_object, .due = expire_binding};
+const struct object_module expired_role_module = {.check = check_expired_object, .due = discard_expired};

@@ -24,5 +24,7 @@ void role_expiries_begin(struct apply *apply, struct slice except);
 bool role_expiry_end(struct apply *apply, const struct object *object, const char *ended);
 /* Validates the expiry objects in a snapshot, and expires their role assignments. */
 extern const struct object_module role_expiry_module;
+/* Validates the records of expired assignments in a snapshot, and removes them after a year. */
+extern const struct object_module expired_role_module;
 
 #endif

@@ -551,7 +551,8 @@ static void seed_governed_snapshot(struct store *store)
 {
     struct buf bytes = fixture_snapshot(store, 4096);
     for (int kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++)
-        CHECK(store_object_at(store, (enum object_kind)kind, 0) != NULL || kind == OBJECT_EXPOSURE_SUMMARY);
+        CHECK(store_object_at(store, (enum object_kind)kind, 0) != NULL || kind == OBJECT_EXPOSURE_SUMMARY ||
+              kind == OBJECT_EXPIRED_ROLE);
     seed_write("snapshot", "objects", SEED_NO_PREFIX, buf_slice(&bytes));
     buf_free(&bytes);
 }

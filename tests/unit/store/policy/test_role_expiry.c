@@ -1,5 +1,6 @@
 /* Tests standing admin roles: their owner, their expiry, campaigns, and protection of the last operator. */
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "tests/unit/store/admin_roles_fixture.h"
 #include "tests/unit/unit.h"
@@ -145,6 +146,60 @@ Test(role_expiries, the_expiry_is_announced_three_weeks_ahead)
     expect_eq(counts_at(T0 + 19 * DAY_MS).ending, 1);
     must_apply(start_campaign_on("q1", "lapse/roles/approver", -14 * DAY_MS));
     expect_eq(counts_at(T0).ending, 2);
+}
+
+struct wanted_problem {
+    const char *member;
+    int problem; /* An enum store_role_problem, or -1 if the member has none. */
+};
+
+static void match_problem(void *arg, const struct role_expiry *expiry, enum store_role_problem problem)
+{
+    struct wanted_problem *wanted = arg;
+    if (slice_equal(expiry->member, slice_str(wanted->member)))
+        wanted->problem = (int)problem;
+}
+
+static int problem_of(const char *member, int64_t now_ms)
+{
+    struct wanted_problem wanted = {member, -1};
+    store_visit_role_problems(store, now_ms, DAY_MS, match_problem, &wanted);
+    return wanted.problem;
+}
+
+Test(role_expiries, an_expired_binding_is_reported_until_an_operator_decides)
+{
+    const int64_t expiry_ms = T0 + 40 * DAY_MS, later_ms = expiry_ms + 30 * DAY_MS;
+    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
+    raise.set_feature_level.feature_level = LEVEL_THIRD;
+    must_apply(raise);
+    must_apply(give_roles_until("workload:backup", ROLE_OPERATOR, expiry_ms));
+    must_apply(give_roles_until("user:aud", ROLE_AUDITOR, expiry_ms));
+    must_apply(give_roles_until("user:app1", 0, expiry_ms));
+    must_apply(give_roles_until("user:stand-in", ROLE_APPROVER, -DAY_MS));
+    expect_eq(problem_of("user:aud", expiry_ms - 1), STORE_ROLE_EXPIRING);
+    catch_up_to(store, expiry_ms);
+    struct store *was = store;
+    store = restored_from(was);
+    store_free(was);
+    expect_eq(counts_at(expiry_ms).expired, 3, "a binding for one day is meant to expire");
+    expect_eq(admin_roles_at(store, "user:aud", expiry_ms), 0);
+    expect_eq(problem_of("user:app1", expiry_ms), STORE_ROLE_EXPIRED);
+    expect_eq(problem_of("user:app1", later_ms), -1, "another approver remains");
+    expect_eq(problem_of("user:aud", later_ms), STORE_ROLE_VACANT);
+    expect_eq(problem_of("workload:backup", later_ms), STORE_ROLE_VACANT);
+    must_at(give_roles("workload:backup", ROLE_OPERATOR), later_ms);
+    must_at(give_roles("user:aud", 0), later_ms);
+    expect_eq(counts_at(later_ms).expired, 0);
+    expect_eq(fixture_apply(store, give_roles("user:aud", 0), later_ms).error.code, LAPSE_NOT_FOUND);
+}
+
+Test(role_expiries, G2_an_expiry_leaves_no_record_before_the_third_feature_level)
+{
+    must_apply(give_roles_until("user:aud", ROLE_AUDITOR, -40 * DAY_MS));
+    catch_up_to(store, T0 + 40 * DAY_MS);
+    expect(store_level(store) < LEVEL_THIRD);
+    expect_null(store_object_at(store, OBJECT_EXPIRED_ROLE, 0));
 }
 
 Test(role_expiries, in_a_campaign_bindings_expire_unless_another_user_certifies_them)
