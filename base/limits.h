@@ -133,6 +133,8 @@
 /* Maximum length of an advisory, which is an enforcement point's note that explains why clients can bypass the
  * point. */
 #define LIMIT_ADVISORY 128
+/* Maximum length of the reason that an enforcement point reports when it cannot serve. */
+#define LIMIT_POINT_PROBLEM 256
 /* Maximum number of grants in one report of grant usage, which then takes about 7 KiB
  * (docs/design/audit.md#use-records). */
 #define LIMIT_USE_BATCH 128u

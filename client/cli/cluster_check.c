@@ -1,6 +1,7 @@
 /* Findings are printed immediately, because an unresponsive node takes the whole --timeout. */
 #include "client/cli/cluster_check.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 
 #include "base/check.h"
@@ -15,31 +16,121 @@ void cluster_check_set_target(struct cluster_check *cluster_check, const char *c
     cluster_check->check = check;
 }
 
-void cluster_check_report(struct cluster_check *check, enum cluster_check_result result, const char *remedy,
-                          const char *found, ...)
+/* `finding` is NULL for the result of a test that this command has made. */
+static void print_result(struct cluster_check *check, enum cluster_check_result result, const char *found,
+                         const char *remedy, const struct lapse_finding *finding)
 {
     static const char *const names[] = {"ok", "warning", "failed"}, *const labels[] = {"ok", "WARNING", "FAILED"};
     FILE *out = check->cli->out;
+    check->counts[result]++;
+    if (cli_output(check->cli) == CLI_JSON) {
+        /* A server's message may not be valid UTF-8. In that case its JSON member is omitted. */
+        output_json_line(out, json_pack("{s:o*, s:o*, s:s, s:o*, s:o*, s:o*, s:o*}", "check", json_string(check->check),
+                                        "target", json_string(check->target), "result", names[result], "found",
+                                        json_string(found), "remedy", json_string(remedy), "finding",
+                                        finding == NULL ? NULL : json_string(finding->name), "severity",
+                                        finding == NULL ? NULL : json_string(finding->severity)));
+    } else {
+        const char *target = finding == NULL ? check->target : ""; /* A finding's summary names its culprit. */
+        fprintf(out, "%-8s ", labels[result]);
+        output_text(out, check->check);
+        fprintf(out, "%*s", strlen(check->check) < 12 ? 13 - (int)strlen(check->check) : 1, "");
+        output_text(out, target);
+        fputs(target[0] == '\0' ? "" : ": ", out);
+        output_text(out, found);
+        if (remedy != NULL) {
+            fprintf(out, "\n%22s", "");
+            output_text(out, remedy);
+        }
+        fputc('\n', out);
+    }
+    (void)fflush(out);
+}
+
+void cluster_check_report(struct cluster_check *check, enum cluster_check_result result, const char *remedy,
+                          const char *found, ...)
+{
     char text[2 * LAPSE_ERROR_MESSAGE_SIZE];
     va_list args;
     CHECK((remedy == NULL) == (result == CLUSTER_CHECK_OK));
     va_start(args, found);
     (void)vsnprintf(text, sizeof text, found, args);
     va_end(args);
-    check->counts[result]++;
-    if (cli_output(check->cli) == CLI_JSON) {
-        /* A server's message may not be valid UTF-8. In that case its JSON member is omitted. */
-        output_json_line(out, json_pack("{s:s, s:o*, s:s, s:o*, s:s*}", "check", check->check, "target",
-                                        json_string(check->target), "result", names[result], "found", json_string(text),
-                                        "remedy", remedy));
-    } else {
-        fprintf(out, "%-8s %-12s ", labels[result], check->check);
-        output_text(out, check->target);
-        fputs(check->target[0] == '\0' ? "" : ": ", out);
-        output_text(out, text);
-        if (remedy != NULL)
-            fprintf(out, "\n%22s%s", "", remedy);
-        fputc('\n', out);
+    print_result(check, result, text, remedy, NULL);
+}
+
+/* --- The nodes' findings ------------------------------------------------------------------------------------------ */
+
+/* Adds the findings of `node` whose culprit starts with `culprit`, or equals it if `is_exact`. A finding is skipped if
+ * an earlier call has added one with the same name and culprit. */
+static void add_findings(struct cluster_check *check, const struct cluster_check_node *node, const char *culprit,
+                         bool is_exact)
+{
+    const size_t n_earlier = check->n_findings;
+    for (size_t i = 0; i < node->status.n_findings; i++) {
+        const struct lapse_finding *finding = &node->status.findings[i];
+        bool is_skipped = strncmp(finding->culprit, culprit, strlen(culprit) + is_exact) != 0;
+        for (size_t j = 0; j < n_earlier; j++)
+            is_skipped |= strcmp(check->findings[j]->name, finding->name) == 0 &&
+                          strcmp(check->findings[j]->culprit, finding->culprit) == 0;
+        if (is_skipped)
+            continue;
+        ARRAY_GROW(check->findings, check->n_findings, check->findings_capacity);
+        check->findings[check->n_findings++] = finding;
     }
-    (void)fflush(out);
+}
+
+void cluster_check_collect_findings(struct cluster_check *check)
+{
+    const struct cluster_check_node *end = check->nodes + check->n_nodes;
+    /* A node's findings about itself are the most detailed. */
+    for (const struct cluster_check_node *node = check->nodes; node < end; node++) {
+        char self[32];
+        (void)snprintf(self, sizeof self, "node %" PRIu64, node->status.node_id);
+        add_findings(check, node, self, true);
+    }
+    add_findings(check, check->best, "", false);
+    /* Some faults are visible to only one other node. A node without a quorum observes all others as faulty. */
+    for (const struct cluster_check_node *node = check->nodes; node < end; node++)
+        if (node->serves)
+            add_findings(check, node, "node ", false);
+}
+
+/* A severity that this release does not know is a failure. */
+static void print_finding(struct cluster_check *check, size_t i)
+{
+    const struct lapse_finding *finding = check->findings[i];
+    const bool is_minor = strcmp(finding->severity, "notice") == 0 || strcmp(finding->severity, "warning") == 0;
+    cluster_check_set_target(check, finding->category, "%s", finding->culprit);
+    print_result(check, is_minor ? CLUSTER_CHECK_WARNING : CLUSTER_CHECK_FAILED, finding->summary, finding->remedy,
+                 finding);
+    check->findings[i] = NULL;
+}
+
+bool cluster_check_passes(struct cluster_check *check)
+{
+    bool passes = check->best->has_findings;
+    for (size_t i = 0; i < check->n_findings; i++) {
+        const struct lapse_finding *finding = check->findings[i];
+        if (finding != NULL && strcmp(finding->category, check->check) == 0 &&
+            strcmp(finding->culprit, check->target) == 0) {
+            print_finding(check, i);
+            passes = false;
+        }
+    }
+    return passes;
+}
+
+void cluster_check_report_other_findings(struct cluster_check *check)
+{
+    for (size_t i = 0; i < check->n_findings; i++)
+        if (check->findings[i] != NULL)
+            print_finding(check, i);
+    for (const struct cluster_check_node *node = check->nodes; node < check->nodes + check->n_nodes; node++) {
+        cluster_check_set_target(check, "health", "node %" PRIu64, node->status.node_id);
+        if (!node->has_findings)
+            cluster_check_report(
+                check, CLUSTER_CHECK_WARNING, "Upgrade the node, or run this command with the `lapse` of its release.",
+                "runs %s and reports no findings, so its disk and certificates are not checked", node->status.version);
+    }
 }

@@ -1,11 +1,12 @@
 /* `lapse cluster check`: tests a cluster from this machine, and prints a remedy for each problem.
  *
- *   cluster_check_nodes.c   each endpoint: reachability, quorum reads, peers, latency, audit log; clocks, versions
- *   cluster_check_expiry.c  the expiry of certificates and administrative roles
+ *   cluster_check_nodes.c   each endpoint: reachability, quorum reads, peers, latency, audit log; clocks, points
+ *   cluster_check_expiry.c  lists the expiry of certificates and administrative roles
  *   cluster_check_ports.c   login ports and issuers, a backup, scrape targets
- *   cluster_check.c         prints findings as a table or as JSON
+ *   cluster_check.c         collects the nodes' findings, and prints results as a table or as JSON
  *
- * No check changes the cluster. Every finding is based on a real call, never on a setting alone. */
+ * The nodes define what is healthy (lapse.v1.Finding). This command prints their findings, and adds only the tests that
+ * need a client. No check changes the cluster. Every result is based on a real call, never on a setting alone. */
 #ifndef LAPSE_CLIENT_CLI_CLUSTER_CHECK_H
 #define LAPSE_CLIENT_CLI_CLUSTER_CHECK_H
 
@@ -24,7 +25,8 @@ struct cluster_check_node {
     char *endpoint;
     struct lapse_client *client; /* A client that connects to this node only. */
     struct lapse_cluster_status status;
-    bool serves; /* The node has served a read that a quorum confirmed. */
+    bool has_findings; /* The node's release reports findings. */
+    bool serves;       /* The node has served a read that a quorum confirmed. */
     /* The smallest offset of the node's clock from this machine's that fits the measurement; negative if the node is
      * behind. */
     int64_t clock_ahead_ms;
@@ -34,9 +36,12 @@ struct cluster_check {
     struct cli *cli;
     struct cluster_check_node nodes[LINK_ENDPOINTS_MAX];
     size_t n_nodes;
-    /* The first node that served a quorum read, or else the first node that responded; NULL if no node has
-     * responded. */
+    /* The first node that served a quorum read, or else the first node that responded, preferably one that has
+     * findings. NULL if no node has responded. */
     const struct cluster_check_node *best;
+    /* The nodes' findings, borrowed from `nodes`. An element is NULL once it was printed. */
+    const struct lapse_finding **findings;
+    size_t n_findings, findings_capacity;
     size_t counts[CLUSTER_CHECK_RESULTS];
     const char *check; /* Name of the current check. */
     char target[300];
@@ -48,6 +53,14 @@ void cluster_check_set_target(struct cluster_check *cluster_check, const char *c
 /* Prints a finding immediately. `remedy` is NULL if and only if `result` is CLUSTER_CHECK_OK. */
 void cluster_check_report(struct cluster_check *check, enum cluster_check_result result, const char *remedy,
                           const char *found, ...) LAPSE_PRINTF(4, 5);
+
+/* Fills `findings` from `nodes` and `best`. */
+void cluster_check_collect_findings(struct cluster_check *check);
+/* Prints the nodes' findings about the current check and target. Returns true if the nodes report no such finding, so
+ * that the caller may report the target as ok. */
+bool cluster_check_passes(struct cluster_check *check);
+/* Prints the findings that no check has printed. Call it last. */
+void cluster_check_report_other_findings(struct cluster_check *check);
 
 /* Checks the nodes and fills `nodes`. Call it first, because the other checks need `best`. */
 void cluster_check_nodes(struct cluster_check *check);

@@ -6,14 +6,25 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/minmax.h"
 #include "client/cli/cluster_check.h"
+#include "client/cli/lists.h"
 #include "client/lib/text/value.h"
+#include "proto/command/levels.h"
 
 static const struct cluster_check_node *node_with_id(const struct cluster_check *check, uint64_t id)
 {
     for (size_t i = 0; i < check->n_nodes; i++)
         if (check->nodes[i].status.node_id == id)
             return &check->nodes[i];
+    return NULL;
+}
+
+static const struct lapse_node_status *find_member(const struct cluster_check_node *node, uint64_t id)
+{
+    for (size_t i = 0; i < node->status.n_nodes; i++)
+        if (node->status.nodes[i].id == id)
+            return &node->status.nodes[i];
     return NULL;
 }
 
@@ -94,6 +105,8 @@ static void try_endpoint(struct cluster_check *check, const char *endpoint, bool
                   "docs/operations/incidents.md#a-majority-is-gone",
             "node %" PRIu64 " responds, but cannot perform a quorum read: %s", status->node_id, error.message);
     }
+    const struct lapse_node_status *own = find_member(&node, status->node_id);
+    node.has_findings = status->n_findings > 0 || (own != NULL && own->level >= LEVEL_THIRD);
     node.endpoint = mem_strdup(endpoint);
     check->nodes[check->n_nodes++] = node;
 }
@@ -126,9 +139,6 @@ static void check_voters(struct cluster_check *check)
                              "%zu of %zu are available: %s", serving, voters,
                              serving > voters / 2 ? "if one of these nodes fails, all access is denied"
                                                   : "there is no quorum");
-    if (status->epoch_start.epoch != 0 && status->epoch_start.opened_ms == 0)
-        cluster_check_report(check, CLUSTER_CHECK_FAILED, "When the old nodes are stopped, run: lapse cluster open",
-                             "the cluster was restored, and serves only operators");
 }
 
 /* Checks the peer links that a node reports. This command cannot test them itself, because peer ports admit only nodes.
@@ -154,56 +164,21 @@ static void check_peers(struct cluster_check *check, const struct cluster_check_
         cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "is connected to all other nodes");
 }
 
-/* Returns the remedy for a NodeStatus.condition, or NULL if another check covers the condition. */
-static const char *find_remedy(const char *condition)
+/* Lists a member's own figures, and the longest round trip that any node has observed to it. */
+static void check_latency(struct cluster_check *check, const struct cluster_check_node *node)
 {
-    if (strcmp(condition, "disk_slow") == 0 || strcmp(condition, "disk_stalled") == 0)
-        return "Check that node's storage: docs/operations/alerts.md#lapsenodedegraded";
-    if (strcmp(condition, "paused") == 0)
-        return "Check that node's CPU quota, load and swapping: docs/operations/alerts.md#lapsenodedegraded";
-    if (strcmp(condition, "unresponsive") == 0 || strcmp(condition, "network") == 0)
-        return "Check that node's process, and its network for packet loss: "
-               "docs/operations/alerts.md#lapsenodedegraded";
-    return NULL;
-}
-
-static const struct lapse_node_status *find_member(const struct cluster_check_node *node, uint64_t id)
-{
-    for (size_t i = 0; i < node->status.n_nodes; i++)
-        if (node->status.nodes[i].id == id)
-            return &node->status.nodes[i];
-    return NULL;
-}
-
-/* Reports a member's figures, and the first problem that any node has observed with it. */
-static void check_latency(struct cluster_check *check, uint64_t id)
-{
-    const struct lapse_node_status *member = NULL;
+    const struct lapse_node_status *own = find_member(node, node->status.node_id);
     uint64_t round_trip_us = 0;
-    char figures[160];
-    for (const struct cluster_check_node *node = check->nodes; node < check->nodes + check->n_nodes; node++) {
-        const struct lapse_node_status *observed = find_member(node, id);
-        if (observed == NULL || node->status.verdict[0] == '\0' || strcmp(observed->link, "unreachable") == 0)
-            continue;
-        /* A node that is cut off from the quorum observes all other nodes as faulty. */
-        if (!node->serves && check->best->serves && node->status.node_id != id)
-            continue;
-        round_trip_us = observed->round_trip_us > round_trip_us ? observed->round_trip_us : round_trip_us;
-        if (member == NULL || (find_remedy(member->condition) == NULL &&
-                               (find_remedy(observed->condition) != NULL || node->status.node_id == id)))
-            member = observed;
+    for (const struct cluster_check_node *other = check->nodes; other < check->nodes + check->n_nodes; other++) {
+        const struct lapse_node_status *observed = find_member(other, node->status.node_id);
+        round_trip_us = max_u64(round_trip_us, observed == NULL ? 0 : observed->round_trip_us);
     }
-    if (member == NULL)
-        return;
-    const char *remedy = find_remedy(member->condition);
-    (void)snprintf(figures, sizeof figures,
-                   "sync %.2f ms, longest pause %" PRIu32 " ms, round trip %.2f ms, lag %" PRIu64,
-                   (double)member->sync_us / 1000, member->pause_ms, (double)round_trip_us / 1000, member->lag_entries);
-    cluster_check_set_target(check, "latency", "node %" PRIu64, id);
-    if (remedy == NULL)
-        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "%s", figures);
-    else
-        cluster_check_report(check, CLUSTER_CHECK_WARNING, remedy, "%s (%s)", member->problem, figures);
+    cluster_check_set_target(check, "latency", "node %" PRIu64, node->status.node_id);
+    if (cluster_check_passes(check) && own != NULL)
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL,
+                             "sync %.2f ms, longest pause %" PRIu32 " ms, round trip %.2f ms, lag %" PRIu64,
+                             (double)own->sync_us / 1000, own->pause_ms, (double)round_trip_us / 1000,
+                             own->lag_entries);
 }
 
 /* A node signs a head only after it has written every record that was committed before the call. */
@@ -221,15 +196,12 @@ static void check_audit(struct cluster_check *check, const struct cluster_check_
 {
     const struct lapse_node_status *own = find_member(node, node->status.node_id);
     cluster_check_set_target(check, "audit", "node %" PRIu64, node->status.node_id);
+    if (node->has_findings && !cluster_check_passes(check))
+        return;
     if (own == NULL || own->audit_revision == 0)
         cluster_check_report(check, CLUSTER_CHECK_WARNING,
                              "Upgrade the node if it runs 0.6.0. Otherwise check its log: journalctl -u lapsed",
                              "does not report which audit records it has");
-    else if (own->audit_missing_records > 0)
-        cluster_check_report(check, CLUSTER_CHECK_FAILED,
-                             "Stop or remove no node until it has them: "
-                             "docs/operations/audit-storage.md#recover-missing-or-damaged-records",
-                             "still has to fetch %" PRIu64 " audit records", own->audit_missing_records);
     else if (own->audit_revision < node->status.revision && node->serves && !serves_audit_head(check, node))
         cluster_check_report(check, CLUSTER_CHECK_FAILED,
                              "Check that node's disk: docs/operations/alerts.md#lapseauditlagging",
@@ -239,82 +211,56 @@ static void check_audit(struct cluster_check *check, const struct cluster_check_
                              own->audit_revision);
 }
 
-/* A loss is a warning, because it is permanent and does not affect the cluster's operation. */
-static void check_lost_records(struct cluster_check *check)
-{
-    const struct lapse_cluster_status *status = &check->best->status;
-    cluster_check_set_target(check, "audit", "%s", "");
-    for (size_t i = 0; i < status->n_lost_audit_records; i++)
-        cluster_check_report(check, CLUSTER_CHECK_WARNING,
-                             "Keep your audit backups, and notify the auditors: "
-                             "docs/operations/audit-storage.md#lost-records",
-                             "audit records %" PRIu64 " to %" PRIu64 " are lost: no member has them",
-                             status->lost_audit_records[i].first, status->lost_audit_records[i].last);
-}
-
 static void check_clock(struct cluster_check *check, const struct cluster_check_node *node)
 {
     char by[VALUE_TIME_SIZE];
     cluster_check_set_target(check, "clock", "node %" PRIu64, node->status.node_id);
     duration_format(llabs(node->clock_ahead_ms), by, sizeof by);
-    if (node->status.cluster_time.unverified)
-        cluster_check_report(check, CLUSTER_CHECK_FAILED,
-                             "Correct the nodes' clocks: docs/operations/incidents.md#clocks-are-wrong",
-                             "cluster time is unverified, so all access is denied");
-    else if (llabs(node->clock_ahead_ms) > CLI_CLOCK_DIFFERS_MS)
+    const bool passes = !node->has_findings || cluster_check_passes(check);
+    if (llabs(node->clock_ahead_ms) > CLI_CLOCK_DIFFERS_MS)
         cluster_check_report(check, CLUSTER_CHECK_WARNING, "Enable NTP on both machines: timedatectl set-ntp true",
                              "is %s %s this machine's clock", by, node->clock_ahead_ms > 0 ? "ahead of" : "behind");
-    else
+    else if (passes)
         cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "agrees with this machine's clock");
+}
+
+struct point_counts {
+    size_t registered, connected;
+};
+
+static lapse_result count_point(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    struct point_counts *counts = arg;
+    const struct lapse_point *point = item;
+    const bool is_registered = !point->fenced && point->absent_since_ms == 0;
+    (void)now_ms, (void)error;
+    counts->registered += is_registered;
+    counts->connected += is_registered && strcmp(point->state, "connected") == 0 && point->problem[0] == '\0';
+    return lapse_ok();
+}
+
+/* Reports the number of points if all of them are connected. The findings name the others. */
+static void check_points(struct cluster_check *check)
+{
+    const struct lapse_list_points_args args = {.page_size = LIMIT_PAGE, .page_token = check->cli->page_token};
+    struct point_counts counts = {0};
+    struct lapse_error error;
+    cluster_check_set_target(check, "point", "%s", "");
+    if (!lapse_is_ok(cli_list_each(check->cli, &cli_points, &args, count_point, &counts, &error)))
+        cluster_check_report(check, CLUSTER_CHECK_WARNING, "Run the check again, with the operator role.",
+                             "not checked: %s", error.message);
+    else if (counts.registered > 0 && counts.connected == counts.registered)
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "%zu of %zu enforcement points are connected",
+                             counts.connected, counts.registered);
 }
 
 static void check_versions(struct cluster_check *check)
 {
-    static const char upgrade[] = "Finish the upgrade: docs/operations/upgrade.md";
     const struct lapse_cluster_status *status = &check->best->status;
-    uint32_t level = UINT32_MAX;
     cluster_check_set_target(check, "version", "%s", "");
-    for (size_t i = 0; i < status->n_nodes; i++) {
-        const struct lapse_node_status *member = &status->nodes[i];
-        level = member->level < level ? member->level : level;
-        if (member->version[0] != '\0' && strcmp(member->version, status->version) != 0) {
-            cluster_check_report(check, CLUSTER_CHECK_WARNING, upgrade,
-                                 "node %" PRIu64 " runs %s, node %" PRIu64 " runs %s", status->node_id, status->version,
-                                 member->id, member->version);
-            return;
-        }
-    }
-    if (level > status->level)
-        cluster_check_report(check, CLUSTER_CHECK_WARNING, "Enable the new features: lapse cluster upgrade",
-                             "all nodes support feature level %" PRIu32 ", but the cluster is at %" PRIu32, level,
-                             status->level);
-    else
+    if (cluster_check_passes(check))
         cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "%s, feature level %" PRIu32, status->version,
                              status->level);
-}
-
-static bool was_reported(const struct cluster_check *check, const struct cluster_check_node *node, const char *warning)
-{
-    for (const struct cluster_check_node *other = check->nodes; other < node; other++)
-        for (size_t i = 0; i < other->status.n_warnings; i++)
-            if (strcmp(other->status.warnings[i], warning) == 0)
-                return true;
-    return false;
-}
-
-/* Reports the node's own health warnings. */
-static void check_health(struct cluster_check *check, const struct cluster_check_node *node)
-{
-    cluster_check_set_target(check, "health", "node %" PRIu64, node->status.node_id);
-    if (node->status.disk_is_low)
-        cluster_check_report(check, CLUSTER_CHECK_FAILED,
-                             "Free up disk space: docs/operations/incidents.md#a-disk-is-full",
-                             "its disk is nearly full");
-    for (size_t i = 0; i < node->status.n_warnings; i++)
-        if (!was_reported(check, node, node->status.warnings[i]))
-            cluster_check_report(check, CLUSTER_CHECK_WARNING,
-                                 "Resolve the warning. For details, run: lapse cluster status", "%s",
-                                 node->status.warnings[i]);
 }
 
 /* Returns false only if the addresses of all members are known, and the given address is not among them. */
@@ -348,29 +294,35 @@ static void try_endpoints(struct cluster_check *check)
             try_endpoint(check, node->endpoint, true);
 }
 
+static int rank_node(const struct cluster_check_node *node)
+{
+    return 2 * node->serves + node->has_findings;
+}
+
 void cluster_check_nodes(struct cluster_check *check)
 {
     try_endpoints(check);
     for (size_t i = 0; i < check->n_nodes; i++)
-        if (check->best == NULL || (check->nodes[i].serves && !check->best->serves))
+        if (check->best == NULL || rank_node(&check->nodes[i]) > rank_node(check->best))
             check->best = &check->nodes[i];
     if (check->best == NULL)
         return;
+    cluster_check_collect_findings(check);
     check_voters(check);
     static void (*const of_each[])(struct cluster_check *, const struct cluster_check_node *) = {
-        check_peers, check_clock, check_health, check_audit};
+        check_peers, check_clock, check_audit, check_latency};
     for (size_t step = 0; step < ARRAY_LEN(of_each); step++)
         for (size_t i = 0; i < check->n_nodes; i++)
             of_each[step](check, &check->nodes[i]);
-    check_lost_records(check);
-    for (size_t i = 0; i < check->best->status.n_nodes; i++)
-        check_latency(check, check->best->status.nodes[i].id);
+    if (check->best->serves)
+        check_points(check);
     cluster_check_expiries(check);
     check_versions(check);
 }
 
 void cluster_check_close(struct cluster_check *check)
 {
+    free(check->findings);
     for (size_t i = 0; i < check->n_nodes; i++) {
         lapse_cluster_status_free(&check->nodes[i].status);
         lapse_client_free(check->nodes[i].client);

@@ -20,8 +20,6 @@
 #include "net/http_client.h"
 
 #define URL_SIZE 400
-/* A backup older than this is reported, as by the alert LapseBackupOld. */
-#define BACKUP_OLD_MS (25 * 3600 * 1000LL)
 /* A node's metrics page is about 30 KiB. */
 #define METRICS_BYTES_MAX (4u << 20)
 
@@ -238,7 +236,6 @@ static void download_backup(struct cluster_check *check)
 
 void cluster_check_backup(struct cluster_check *check)
 {
-    static const char remedy[] = "Schedule a nightly backup: docs/operations/backup.md";
     int64_t last_ms = 0, now_ms = check->best->status.time_ms;
     char when[96];
     cluster_check_set_target(check, "backup", "%s", "");
@@ -247,11 +244,7 @@ void cluster_check_backup(struct cluster_check *check)
     for (size_t i = 0; i < check->n_nodes; i++)
         last_ms = max_i64(last_ms, check->nodes[i].status.last_backup_ms);
     value_format_time(last_ms, now_ms, when, sizeof when);
-    if (last_ms == 0)
-        cluster_check_report(check, CLUSTER_CHECK_WARNING, remedy, "the nodes have no record of a stored backup");
-    else if (now_ms - last_ms > BACKUP_OLD_MS)
-        cluster_check_report(check, CLUSTER_CHECK_WARNING, remedy, "the newest stored backup is too old: %s", when);
-    else
+    if (cluster_check_passes(check) && last_ms != 0)
         cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "the newest stored backup: %s", when);
 }
 

@@ -293,6 +293,15 @@ void point_handle_early_messages(struct point_stream *stream, int64_t ping_ms)
         renew_lease(stream, stream->early_ping_sequence, 0);
 }
 
+/* The decoder has rejected all control characters but newlines and tabs, which do not close the stream. */
+static void record_contact(struct point_stream *stream, const char *problem)
+{
+    problem = slice_is_text(slice_str(problem), false) ? problem : "the reported reason is not one line of text";
+    CHECK(slice_to_cstr(slice_str(problem), stream->problem, sizeof stream->problem));
+    if (stream->core != NULL)
+        core_point_record_contact(stream->core, stream->last_message_ms, stream->problem);
+}
+
 static lapse_result handle_ping(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                                 struct lapse_error *error)
 {
@@ -305,6 +314,7 @@ static lapse_result handle_ping(struct point_stream *stream, const lapse_v1_Subs
     lapse_result result = check_revision(stream, ping->confirmed, error);
     if (!lapse_is_ok(result))
         return result;
+    record_contact(stream, ping->problem);
     if (!stream->served) {
         stream->early_ping_sequence = ping->sequence;
         return result;

@@ -304,10 +304,13 @@ void point_registered(struct point_stream *stream, uint64_t revision)
     stream->registered_revision = revision;
     point_check_head(stream);
     stream->core = core_point_open(edge->core, &edge->mailbox, stream->instance, certificate, &point_handler, stream);
-    if (stream->core == NULL)
+    if (stream->core == NULL) {
         subscription_end(&stream->subscription, LAPSE_RESOURCE_EXHAUSTED,
                          "this node is overloaded: connect to another node");
-    else if (stream->left)
+        return;
+    }
+    core_point_record_contact(stream->core, clock_boot_ms(), stream->problem);
+    if (stream->left)
         (void)point_notify_core(stream, &notice);
 }
 

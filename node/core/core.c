@@ -158,6 +158,7 @@ static void on_event(void *arg, const struct store_event *event)
     core_barriers_event(core, event);
     core_sessions_event(core, event);
     core_uses_event(core, event);
+    core_health_event(core, event);
     core->events_waiting = true;
 }
 
@@ -369,6 +370,7 @@ static const struct peers_handler peers_handler = {.on_frame = on_frame,
                                                    .was_removed = was_removed,
                                                    .members = get_configuration,
                                                    .on_members = on_members_reported,
+                                                   .on_points = core_health_on_points,
                                                    .on_rejected = on_rejected,
                                                    .on_put_back = on_put_back};
 
@@ -794,6 +796,7 @@ void core_free(struct core *core)
     core_audit_free(core);
     core_barriers_free(core);
     core_hooks_free(core);
+    point_states_free(&core->health.points);
     ring_free(core->ring);
     buf_free(&core->encoded_event);
     free(core);

@@ -176,6 +176,7 @@ static lapse_result confirm_state_backup(struct core_call *call)
     if (call->state.confirmed.time_ms > backup->backup_ms)
         backup->backup_ms = call->state.confirmed.time_ms;
     metric_set(METRIC_LAST_BACKUP_S, backup->backup_ms / 1000);
+    core_health_report_now(call->core);
     return lapse_ok();
 }
 

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "node/core/core_internal.h"
 #include "node/shared/expiry.h"
 #include "node/shared/metrics.h"
@@ -38,16 +39,12 @@ void core_set_reload_error(struct core *core, enum core_certificate which, const
     metric_set(METRIC_CERTIFICATE_REJECTED, core_reload_error(core) != NULL);
 }
 
-/* Returns the shortest remaining validity among the certificates of this node and, if enabled, its login and SCIM
- * ports. */
-static int64_t soonest_left_s(const struct core *core, struct validity own)
+int64_t core_first_certificate_expiry_s(const struct core *core)
 {
-    const struct validity more[] = {core->login_signer, core->login_presented};
-    int64_t soonest_s = left_s(own);
-    for (size_t i = 0; i < ARRAY_LEN(more) && core->config.login.host[0] != '\0'; i++)
-        soonest_s = left_s(more[i]) < soonest_s ? left_s(more[i]) : soonest_s;
-    return core->config.scim.host[0] != '\0' && left_s(core->scim_presented) < soonest_s ? left_s(core->scim_presented)
-                                                                                         : soonest_s;
+    int64_t first_s = tls_identity_validity(peers_identity(core->peers)).until_s;
+    if (core->config.login.host[0] != '\0')
+        first_s = min_i64(first_s, min_i64(core->login_signer.until_s, core->login_presented.until_s));
+    return core->config.scim.host[0] != '\0' ? min_i64(first_s, core->scim_presented.until_s) : first_s;
 }
 
 static void check_login_certificates(const struct core *core)
@@ -85,7 +82,7 @@ void core_certificates_check(struct core *core)
     replica_get_status(core->replica, &status);
     tls_set_time(expiry_time_ms(own, core_time_ms(core), clock_wall_ms()));
     tls_set_latest(status.reached_ms);
-    metric_set(METRIC_CERTIFICATE_LEFT_S, soonest_left_s(core, own));
+    metric_set(METRIC_CERTIFICATE_LEFT_S, core_first_certificate_expiry_s(core) - tls_time_ms() / 1000);
     metric_set(METRIC_CA_LEFT_S, left_s(ca));
     expiry_warn_if_near(EXPIRY_OWN, core->config.certificate, own);
     check_login_certificates(core);

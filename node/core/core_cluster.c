@@ -8,7 +8,6 @@
 #include "net/host_port.h"
 #include "node/core/core_audit.h"
 #include "node/core/core_internal.h"
-#include "node/core/core_lease.h"
 #include "node/shared/metrics.h"
 #include "proto/api/codec.h"
 #include "proto/api/convert.h"
@@ -39,10 +38,36 @@ static void fill_member(const struct core *core, const struct replica_member *me
     node->level = program.level;
 }
 
-static void fill_health(const struct core *core, lapse_v1_StatusResponse *message)
+static void fill_warnings(const struct findings *findings, lapse_v1_StatusResponse *message)
+{
+    for (size_t i = 0; i < findings->n && message->warnings_count < ARRAY_LEN(message->warnings); i++)
+        if (finding_specs[findings->list[i].kind].is_in_warnings)
+            finding_copy_summary(findings->list[i].summary, message->warnings[message->warnings_count++],
+                                 sizeof message->warnings[0]);
+}
+
+static lapse_result append_findings(const struct findings *findings, struct buf *response)
+{
+    struct wire_writer writer = wire_writer(response);
+    for (size_t i = 0; i < findings->n; i++) {
+        const struct finding *finding = &findings->list[i];
+        const struct finding_spec *spec = &finding_specs[finding->kind];
+        const size_t mark = wire_begin(&writer, lapse_v1_StatusResponse_findings_tag);
+        wire_put_bytes(&writer, lapse_v1_Finding_name_tag, slice_str(spec->name));
+        wire_put_bytes(&writer, lapse_v1_Finding_category_tag, slice_str(spec->category));
+        wire_put_bytes(&writer, lapse_v1_Finding_severity_tag, slice_str(finding_severity_name(finding->severity)));
+        wire_put_bytes(&writer, lapse_v1_Finding_culprit_tag, slice_str(finding->culprit));
+        wire_put_bytes(&writer, lapse_v1_Finding_summary_tag, slice_str(finding->summary));
+        wire_put_bytes(&writer, lapse_v1_Finding_remedy_tag, slice_str(spec->remedy));
+        wire_end(&writer, mark);
+    }
+    return proto_written(&writer);
+}
+
+static void fill_health(struct core_call *call, lapse_v1_StatusResponse *message, struct findings *findings)
 {
     struct diagnosis diagnosis;
-    core_health_diagnose(core, &diagnosis);
+    core_health_diagnose(call->core, &diagnosis);
     CHECK(diagnosis.n_members == message->nodes_count);
     for (uint32_t i = 0; i < diagnosis.n_members; i++) {
         const struct diagnosis_member *member = &diagnosis.members[i];
@@ -62,7 +87,10 @@ static void fill_health(const struct core *core, lapse_v1_StatusResponse *messag
     for (uint32_t i = 0; i < diagnosis.n_lost_audit_ranges; i++)
         message->lost_audit_records[message->lost_audit_records_count++] =
             (lapse_v1_RevisionRange){diagnosis.lost_audit_ranges[i].first, diagnosis.lost_audit_ranges[i].last};
-    CHECK(slice_to_cstr(slice_str(diagnosis.verdict), message->verdict, sizeof message->verdict));
+    core_findings_collect(call, &diagnosis, findings);
+    _Static_assert(sizeof message->verdict == DIAGNOSIS_VERDICT_SIZE, "the verdict fits");
+    diagnosis_write_verdict(&diagnosis, findings, message->verdict);
+    fill_warnings(findings, message);
 }
 
 static void fill_replica(struct core *core, lapse_v1_StatusResponse *message)
@@ -154,13 +182,14 @@ static void fill_certificates(struct core_call *call, lapse_v1_StatusResponse *m
 void core_cluster_status(struct core_call *call)
 {
     lapse_v1_StatusResponse *message = mem_calloc(1, sizeof *message);
+    struct findings findings = {0};
     (void)snprintf(message->cluster, sizeof message->cluster, "%s", call->core->cluster);
     (void)snprintf(message->version, sizeof message->version, "%s", LAPSE_VERSION);
     message->node_id = call->core->config.node_id;
     message->ca_expires_ms = tls_identity_authority_validity(peers_identity(call->core->peers)).until_s * 1000;
     message->watchers = (uint64_t)metric_get(METRIC_WATCHERS);
     fill_replica(call->core, message);
-    fill_health(call->core, message);
+    fill_health(call, message, &findings);
     fill_store(core_call_store(call), message);
     fill_epoch(core_call_store(call), message);
     const struct cluster_time *time = store_cluster_time(core_call_store(call));
@@ -172,29 +201,10 @@ void core_cluster_status(struct core_call *call)
     message->disk_free_bytes = log_free_bytes(call->core->log);
     message->disk_is_low = metric_get(METRIC_LOW_ON_SPACE) != 0;
     message->last_backup_ms = metric_get(METRIC_LAST_BACKUP_S) * 1000;
-    message->first_certificate_expires_ms = tls_time_ms() + metric_get(METRIC_CERTIFICATE_LEFT_S) * 1000;
-    char full_nodes[REPLICA_SPACE_SIZE];
-    if (replica_short_of_space(call->core->replica, full_nodes, sizeof full_nodes))
-        (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
-                       "new grants are refused until most nodes have free disk space: %s", full_nodes);
-    const char *reason = core_lease_loss_reason(call->core);
-    if (reason != NULL)
-        (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
-                       "enforcement points at node %" PRIu64 " deny all access: %s", call->core->config.node_id,
-                       reason);
-    const char *rejected = core_reload_error(call->core);
-    if (rejected != NULL && (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0)
-        (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
-                       "node %" PRIu64 " has rejected its certificate files: %.256s", call->core->config.node_id,
-                       rejected);
-    struct store_counts counts;
-    store_counts(core_call_store(call), &counts);
-    if (counts.objects[OBJECT_POLICY] == 0 && (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0)
-        (void)snprintf(
-            message->warnings[message->warnings_count++], sizeof message->warnings[0],
-            "no policy is in force, so a single approver can grant any access for up to 30 days. To restrict this, "
-            "run: lapse policy example --starter >starter.yaml && lapse policy apply starter.yaml");
-    core_call_finish(call, proto_encode(lapse_v1_StatusResponse_fields, message, &call->response));
+    message->first_certificate_expires_ms = core_first_certificate_expiry_s(call->core) * 1000;
+    const lapse_result result = proto_encode(lapse_v1_StatusResponse_fields, message, &call->response);
+    core_call_finish(call, lapse_is_ok(result) ? append_findings(&findings, &call->response) : result);
+    findings_free(&findings);
     free(message);
 }
 

@@ -54,8 +54,6 @@ static bool has_cleared(int64_t *last_ms, int64_t now_ms)
 
 #define HOUR_MS (INT64_C(3600) * 1000)
 #define DAY_MS (24 * HOUR_MS)
-/* The node warns once a day while its disk is predicted to be full within this time. */
-#define FORECAST_WARNING_MS (7 * DAY_MS)
 
 /* Predicts when the free space will fall below the size of a reserve, at which point the disk counts as full. */
 static void update_forecast(struct core *core, int64_t now_ms)
@@ -67,7 +65,7 @@ static void update_forecast(struct core *core, int64_t now_ms)
     const int64_t full_in_ms =
         disk_forecast_ms(&core->disk_forecast, (uint64_t)max_i64((int64_t)free_bytes - reserve, 0));
     metric_set(METRIC_DISK_FULL_IN_MS, full_in_ms);
-    if (full_in_ms >= FORECAST_WARNING_MS || now_ms < core->disk_warning_due_ms)
+    if (full_in_ms >= CORE_DISK_WARNING_MS || now_ms < core->disk_warning_due_ms)
         return;
     core->disk_warning_due_ms = now_ms + DAY_MS;
     log_warn(

@@ -1,11 +1,15 @@
 #include "node/core/core_health.h"
 
+#include <stdlib.h>
+
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/histogram.h"
 #include "base/minmax.h"
 #include "node/core/core_audit.h"
 #include "node/core/core_internal.h"
+#include "node/core/core_lease.h"
+#include "node/shared/expiry.h"
 #include "node/shared/member_metrics.h"
 
 #define REPORT_INTERVAL_MS 1000
@@ -17,6 +21,8 @@
 #define OVERDUE_ROUNDS_MIN 4
 /* Time after a member's start until all reports reflect its new process. */
 #define NEW_MEMBER_MS (2 * REPORT_INTERVAL_MS)
+
+_Static_assert(HEALTH_ROUND_MS == POINT_STATES_ROUND_MS, "each round scans one slice of the points");
 
 static uint32_t clamp_u32(int64_t value)
 {
@@ -77,6 +83,22 @@ static void measure_syncs(struct core_health *health, int64_t now_ms)
     health->own.sync_us = now_ms - health->synced_ms < SYNC_VALID_MS ? find_median(samples) : 0;
 }
 
+static void measure_faults(struct core *core)
+{
+    struct peer_health *own = &core->health.own;
+    const int64_t memory = metric_get(METRIC_MEMORY_PRESSURE);
+    own->faults = (core_lease_loss_reason(core) != NULL ? PEER_FAULT_NO_LEASE : 0) |
+                  (metric_get(METRIC_LOW_ON_SPACE) != 0 ? PEER_FAULT_DISK_LOW : 0) |
+                  (metric_get(METRIC_DISK_FULL_IN_MS) < CORE_DISK_WARNING_MS ? PEER_FAULT_DISK_FILLING : 0) |
+                  (memory == REPLICA_MEMORY_TIGHT ? PEER_FAULT_MEMORY_TIGHT : 0) |
+                  (memory == REPLICA_MEMORY_SHORT ? PEER_FAULT_MEMORY_SHORT : 0) |
+                  (core_reload_error(core) != NULL ? PEER_FAULT_CERTIFICATE_REJECTED : 0);
+    own->clock_offset_s = clamp_u32(llabs(metric_get(METRIC_TIME_AHEAD_MS)) / 1000);
+    own->certificate_expires_s = core_first_certificate_expiry_s(core);
+    own->ca_expires_s = tls_identity_authority_validity(peers_identity(core->peers)).until_s;
+    own->last_backup_s = max_i64(own->last_backup_s, metric_get(METRIC_LAST_BACKUP_S));
+}
+
 static uint64_t get_own_log_index(const struct replica_status *status)
 {
     return status->applied_index < status->stored_index ? status->applied_index : status->stored_index;
@@ -122,9 +144,12 @@ static void measure_members(struct core *core, uint64_t commit_index)
         if (members[i].id == core->config.node_id)
             continue;
         health->own.slow_members |= (uint32_t)measure_member(core, members[i].id, &health->peers[i]) << i;
+        if (!peers_last_hello(core->peers, members[i].id, &hello))
+            continue;
         /* A node that is catching up learns the commit index only from the other members' reports. */
-        if (peers_last_hello(core->peers, members[i].id, &hello) && hello.health.log_index > commit_index)
-            commit_index = hello.health.log_index;
+        commit_index = max_u64(commit_index, hello.health.log_index);
+        /* Each backup is confirmed to only one node. */
+        health->own.last_backup_s = max_i64(health->own.last_backup_s, hello.health.last_backup_s);
     }
     memmove(health->committed + 1, health->committed, HEALTH_BEHIND_ROUNDS * sizeof *health->committed);
     health->committed[0] = commit_index;
@@ -170,8 +195,10 @@ void core_health_diagnose(const struct core *core, struct diagnosis *diagnosis)
     *diagnosis = (struct diagnosis){.self = status.id,
                                     .leader = status.leader,
                                     .has_quorum = core->has_served && core_has_quorum(core),
-                                    .are_disks_full = metric_get(METRIC_DISKS_FULL) != 0,
                                     .n_members = n};
+    _Static_assert(sizeof diagnosis->full_disks == REPLICA_SPACE_SIZE, "the names of all nodes fit");
+    if (!replica_short_of_space(core->replica, diagnosis->full_disks, sizeof diagnosis->full_disks))
+        diagnosis->full_disks[0] = '\0';
     for (uint32_t i = 0; i < n; i++) {
         struct diagnosis_member *member = &diagnosis->members[i];
         member->id = members[i].id;
@@ -207,11 +234,134 @@ static void publish_metrics(const struct core *core)
     member_metrics_set(members, diagnosis.n_members);
 }
 
+/* --- Enforcement points ------------------------------------------------------------------------------------------- */
+
+static bool observe_point(void *arg, const struct point *point, struct point_contact *contact)
+{
+    struct core *core = arg;
+    const struct lease_node *node = core_lease_node(core);
+    struct core_point *stream = node == NULL ? NULL : lease_node_find_owner(node, point->instance);
+    if (stream == NULL || !core_point_read_contact(stream, contact))
+        return false;
+    const struct validity certificate = core_point_certificate(stream);
+    contact->node_id = core->config.node_id;
+    contact->certificate_expires_s = expiry_is_near(certificate, tls_time_ms() / 1000) ? certificate.until_s : 0;
+    return true;
+}
+
+void core_health_describe_points(struct core *core, struct point_states_input *input)
+{
+    struct diagnosis diagnosis;
+    *input = (struct point_states_input){.store = replica_store(core->replica),
+                                         .now_ms = clock_boot_ms(),
+                                         .cluster_time_ms = core_time_ms(core),
+                                         .observe = observe_point,
+                                         .arg = core};
+    if (core->closing) /* The connections to the other nodes are already freed. */
+        return;
+    core_health_diagnose(core, &diagnosis);
+    input->has_quorum = diagnosis.has_quorum && diagnosis_reaches_majority(&diagnosis);
+    for (uint32_t i = 0; i < diagnosis.n_members; i++) {
+        const struct diagnosis_member *member = &diagnosis.members[i];
+        if (member->id != diagnosis.self && member->is_connected && member->condition != MEMBER_UNRESPONSIVE)
+            input->peers[input->n_peers++] = member->id;
+    }
+}
+
+void core_health_on_points(void *arg, uint64_t by, struct slice report)
+{
+    struct core *core = arg;
+    point_states_receive(&core->health.points, replica_store(core->replica), by, report, clock_boot_ms());
+}
+
+static void record_lost_point(struct core_health *health, const struct point *point, int64_t time_ms)
+{
+    struct lost_point *oldest = health->lost_points;
+    const uint8_t *space = memchr(point->scope.data, ' ', point->scope.len);
+    const struct slice pattern =
+        space == NULL ? point->scope : slice_of(point->scope.data, (size_t)(space - point->scope.data));
+    for (struct lost_point *lost = oldest; lost < health->lost_points + FINDINGS_PER_KIND; lost++)
+        oldest = lost->time_ms < oldest->time_ms ? lost : oldest;
+    oldest->time_ms = time_ms;
+    CHECK(slice_to_cstr(point->id, oldest->id, sizeof oldest->id));
+    CHECK(slice_to_cstr(pattern, oldest->pattern, sizeof oldest->pattern));
+}
+
+void core_health_event(struct core *core, const struct store_event *event)
+{
+    struct core_health *health = &core->health;
+    const struct point *point = event->point;
+    if (event->type != STORE_EVENT_POINT_REGISTERED && event->type != STORE_EVENT_POINT_ENDED)
+        return;
+    for (struct lost_point *lost = health->lost_points; lost < health->lost_points + FINDINGS_PER_KIND; lost++)
+        if (slice_equal(slice_str(lost->id), point->id))
+            lost->time_ms = 0;
+    if (event->type == STORE_EVENT_POINT_ENDED && point->ended == POINT_END_LEASE_EXPIRED && !point->fenced)
+        record_lost_point(health, point, event->time_ms);
+}
+
+static void add_point_metric(struct point_metrics *metrics_of_points, const char *id, const char *condition)
+{
+    struct point_metric *metric = &metrics_of_points->list[metrics_of_points->n++];
+    metric->condition = condition;
+    CHECK(slice_to_cstr(slice_str(id), metric->id, sizeof metric->id));
+}
+
+static void publish_point_metrics(const struct core_health *health, int64_t cluster_time_ms)
+{
+    const struct point_tally *tally = &health->points.tally;
+    struct point_metrics unhealthy = {0};
+    _Static_assert(ARRAY_LEN(unhealthy.list) >= 3 * FINDINGS_PER_KIND, "all named points fit");
+    metric_set(METRIC_POINTS_CONNECTED, tally->in_state[POINT_CONNECTED]);
+    metric_set(METRIC_POINTS_SYNCHRONIZING, tally->in_state[POINT_SYNCHRONIZING]);
+    metric_set(METRIC_POINTS_SILENT, tally->in_state[POINT_SILENT]);
+    metric_set(METRIC_POINTS_UNKNOWN, tally->in_state[POINT_UNKNOWN]);
+    metric_set(METRIC_POINTS_NOT_SERVING, tally->with[POINT_CANNOT_SERVE].n);
+    metric_set(METRIC_POINTS_CHECK_ONLY, tally->with[POINT_IS_CHECK_ONLY].n);
+    for (uint32_t i = 0; i < FINDINGS_PER_KIND; i++) {
+        if (i < tally->with[POINT_IS_SILENT].n)
+            add_point_metric(&unhealthy, tally->with[POINT_IS_SILENT].named[i].id, "silent");
+        if (i < tally->with[POINT_CANNOT_SERVE].n)
+            add_point_metric(&unhealthy, tally->with[POINT_CANNOT_SERVE].named[i].id, "not_serving");
+        if (core_health_is_lost(&health->lost_points[i], cluster_time_ms))
+            add_point_metric(&unhealthy, health->lost_points[i].id, "lost");
+    }
+    member_metrics_set_points(&unhealthy);
+}
+
+static void scan_points(struct core *core)
+{
+    struct point_states_input input;
+    struct buf report;
+    buf_init(&report, POINT_STATES_REPORT_BYTES);
+    core_health_describe_points(core, &input);
+    if (point_states_scan(&core->health.points, &input, &report))
+        publish_point_metrics(&core->health, input.cluster_time_ms);
+    if (report.len > 0) { /* The Hello that carries the report also has this node's health. */
+        core->health.sent_ms = input.now_ms;
+        peers_send_points(core->peers, buf_slice(&report));
+    }
+    buf_free(&report);
+}
+
+/* --- Reports ------------------------------------------------------------------------------------------------------ */
+
 /* Returns true if the other members should receive the report before it is due. */
 static bool has_urgent_change(const struct peer_health *previous, const struct peer_health *current)
 {
     return current->slow_members != previous->slow_members || current->audit.oldest != previous->audit.oldest ||
-           current->audit.n_gaps != previous->audit.n_gaps;
+           current->audit.n_gaps != previous->audit.n_gaps || current->faults != previous->faults ||
+           current->certificate_expires_s != previous->certificate_expires_s ||
+           current->ca_expires_s != previous->ca_expires_s;
+}
+
+void core_health_report_now(struct core *core)
+{
+    if (core->closing)
+        return;
+    measure_faults(core);
+    peers_set_health(core->peers, &core->health.own);
+    peers_send_position(core->peers);
 }
 
 void core_health_housekeep(struct core *core)
@@ -223,12 +373,14 @@ void core_health_housekeep(struct core *core)
     replica_get_status(core->replica, &status);
     measure_pauses(health, now_ms);
     measure_syncs(health, now_ms);
+    measure_faults(core);
     measure_members(core, status.commit_index);
     health->own.is_known = true;
     health->own.log_index = get_own_log_index(&status);
     health->own.disk_stalled_ms = clamp_u32(status.disk_stalled_ms);
     core_audit_compare_members(core, &health->own.audit);
     peers_set_health(core->peers, &health->own);
+    scan_points(core);
     if (now_ms - health->sent_ms >= REPORT_INTERVAL_MS || has_urgent_change(&previous, &health->own)) {
         health->sent_ms = now_ms;
         peers_send_position(core->peers);

@@ -1,11 +1,14 @@
 /* Measures this node's syncs and pauses and the other members' response times, and combines them with the other
- * members' reports into a diagnosis. Everything runs on the core's thread. */
+ * members' reports into a diagnosis. It also drives the states of the enforcement points (point_states.h).
+ * Everything runs on the core's thread. */
 #ifndef LAPSE_NODE_CORE_CORE_HEALTH_H
 #define LAPSE_NODE_CORE_CORE_HEALTH_H
 
 #include "node/core/diagnosis.h"
+#include "node/core/point_states.h"
 
 struct core;
+struct store_event;
 
 /* The interval at which core_health_housekeep must be called. */
 #define HEALTH_ROUND_MS 100
@@ -23,6 +26,20 @@ struct health_peer {
     uint64_t overdue_rounds; /* Bit i is set if its response was overdue i rounds ago. */
 };
 
+/* A point that the cluster has deregistered because its lease expired. */
+struct lost_point {
+    int64_t time_ms; /* Cluster time of the deregistration; 0 if the slot is unused. */
+    char id[LIMIT_POINT_ID + 1];
+    char pattern[LIMIT_RESOURCE + 1]; /* The first pattern of its scope. */
+};
+/* A lost point is reported for this time, unless its ID registers again. */
+#define HEALTH_LOST_POINT_MS (3600 * 1000)
+
+static inline bool core_health_is_lost(const struct lost_point *point, int64_t cluster_time_ms)
+{
+    return point->time_ms != 0 && cluster_time_ms - point->time_ms < HEALTH_LOST_POINT_MS;
+}
+
 /* The state of the measurements, which starts zeroed. All times are boot times. */
 struct core_health {
     int64_t round_ms; /* Time of the last round, or 0. */
@@ -39,11 +56,20 @@ struct core_health {
     struct health_peer peers[LIMIT_PEERS];        /* By position in the configuration. */
     struct peer_health own;                       /* The latest report of this node. */
     int64_t sent_ms;                              /* Time at which a report was last sent. */
+    struct point_states points;
+    struct lost_point lost_points[FINDINGS_PER_KIND]; /* The latest ones. */
 };
 
 /* Takes one round of measurements, sends this node's report if it is due, and updates the members' metrics. */
 void core_health_housekeep(struct core *core);
 /* Fills and evaluates `diagnosis`. Its members are those of replica_members, in the same order. */
 void core_health_diagnose(const struct core *core, struct diagnosis *diagnosis);
+/* Sends this node's report at once, because its faults or its newest backup have changed. */
+void core_health_report_now(struct core *core);
+/* Fills the argument of the functions in point_states.h. */
+void core_health_describe_points(struct core *core, struct point_states_input *input);
+/* Receives the report of node `by` about its points (peers_handler.on_points). */
+void core_health_on_points(void *core, uint64_t by, struct slice report);
+void core_health_event(struct core *core, const struct store_event *event);
 
 #endif

@@ -183,6 +183,9 @@ void core_disk_check(struct core *core);
  * ms. */
 void core_space_check(struct core *core, bool low);
 
+/* A disk causes a warning while it is predicted to be full within this time. */
+#define CORE_DISK_WARNING_MS (INT64_C(7) * 24 * 3600 * 1000)
+
 /* run_queue.c: expensive reads. core_run_queue_tick runs those that are due. core_run_queue_end refuses the queued
  * calls, and no call may be added after it. */
 void core_run_queue_open(struct core *core);
@@ -270,6 +273,10 @@ void core_call_look_up_caller(struct core_call *call);
 
 /* core_point.c: returns the validity of the certificate with which the point is connected. */
 struct validity core_point_certificate(const struct core_point *point);
+/* Sets the time and the problem in `contact`. Returns false if the edge has not recorded a contact yet. */
+bool core_point_read_contact(struct core_point *point, struct point_contact *contact);
+/* core_findings.c: fills and finishes the empty list `findings` with what the caller may read. */
+void core_findings_collect(struct core_call *call, const struct diagnosis *diagnosis, struct findings *findings);
 /* core_remaining.c: appends GetBarrierResponse.remaining. Fails with RESOURCE_EXHAUSTED if the response is full. */
 lapse_result core_remaining_add(struct core_call *call, const struct barrier *barrier) LAPSE_MUST_USE;
 
@@ -332,6 +339,8 @@ void core_clock_close(struct core *core); /* Safe without core_clock_open. */
 
 /* core_certificates.c: warns about certificates that expire soon, and updates the metrics of remaining validity. */
 void core_certificates_check(struct core *core);
+/* Returns the earliest expiry among the certificates of this node and its login and SCIM ports, as a Unix time. */
+int64_t core_first_certificate_expiry_s(const struct core *core);
 /* Returns the first error that core_set_reload_error has recorded, or NULL. */
 const char *core_reload_error(const struct core *core);
 

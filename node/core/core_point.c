@@ -27,6 +27,11 @@ struct core_point {
     struct renewal_gate gate;
     atomic_uint n_in_flight; /* Messages sent and not yet processed. A ping counts until its pong returns. */
 
+    /* Written by the edge, and read by the core. */
+    pthread_mutex_t contact_lock;
+    int64_t contact_ms; /* 0 before the first contact. */
+    char problem[LIMIT_POINT_PROBLEM + 1];
+
     /* Owned by the edge. */
     struct mailbox *reply_to;
     struct core_point_handler handler;
@@ -63,6 +68,15 @@ static void unlink_point(struct core_point *point)
 struct validity core_point_certificate(const struct core_point *point)
 {
     return point->certificate;
+}
+
+bool core_point_read_contact(struct core_point *point, struct point_contact *contact)
+{
+    CHECK(pthread_mutex_lock(&point->contact_lock) == 0);
+    contact->time_ms = point->contact_ms;
+    CHECK(slice_to_cstr(slice_str(point->problem), contact->problem, sizeof contact->problem));
+    CHECK(pthread_mutex_unlock(&point->contact_lock) == 0);
+    return contact->time_ms != 0;
 }
 
 /* --- From the core to the edge ------------------------------------------------------------------------------------ */
@@ -165,6 +179,7 @@ static struct core_point *open_point(const struct core_point *settings)
 {
     struct core_point *point = mem_alloc(sizeof *point);
     *point = *settings;
+    point->contact_lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
     point->open_mail.run = run_open;
     renewal_gate_init(&point->gate, &point->core->points.renewals);
     if (mailbox_post(core_mailbox(point->core), &point->open_mail))
@@ -271,6 +286,14 @@ static void run_point_message(struct mail *mail)
 struct lease_renewal core_point_renew(struct core_point *point)
 {
     return atomic_load(&point->n_in_flight) == 0 ? renewal_gate_issue(&point->gate) : (struct lease_renewal){0};
+}
+
+void core_point_record_contact(struct core_point *point, int64_t now_ms, const char *problem)
+{
+    CHECK(pthread_mutex_lock(&point->contact_lock) == 0);
+    point->contact_ms = now_ms;
+    CHECK(slice_to_cstr(slice_str(problem), point->problem, sizeof point->problem));
+    CHECK(pthread_mutex_unlock(&point->contact_lock) == 0);
 }
 
 bool core_point_notify(struct core_point *point, const struct core_point_notice *notice)

@@ -8,6 +8,7 @@
 #include "node/leases/lease.h"
 #include "node/leases/lease_node.h"
 #include "node/limits.h"
+#include "proto/command/levels.h"
 #include "proto/lapse/v1/grant.pb.h"
 #include "proto/model.h"
 #include "store/exposures.h"
@@ -27,6 +28,21 @@ static void add_certificate(struct core *core, struct point *point)
     point->certificate_expires_ms = validity.until_s * 1000;
 }
 
+/* `point` borrows from `status`. */
+static void add_status(const struct point_states_input *input, const struct point_status *status, struct point *point)
+{
+    const struct point_contact *contact = &status->contact;
+    point->state = slice_str(point_state_name(status->state));
+    point->problem = slice_str(contact->problem);
+    point->node_id = contact->node_id;
+    if (contact->node_id == 0)
+        return;
+    if (input->cluster_time_ms != 0)
+        point->last_contact_ms = input->cluster_time_ms - (input->now_ms - contact->time_ms);
+    point->can_serve =
+        status->state == POINT_CONNECTED && !point->fenced && point->level >= LEVEL_THIRD && point->problem.len == 0;
+}
+
 /* Adds a page. Sets `token` to the token of the next page, or to "" if there is none. */
 static lapse_result add_points(struct core_call *call, char token[TOKEN_SIZE])
 {
@@ -36,8 +52,12 @@ static lapse_result add_points(struct core_call *call, char token[TOKEN_SIZE])
     uint32_t end = store_points(store) - i > query->page_size ? i + query->page_size : store_points(store);
     lapse_result result = lapse_ok();
     struct point point;
+    struct point_states_input input;
+    core_health_describe_points(call->core, &input);
     for (; i < end && lapse_is_ok(result) && call->response.len < LIMIT_PAGE_BYTES; i++) {
         CHECK(store_point_at(store, i, &point));
+        const struct point_status status = point_states_get(&call->core->health.points, &input, &point);
+        add_status(&input, &status, &point);
         add_certificate(call->core, &point);
         result = PROTO_ENCODE_ITEM(&call->response, point, API_FIELD_LIST_POINTS_RESPONSE_POINTS, &point);
     }
@@ -71,7 +91,7 @@ static bool add_absent_point(void *arg, const struct exposure *exposure, struct 
 void core_points_list(struct core_call *call)
 {
     char token[TOKEN_SIZE] = "";
-    lapse_result result = PROTO_ENCODE(&call->response, list_points_response, PROTO_POSITION(*call));
+    lapse_result result = PROTO_ENCODE(&call->response, list_points_response, PROTO_POINT(*call));
     if (lapse_is_ok(result))
         result = add_points(call, token);
     if (lapse_is_ok(result) && token[0] == '\0') {

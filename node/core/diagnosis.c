@@ -14,6 +14,8 @@
 #define SLOW_SYNC_US 330000u
 /* Any machine pauses occasionally, so only repeated pauses are a problem. */
 #define LONG_PAUSES_MIN 3u
+/* Space at the end of the verdict for the number of omitted findings and the state of the quorum. */
+#define VERDICT_END_SIZE 160u
 
 const char *diagnosis_condition_name(enum member_condition condition)
 {
@@ -136,41 +138,85 @@ bool diagnosis_reaches_majority(const struct diagnosis *diagnosis)
     return voters.responding > voters.all / 2;
 }
 
-static void write_verdict(struct diagnosis *diagnosis)
+static void add_quorum_finding(const struct diagnosis *diagnosis, struct findings *findings)
 {
     const struct voter_counts voters = count_voters(diagnosis);
-    const bool has_majority = diagnosis_reaches_majority(diagnosis);
-    const bool is_available = has_majority && diagnosis->has_quorum && diagnosis->leader != 0;
-    const int tolerated = (int)voters.healthy - (int)(voters.all / 2 + 1);
-    bool is_degraded = diagnosis->are_disks_full || diagnosis->n_lost_audit_ranges > 0;
-    for (uint32_t i = 0; i < diagnosis->n_members; i++)
-        is_degraded |= diagnosis->members[i].condition != MEMBER_HEALTHY;
-    char *verdict = diagnosis->verdict;
-    const size_t size = sizeof diagnosis->verdict;
-    (void)snprintf(verdict, size, "%s: ", !is_available ? "unavailable" : is_degraded ? "degraded" : "healthy");
-    for (uint32_t i = 0; i < diagnosis->n_members; i++)
-        if (diagnosis->members[i].condition != MEMBER_HEALTHY)
-            cstr_append(verdict, size, "%s; ", diagnosis->members[i].problem);
-    if (diagnosis->are_disks_full)
-        cstr_append(verdict, size, "new access is rejected because of full disks; ");
-    if (diagnosis->n_lost_audit_ranges > 0)
-        cstr_append(verdict, size, "audit records %" PRIu64 " to %" PRIu64 "%s are lost; ",
-                    diagnosis->lost_audit_ranges[0].first, diagnosis->lost_audit_ranges[0].last,
-                    diagnosis->n_lost_audit_ranges > 1 ? " and later ranges" : "");
+    const uint64_t self = diagnosis->self;
     if (diagnosis->n_members == 0)
-        cstr_append(verdict, size, "node %" PRIu64 " has not been added to the cluster yet", diagnosis->self);
-    else if (!has_majority)
-        cstr_append(verdict, size, "node %" PRIu64 " reaches only %u of %u voters", diagnosis->self, voters.responding,
-                    voters.all);
-    else if (!is_available)
-        cstr_append(verdict, size, "node %" PRIu64 " reaches %u of %u voters, but %s", diagnosis->self,
-                    voters.responding, voters.all,
-                    diagnosis->leader == 0 ? "has no leader" : "cannot complete a quorum read");
+        findings_add_node(findings, FINDING_NO_QUORUM, FINDING_CRITICAL, self,
+                          "node %" PRIu64 " has not been added to the cluster yet", self);
+    else if (!diagnosis_reaches_majority(diagnosis))
+        findings_add_node(findings, FINDING_NO_QUORUM, FINDING_CRITICAL, self,
+                          "node %" PRIu64 " reaches only %u of %u voters", self, voters.responding, voters.all);
+    else if (!diagnosis->has_quorum || diagnosis->leader == 0)
+        findings_add_node(findings, FINDING_NO_QUORUM, FINDING_CRITICAL, self,
+                          "node %" PRIu64 " reaches %u of %u voters, but %s", self, voters.responding, voters.all,
+                          diagnosis->leader == 0 ? "has no leader" : "cannot complete a quorum read");
+}
+
+static void add_member_findings(const struct diagnosis_member *member, struct findings *findings)
+{
+    if (member->condition == MEMBER_UNREACHABLE) {
+        findings_add_node(findings, FINDING_NODE_UNREACHABLE, member->is_voter ? FINDING_CRITICAL : FINDING_WARNING,
+                          member->id, "%s", member->problem);
+        return;
+    }
+    if (member->condition != MEMBER_HEALTHY && member->condition != MEMBER_AUDIT_INCOMPLETE)
+        findings_add_node(findings, FINDING_NODE_DEGRADED, FINDING_WARNING, member->id, "%s", member->problem);
+    /* Missing audit records are reported in addition to another condition, because they forbid removing a node. */
+    struct diagnosis_member audit = *member;
+    audit.condition = MEMBER_HEALTHY;
+    evaluate_audit(&audit);
+    if (audit.condition != MEMBER_HEALTHY)
+        findings_add_node(findings, FINDING_AUDIT_INCOMPLETE, FINDING_CRITICAL, member->id, "%s", audit.problem);
+}
+
+void diagnosis_add_findings(const struct diagnosis *diagnosis, struct findings *findings)
+{
+    add_quorum_finding(diagnosis, findings);
+    for (uint32_t i = 0; i < diagnosis->n_members; i++)
+        add_member_findings(&diagnosis->members[i], findings);
+    if (diagnosis->full_disks[0] != '\0')
+        findings_add(findings, FINDING_DISKS_FULL, FINDING_CRITICAL, "",
+                     "new grants are refused until most nodes have free disk space: %s", diagnosis->full_disks);
+    /* A loss is only a warning, because it is permanent and does not affect the cluster's operation. */
+    for (uint32_t i = 0; i < diagnosis->n_lost_audit_ranges; i++)
+        findings_add(findings, FINDING_AUDIT_LOST, FINDING_WARNING, "",
+                     "audit records %" PRIu64 " to %" PRIu64 " are lost", diagnosis->lost_audit_ranges[i].first,
+                     diagnosis->lost_audit_ranges[i].last);
+}
+
+void diagnosis_write_verdict(const struct diagnosis *diagnosis, const struct findings *findings,
+                             char verdict[DIAGNOSIS_VERDICT_SIZE])
+{
+    const size_t size = DIAGNOSIS_VERDICT_SIZE;
+    const struct voter_counts voters = count_voters(diagnosis);
+    const int tolerated = (int)voters.healthy - (int)(voters.all / 2 + 1);
+    const char *further = voters.healthy < voters.all ? "further " : "", *no_quorum = NULL;
+    size_t n_omitted = 0;
+    for (size_t i = 0; i < findings->n; i++)
+        no_quorum = findings->list[i].kind == FINDING_NO_QUORUM ? findings->list[i].summary : no_quorum;
+    (void)snprintf(verdict, size, "%s: ",
+                   no_quorum != NULL                ? "unavailable"
+                   : findings_are_healthy(findings) ? "healthy"
+                                                    : "degraded");
+    for (size_t i = 0; i < findings->n; i++) {
+        const struct finding *finding = &findings->list[i];
+        if (finding->severity == FINDING_NOTICE || finding->kind == FINDING_NO_QUORUM)
+            continue;
+        if (n_omitted > 0 || strlen(verdict) + strlen(finding->summary) > size - VERDICT_END_SIZE)
+            n_omitted++;
+        else
+            cstr_append(verdict, size, "%s; ", finding->summary);
+    }
+    if (n_omitted > 0)
+        cstr_append(verdict, size, "%zu more finding%s; ", n_omitted, n_omitted == 1 ? "" : "s");
+    if (no_quorum != NULL)
+        cstr_append(verdict, size, "%s", no_quorum);
     else if (tolerated > 0)
-        cstr_append(verdict, size, "%d %sfailure%s can be tolerated", tolerated, is_degraded ? "further " : "",
-                    tolerated == 1 ? "" : "s");
+        cstr_append(verdict, size, "%d %sfailure%s can be tolerated", tolerated, further, tolerated == 1 ? "" : "s");
     else
-        cstr_append(verdict, size, "no %sfailure can be tolerated", is_degraded ? "further " : "");
+        cstr_append(verdict, size, "no %sfailure can be tolerated", further);
 }
 
 void diagnosis_evaluate(struct diagnosis *diagnosis)
@@ -187,5 +233,4 @@ void diagnosis_evaluate(struct diagnosis *diagnosis)
         continue;
     for (uint32_t i = 0; i < diagnosis->n_members; i++)
         evaluate_audit(&diagnosis->members[i]);
-    write_verdict(diagnosis);
 }

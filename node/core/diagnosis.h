@@ -1,4 +1,4 @@
-/* Identifies the members that degrade the cluster, and summarizes the result in one line.
+/* Identifies the members that degrade the cluster, and summarizes the findings (findings.h) in one line.
  *
  * The input is one node's view of all members, which core_health.c collects. Each member gets at most one condition,
  * which is the first of enum member_condition that applies, because a cause also produces the later symptoms. For
@@ -9,11 +9,13 @@
 #define LAPSE_NODE_CORE_DIAGNOSIS_H
 
 #include "base/limits.h"
+#include "node/core/findings.h"
 #include "raft/peers/peer_health.h"
 
 /* A pause of the event loop of at least this length is counted in peer_health.long_pauses. */
 #define DIAGNOSIS_LONG_PAUSE_MS 250
 #define DIAGNOSIS_PROBLEM_SIZE 96
+#define DIAGNOSIS_FULL_DISKS_SIZE 200
 #define DIAGNOSIS_VERDICT_SIZE 1024
 
 enum member_condition {
@@ -50,18 +52,23 @@ struct diagnosis_member {
 struct diagnosis {
     uint64_t self, leader;                        /* Node IDs. `leader` is 0 if there is none. */
     bool has_quorum;                              /* A quorum has recently responded to this node. */
-    bool are_disks_full;                          /* The cluster rejects new access for lack of disk space. */
+    char full_disks[DIAGNOSIS_FULL_DISKS_SIZE];   /* The nodes for whose disks new access is rejected, or "". */
     struct diagnosis_member members[LIMIT_PEERS]; /* In the order of the configuration. */
     uint32_t n_members;
     const struct revision_range *lost_audit_ranges; /* The audit records that no member has. Borrowed. */
     uint32_t n_lost_audit_ranges;
-    char verdict[DIAGNOSIS_VERDICT_SIZE]; /* Output: StatusResponse.verdict. */
 };
 
 /* Sets all outputs. */
 void diagnosis_evaluate(struct diagnosis *diagnosis);
 /* Returns true if a majority of the voters is connected and responds. Call it after diagnosis_evaluate. */
 bool diagnosis_reaches_majority(const struct diagnosis *diagnosis);
+/* Adds the findings about the quorum, the members' conditions, full disks and lost audit records. Call it after
+ * diagnosis_evaluate. */
+void diagnosis_add_findings(const struct diagnosis *diagnosis, struct findings *findings);
+/* Writes StatusResponse.verdict for a finished list that includes the findings of `diagnosis`. */
+void diagnosis_write_verdict(const struct diagnosis *diagnosis, const struct findings *findings,
+                             char verdict[DIAGNOSIS_VERDICT_SIZE]);
 /* Returns the value of NodeStatus.condition, which is a static string. */
 const char *diagnosis_condition_name(enum member_condition condition);
 

@@ -145,6 +145,7 @@ static void set_gauges(struct core *core)
     metric_set(METRIC_ROLE_GRANTS, admin_roles.temporary);
     metric_set(METRIC_ADMIN_ROLES_EXPIRING, admin_roles.ending);
     metric_set(METRIC_ADMIN_ROLES_OVERDUE, admin_roles.retained);
+    metric_set(METRIC_ADMIN_ROLES_EXPIRED, admin_roles.expired);
     core_lease_set_gauges(core);
     core_audit_set_gauges(core);
 }
@@ -197,9 +198,9 @@ static void on_housekeeping(uv_timer_t *timer)
     bool low = log_is_low_on_space(core->log) || core_audit_is_full(core);
     set_gauges(core);
     core_disk_check(core);
-    core_health_housekeep(core);
     core_space_check(core, low);
     core_memory_update(core, (uint64_t)metric_get(METRIC_STORE_BYTES), closely);
+    core_health_housekeep(core);
     promote_newcomers(core);
     core_upgrade_check(core);
     core_cluster_transferred(core, 0, clock_boot_ms());

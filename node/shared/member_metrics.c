@@ -5,13 +5,13 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "base/limits.h"
 
 #define LABELS_SIZE 80
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct member_metrics current[LIMIT_PEERS];
 static uint32_t n_current;
+static struct point_metrics unhealthy_points;
 
 static const struct {
     const char *name, *help;
@@ -33,6 +33,26 @@ void member_metrics_set(const struct member_metrics *members, uint32_t n)
     CHECK(pthread_mutex_unlock(&lock) == 0);
 }
 
+void member_metrics_set_points(const struct point_metrics *points)
+{
+    CHECK(pthread_mutex_lock(&lock) == 0);
+    unhealthy_points = *points;
+    CHECK(pthread_mutex_unlock(&lock) == 0);
+}
+
+/* The caller must hold the lock. */
+static void write_points(struct exposition *page)
+{
+    char labels[EXPOSITION_LABEL_SIZE(sizeof "point", LIMIT_POINT_ID) + LABELS_SIZE];
+    exposition_metric(page, "lapse_point_unhealthy", "gauge",
+                      "1 for up to nine enforcement points in each condition: silent, not_serving or lost");
+    for (uint32_t i = 0; i < unhealthy_points.n; i++) {
+        exposition_label(labels, "point", unhealthy_points.list[i].id);
+        CHECK(cstr_append(labels, sizeof labels, ",condition=\"%s\"", unhealthy_points.list[i].condition));
+        exposition_sample(page, "lapse_point_unhealthy", labels, 1);
+    }
+}
+
 void member_metrics_write(struct exposition *page)
 {
     char labels[LABELS_SIZE];
@@ -52,5 +72,6 @@ void member_metrics_write(struct exposition *page)
                        is_degraded ? member->condition : "healthy");
         exposition_sample(page, "lapse_member_degraded", labels, is_degraded);
     }
+    write_points(page);
     CHECK(pthread_mutex_unlock(&lock) == 0);
 }

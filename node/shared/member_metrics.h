@@ -1,9 +1,11 @@
-/* The metrics with the label `member`, which describe each member as this node observes it (node/core/diagnosis.h).
- * Any thread may call these functions. */
+/* The metrics with the label `member`, which describe each member as this node observes it (node/core/diagnosis.h),
+ * and the metric that names unhealthy enforcement points (node/core/point_states.h). Any thread may call these
+ * functions. */
 #ifndef LAPSE_NODE_SHARED_MEMBER_METRICS_H
 #define LAPSE_NODE_SHARED_MEMBER_METRICS_H
 
 #include "base/exposition.h"
+#include "base/limits.h"
 
 enum member_metric {
     MEMBER_METRIC_SYNC,
@@ -19,6 +21,18 @@ struct member_metrics {
     double values[MEMBER_METRICS]; /* In seconds, except for the lag, which is in entries. */
 };
 
+/* Only a few points are named, so that an outage of a large fleet creates few time series. */
+#define POINT_METRICS_MAX 27
+struct point_metrics {
+    struct point_metric {
+        char id[LIMIT_POINT_ID + 1];
+        const char *condition; /* A static string. */
+    } list[POINT_METRICS_MAX];
+    uint32_t n;
+};
+
+/* Replaces the list of unhealthy points. */
+void member_metrics_set_points(const struct point_metrics *points);
 /* Replaces the metrics of all members. `n` is at most LIMIT_PEERS. */
 void member_metrics_set(const struct member_metrics *members, uint32_t n);
 void member_metrics_write(struct exposition *page);

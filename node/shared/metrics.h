@@ -62,6 +62,18 @@
       "Number of events sent to watchers and enforcement points")                                                      \
     X(METRIC_RESYNCS, counter, "lapse_watch_resyncs_total", "Number of times that a watcher had to resynchronize")     \
     X(METRIC_POINTS, gauge, "lapse_points", "Number of registered enforcement points")                                 \
+    X(METRIC_POINTS_CONNECTED, gauge, "lapse_points_connected",                                                        \
+      "Number of enforcement points that are in contact with any node, and have synchronized")                         \
+    X(METRIC_POINTS_SYNCHRONIZING, gauge, "lapse_points_synchronizing",                                                \
+      "Number of enforcement points that are loading their first snapshot")                                            \
+    X(METRIC_POINTS_SILENT, gauge, "lapse_points_silent",                                                              \
+      "Number of registered enforcement points that have had no contact with any node for their lease")                \
+    X(METRIC_POINTS_UNKNOWN, gauge, "lapse_points_unknown",                                                            \
+      "Number of enforcement points whose state this node cannot determine")                                           \
+    X(METRIC_POINTS_NOT_SERVING, gauge, "lapse_points_not_serving",                                                    \
+      "Number of connected enforcement points that report that they cannot serve")                                     \
+    X(METRIC_POINTS_CHECK_ONLY, gauge, "lapse_points_check_only",                                                      \
+      "Number of enforcement points that cannot terminate sessions")                                                   \
     X(METRIC_EXPOSURES, gauge, "lapse_exposures",                                                                      \
       "Number of open exposures (access that may be usable without a grant)")                                          \
     X(METRIC_NODE_LEASE, gauge, "lapse_node_lease_held",                                                               \
@@ -92,6 +104,8 @@
       "Number of standing admin role bindings that expire within 21 days unless certified")                            \
     X(METRIC_ADMIN_ROLES_OVERDUE, gauge, "lapse_admin_roles_overdue",                                                  \
       "Number of expired operator role bindings that are retained to prevent a lockout")                               \
+    X(METRIC_ADMIN_ROLES_EXPIRED, gauge, "lapse_admin_roles_expired",                                                  \
+      "Number of standing admin role bindings that have expired and still need an operator's decision")                \
     X(METRIC_BARRIER_WAITS, gauge, "lapse_barrier_waits",                                                              \
       "Number of calls that are waiting for a revocation to be confirmed")                                             \
     X(METRIC_STANDBY_CONNECTIONS, gauge, "lapse_standby_connections",                                                  \

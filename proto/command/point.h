@@ -23,6 +23,11 @@ struct point {
     /* Since when an unregistered point has had an exposure (lapse.v1.Point). The store never sets this member. */
     int64_t absent_since_ms;
     int64_t certificate_issued_ms, certificate_expires_ms; /* As in lapse.v1.Point. The store never sets them. */
+    /* These five members are as in lapse.v1.Point. The store never sets them. */
+    struct slice state, problem;
+    uint64_t node_id;
+    int64_t last_contact_ms;
+    bool can_serve;
     enum point_end ended; /* Why the instance was removed; set only in the event POINT_ENDED. */
     /* The interval for which the point's reports of grant usage are complete, as in lapse.v1.Point. */
     int64_t use_through_ms, use_lost_ms;

@@ -1,6 +1,7 @@
 #include "raft/peers/peer_frame.h"
 
 #include "base/check.h"
+#include "base/limits.h"
 #include "raft/limits.h"
 
 /* A receive buffer that has grown beyond this size is freed after its frame has been processed. */
@@ -30,7 +31,13 @@ enum {
     HELLO_PAUSE_MS = 21,
     HELLO_LONG_PAUSES = 22,
     HELLO_SLOW_MEMBERS = 23,
-    HELLO_AUDIT = 24 /* Packed: the oldest and the newest revision, and then the first and the last of each gap. */
+    HELLO_AUDIT = 24, /* Packed: the oldest and the newest revision, and then the first and the last of each gap. */
+    HELLO_FAULTS = 32,
+    HELLO_CLOCK_OFFSET_S = 33,
+    HELLO_CERTIFICATE_EXPIRES_S = 34,
+    HELLO_CA_EXPIRES_S = 35,
+    HELLO_LAST_BACKUP_S = 36,
+    HELLO_POINTS = 37
 };
 
 static void put_audit_inventory(struct wire_writer *writer, const struct audit_inventory *inventory)
@@ -74,6 +81,12 @@ lapse_result peer_hello_encode(const struct peer_hello *hello, struct buf *out)
     wire_put_uint(&writer, HELLO_LONG_PAUSES, hello->health.long_pauses);
     wire_put_uint(&writer, HELLO_SLOW_MEMBERS, hello->health.slow_members);
     put_audit_inventory(&writer, &hello->health.audit);
+    wire_put_uint(&writer, HELLO_FAULTS, hello->health.faults);
+    wire_put_uint(&writer, HELLO_CLOCK_OFFSET_S, hello->health.clock_offset_s);
+    wire_put_uint(&writer, HELLO_CERTIFICATE_EXPIRES_S, (uint64_t)hello->health.certificate_expires_s);
+    wire_put_uint(&writer, HELLO_CA_EXPIRES_S, (uint64_t)hello->health.ca_expires_s);
+    wire_put_uint(&writer, HELLO_LAST_BACKUP_S, (uint64_t)hello->health.last_backup_s);
+    wire_put_bytes(&writer, HELLO_POINTS, hello->points);
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
@@ -86,6 +99,13 @@ static bool decode_uint32(const struct wire_field *field, uint32_t *value)
 {
     *value = (uint32_t)field->value;
     return field->type == WIRE_VARINT && field->value <= UINT32_MAX;
+}
+
+/* Limits the time instead of rejecting it, so that an unusual certificate cannot close a link. */
+static bool decode_time_s(const struct wire_field *field, int64_t *time_s)
+{
+    *time_s = field->value < LIMIT_TIME_MS_MAX / 1000 ? (int64_t)field->value : LIMIT_TIME_MS_MAX / 1000;
+    return field->type == WIRE_VARINT;
 }
 
 static bool decode_audit_inventory(const struct wire_field *field, struct audit_inventory *inventory)
@@ -174,6 +194,19 @@ static bool decode_field(const struct wire_field *field, struct peer_hello *hell
         return decode_uint32(field, &hello->health.slow_members);
     case HELLO_AUDIT:
         return field->type == WIRE_BYTES && decode_audit_inventory(field, &hello->health.audit);
+    case HELLO_FAULTS:
+        return decode_uint32(field, &hello->health.faults);
+    case HELLO_CLOCK_OFFSET_S:
+        return decode_uint32(field, &hello->health.clock_offset_s);
+    case HELLO_CERTIFICATE_EXPIRES_S:
+        return decode_time_s(field, &hello->health.certificate_expires_s);
+    case HELLO_CA_EXPIRES_S:
+        return decode_time_s(field, &hello->health.ca_expires_s);
+    case HELLO_LAST_BACKUP_S:
+        return decode_time_s(field, &hello->health.last_backup_s);
+    case HELLO_POINTS:
+        hello->points = field->bytes;
+        return field->type == WIRE_BYTES;
     default:
         return true; /* Skip a field of a newer release. */
     }

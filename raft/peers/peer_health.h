@@ -8,6 +8,16 @@
 
 #include "raft/peers/audit_inventory.h"
 
+/* Problems that only a node itself can detect. The numbers are those of the peer protocol. */
+enum peer_fault {
+    PEER_FAULT_NO_LEASE = 1, /* The node has not been able to renew the leases of its points for several seconds. */
+    PEER_FAULT_DISK_LOW = 2,
+    PEER_FAULT_DISK_FILLING = 4,
+    PEER_FAULT_MEMORY_TIGHT = 8,
+    PEER_FAULT_MEMORY_SHORT = 16,
+    PEER_FAULT_CERTIFICATE_REJECTED = 32
+};
+
 struct peer_health {
     bool is_known;            /* False in a Hello of release 0.5.0, which has none of the other members. */
     uint64_t log_index;       /* The index up to which the node has both synced and applied the log. */
@@ -18,6 +28,11 @@ struct peer_health {
     /* Bit i is set if the responses of the member at position i of its configuration were repeatedly overdue. */
     uint32_t slow_members;
     struct audit_inventory audit;
+    /* The remaining members are 0 in a Hello of release 0.6.0. Times are Unix times. */
+    uint32_t faults;                             /* Bit set of enum peer_fault. */
+    uint32_t clock_offset_s;                     /* The absolute difference between its wall clock and cluster time. */
+    int64_t certificate_expires_s, ca_expires_s; /* The earliest expiry of its own and of its CA certificates. */
+    int64_t last_backup_s;                       /* The newest backup that it has a report of, from any node. */
 };
 
 #endif

@@ -532,6 +532,13 @@ void peers_send_position(struct peers *peers)
             peers_link_hello(link, "");
 }
 
+void peers_send_points(struct peers *peers, struct slice report)
+{
+    peers->points = report;
+    peers_send_position(peers);
+    peers->points = (struct slice){0};
+}
+
 uint64_t peers_dropped(const struct peers *peers, uint64_t id)
 {
     const struct transport_peer *peer = peers_find(peers, id);

@@ -60,6 +60,8 @@ struct peers_handler {
     /* Receives the latest configuration of peer `by` from a Hello on an established link. The bytes are not validated.
      * May be NULL. */
     void (*on_members)(void *arg, uint64_t by, uint64_t index, struct slice members);
+    /* Receives a report that peer `by` has passed to peers_send_points. The bytes are not validated. May be NULL. */
+    void (*on_points)(void *arg, uint64_t by, struct slice report);
     /* Reports, for each connection attempt, that peer `by` rejects this node as removed or too old. May be NULL. */
     void (*on_rejected)(void *arg, uint64_t by, bool removed);
     /* Reports that peer `by` has detected a rollback of this node's data directory. May be NULL. */
@@ -105,6 +107,8 @@ void peers_set_position(struct peers *peers, struct log_position position);
 void peers_set_health(struct peers *peers, const struct peer_health *health);
 /* Sends this node's durable log position and health to all nodes that have a link to this node. */
 void peers_send_position(struct peers *peers);
+/* Like peers_send_position, and adds a report about enforcement points of at most 1 MiB. Delivery is best effort. */
+void peers_send_points(struct peers *peers, struct slice report);
 /* The latest Hello of a peer. peers_last_hello returns false unless the outgoing link to node `id` is up. */
 struct peer_last_hello {
     struct log_position position;

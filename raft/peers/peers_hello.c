@@ -62,6 +62,7 @@ void peers_link_hello(struct peer_link *link, const char *refusal)
                                .login_port = peers->login_port,
                                .found = peers->found,
                                .health = peers->health,
+                               .points = peers->points,
                                .level = level_newest(),
                                .release = slice_str(peers->release),
                                .client_endpoint = slice_str(peers->client_endpoint)};
@@ -264,6 +265,8 @@ static void handle_progress(struct peer_link *link, struct slice frame)
     record_hello(link, &hello);
     if (has_advanced && peers->handler.on_progress != NULL && !peers->closing)
         peers->handler.on_progress(peers->arg, link->id, &claim);
+    if (hello.points.len > 0 && peers->handler.on_points != NULL && !peers->closing)
+        peers->handler.on_points(peers->arg, link->id, hello.points);
     report_members(link, &hello);
 }
 

@@ -57,6 +57,7 @@ struct peers {
     uint64_t instance, directory_id;
     struct log_position position, found;
     struct peer_health health;
+    struct slice points; /* The argument of peers_send_points while that function runs; otherwise empty. */
     char release[PEER_RELEASE_SIZE], client_endpoint[PEER_ENDPOINT_SIZE];
     uint64_t random;
     uint16_t login_port;

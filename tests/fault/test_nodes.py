@@ -290,9 +290,15 @@ class DiskFull(unittest.TestCase):
                 eventually("the node reports one full disk", lambda: node.metric("lapse_disks_full") == 1)
                 self.assertIn("new grants are refused until most nodes have free disk space", node.log())
             self.assertIn(
-                "WARNING: new grants are refused until most nodes have free disk space: node 1 is low",
-                cluster.lapse("operator", "cluster", "status").stderr,
+                "CRITICAL  new grants are refused until most nodes have free disk space: node 1 is low",
+                cluster.lapse("operator", "cluster", "status").stdout,
             )
+            for node in cluster.nodes:
+                eventually(
+                    "every node names the other nodes' full disks",
+                    lambda: {"node 1", "node 2"}
+                    <= {finding.culprit for finding in cluster.status(node).findings if finding.name == "disk_low"},
+                )
             cluster.grants("operator", "Revoke", full[0], grant_id=keep.id, reason="still possible")
             (full[0].dir / "filler").unlink()
             eventually(

@@ -116,7 +116,7 @@ add_agents() {
   machines_start "${webs[@]}"
   follow ../guides/enforcement.md "Deploy agents with a cluster plan"
   in_plan <<<"lapse cluster plan --out . $(printf -- "--agent '%s.example.org/web/*' " "${webs[@]:1}"); ./run.sh"
-  in_plan <<<'[ "$(lapse points | grep -c "^agent-.* registered ")" = 5 ] && ! ls pki/agent-*.key 2>/dev/null'
+  in_plan <<<'[ "$(lapse points | grep -c "^agent-.* connected ")" = 5 ] && ! ls pki/agent-*.key 2>/dev/null'
   for web in "${webs[@]}"; do
     echo '{"subject": "user:dev1", "resource": "web/reports", "action": "read"}' >"$work/$web/disk/root/check.json"
   done

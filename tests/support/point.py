@@ -59,6 +59,7 @@ class Point:
         self.seen, self.registered, self.ended = 0, None, None
         self.grants, self.promised_until, self.error = {}, 0.0, None
         self.acknowledges, self.enforces, self.pings = True, True, True
+        self.problem = ""  # Why the point cannot serve.
         self.lock = threading.RLock()  # Protects the members below, which track exposure reports.
         self.unverified, self.version = {}, 1
         self.settled, self.wants_report = 0, False
@@ -193,7 +194,7 @@ class Point:
             if self.pings and self.registered:
                 sequence += 1
                 self.sent[sequence] = time.monotonic()
-                self.send(ping=self.m.Ping(sequence=sequence))
+                self.send(ping=self.m.Ping(sequence=sequence, problem=self.problem))
                 self.send_exposures()  # This retries an exposure report that failed.
             time.sleep(PING_S)
             if not self.reader.is_alive():

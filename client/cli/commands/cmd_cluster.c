@@ -1,4 +1,5 @@
 /* lapse whoami, and the cluster's status, time and leadership. */
+#include <ctype.h>
 #include <inttypes.h>
 #include <string.h>
 #include <time.h>
@@ -100,6 +101,32 @@ static void print_nodes(FILE *out, const struct lapse_cluster_status *status)
     output_table_free(table);
 }
 
+static void print_finding(FILE *out, const struct lapse_finding *finding)
+{
+    char label[16] = "";
+    for (size_t i = 0; i + 1 < sizeof label && isalpha((unsigned char)finding->severity[i]); i++)
+        label[i] = (char)toupper((unsigned char)finding->severity[i]);
+    fprintf(out, "%-9s ", label);
+    output_text(out, finding->summary);
+    fputc('\n', out);
+}
+
+/* Consecutive findings with the same remedy share it. */
+static void print_findings(FILE *out, const struct lapse_cluster_status *status)
+{
+    if (status->n_findings > 0)
+        fputc('\n', out);
+    for (size_t i = 0; i < status->n_findings; i++) {
+        const struct lapse_finding *finding = &status->findings[i];
+        print_finding(out, finding);
+        if (i + 1 < status->n_findings && strcmp(finding[1].remedy, finding->remedy) == 0)
+            continue;
+        fprintf(out, "%10s", "");
+        output_text(out, finding->remedy);
+        fputc('\n', out);
+    }
+}
+
 static void print_status(FILE *out, const struct lapse_cluster_status *status)
 {
     char expires[96];
@@ -125,6 +152,7 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
     fprintf(out, "grants     %" PRIu64 " live, %" PRIu64 " ended; %" PRIu64 " watcher%s at this node\n\n",
             status->live_grants, status->ended_grants, status->watchers, status->watchers == 1 ? "" : "s");
     print_nodes(out, status);
+    print_findings(out, status);
     if (status->verdict[0] == '\0')
         return;
     fputc('\n', out);
@@ -142,8 +170,8 @@ static int cmd_cluster_status(struct cli *cli)
         result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    /* Print on standard error, so that the output keeps its format. */
-    for (size_t i = 0; i < status.n_warnings; i++) {
+    /* The warnings repeat some of the findings, except at a node of 0.6.0, which has no findings. */
+    for (size_t i = 0; i < status.n_warnings && status.n_findings == 0; i++) {
         fputs("WARNING: ", stderr);
         output_text(stderr, status.warnings[i]);
         fputc('\n', stderr);
@@ -326,11 +354,13 @@ const struct cli_command command_cluster_status = {
     .details =
         "For each node, SYNC is the duration of its log syncs, PAUSE the longest pause of its process in the last ten "
         "seconds, RTT its round trip to the responding node, and LAG the number of committed entries that it lacks. "
-        "The last line is a verdict that names the nodes that are unreachable, slow or lagging, and lost audit "
-        "records. The verdict does not cover disk space, and does not affect the exit code.\n\n"
+        "The findings follow, each with a severity and a remedy. They cover the nodes, disks, clocks, certificates, "
+        "enforcement points, exposures, roles and backups of the whole cluster. The last line is a verdict, which "
+        "is healthy only if there is no warning and no critical finding. Findings do not affect the exit code; use "
+        "`lapse cluster check` for that.\n\n"
         "With --voters, the exit code is 4 if, when the timeout expires, another number of voters is connected, a "
-        "voter has not caught up with the Raft log or the audit log, or there is no leader. Lost audit records do not "
-        "affect the exit code, because waiting cannot restore them.",
+        "voter has not caught up with the Raft log or the audit log, or there is no leader. Other findings, including "
+        "lost audit records, do not affect the exit code, so they cannot block a repair.",
     .flags = status_flags,
     .examples = status_examples,
     .run = cmd_cluster_status,

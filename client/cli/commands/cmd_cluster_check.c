@@ -128,13 +128,13 @@ static int cmd_cluster_check(struct cli *cli)
     }
     if (check.best != NULL && scrape != NULL)
         cluster_check_scrape_targets(&check, scrape);
+    cluster_check_report_other_findings(&check);
     size_t failed = check.counts[CLUSTER_CHECK_FAILED], warnings = check.counts[CLUSTER_CHECK_WARNING];
     if (cli_output(cli) != CLI_JSON) {
         fprintf(cli->out, "\n%zu ok, %zu warning%s, %zu failed.\n", check.counts[CLUSTER_CHECK_OK], warnings,
                 warnings == 1 ? "" : "s", failed);
         if (check.best == NULL || !check.best->serves)
-            fprintf(cli->out,
-                    "Not checked, because no node is available: enforcement points, roles, logins and backups.\n");
+            fprintf(cli->out, "Not checked, because no node is available: logins and backups.\n");
         else if (directory == NULL && n_logins == 0)
             fprintf(cli->out, "Not checked: login ports. Specify them with --login.\n");
         if (scrape == NULL)
@@ -180,17 +180,18 @@ const struct cli_command command_cluster_check = {
     .name = "cluster check",
     .operands = "[DIR]",
     .operands_max = 1,
-    .summary = "check the nodes, ports, clocks, certificates, logins, backups and monitoring",
-    .details = "Checks each of your endpoints and each other member separately: quorum reads, connections to peers, "
-               "sync latency, pauses, round trips, replication lag, missing audit records, the clock, certificate "
-               "expiry and the version. "
-               "Lists the certificates of connected enforcement points, and the administrative roles, that expire "
-               "within 30 days. Each node that has a login port contacts each issuer. "
-               "The command also writes a backup to an unnamed temporary file in /tmp, and restores it into memory if "
+    .summary = "check the nodes, points, clocks, certificates, logins, backups and monitoring",
+    .details = "Prints the findings of `lapse cluster status`, which cover the nodes, disks, certificates, enforcement "
+               "points, exposures, roles and backups. A critical finding is a failure, and any other is a warning.\n\n"
+               "The command also checks each of your endpoints and each other member separately: quorum reads, "
+               "connections to peers, the audit log and the clock. Each node that has a login port contacts each "
+               "issuer. "
+               "The command writes a backup to an unnamed temporary file in /tmp, and restores it into memory if "
                "lapsed is installed on this machine. The nodes do not record this test as a backup. If DIR is the "
                "directory of a plan, the plan's login ports and scrape targets are checked, too.\n\n"
                "Each result is ok, a warning or a failure. Warnings and failures include a remedy. With --output "
-               "json, each result is one line with the fields check, target, result, found and remedy. The exit code "
+               "json, each result is one line with the fields check, target, result, found and remedy. A finding also "
+               "has the fields finding and severity. The exit code "
                "is 0 if nothing failed, 4 if no node responds, and 1 otherwise. --timeout applies to each call. The "
                "command changes nothing. Requires the operator role.",
     .flags = check_flags,

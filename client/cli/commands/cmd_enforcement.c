@@ -288,32 +288,57 @@ static int cmd_revoke(struct cli *cli)
 
 /* ---- points */
 
+static const char *describe_state(const struct lapse_point *point)
+{
+    if (point->absent_since_ms != 0 || point->fenced)
+        return point->fenced ? "fenced" : "absent";
+    if (point->state[0] != '\0')
+        return point->state;
+    return point->synchronizing ? "synchronizing" : "registered"; /* The node runs 0.6.0. */
+}
+
+static void add_serves_cell(struct output_table *table, const struct lapse_point *point, const char *state)
+{
+    const bool is_connected = strcmp(state, "connected") == 0;
+    if (point->can_serve)
+        output_table_strings(table, "yes", NULL);
+    else if (is_connected && point->problem[0] != '\0')
+        output_table_cell(table, "no: %s", point->problem);
+    else if (is_connected || strcmp(state, "unknown") == 0 || strcmp(state, "registered") == 0)
+        output_table_strings(table, "unknown", NULL);
+    else
+        output_table_strings(table, "no", NULL);
+}
+
 static void add_point(struct output_table *table, const void *item, int64_t now_ms)
 {
     static const char *const modes[] = {"none", "while-running", "always", "cancel-only"};
     const struct lapse_point *point = item;
-    char lease[32] = "-";
-    (void)now_ms;
+    const char *state = describe_state(point);
+    char lease[32] = "-", age[32] = "";
+    if (point->last_contact_ms != 0 && now_ms != 0)
+        duration_format(now_ms > point->last_contact_ms ? now_ms - point->last_contact_ms : 0, age, sizeof age);
     if (point->absent_since_ms == 0)
         duration_format(point->lease_ms, lease, sizeof lease);
     output_table_strings(table, point->id, NULL);
     output_table_words(table, point->scope, point->n_scope, "");
     output_table_strings(table, lease, NULL);
     output_table_cell(table, "%" PRIu32, point->sessions);
-    output_table_strings(table, (size_t)point->termination < ARRAY_LEN(modes) ? modes[point->termination] : "?",
-                         point->absent_since_ms != 0 ? "absent"
-                         : point->fenced             ? "fenced"
-                         : point->synchronizing      ? "synchronizing"
-                                                     : "registered",
-                         point->principal, point->address, NULL);
+    output_table_strings(table, (size_t)point->termination < ARRAY_LEN(modes) ? modes[point->termination] : "?", state,
+                         NULL);
+    output_table_cell(table, point->node_id == 0 ? "-" : "%" PRIu64, point->node_id);
+    output_table_cell(table, age[0] == '\0' ? "-" : "%s ago", age);
+    output_table_strings(table, point->principal, point->address, NULL);
+    add_serves_cell(table, point, state);
 }
 
 static int cmd_points(struct cli *cli)
 {
-    static const char *const titles[] = {"POINT",       "SCOPE", "LEASE",     "SESSIONS",
-                                         "TERMINATION", "STATE", "PRINCIPAL", "ADDRESS"};
+    static const char *const titles[] = {"POINT", "SCOPE",        "LEASE",     "SESSIONS", "TERMINATION", "STATE",
+                                         "NODE",  "LAST CONTACT", "PRINCIPAL", "ADDRESS",  "SERVES"};
     const struct lapse_list_points_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
-    return cli_list_print(cli, &cli_points, &args, &(struct cli_table){8, titles, add_point, "No enforcement points."});
+    return cli_list_print(cli, &cli_points, &args,
+                          &(struct cli_table){ARRAY_LEN(titles), titles, add_point, "No enforcement points."});
 }
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
@@ -444,9 +469,13 @@ const struct cli_command command_points = {
     .summary = "list the registered enforcement points",
     .details = "TERMINATION shows whether a point terminates sessions when their grant ends: none (it only checks "
                "access), while-running (as long as the point is running), always (no session can outlive the point), "
-               "or cancel-only (it can only request cancellation). A point that has stopped or lost its lease is "
-               "listed as absent for as long as it has an exposure. A crashed point can still be listed as registered "
-               "for 60 seconds. Requires the operator or auditor role.",
+               "or cancel-only (it can only request cancellation).\n\n"
+               "STATE is connected, synchronizing (the point is loading its grants), silent (no node has had contact "
+               "with it for its lease and one more second), unknown (the responding node has no quorum, or another "
+               "node runs 0.6.0), fenced (it was replaced or locked), or absent (it is no longer registered, but has "
+               "an exposure). NODE is the node that last had contact with the point. SERVES shows whether the point "
+               "reports that it can serve its users, and otherwise why it cannot. Requires the operator or auditor "
+               "role.",
     .examples = points_examples,
     .run = cmd_points,
     .remote = true,

@@ -356,6 +356,18 @@ void lapse_guard_record_use(struct lapse_guard *guard, const char *grant)
 
 /* --- Status ------------------------------------------------------------------------------------------------------- */
 
+void lapse_guard_set_problem(struct lapse_guard *guard, const char *problem)
+{
+    struct slice text = session_text(problem, LIMIT_POINT_PROBLEM, false);
+    if (guard_is_forked(guard))
+        return;
+    if (text.len == 0 && problem != NULL && problem[0] != '\0')
+        text = slice_str("the reported reason is not one line of text");
+    pthread_mutex_lock(&guard->lock);
+    CHECK(slice_to_cstr(text, guard->problem, sizeof guard->problem));
+    pthread_mutex_unlock(&guard->lock);
+}
+
 void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status *status)
 {
     static _Thread_local char message[LAPSE_ERROR_MESSAGE_SIZE], endpoint[LINK_ENDPOINT_SIZE];

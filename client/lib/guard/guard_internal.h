@@ -163,6 +163,7 @@ struct lapse_guard {
     uint32_t n_uses;
     char message[LAPSE_ERROR_MESSAGE_SIZE];
     char endpoint[LINK_ENDPOINT_SIZE];
+    char problem[LIMIT_POINT_PROBLEM + 1]; /* The last argument of lapse_guard_set_problem. */
     uint64_t resyncs, reconnects, registrations;
     bool history_rejected, is_locked;
     struct {

@@ -176,6 +176,16 @@ static int64_t next_ping_us(const struct guard_sender *sender)
                                                : INT64_MAX;
 }
 
+/* Returns Ping.problem, which is a static string or `buffer`. */
+static const char *describe_problem(struct lapse_guard *guard, int64_t now_us, char buffer[LIMIT_POINT_PROBLEM + 1])
+{
+    pthread_mutex_lock(&guard->lock);
+    memcpy(buffer, guard->problem, sizeof guard->problem);
+    pthread_mutex_unlock(&guard->lock);
+    const bool is_stale = guard_state_phase(&guard->state, now_us) == GUARD_STALE;
+    return buffer[0] == '\0' && is_stale ? "its lease has expired, so it denies all access" : buffer;
+}
+
 static void send_ping(struct lapse_guard *guard)
 {
     struct guard_sender *sender = &guard->stream.sender;
@@ -183,7 +193,10 @@ static void send_ping(struct lapse_guard *guard)
     if (confirmed != 0 && is_quiet(guard))
         confirmed = limit_to_stream(guard, guard->state.enforced);
     const int64_t sent_us = guard_now_us(guard);
-    const struct guard_ping ping = {.sequence = guard_state_ping(&guard->state, sent_us), .confirmed = confirmed};
+    char problem[LIMIT_POINT_PROBLEM + 1];
+    const struct guard_ping ping = {.sequence = guard_state_ping(&guard->state, sent_us),
+                                    .confirmed = confirmed,
+                                    .problem = describe_problem(guard, sent_us, problem)};
     send_request(guard, lapse_v1_SubscribeRequest_ping_tag, &schema_guard_ping, &ping);
     sender->pinged_us = sent_us;
     sender->pending_pings++;
@@ -208,7 +221,9 @@ void guard_send_on_pong(struct lapse_guard *guard, bool is_refused)
 
 uint64_t guard_send_early_ping(struct lapse_guard *guard, struct grpc_request *request, int64_t now_us)
 {
-    const struct guard_ping ping = {.sequence = guard_state_ping(&guard->state, now_us)};
+    char problem[LIMIT_POINT_PROBLEM + 1];
+    const struct guard_ping ping = {.sequence = guard_state_ping(&guard->state, now_us),
+                                    .problem = describe_problem(guard, now_us, problem)};
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_IN);
     encode_request(&bytes, lapse_v1_SubscribeRequest_ping_tag, &schema_guard_ping, &ping);

@@ -408,6 +408,15 @@ void lapse_guard_scan_complete(struct lapse_guard *guard);
 
 /* ---- Status ---------------------------------------------------------------------------------------------------- */
 
+/* Reports why this point cannot serve its users, for example because it cannot reach the resource that it guards. NULL
+ * or "" reports that it can serve, which is the initial state. `problem` is one line, is copied, and is truncated to
+ * 256 bytes. Do not report a failure that affects only one user.
+ *
+ * The guard sends the latest value with each lease renewal, and `lapse points` and `lapse cluster status` show it to
+ * operators and auditors. It changes neither the guard's state nor any decision. Takes a lock, and may be called from a
+ * callback. */
+void lapse_guard_set_problem(struct lapse_guard *guard, const char *problem);
+
 struct lapse_guard_status {
     enum lapse_guard_state state;
     /* These two strings are valid until the same thread calls lapse_guard_get_status again, for any guard. */

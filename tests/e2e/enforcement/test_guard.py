@@ -316,4 +316,4 @@ class Guard(WithProbes):
         listed = cli(self.cluster, "operator", "points")
         self.assertEqual(listed.returncode, 0, listed.stderr)
         for name in ("edge-1", "edge-2", "edge-3"):
-            self.assertRegex(listed.stdout, rf"(?m)^{name} +db/\* +3s? .*registered +{principal('proxy1')}")
+            self.assertRegex(listed.stdout, rf"(?m)^{name} +db/\* +3s? .*connected .* {principal('proxy1')}")

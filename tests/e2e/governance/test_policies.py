@@ -371,10 +371,10 @@ class Starter(unittest.TestCase):
             lambda: reported in first.log() and first.metric("lapse_no_policy") == 1,
         )
         old = wide()
-        self.assertNotIn(reported, cluster.lapse("dev1", "cluster", "status").stderr)
-        command = re.search(
-            rf"WARNING: {reported}.*: (lapse .*)", cluster.lapse("operator", "cluster", "status").stderr
-        )[1]
+        self.assertNotIn(reported, cluster.output("dev1", "cluster", "status"))
+        command = re.search(rf"NOTICE +{reported}.*\n.*: (lapse .*)", cluster.output("operator", "cluster", "status"))[
+            1
+        ]
         run("bash", "-c", command, env=cluster.environment("operator"), cwd=cluster.dir)
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "no wildcard"):
             wide()

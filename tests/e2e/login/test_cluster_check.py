@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 import shutil
 import signal
 import unittest
@@ -210,6 +211,13 @@ class Check(unittest.TestCase):
         for days, code, result in (20, 0, "warning"), (2, 1, "failed"):
             renew(days)
             self.finds(self.check(), code, f"{result} certificate node 2", "ok certificate node 1")
+            eventually(
+                "the verdict of another node names the certificate",
+                lambda: re.match(
+                    f"degraded: .*a certificate of node 2 expires in {days - 1}d",
+                    cluster.status(cluster.nodes[0]).verdict,
+                ),
+            )
 
     @unittest.skipUnless(FAKETIME, "faketime is not installed")
     def test_points_and_roles_that_expire_soon_are_reported(self):
@@ -228,17 +236,19 @@ class Check(unittest.TestCase):
             agent.wait_for("NO_GRANT")
         for member, duration in ("user:brief", "7d"), ("user:lasting", "90d"):
             cluster.lapse("operator", "cluster", "roles", "set", member, "auditor", "--duration", duration)
-        checked = self.check()
-        self.finds(
-            checked,
+        connected = "ok point : 2 of 2 enforcement points are connected"
+        self.wait_for_findings(
             0,
-            *(f"warning certificate point web{id}: the certificate of .*proxy1 expires" for id in (2, 3)),
-            "ok certificate points: checked all 2",
-            "ok role user:brief: the assignment of auditor expires",
+            [
+                *(f"warning certificate point web{id}: the certificate of point web{id} expires" for id in (2, 3)),
+                connected,
+                "ok role user:brief: the assignment of auditor expires",
+            ],
         )
-        self.assertNotIn("user:lasting", checked[1])
+        self.assertNotIn("user:lasting", self.check()[1])
         issue(0, 1)  # A short-lived certificate that was just renewed is no problem.
-        self.wait_for_findings(0, [f"ok certificate point web{id}" for id in (2, 3)])
+        eventually("the warnings are cleared", lambda: "certificate point" not in self.check()[1])
+        self.wait_for_findings(0, [connected])
 
     def test_nodes_that_are_down_or_hang_are_reported(self):
         one, two, three = self.cluster.nodes
@@ -288,5 +298,6 @@ class Check(unittest.TestCase):
                 "warning voters : 1 of 1",
                 "warning backup .* is too old",
                 "warning version .* -- .*lapse cluster upgrade",
-                *["failed health node 1: its disk is nearly full"] * (shutil.disk_usage(node.dir).free < 64 << 30),
+                *["failed disk node 1: the disk of node 1 is nearly full"]
+                * (shutil.disk_usage(node.dir).free < 64 << 30),
             )

@@ -374,7 +374,7 @@ class Command(unittest.TestCase):
             _, response = self.start([LAPSE, "mcp", "--config", self.file, "--", "sh", "-c", "exit 3"])
             self.assertIn("exited with code 3", response["error"]["message"])
         self.assertEqual(
-            re.findall(r"^(many-\d) .* while-running +registered", cluster.lapse("operator", "points").stdout, re.M),
+            re.findall(r"^(many-\d) .* while-running +connected", cluster.lapse("operator", "points").stdout, re.M),
             ["many-1", "many-2"],
         )
 

@@ -440,6 +440,7 @@ static void on_word(struct fake_edge_node *node, struct grpc_call *call, const l
         break;
     case lapse_v1_SubscribeRequest_ping_tag:
         messages->confirmed = request->kind.ping.confirmed;
+        memcpy(messages->problem, request->kind.ping.problem, sizeof messages->problem);
         on_ping(node, call, request->kind.ping.sequence);
         break;
     case lapse_v1_SubscribeRequest_ack_tag:

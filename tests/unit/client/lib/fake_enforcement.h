@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/limits.h"
 #include "base/result.h"
 #include "proto/grant/lock.h"
 
@@ -65,13 +66,14 @@ struct fake_messages {
     struct fake_registration registrations[64];
     uint32_t n_registrations;
     uint32_t n_pings, n_acks, n_goodbyes, n_uses;
-    bool not_ended;                  /* The flag in the last goodbye message: some sessions were not terminated. */
-    uint64_t received, enforced;     /* The revisions in the last acknowledgement on any stream. */
-    uint64_t confirmed;              /* The confirmed revision in the last ping. */
-    struct fake_report report;       /* The last exposure report. */
-    uint32_t n_reports, n_abandoned; /* Totals of exposure reports and of their abandoned sessions. */
-    uint64_t sequence;               /* Sequence number of the last session report. */
-    uint32_t n_batches;              /* Number of use batches. The batch_* fields describe the last batch. */
+    bool not_ended;              /* The flag in the last goodbye message: some sessions were not terminated. */
+    uint64_t received, enforced; /* The revisions in the last acknowledgement on any stream. */
+    uint64_t confirmed;          /* The confirmed revision in the last ping. */
+    char problem[LIMIT_POINT_PROBLEM + 1]; /* The problem in the last ping. */
+    struct fake_report report;             /* The last exposure report. */
+    uint32_t n_reports, n_abandoned;       /* Totals of exposure reports and of their abandoned sessions. */
+    uint64_t sequence;                     /* Sequence number of the last session report. */
+    uint32_t n_batches;                    /* Number of use batches. The batch_* fields describe the last batch. */
     uint64_t batch_sequence, batch_count;
     bool batch_is_last;
     uint32_t n_began, n_ended;

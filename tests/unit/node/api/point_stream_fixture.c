@@ -293,6 +293,12 @@ struct lease_renewal core_point_renew(struct core_point *point)
     return f.renewal;
 }
 
+void core_point_record_contact(struct core_point *point, int64_t now_ms, const char *problem)
+{
+    expect_eq((void *)point, (void *)&f);
+    (void)now_ms, (void)problem;
+}
+
 void core_points_wake(struct core *core)
 {
     (void)core;

@@ -13,8 +13,14 @@ static struct diagnosis create_healthy(uint32_t n)
 
 static void expect_verdict(struct diagnosis *diagnosis, const char *verdict)
 {
+    struct findings findings = {0};
+    char written[DIAGNOSIS_VERDICT_SIZE];
     diagnosis_evaluate(diagnosis);
-    expect(strcmp(diagnosis->verdict, verdict) == 0, "%s", diagnosis->verdict);
+    diagnosis_add_findings(diagnosis, &findings);
+    findings_finish(&findings);
+    diagnosis_write_verdict(diagnosis, &findings, written);
+    expect(strcmp(written, verdict) == 0, "%s", written);
+    findings_free(&findings);
 }
 
 Test(diagnosis, a_busy_machine_within_the_envelope_is_healthy)
@@ -30,9 +36,9 @@ Test(diagnosis, a_busy_machine_within_the_envelope_is_healthy)
 Test(diagnosis, a_cluster_with_full_disks_is_not_healthy)
 {
     struct diagnosis diagnosis = create_healthy(3);
-    diagnosis.are_disks_full = true;
-    expect_verdict(&diagnosis,
-                   "degraded: new access is rejected because of full disks; 1 further failure can be tolerated");
+    strcpy(diagnosis.full_disks, "node 1 is low on disk space, node 2 is low on disk space");
+    expect_verdict(&diagnosis, "degraded: new grants are refused until most nodes have free disk space: node 1 is low "
+                               "on disk space, node 2 is low on disk space; 1 failure can be tolerated");
 }
 
 Test(diagnosis, missing_unknown_or_lost_audit_records_are_not_healthy)
@@ -47,7 +53,7 @@ Test(diagnosis, missing_unknown_or_lost_audit_records_are_not_healthy)
     diagnosis = create_healthy(3);
     diagnosis.lost_audit_ranges = &(const struct revision_range){5, 9};
     diagnosis.n_lost_audit_ranges = 1;
-    expect_verdict(&diagnosis, "degraded: audit records 5 to 9 are lost; 1 further failure can be tolerated");
+    expect_verdict(&diagnosis, "degraded: audit records 5 to 9 are lost; 1 failure can be tolerated");
 }
 
 Test(diagnosis, the_cause_is_reported_instead_of_its_symptoms)

@@ -1,4 +1,5 @@
 /* Tests of the reader of peer frames. */
+#include "base/limits.h"
 #include "raft/limits.h"
 #include "raft/peers/peer_frame.h"
 #include "tests/unit/unit.h"
@@ -64,6 +65,25 @@ Test(peer_frame, an_audit_inventory_survives_a_round_trip_unless_its_gaps_overla
     buf_clear(&bytes);
     expect(lapse_is_ok(peer_hello_encode(&hello, &bytes)));
     expect_not(lapse_is_ok(peer_hello_decode(buf_slice(&bytes), &read, NULL)));
+    buf_free(&bytes);
+}
+
+Test(peer_frame, faults_expiries_and_a_report_about_points_survive_a_round_trip)
+{
+    struct peer_hello read, hello = {.version = PEER_PROTOCOL_VERSION, .node = 2, .points = slice_str("report")};
+    struct buf bytes;
+    hello.health = (struct peer_health){.faults = PEER_FAULT_DISK_LOW,
+                                        .clock_offset_s = 7,
+                                        .certificate_expires_s = 100,
+                                        .ca_expires_s = INT64_MAX,
+                                        .last_backup_s = 300};
+    buf_init(&bytes, 4096);
+    expect(lapse_is_ok(peer_hello_encode(&hello, &bytes)));
+    expect(lapse_is_ok(peer_hello_decode(buf_slice(&bytes), &read, NULL)));
+    expect(read.health.faults == PEER_FAULT_DISK_LOW && read.health.clock_offset_s == 7);
+    expect(read.health.certificate_expires_s == 100 && read.health.last_backup_s == 300);
+    expect_eq(read.health.ca_expires_s, LIMIT_TIME_MS_MAX / 1000, "the time must not overflow in milliseconds");
+    expect(slice_equal(read.points, hello.points));
     buf_free(&bytes);
 }
 

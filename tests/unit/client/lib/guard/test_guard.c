@@ -814,3 +814,24 @@ Test(guard, keeps_its_certificate_when_the_renewed_one_is_invalid)
     expect(permits(&f));
     end(&f);
 }
+
+Test(guard, pings_report_the_problem_of_the_application_or_an_expired_lease)
+{
+    struct fixture f;
+    char too_long[LIMIT_POINT_PROBLEM + 2] = "";
+    begin(&f);
+    const char *reported = f.edge->messages.problem;
+    lapse_guard_set_problem(f.guard, "the database is down\nsecond line");
+    WAIT_FOR(f.edge, strcmp(reported, "the database is down") == 0);
+    WAIT_UNTIL(permits(&f));
+    memset(too_long, 'x', LIMIT_POINT_PROBLEM - 1);
+    memcpy(too_long + LIMIT_POINT_PROBLEM - 1, "\xc3\xa9", 2);
+    lapse_guard_set_problem(f.guard, too_long);
+    WAIT_FOR(f.edge, strlen(reported) == LIMIT_POINT_PROBLEM - 1);
+    lapse_guard_set_problem(f.guard, NULL);
+    WAIT_FOR(f.edge, reported[0] == '\0');
+    SET(f.edge, ttl_ms, 0);
+    atomic_fetch_add(&f.guard->clock_shift_us, 3600 * 1000000ll);
+    WAIT_FOR(f.edge, strstr(reported, "lease has expired") != NULL);
+    end(&f);
+}

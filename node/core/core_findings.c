@@ -1,0 +1,383 @@
+/* Collects the findings (findings.h) from the members' reports, the states of the points, and the store. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/duration.h"
+#include "base/minmax.h"
+#include "node/core/core_internal.h"
+#include "node/core/core_lease.h"
+#include "proto/command/levels.h"
+#include "proto/policy/admin_roles.h"
+#include "store/exposures.h"
+
+#define HOUR_MS (INT64_C(3600) * 1000)
+#define DAY_MS (24 * HOUR_MS)
+/* Certificates and roles that expire within this time cause a warning. */
+#define EXPIRY_WARNING_MS (30 * DAY_MS)
+/* A certificate that expires within this time is critical, because it could expire over a weekend. */
+#define EXPIRY_CRITICAL_MS (3 * DAY_MS)
+/* The next three thresholds are those of the alerts LapseBackupOld, LapseRevocationOpen and LapseClusterTimeOffset. */
+#define BACKUP_OLD_MS (25 * HOUR_MS)
+#define REVOCATION_PENDING_MS 30000
+#define CLOCK_OFFSET_S 5
+
+#define POINT_CULPRIT_SIZE (sizeof "point " + LIMIT_POINT_ID)
+
+struct collector {
+    struct core *core;
+    const struct store *store;
+    const struct diagnosis *diagnosis;
+    int64_t time_ms;            /* Cluster time. */
+    bool may_read_all;          /* The caller is an operator or an auditor. */
+    struct findings *findings;  /* The findings that every caller may read. */
+    struct findings restricted; /* The findings that only operators and auditors may read. */
+};
+
+struct duration_text {
+    char text[48];
+};
+
+static struct duration_text format_duration(int64_t ms)
+{
+    struct duration_text duration;
+    duration_format(max_i64(ms, 0), duration.text, sizeof duration.text);
+    return duration;
+}
+
+/* --- Certificates ------------------------------------------------------------------------------------------------- */
+
+static enum finding_severity rate_certificate(int64_t expires_ms)
+{
+    return expires_ms - tls_time_ms() < EXPIRY_CRITICAL_MS ? FINDING_CRITICAL : FINDING_WARNING;
+}
+
+/* Adds a finding if the certificate expires soon. The summary begins with `what` and `owner`. */
+static void check_certificate(struct findings *findings, const char *culprit, const char *what, const char *owner,
+                              int64_t expires_ms)
+{
+    const int64_t left_ms = expires_ms - tls_time_ms();
+    if (expires_ms != 0 && left_ms < EXPIRY_WARNING_MS)
+        findings_add(findings, FINDING_CERTIFICATE_EXPIRING, rate_certificate(expires_ms), culprit, "%s%s %s %s%s",
+                     what, owner, left_ms > 0 ? "expires in" : "expired", format_duration(llabs(left_ms)).text,
+                     left_ms > 0 ? "" : " ago");
+}
+
+static void check_node_certificates(struct collector *collector)
+{
+    const struct diagnosis *diagnosis = collector->diagnosis;
+    int64_t ca_expires_s = collector->core->health.own.ca_expires_s;
+    for (uint32_t i = 0; i < diagnosis->n_members; i++) {
+        const struct diagnosis_member *member = &diagnosis->members[i];
+        struct validity presented = {.until_s = member->health.certificate_expires_s};
+        char culprit[32];
+        (void)snprintf(culprit, sizeof culprit, "node %" PRIu64, member->id);
+        /* An expired certificate may be the reason why the node does not report. */
+        if (presented.until_s != 0 || peers_certificate(collector->core->peers, member->id, &presented))
+            check_certificate(collector->findings, culprit, "a certificate of ", culprit, presented.until_s * 1000);
+        if (member->health.ca_expires_s != 0)
+            ca_expires_s = min_i64(ca_expires_s, member->health.ca_expires_s);
+    }
+    check_certificate(collector->findings, "CA", "a CA certificate", "", ca_expires_s * 1000);
+}
+
+static void check_offline_certificates(struct collector *collector)
+{
+    struct role_binding binding;
+    char member[FINDING_CULPRIT_SIZE];
+    for (uint32_t i = 0; store_role_at(collector->store, i, &binding); i++)
+        if (binding.certificate_expires_ms != 0 && slice_to_cstr(binding.member, member, sizeof member))
+            check_certificate(&collector->restricted, member, "the offline certificate of ", member,
+                              binding.certificate_expires_ms);
+}
+
+/* --- Nodes -------------------------------------------------------------------------------------------------------- */
+
+/* Only a node's own findings include the reason for a lost lease or a rejected certificate. */
+static void check_node(struct collector *collector, const struct diagnosis_member *member)
+{
+    struct findings *findings = collector->findings;
+    const uint64_t id = member->id;
+    const bool is_self = id == collector->diagnosis->self;
+    const uint32_t faults = member->health.faults;
+    const char *lease_loss = is_self ? core_lease_loss_reason(collector->core) : NULL;
+    const char *rejection = is_self ? core_reload_error(collector->core) : NULL;
+    if ((faults & PEER_FAULT_NO_LEASE) != 0)
+        findings_add_node(findings, FINDING_NODE_LEASE_LOST, FINDING_CRITICAL, id,
+                          "enforcement points at node %" PRIu64 " deny all access: %s", id,
+                          lease_loss != NULL ? lease_loss : "the node cannot renew their leases");
+    if ((faults & PEER_FAULT_DISK_LOW) != 0)
+        findings_add_node(findings, FINDING_DISK_LOW, FINDING_CRITICAL, id,
+                          "the disk of node %" PRIu64 " is nearly full", id);
+    else if ((faults & PEER_FAULT_DISK_FILLING) != 0)
+        findings_add_node(findings, FINDING_DISK_FILLING, FINDING_WARNING, id,
+                          "the disk of node %" PRIu64 " will be full within a week", id);
+    if ((faults & PEER_FAULT_MEMORY_SHORT) != 0)
+        findings_add_node(findings, FINDING_MEMORY_LOW, FINDING_CRITICAL, id,
+                          "node %" PRIu64 " has no memory left for new grants", id);
+    else if ((faults & PEER_FAULT_MEMORY_TIGHT) != 0)
+        findings_add_node(findings, FINDING_MEMORY_LOW, FINDING_WARNING, id, "node %" PRIu64 " is low on memory", id);
+    if ((faults & PEER_FAULT_CERTIFICATE_REJECTED) != 0)
+        findings_add_node(&collector->restricted, FINDING_CERTIFICATE_REJECTED, FINDING_WARNING, id,
+                          "node %" PRIu64 " has rejected its certificate files%s%s", id, rejection != NULL ? ": " : "",
+                          rejection != NULL ? rejection : "");
+    if (member->health.clock_offset_s > CLOCK_OFFSET_S)
+        findings_add_node(findings, FINDING_CLOCK_OFFSET, FINDING_WARNING, id,
+                          "the clock of node %" PRIu64 " differs from cluster time by %s", id,
+                          format_duration(member->health.clock_offset_s * INT64_C(1000)).text);
+}
+
+static void check_versions(struct collector *collector)
+{
+    const struct diagnosis *diagnosis = collector->diagnosis;
+    uint32_t level = level_newest();
+    for (uint32_t i = 0; i < diagnosis->n_members; i++) {
+        const uint64_t id = diagnosis->members[i].id;
+        const struct peer_program program = core_program_of(collector->core, id);
+        level = program.level < level ? program.level : level;
+        /* A node without the newest level reports no faults, even if it is a build of the same version. */
+        if (program.level != 0 && (strcmp(program.release, LAPSE_VERSION) != 0 || program.level != level_newest())) {
+            findings_add(collector->findings, FINDING_VERSIONS_DIFFER, FINDING_WARNING, "",
+                         "node %" PRIu64 " runs %s, but node %" PRIu64 " runs another release (%s)", diagnosis->self,
+                         LAPSE_VERSION, id, program.release);
+            return;
+        }
+    }
+    if (diagnosis->n_members > 0 && level > store_level(collector->store))
+        findings_add(collector->findings, FINDING_UPGRADE_PENDING, FINDING_NOTICE, "",
+                     "all nodes support feature level %u, but the cluster is at %u", level,
+                     store_level(collector->store));
+}
+
+static void check_backups(struct collector *collector)
+{
+    const struct diagnosis *diagnosis = collector->diagnosis;
+    const int64_t last_ms = collector->core->health.own.last_backup_s * 1000;
+    /* A node of 0.6.0 may have recorded a newer backup. The finding about versions covers that uncertainty. */
+    for (uint32_t i = 0; i < diagnosis->n_members; i++)
+        if (diagnosis->members[i].is_connected && diagnosis->members[i].health.ca_expires_s == 0)
+            return;
+    if (last_ms == 0)
+        findings_add(collector->findings, FINDING_BACKUP_MISSING, FINDING_NOTICE, "",
+                     "the nodes have no record of a stored backup");
+    else if (collector->time_ms - last_ms > BACKUP_OLD_MS)
+        findings_add(collector->findings, FINDING_BACKUP_OLD, FINDING_WARNING, "",
+                     "the newest stored backup is too old (%s)", format_duration(collector->time_ms - last_ms).text);
+}
+
+static void check_cluster(struct collector *collector)
+{
+    struct epoch_start start;
+    if (store_cluster_time(collector->store)->unverified)
+        findings_add(collector->findings, FINDING_TIME_UNVERIFIED, FINDING_CRITICAL, "",
+                     "cluster time is unverified, so all access is denied");
+    if (store_epoch_start(collector->store, &start) && start.opened_ms == 0)
+        findings_add(collector->findings, FINDING_CLUSTER_CLOSED, FINDING_CRITICAL, "",
+                     "the cluster was restored, and serves only operators");
+    if (store_object_at(collector->store, OBJECT_POLICY, 0) == NULL)
+        findings_add(&collector->restricted, FINDING_NO_POLICY, FINDING_NOTICE, "",
+                     "no policy is in force, so a single approver can grant any access for up to 30 days");
+}
+
+/* --- Enforcement points ------------------------------------------------------------------------------------------- */
+
+static const char *name_point(struct slice id, char culprit[POINT_CULPRIT_SIZE])
+{
+    (void)snprintf(culprit, POINT_CULPRIT_SIZE, "point %.*s", (int)id.len, (const char *)id.data);
+    return culprit;
+}
+
+static const struct {
+    enum finding_kind kind;
+    enum finding_severity severity;
+} point_findings[POINT_CONDITIONS] = {
+    [POINT_IS_SILENT] = {FINDING_POINT_SILENT, FINDING_CRITICAL},
+    [POINT_CANNOT_SERVE] = {FINDING_POINT_CANNOT_SERVE, FINDING_CRITICAL},
+    [POINT_IS_UNKNOWN] = {FINDING_POINT_UNKNOWN, FINDING_WARNING},
+    [POINT_IS_CHECK_ONLY] = {FINDING_POINT_CHECK_ONLY, FINDING_NOTICE},
+    /* The named certificates expire first, so they already have the highest severity of all. */
+    [POINT_CERTIFICATE_IS_DUE] = {FINDING_CERTIFICATE_EXPIRING, FINDING_WARNING},
+};
+
+static void add_point(struct findings *findings, enum point_condition condition, const struct point_culprit *point)
+{
+    const enum finding_kind kind = point_findings[condition].kind;
+    const enum finding_severity severity = point_findings[condition].severity;
+    const struct point_contact *contact = &point->contact;
+    char culprit[POINT_CULPRIT_SIZE];
+    (void)name_point(slice_str(point->id), culprit);
+    if (condition == POINT_CERTIFICATE_IS_DUE)
+        check_certificate(findings, culprit, "the certificate of ", culprit, contact->certificate_expires_s * 1000);
+    else if (condition == POINT_CANNOT_SERVE)
+        findings_add(findings, kind, severity, culprit, "%s cannot serve: %s", culprit, contact->problem);
+    else if (condition == POINT_IS_UNKNOWN)
+        findings_add(findings, kind, severity, culprit, "the state of %s is unknown", culprit);
+    else if (condition == POINT_IS_CHECK_ONLY)
+        findings_add(findings, kind, severity, culprit,
+                     "%s is check-only and cannot terminate sessions, so revocations in its scope exit with code 7",
+                     culprit);
+    else if (contact->node_id == 0)
+        findings_add(findings, kind, severity, culprit, "%s is silent, and is connected to no node", culprit);
+    else
+        findings_add(findings, kind, severity, culprit, "%s has been silent for %s (last at node %" PRIu64 ")", culprit,
+                     format_duration(clock_boot_ms() - contact->time_ms).text, contact->node_id);
+}
+
+static bool skip_fenced(void *arg, const struct point *point)
+{
+    (void)arg;
+    return point->fenced;
+}
+
+static void check_points(struct collector *collector)
+{
+    const struct core_health *health = &collector->core->health;
+    char culprit[POINT_CULPRIT_SIZE];
+    for (int condition = 0; condition < POINT_CONDITIONS; condition++) {
+        const struct point_culprits *culprits = &health->points.tally.with[condition];
+        const uint32_t n_named = culprits->n < FINDINGS_PER_KIND ? culprits->n : FINDINGS_PER_KIND;
+        for (uint32_t i = 0; i < n_named; i++)
+            add_point(&collector->restricted, condition, &culprits->named[i]);
+        findings_count(&collector->restricted, point_findings[condition].kind, point_findings[condition].severity,
+                       culprits->n - n_named);
+    }
+    for (const struct lost_point *lost = health->lost_points; lost < health->lost_points + FINDINGS_PER_KIND; lost++) {
+        if (!core_health_is_lost(lost, collector->time_ms))
+            continue;
+        const bool is_unserved =
+            store_visit_overlapping_points(collector->store, slice_str(lost->pattern), skip_fenced, NULL);
+        (void)name_point(slice_str(lost->id), culprit);
+        findings_add(&collector->restricted, FINDING_POINT_LOST, is_unserved ? FINDING_CRITICAL : FINDING_WARNING,
+                     culprit, "%s was deregistered %s ago because its lease expired%s%s", culprit,
+                     format_duration(collector->time_ms - lost->time_ms).text,
+                     is_unserved ? ", and no other point serves " : "", is_unserved ? lost->pattern : "");
+    }
+}
+
+struct exposure_visit {
+    struct collector *collector;
+    uint32_t n;
+};
+
+/* A restore always opens an exposure, and a restarted point resolves its own with a scan, so both are warnings. */
+static bool add_exposure(void *arg, const struct exposure *exposure, struct slice cursor)
+{
+    struct exposure_visit *visit = arg;
+    char culprit[POINT_CULPRIT_SIZE] = "";
+    const bool is_absent = exposure->kind == EXPOSURE_ABSENT;
+    const bool is_expected = exposure->kind == EXPOSURE_RESTORE ||
+                             (is_absent && lease_has_successor(visit->collector->store, exposure->point, 0));
+    (void)cursor;
+    if (exposure->point.len > 0)
+        (void)name_point(exposure->point, culprit);
+    findings_add(&visit->collector->restricted, FINDING_EXPOSURE_OPEN, is_expected ? FINDING_WARNING : FINDING_CRITICAL,
+                 culprit, "exposure %" PRIu64 " is open%s%s, so access may be usable without a grant: %.*s",
+                 exposure->id, culprit[0] == '\0' ? "" : " at ", culprit, (int)exposure->reason.len,
+                 exposure->reason.len > 0 ? (const char *)exposure->reason.data : "");
+    return ++visit->n < FINDINGS_PER_KIND;
+}
+
+/* Adds the stopped check-only points. The running ones follow them in the list, and are in the tally of points. */
+static bool add_stopped_point(void *arg, const struct exposure *exposure, struct slice cursor)
+{
+    struct exposure_visit *visit = arg;
+    struct point running;
+    char culprit[POINT_CULPRIT_SIZE] = "";
+    (void)cursor;
+    if (exposure->kind != EXPOSURE_CHECK_ONLY)
+        return true;
+    if (store_point_get(visit->collector->store, exposure->instance, &running))
+        return false;
+    if (exposure->point.len > 0)
+        (void)name_point(exposure->point, culprit);
+    findings_add(&visit->collector->restricted, FINDING_POINT_CHECK_ONLY, FINDING_NOTICE, culprit,
+                 "%s was check-only and has stopped, so revocations of the grants that it allowed exit with code 7",
+                 culprit[0] == '\0' ? "an enforcement point" : culprit);
+    return ++visit->n < FINDINGS_PER_KIND;
+}
+
+static void check_exposures(struct collector *collector)
+{
+    const struct store *store = collector->store;
+    const uint32_t n_open = store_exposures_open(store);
+    struct exposure_visit open = {collector, 0}, stopped = {collector, 0};
+    if (n_open > 0)
+        store_exposure_list(store, &(struct exposure_selector){0}, (struct slice){0}, add_exposure, &open);
+    findings_count(&collector->restricted, FINDING_EXPOSURE_OPEN, FINDING_CRITICAL, n_open - open.n);
+    /* This list may scan all points, so it is skipped unless there is a further record and the caller may read it. */
+    if (collector->may_read_all && store_object_at(store, OBJECT_EXPOSURE, n_open) != NULL)
+        store_exposure_list(store, &(struct exposure_selector){.include_check_only = true}, (struct slice){0},
+                            add_stopped_point, &stopped);
+}
+
+static void check_revocations(struct collector *collector)
+{
+    struct barrier oldest;
+    struct random_id instance;
+    struct point point;
+    uint32_t cursor = 0;
+    char culprit[POINT_CULPRIT_SIZE] = "";
+    if (!store_barrier_next_open(collector->store, 0, &oldest) ||
+        collector->time_ms - oldest.time_ms <= REVOCATION_PENDING_MS)
+        return;
+    if (!oldest.untracked && oldest.revision != 0 &&
+        store_barrier_next_waiting(collector->store, oldest.id, &cursor, &instance) &&
+        store_point_get(collector->store, instance, &point))
+        (void)name_point(point.id, culprit);
+    findings_add(&collector->restricted, FINDING_REVOCATION_PENDING, FINDING_CRITICAL, culprit,
+                 "revocation %" PRIu64 " has been pending for %s%s%s", oldest.id,
+                 format_duration(collector->time_ms - oldest.time_ms).text, culprit[0] == '\0' ? "" : " at ", culprit);
+}
+
+/* --- Roles -------------------------------------------------------------------------------------------------------- */
+
+static void add_role(void *arg, const struct role_expiry *expiry, enum store_role_problem problem)
+{
+    struct collector *collector = arg;
+    struct findings *findings = &collector->restricted;
+    const int64_t left_ms = expiry->expires_ms - collector->time_ms;
+    char member[FINDING_CULPRIT_SIZE], roles[64] = "";
+    CHECK(slice_to_cstr(expiry->member, member, sizeof member));
+    for (uint32_t i = 0; i < expiry->n_roles; i++)
+        (void)cstr_append(roles, sizeof roles, "%s%.*s", i == 0 ? "" : " and ", (int)expiry->roles[i].len,
+                          (const char *)expiry->roles[i].data);
+    if (problem == STORE_ROLE_EXPIRING && left_ms <= EXPIRY_WARNING_MS)
+        findings_add(findings, FINDING_ROLE_EXPIRING, FINDING_WARNING, member, "the %s role of %s expires in %s", roles,
+                     member, format_duration(left_ms).text);
+    else if (problem == STORE_ROLE_EXPIRING)
+        findings_add(findings, FINDING_ROLE_EXPIRING, FINDING_WARNING, member,
+                     "the %s role of %s expires at the deadline of a recertification campaign", roles, member);
+    else
+        findings_add(findings, FINDING_ROLE_EXPIRED, problem == STORE_ROLE_EXPIRED ? FINDING_WARNING : FINDING_CRITICAL,
+                     member, "the %s role of %s expired %s ago%s", roles, member, format_duration(-left_ms).text,
+                     problem == STORE_ROLE_RETAINED ? ", and is retained only to prevent a lockout"
+                     : problem == STORE_ROLE_VACANT ? ", and has no replacement"
+                                                    : "");
+}
+
+void core_findings_collect(struct core_call *call, const struct diagnosis *diagnosis, struct findings *findings)
+{
+    struct collector collector = {.core = call->core,
+                                  .store = core_call_store(call),
+                                  .diagnosis = diagnosis,
+                                  .time_ms = max_i64(call->time_ms, store_time_ms(core_call_store(call))),
+                                  .may_read_all = (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0,
+                                  .findings = findings};
+    diagnosis_add_findings(diagnosis, findings);
+    check_cluster(&collector);
+    for (uint32_t i = 0; i < diagnosis->n_members; i++)
+        check_node(&collector, &diagnosis->members[i]);
+    check_node_certificates(&collector);
+    check_versions(&collector);
+    check_backups(&collector);
+    check_exposures(&collector);
+    check_revocations(&collector);
+    check_points(&collector);
+    check_offline_certificates(&collector);
+    store_visit_role_problems(collector.store, collector.time_ms, EXPIRY_WARNING_MS, add_role, &collector);
+    findings_merge(findings, &collector.restricted, collector.may_read_all);
+    findings_free(&collector.restricted);
+    findings_finish(findings);
+}
