@@ -16,14 +16,6 @@ export function useRoleExpiries() {
   return response?.role_expiries ?? [];
 }
 
-export const roleExpiryAlarms = expiries =>
-  expiries
-    .filter(expiry => expiry.kept_until_ms)
-    .map(
-      expiry =>
-        `The operator role of ${plain(expiry.member)} has expired, and is retained only to prevent a lockout. Another operator must run \`lapse cluster roles certify\`.`,
-    );
-
 export function AdminRoles({ expiries }) {
   const { response } = useQuery('Grants/List', ACTIVE, { list: 'grants', eachMs: EACH_MS });
   const [first, more] = useFirst(

@@ -1,21 +1,19 @@
-// The Cluster page: health warnings, nodes, enforcement points and revocation latency.
+// The Cluster page: findings, nodes, enforcement points and revocation latency. The nodes determine the findings (lapse.v1.Finding).
 
 import { html, useEffect, useState } from './preact.js';
 import { callNode, outage } from './api.js';
 import { useQuery } from './data.js';
 import { probeAlarms, useProbeResults } from './probes.js';
-import { exposureAlarms, useExposures } from './exposures.js';
 import { useValue } from './observable.js';
 import { endpoints } from './outage.js';
-import { AdminRoles, roleExpiryAlarms, useRoleExpiries } from './admin_roles.js';
+import { AdminRoles, useRoleExpiries } from './admin_roles.js';
 import { count, list, plain, prose, shown } from './text.js';
 import { date, duration, moment, now } from './time.js';
 import { Badge, Facts, Failure, Icon, Loading, PageHead, useFirst } from './ui.js';
 
 const STATUS_EACH_MS = 3000,
   LATENCY_EACH_MS = 60_000,
-  HOUR = 3600_000,
-  SOON = 14 * 24 * HOUR;
+  HOUR = 3600_000;
 const OUT = 'The cluster is unavailable. The data on this page may be out of date.';
 const RECENT_BARRIERS = { filter: { types: [17] }, descending: true, page_size: 1000 }; // lapse.v1.EVENT_BARRIER_COMPLETED
 const POINTS = [
@@ -30,29 +28,30 @@ const POINTS = [
 
 export function Cluster() {
   const { response: status, error } = useQuery('Cluster/Status', {}, { eachMs: STATUS_EACH_MS });
-  const { response } = useQuery(
+  const { response, error: pointsError } = useQuery(
     'Enforcement/ListPoints',
     {},
-    { list: 'points', after: POINTS, eachMs: 10 * STATUS_EACH_MS },
+    { list: 'points', after: POINTS, eachMs: STATUS_EACH_MS },
   );
   const each = useEachNode();
-  const exposures = useExposures(),
-    probes = useProbeResults();
+  const probes = useProbeResults();
   const expiries = useRoleExpiries(),
     out = useValue(outage);
   if (!status)
     return html`<${PageHead} title="Cluster" />${error ? html`<${Failure} error=${error} />` : html`<${Loading} />`}`;
-  const points = response?.points ?? [],
-    errors = error ? [`The cluster status could not be read: ${plain(error.message)}`] : [];
-  const alarms = out
-    ? [OUT]
-    : [...errors, ...exposureAlarms(exposures), ...probeAlarms(probes), ...alarmsOf(status, each)];
+  const points = response?.points ?? [];
+  const warnings = [
+    ...(error ? [`The cluster status could not be read: ${plain(error.message)}`] : []),
+    ...probeAlarms(probes),
+    ...unreadNodeAlarms(status, each),
+  ];
+  const findings = out ? [asWarning(OUT)] : [...findingsOf(status), ...warnings.map(asWarning)];
   return html`
     <${PageHead} title="Cluster" lead=${plain(status.cluster)} />
-    <${Alarms} of=${[...alarms, ...roleExpiryAlarms(expiries)]} isComplete=${Boolean(exposures.response && probes.response)} />
+    <${Findings} of=${findings} isComplete=${Boolean(probes.response)} />
     <${Figures} status=${status} points=${points} />
     <${Nodes} status=${status} each=${out ? {} : each} out=${out} />
-    ${response && html`<${Points} points=${points} />`}
+    ${response && html`<${Points} points=${points} isStale=${Boolean(out || pointsError)} />`}
     <${AdminRoles} expiries=${expiries} />`;
 }
 
@@ -83,75 +82,52 @@ function useEachNode() {
   return each;
 }
 
-// ---- Health warnings
+// ---- Findings
 
-function certificateAlarm(owner, expiresMs) {
-  if (!expiresMs || expiresMs - now() > SOON) return [];
-  const when = expiresMs < now() ? `expired ${moment(expiresMs)}` : `expires in ${duration(expiresMs - now())}`;
-  return [`${owner} certificate ${when}. Renew it.`];
-}
-
-function timeAlarms({ cluster_time: time, epoch_start: start }) {
-  const unverified =
-    "Cluster time is unverified, so all access is denied. Fix the nodes' clocks, or run `lapse cluster set-time`.";
-  const closed = 'The cluster was restored, and serves only operators until one of them runs `lapse cluster open`.';
-  return [...(time?.unverified ? [unverified] : []), ...(start && !start.opened_ms ? [closed] : [])];
-}
-
+const SEVERITIES = { critical: 'Critical', warning: 'Warning', notice: 'Notice' };
 const toSentence = text => `${text[0].toUpperCase()}${text.slice(1)}.`;
+const asWarning = text => ({ severity: 'warning', text });
 const isResponding = node => node.link !== 'unreachable' && node.condition !== 'unresponsive';
 
-function nodeAlarms({ nodes, leader_id: leader, warnings }, each) {
-  const lost = nodes.filter(node => node.link === 'unreachable'),
-    voters = nodes.filter(node => node.role === 'voter').length;
-  const left = voters - lost.filter(node => node.role === 'voter').length;
-  const advice =
-    left - 1 > voters / 2
-      ? 'The other nodes still have a quorum.'
-      : left > voters / 2
-        ? 'The cluster loses its quorum if one more voter fails.'
-        : 'Restart it.';
-  const full = Object.values(each).filter(node => node.disk_is_low);
+/** Returns the findings as [{severity, text, remedy}]. A node below feature level 3 reports none, which proves nothing. */
+function findingsOf({ findings = [], nodes, node_id: responder, version, warnings = [] }) {
+  const hasFindings = findings.length > 0 || nodes.some(node => node.id === responder && node.level >= 3);
+  if (hasFindings) return findings.map(finding => ({ ...finding, text: toSentence(finding.summary) }));
+  return [
+    `Node ${responder} runs ${plain(version)} and reports no findings, so the cluster's health is unknown. Upgrade the nodes.`,
+    ...warnings.map(toSentence),
+  ].map(asWarning);
+}
+
+/** Returns a warning for each running node that this console cannot query. */
+function unreadNodeAlarms({ nodes }, each) {
   const hasPolled = Object.keys(each).length > 0; // All nodes are polled together, so one response means that the poll is complete.
-  const silent = nodes.filter(node => hasPolled && isResponding(node) && !each[node.id]);
-  const degraded = nodes.filter(node => node.problem && node.link !== 'unreachable');
-  const responding = nodes.filter(node => node.role === 'voter' && isResponding(node)).length;
-  const electionAdvice =
-    responding > voters / 2
-      ? 'A majority of the nodes is connected, so check their disks, pauses and round trips below.'
-      : 'Check that a majority of the nodes is running.';
-  return [
-    ...(leader ? [] : [`The cluster has no leader, so access cannot be granted or revoked. ${electionAdvice}`]),
-    ...(warnings ?? []).map(toSentence),
-    ...lost.map(node => `Node ${node.id} is unreachable. ${advice}`),
-    ...degraded.map(node => toSentence(node.problem)),
-    ...full.map(node => `The disk of node ${node.node_id} is nearly full. Free disk space on that node.`),
-    ...silent.map(node => `The disk usage of node ${node.id} is unknown. List all nodes in the profile's endpoints.`),
-  ];
+  return nodes
+    .filter(node => hasPolled && isResponding(node) && !each[node.id])
+    .map(node => `The disk usage of node ${node.id} is unknown. List all nodes in the profile's endpoints.`);
 }
 
-/** Returns the health warnings, most severe first. */
-function alarmsOf(status, each) {
-  const versions = new Set(status.nodes.map(node => node.version).filter(Boolean));
-  return [
-    ...nodeAlarms(status, each),
-    ...timeAlarms(status),
-    ...status.nodes.flatMap(node => certificateAlarm(`Node ${node.id}'s`, node.certificate_expires_ms)),
-    ...certificateAlarm('The CA', status.ca_expires_ms),
-    ...(status.certificates ?? []).flatMap(({ name, expires_ms }) =>
-      certificateAlarm(`The offline operator ${plain(name)}'s`, expires_ms),
-    ),
-    ...(versions.size > 1 ? ['The nodes run different versions. Finish the upgrade.'] : []),
-  ];
+/** `isComplete`: the probe results have arrived. Until then, a list without warnings proves nothing. */
+function Findings({ of: findings, isComplete }) {
+  const problems = findings.filter(finding => finding.severity !== 'notice'),
+    notices = findings.filter(finding => finding.severity === 'notice');
+  return html`
+    <div role="status">
+      ${
+        problems.length === 0 &&
+        (isComplete
+          ? html`<p class="well"><${Icon} name="check" />All is well${notices.length > 0 && `, with ${count(notices.length, 'notice')}`}</p>`
+          : html`<p class="soft">Checking the probes …</p>`)
+      }
+      ${findings.length > 0 && html`<ul class="alarms">${[...problems, ...notices].map(finding => html`<${Finding} ...${finding} />`)}</ul>`}
+    </div>`;
 }
 
-/** `isComplete`: the exposures and the probe results have arrived. Until then, an empty list of alarms proves nothing. */
-function Alarms({ of: alarms, isComplete }) {
-  if (alarms.length > 0)
-    return html`<div role="status"><ul class="alarms">${alarms.map(alarm => html`<li key=${alarm}>${prose(alarm)}</li>`)}</ul></div>`;
-  if (!isComplete) return html`<p class="soft" role="status">Checking exposures and probes …</p>`;
-  return html`<p class="well" role="status"><${Icon} name="check" />All is well</p>`;
-}
+const Finding = ({ severity, text, remedy }) => html`
+  <li class=${severity === 'notice' ? 'notice' : ''}>
+    <b>${SEVERITIES[severity] ?? plain(severity)}:</b> ${prose(text)}
+    ${remedy && html`<p class="small">${prose(remedy)}</p>`}
+  </li>`;
 
 // ---- Figures
 
@@ -237,8 +213,14 @@ function byScope(points) {
   return [...scopes].sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-function Points({ points }) {
-  const [first, more] = useFirst(points, 'enforcement point');
+const isServing = point => point.state === 'connected' && !point.problem && !point.fenced;
+
+/** `isStale`: the list could not be refreshed, so its states are unknown. Points that do not serve are never omitted for others. */
+function Points({ points, isStale }) {
+  const [first, more] = useFirst(
+    [...points].sort((a, b) => isServing(a) - isServing(b)),
+    'enforcement point',
+  );
   return html`
     <section>
       <h2>Enforcement points</h2>
@@ -246,15 +228,31 @@ function Points({ points }) {
       ${byScope(first).map(
         ([scope, members]) => html`
         <h3 class="scope">${scope}</h3>
-        <ul class="rows">${members.map(point => html`<${Point} key=${point.instance} point=${point} />`)}</ul>`,
+        <ul class="rows points">${members.map(point => html`<${Point} key=${point.instance} point=${point} isStale=${isStale} />`)}</ul>`,
       )}
       ${more}
     </section>`;
 }
 
-const Point = ({ point }) => html`
-  <li>
-    <span class="row-main"><${Dot} isHealthy=${!point.absent_since_ms && !point.synchronizing} /><b>${shown(point.id)}</b></span>
-    <span class="soft">${count(point.sessions ?? 0, 'open connection')}</span>
-    <span class="soft">${point.absent_since_ms ? `absent since ${moment(point.absent_since_ms)}` : `${point.synchronizing ? 'synchronizing ' : ''}since ${moment(point.registered_ms)}`}</span>
-  </li>`;
+function describeState({ absent_since_ms: absentMs, fenced, state, synchronizing, problem }) {
+  if (absentMs) return `absent since ${moment(absentMs)}`;
+  if (fenced) return 'fenced';
+  if (state === 'connected' && problem) return 'cannot serve';
+  return plain(state ?? (synchronizing ? 'synchronizing' : 'unknown'));
+}
+
+function Point({ point, isStale }) {
+  const isHealthy = !isStale && isServing(point);
+  const facts = [
+    count(point.sessions ?? 0, 'open connection'),
+    point.node_id && `node ${point.node_id}`,
+    point.last_contact_ms && `last contact ${duration(Math.max(now() - point.last_contact_ms, 0))} ago`,
+  ];
+  return html`
+    <li>
+      <span class="row-main"><${Dot} isHealthy=${isHealthy} /><b>${shown(point.id)}</b></span>
+      <${Badge} tone=${isHealthy ? 'plain' : 'open'}>${isStale ? 'unknown' : describeState(point)}<//>
+      <span class="soft">${facts.filter(Boolean).join(', ')}</span>
+      ${point.state === 'connected' && point.problem && html`<p class="small">${shown(point.problem)}</p>`}
+    </li>`;
+}

@@ -1,5 +1,6 @@
-// Exposures: access that may still be usable although no grant allows it. The page lists the open exposures and the latest
-// resolutions, and lets an operator attest an exposure. An empty list is shown only if the cluster has returned one.
+// Exposures: access that may still be usable although no grant allows it. The page lists the open exposures, the
+// check-only points and the latest resolutions, and lets an operator attest an exposure.
+// An empty list is shown only if the cluster has returned one.
 
 import { html, useState } from './preact.js';
 import { change, outage } from './api.js';
@@ -7,7 +8,7 @@ import { useQuery } from './data.js';
 import { useValue } from './observable.js';
 import { link } from './route.js';
 import { hasRole, info } from './session.js';
-import { count, people, person, plain, shown } from './text.js';
+import { people, person, shown } from './text.js';
 import { moment } from './time.js';
 import {
   Badge,
@@ -47,28 +48,19 @@ const RESOLUTIONS = {
   RESOLUTION_REPLACED: 'Replaced',
 };
 
-/** Returns {response, error} for the open exposures. Sends no request unless `isWanted`. */
-export const useExposures = (isWanted = true) =>
-  useQuery(isWanted && 'Enforcement/ListExposures', {}, { list: 'exposures', ...REFRESH });
+/** Returns {response, error} for the exposures that `request` selects. Sends no request unless `isWanted`. */
+const useExposures = (request, isWanted = true) =>
+  useQuery(isWanted && 'Enforcement/ListExposures', request, { list: 'exposures', ...REFRESH });
 
 /** Returns the number of open exposures for the side bar. */
-export const useExposureCount = me => useExposures(hasRole(me, 'operator', 'auditor')).response?.exposures.length ?? 0;
-
-/** Returns the warnings for the result of useExposures. */
-export function exposureAlarms({ response, error }) {
-  if (error) return [`Exposures could not be listed, so access may be open: ${plain(error.message)}`];
-  const n = response?.exposures.length ?? 0;
-  return n === 0
-    ? []
-    : [
-        `${count(n, 'exposure is', 'exposures are')} open: access may be usable without a grant. See the Exposures page.`,
-      ];
-}
+export const useExposureCount = me =>
+  useExposures({}, hasRole(me, 'operator', 'auditor')).response?.exposures.length ?? 0;
 
 export function Exposures() {
-  const { response, error } = useExposures(),
+  const { response, error } = useExposures({ include_check_only: true }),
     isOut = useValue(outage);
   const exposures = [...(response?.exposures ?? [])].sort((a, b) => a.id - b.id);
+  const isCheckOnly = exposure => exposure.kind === 'EXPOSURE_CHECK_ONLY';
   return html`
     <${PageHead} title="Exposures" lead="Access that may still be usable although no grant allows it." />
     ${error ? html`<${Failure} error=${error} />` : !response && html`<${Loading} />`}
@@ -80,10 +72,20 @@ export function Exposures() {
       html`
       <${Empty} icon="check" title="No exposure is open">The cluster has no record of access that outlasts its grant.<//>`
     }
-    <${ExposureList} exposures=${exposures} />
+    <${ExposureList} exposures=${exposures.filter(exposure => !isCheckOnly(exposure))} />
+    <${CheckOnlyPoints} exposures=${exposures.filter(isCheckOnly)} />
     ${response?.next_page_token && html`<p class="soft">This list is incomplete. <code>lapse exposures</code> prints all exposures.</p>`}
     ${response && html`<${Resolutions} />`}`;
 }
+
+const CheckOnlyPoints = ({ exposures }) =>
+  exposures.length > 0 &&
+  html`
+  <section>
+    <h2>Check-only points</h2>
+    <p class="soft">These points cannot terminate sessions, so a revocation in their scope exits with code 7. Verify at the resource that the access has ended.</p>
+    <${ExposureList} exposures=${exposures} />
+  </section>`;
 
 /** Shows complete exposures, or the summaries that a barrier has. */
 export function ExposureList({ exposures }) {

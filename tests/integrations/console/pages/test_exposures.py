@@ -40,7 +40,7 @@ class Exposures(Pages):
         )
         self.nothing_serious(operator, "open exposures")
         operator.go("cluster")
-        operator.sees("2 exposures are open")
+        operator.sees("is open at point edge-1", "operation not permitted", "<b>unknown</b>", "lapse exposures")
         self.assertNotIn("All is well", operator.text())
 
         operator.go(f"revoke/{grant.id}")
@@ -74,6 +74,29 @@ class Exposures(Pages):
         auditor.sees("db1:/var/lib/lapse-agent", "Restart the enforcement point", "dev1")
         self.assertEqual(auditor.browser.execute_script("return document.querySelectorAll('main form').length"), 0)
 
+    def test_check_only_points_and_points_that_do_not_serve_are_shown(self):
+        cluster = self.cluster_of(1, settings=LONG_LEASES, starter=True)
+        self.enterContext(Point(cluster, "checks-only", lease_ms=60000, ends="NOTHING"))
+        grant = cluster.request_active()
+        cluster.lapse("oncall", "revoke", grant.id, "--reason", "laptop stolen", code=7)
+        operator = self.visitor(cluster, "operator")
+        operator.go("exposures")
+        operator.sees("Check-only points", "checks-only", "exits with code 7")
+        self.assertNotIn("No exposure is open", operator.text())
+        self.nothing_serious(operator, "check-only points")
+        operator.go("cluster")
+        operator.sees("All is well, with", "Notice: Point checks-only is check-only", "connected", "last contact")
+
+        self.enterContext(Point(cluster, "db-1", lease_ms=60000)).problem = "cannot connect to <b>db1</b>:5432"
+        self.enterContext(Point(cluster, "edge-1", lease_ms=1000, scope=["web/*"])).pings = False
+        operator.sees("Point db-1 cannot serve: cannot connect to <b>db1</b>:5432", "Point edge-1 has been silent")
+        self.assertNotIn("All is well", operator.text())
+        self.nothing_serious(operator, "points that do not serve")
+        oncall = self.visitor(cluster, "oncall")
+        oncall.go("cluster")
+        oncall.sees("only operators and auditors may read")
+        self.assertNotIn("edge-1", oncall.text())
+
     def test_all_is_well_requires_both_results_and_no_failing_probe(self):
         cluster = self.cluster_of(1, starter=True)
         operator = self.visitor(cluster, "operator")
@@ -84,14 +107,15 @@ class Exposures(Pages):
             operator.browser.execute_script(BREAK_METHOD, method, fails)
             operator.go("cluster")
 
-        for method, warning in ("ListExposures", "Exposures could not be listed"), (
-            "Audit/Query",
-            "Probe results could not be read",
-        ):
-            for fails, text in (True, warning), (False, "Checking exposures and probes"):
-                reopen(method, fails)
-                operator.sees(text, "B free")
-                self.assertNotIn("All is well", operator.text())
+        for fails, text in (True, "Probe results could not be read"), (False, "Checking the probes"):
+            reopen("Audit/Query", fails)
+            operator.sees(text, "B free")
+            self.assertNotIn("All is well", operator.text())
+        reopen("no method", False)
+        operator.sees("All is well")
+        operator.browser.execute_script(BREAK_METHOD, "Cluster/Status", True)
+        operator.sees("The cluster status could not be read")
+        self.assertNotIn("All is well", operator.text())
         reopen("no method", False)
         operator.sees("All is well")
 
@@ -106,8 +130,6 @@ class Exposures(Pages):
         self.assertNotIn("All is well", operator.text())
 
         oncall = self.visitor(cluster, "oncall")
-        oncall.go("cluster")
-        oncall.sees("Exposures could not be listed")
         oncall.go("exposures")
         oncall.finds("Exposures", "h1")
         eventually(
