@@ -29,7 +29,7 @@ node_lib = static_library('lapse-node', lease_sources, audit_codecs,
     'config/bootstrap.c', 'config/config.c', 'config/config_check.c', 'config/config_value.c', 'config/auxiliary_config.c'),
   files(
     'audit/db/audit_catalog.c', 'audit/db/audit_db.c', 'audit/db/audit_fields.c', 'audit/db/audit_segment.c',
-    'audit/db/sqlite_file.c'),
+    'audit/db/audit_summary.c', 'audit/db/sqlite_file.c'),
   files(
     'audit/audit.c', 'audit/audit_response.c', 'audit/audit_evidence.c', 'audit/audit_fetch.c', 'audit/audit_frame.c',
     'audit/audit_gaps.c', 'audit/audit_heads.c', 'audit/audit_in_force.c', 'audit/audit_query.c', 'audit/audit_read.c',

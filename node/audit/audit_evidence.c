@@ -6,14 +6,17 @@
  * - The activation of the grant that extends it.
  * - If it started a task: the task's records, which have its id, and all of the above for the task's other grants.
  *
- * These records are in the segments from the grant's request until TIMELINE_MS later. A grant can have any number
+ * These records are in the segments from the grant's request until TIMELINE_MS later, of which a search opens only
+ * those whose summary has its key. A grant can have any number
  * of sessions, so the grants' own records are found and sent one segment at a time. */
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/arrays.h"
+#include "base/minmax.h"
 #include "node/audit/audit_internal.h"
+#include "node/audit/db/audit_summary.h"
 #include "node/audit/limits.h"
 #include "proto/grant/grant.h"
 #include "store/store.h"
@@ -96,9 +99,11 @@ static lapse_result add_grant(struct audit_job *job, const uint8_t id[16])
 typedef lapse_result (*row_cb)(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough);
 
 struct search {
-    const char *sql; /* %s is the table for grant lookups, ?1 is `grant` or `number`, and ?2 is `before`. */
+    const char *sql; /* %s is the table for grant lookups, ?1 is `grant` or `link`, and ?2 is `before`. */
     const uint8_t *grant;
-    uint64_t number, before;
+    uint64_t link;
+    uint32_t type;   /* The event type that `sql` selects, if it selects neither a grant nor a link. */
+    uint64_t before; /* If not 0, only earlier revisions are searched. */
     row_cb each;
     void *arg;
 };
@@ -120,7 +125,7 @@ static lapse_result search_segment(struct finding *finding, struct audit_segment
     if (search->grant != NULL)
         sqlite_bind_blob(rows, 1, slice_of(search->grant, 16));
     else
-        sqlite_bind_number(rows, 1, search->number);
+        sqlite_bind_number(rows, 1, search->link);
     if (search->before != 0)
         sqlite_bind_number(rows, 2, search->before);
     while (lapse_is_ok(result) && !*enough && sqlite_step(&segment->file, rows))
@@ -128,18 +133,32 @@ static lapse_result search_segment(struct finding *finding, struct audit_segment
     return sqlite_end(&segment->file, rows, result, error);
 }
 
+static uint64_t summary_key_of(const struct search *search)
+{
+    return search->grant != NULL ? audit_summary_grant_key(search->grant)
+           : search->type != 0   ? audit_summary_type_key(search->type)
+                                 : audit_summary_link_key(search->link);
+}
+
 /* Searches in revision order, starting at the segment of `first`. */
 static lapse_result search_all(struct finding *finding, uint64_t first, const struct search *search)
 {
+    struct lapse_error *error = &finding->job->error;
+    const uint64_t key = summary_key_of(search);
+    const uint64_t last = search->before != 0 ? min_u64(finding->last, search->before - 1) : finding->last;
     bool enough = false;
     lapse_result result = lapse_ok();
-    uint64_t at = first > finding->first ? first : finding->first;
-    while (lapse_is_ok(result) && !enough && at <= finding->last) {
+    uint64_t at = max_u64(first, finding->first);
+    while (lapse_is_ok(result) && !enough && at <= last) {
+        struct revision_range part = {at, last};
         struct audit_segment *segment = NULL;
-        result = audit_db_segment(finding->db, at, &segment, &finding->job->error);
+        result = audit_summary_narrow(&finding->db->catalog, &key, 1, false, &part, error);
+        if (!lapse_is_ok(result) || part.first > part.last)
+            break;
+        result = audit_db_segment(finding->db, part.first, &segment, error);
         if (lapse_is_ok(result) && segment != NULL)
             result = search_segment(finding, segment, search, &enough);
-        at = audit_db_last(finding->db, at) + 1;
+        at = audit_db_last(finding->db, part.first) + 1;
     }
     return result;
 }
@@ -154,7 +173,7 @@ static lapse_result note_row(struct finding *finding, struct sqlite3_stmt *row, 
  * revocation, or is an audit_extension_link(). */
 static lapse_result note_links(struct finding *finding, uint64_t id, uint64_t first)
 {
-    const struct search search = {.sql = "SELECT revision FROM links WHERE id = ?1", .number = id, .each = note_row};
+    const struct search search = {.sql = "SELECT revision FROM links WHERE id = ?1", .link = id, .each = note_row};
     return search_all(finding, first, &search);
 }
 
@@ -225,7 +244,7 @@ static lapse_result had_ended(struct finding *finding, uint64_t id, uint64_t rev
 {
     const struct search search = {.sql = "SELECT 1 FROM records WHERE type = 21 AND revision < ?2 AND revision IN"
                                          " (SELECT revision FROM links WHERE id = ?1)",
-                                  .number = id,
+                                  .link = id,
                                   .before = revision,
                                   .each = take_row,
                                   .arg = ended};
@@ -237,8 +256,9 @@ static lapse_result note_bulk_revocations(struct finding *finding, const struct 
 {
     struct bulk bulk = {.end = &ending->end};
     const struct search search = {
-        .sql = "SELECT revision, event FROM records WHERE type = 20 AND revision < ?1 ORDER BY revision",
-        .number = ending->revision,
+        .sql = "SELECT revision, event FROM records WHERE type = 20 AND revision < ?2 ORDER BY revision",
+        .type = STORE_EVENT_BULK_REVOCATION_STARTED,
+        .before = ending->revision,
         .each = take_bulk,
         .arg = &bulk};
     lapse_result result = search_all(finding, finding->first, &search);
@@ -392,7 +412,7 @@ static lapse_result note_task(struct finding *finding)
     const struct audit_evidence *evidence = finding->job->evidence;
     const struct search search = {
         .sql = "SELECT event, grant_id FROM records WHERE revision IN (SELECT revision FROM links WHERE id = ?1)",
-        .number = audit_task_link(finding->job->filter.grant),
+        .link = audit_task_link(finding->job->filter.grant),
         .each = take_task_grant};
     lapse_result result = search_all(finding, finding->first, &search);
     for (uint32_t i = 1; i < evidence->n_grants && lapse_is_ok(result); i++)
@@ -438,21 +458,46 @@ static lapse_result take_own_row(struct finding *finding, struct sqlite3_stmt *r
     return lapse_ok();
 }
 
-/* Replaces `segment` with the records of the next segment. */
+/* Advances `next` to the first segment that may have a record of the evidence, or beyond `last`. */
+static lapse_result skip_unrelated_segments(struct finding *finding)
+{
+    struct audit_evidence *evidence = finding->job->evidence;
+    struct revision_range part = {evidence->next, evidence->last};
+    uint64_t *keys = mem_calloc(evidence->n_grants, sizeof *keys);
+    for (uint32_t i = 0; i < evidence->n_grants; i++)
+        keys[i] = audit_summary_grant_key(evidence->grants[i].bytes);
+    lapse_result result =
+        audit_summary_narrow(&finding->db->catalog, keys, evidence->n_grants, false, &part, &finding->job->error);
+    free(keys);
+    if (!lapse_is_ok(result))
+        return result;
+    uint64_t next = part.first <= part.last ? part.first : evidence->last + 1;
+    for (uint32_t i = 0; i < evidence->related.n; i++)
+        if (evidence->related.items[i] >= audit_db_first(finding->db, evidence->next))
+            next = min_u64(next, max_u64(evidence->related.items[i], evidence->next));
+    evidence->next = next;
+    return result;
+}
+
+/* Replaces `segment` with the records of the next segment that may have any. */
 static lapse_result find_in_next_segment(struct finding *finding)
 {
     struct audit_evidence *evidence = finding->job->evidence;
-    lapse_result result = lapse_ok();
+    struct audit_segment *segment = NULL;
     if (evidence->next < finding->tracker->oldest) /* The segment was removed after the job had started. */
         return audit_fail_not_retained(finding->tracker, &finding->job->error);
-    finding->first = finding->last = evidence->next;
+    lapse_result result = skip_unrelated_segments(finding);
+    if (!lapse_is_ok(result) || evidence->next > evidence->last)
+        return result;
+    result = audit_db_segment(finding->db, evidence->next, &segment, &finding->job->error);
     evidence->next = audit_db_last(finding->db, evidence->next) + 1;
     evidence->segment.n = evidence->n_sent = 0;
-    for (uint32_t i = 0; i < evidence->n_grants && lapse_is_ok(result); i++) {
+    for (uint32_t i = 0; i < evidence->n_grants && lapse_is_ok(result) && segment != NULL; i++) {
         const struct search search = {.sql = "SELECT revision FROM %s WHERE grant_id = ?1",
                                       .grant = evidence->grants[i].bytes,
                                       .each = take_own_row};
-        result = search_all(finding, finding->first, &search);
+        bool enough = false;
+        result = search_segment(finding, segment, &search, &enough);
     }
     for (uint32_t i = 0; i < evidence->related.n; i++) {
         const uint64_t revision = evidence->related.items[i];

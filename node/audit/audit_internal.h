@@ -105,7 +105,9 @@ struct audit_segments {
     uint64_t first;     /* First revision of the oldest open segment, or 0 if it must be looked up. */
     bool has_more_work; /* The last step left work, so the writer must not sleep before the next step. */
     int64_t keep_us;    /* When to check for expired segments next. */
+    uint64_t keep_from; /* The value of audit.keep_from at the last such check. */
     int64_t close_us;   /* Earliest retry of closing a file that another program has open. */
+    int64_t summary_us; /* When to store the next missing summary, or INT64_MAX if none is missing. */
 };
 
 /* The rate of new records, sampled once a second. */

@@ -2,7 +2,8 @@
  *
  * A search proceeds in slices (ranges of revisions), each within one segment, until the page is full or half a second
  * has passed. The response has the records found so far, and a cursor for the rest. Cluster time never runs backwards,
- * so the records are also sorted by time, and a time range maps to a range of revisions. */
+ * so the records are also sorted by time, and a time range maps to a range of revisions. A search by grant
+ * or by event type skips the revisions that the segments' summaries exclude. */
 #include <inttypes.h>
 #include <sqlite3.h>
 #include <stdio.h>
@@ -13,6 +14,7 @@
 #include "base/wire.h"
 #include "node/audit/audit_in_force.h"
 #include "node/audit/audit_internal.h"
+#include "node/audit/db/audit_summary.h"
 #include "node/limits.h"
 #include "proto/lapse/v1/audit.pb.h"
 #include "store/store.h"
@@ -21,10 +23,6 @@
 #define SLICE 20000u
 #define PAGE_US (500ll * 1000)
 #define SQL_SIZE 1536
-
-struct range {
-    uint64_t first, last; /* Empty if last < first. */
-};
 
 /* --- SQL statement ------------------------------------------------------------------------------------------------ */
 
@@ -167,7 +165,7 @@ lapse_result audit_find_time(struct audit_db *db, int64_t time_ms, const struct 
 }
 
 static lapse_result find_range(struct audit_db *db, const struct audit_filter *filter, const struct audit_gaps *tracker,
-                               struct range *range, struct lapse_error *error)
+                               struct revision_range *range, struct lapse_error *error)
 {
     uint64_t end = tracker->newest + 1;
     lapse_result result = lapse_ok();
@@ -230,7 +228,16 @@ static lapse_result take_row(struct page *page, struct sqlite3_stmt *row, bool i
     return lapse_ok();
 }
 
-static lapse_result read_slice(struct audit_db *db, struct page *page, const struct range *slice, bool is_before)
+/* Returns the event types to search for, or none for all types. */
+static struct event_types select_types(const struct audit_job *job, bool is_before)
+{
+    struct event_types activations = {0};
+    event_types_add(&activations, STORE_EVENT_ACTIVATED);
+    return is_before ? activations : job->filter.types;
+}
+
+static lapse_result read_slice(struct audit_db *db, struct page *page, const struct revision_range *slice,
+                               bool is_before)
 {
     struct audit_job *job = page->job;
     struct audit_segment *segment = NULL;
@@ -238,9 +245,7 @@ static lapse_result read_slice(struct audit_db *db, struct page *page, const str
     lapse_result result = audit_db_segment(db, slice->first, &segment, &job->error);
     if (!lapse_is_ok(result) || segment == NULL)
         return result;
-    struct event_types activations = {0};
-    event_types_add(&activations, STORE_EVENT_ACTIVATED);
-    write_sql(job, is_before ? activations : job->filter.types, sql);
+    write_sql(job, select_types(job, is_before), sql);
     struct sqlite3_stmt *rows = sqlite_prepare(&segment->file, sql, &job->error);
     if (rows == NULL)
         return lapse_failed(job->error.code);
@@ -255,9 +260,10 @@ static lapse_result read_slice(struct audit_db *db, struct page *page, const str
 /* --- Slices ------------------------------------------------------------------------------------------------------- */
 
 /* Returns the next part of `rest`, within one segment and with at most `size` revisions. */
-static struct range next_slice(const struct audit_db *db, const struct range *rest, bool descending, uint64_t size)
+static struct revision_range next_slice(const struct audit_db *db, const struct revision_range *rest, bool descending,
+                                        uint64_t size)
 {
-    struct range slice = *rest;
+    struct revision_range slice = *rest;
     if (descending && slice.first < audit_db_first(db, rest->last))
         slice.first = audit_db_first(db, rest->last);
     if (!descending && slice.last > audit_db_last(db, rest->first))
@@ -282,8 +288,8 @@ static lapse_result put_in_force(struct audit_db *db, struct page *page)
 }
 
 /* Searches the slice until the page is full. Sets `*reached` to the last revision covered. */
-static lapse_result take_slice(struct audit_db *db, struct page *page, const struct range *slice, bool is_before,
-                               uint64_t *reached)
+static lapse_result take_slice(struct audit_db *db, struct page *page, const struct revision_range *slice,
+                               bool is_before, uint64_t *reached)
 {
     page->at = page->job->descending ? slice->first : slice->last;
     *reached = page->at;
@@ -299,19 +305,41 @@ static lapse_result take_slice(struct audit_db *db, struct page *page, const str
     return result;
 }
 
+/* Stores the keys by which the summaries can exclude revisions from the search, and returns their number. */
+static uint32_t list_summary_keys(const struct audit_job *job, bool is_before, uint64_t keys[EVENT_TYPES_MAX])
+{
+    const struct event_types types = select_types(job, is_before);
+    uint32_t n = 0;
+    if (has_grant(&job->filter))
+        keys[n++] = audit_summary_grant_key(job->filter.grant);
+    for (unsigned type = 1; type < EVENT_TYPES_MAX && !is_indexed(job); type++)
+        if (event_types_have(types, type))
+            keys[n++] = audit_summary_type_key(type);
+    return n;
+}
+
 /* Fills the page from the revisions in `rest`, which must be all before `page->begin` or all at or after it. Updates
  * `rest` to the revisions that were not searched. */
-static lapse_result fill_page(struct audit_db *db, struct page *page, struct range *rest)
+static lapse_result fill_page(struct audit_db *db, struct page *page, struct revision_range *rest)
 {
     struct audit_job *job = page->job;
     bool is_before = rest->last < page->begin;
     uint64_t size = is_indexed(job) ? UINT64_MAX : SLICE;
     int64_t until_us = clock_boot_us() + PAGE_US;
+    uint64_t keys[EVENT_TYPES_MAX];
+    const uint32_t n_keys = list_summary_keys(job, is_before, keys);
     lapse_result result = lapse_ok();
     while (lapse_is_ok(result) && rest->first <= rest->last && !page->full && clock_boot_us() < until_us) {
-        const struct range slice = next_slice(db, rest, job->descending, size);
-        uint64_t reached = 0;
-        result = take_slice(db, page, &slice, is_before, &reached);
+        struct revision_range part = *rest;
+        uint64_t reached = job->descending ? rest->first : rest->last;
+        if (n_keys > 0)
+            result = audit_summary_narrow(&db->catalog, keys, n_keys, job->descending, &part, &job->error);
+        if (!lapse_is_ok(result))
+            break;
+        if (part.first <= part.last) {
+            const struct revision_range slice = next_slice(db, &part, job->descending, size);
+            result = take_slice(db, page, &slice, is_before, &reached);
+        }
         *(job->descending ? &rest->last : &rest->first) = job->descending ? reached - 1 : reached + 1;
     }
     return result;
@@ -391,9 +419,9 @@ static lapse_result audit_put_head(struct slice signed_head, struct buf *out)
 }
 
 /* Returns the next part of `rest` whose revisions are all before `begin`, or all at or after it. */
-static struct range next_side(const struct range *rest, uint64_t begin, bool descending)
+static struct revision_range next_side(const struct revision_range *rest, uint64_t begin, bool descending)
 {
-    struct range side = *rest;
+    struct revision_range side = *rest;
     bool both = rest->first < begin && begin <= rest->last;
     if (both && descending)
         side.first = begin;
@@ -402,13 +430,13 @@ static struct range next_side(const struct range *rest, uint64_t begin, bool des
     return side;
 }
 
-static lapse_result fill_both(struct audit_db *db, struct page *page, struct range *rest)
+static lapse_result fill_both(struct audit_db *db, struct page *page, struct revision_range *rest)
 {
     bool descending = page->job->descending, is_through = true;
     lapse_result result = lapse_ok();
     while (lapse_is_ok(result) && is_through && rest->first <= rest->last && !page->full) {
-        const struct range side = next_side(rest, page->begin, descending);
-        struct range left = side;
+        const struct revision_range side = next_side(rest, page->begin, descending);
+        struct revision_range left = side;
         result = fill_page(db, page, &left);
         is_through = left.first > left.last;
         if (descending)
@@ -422,7 +450,7 @@ static lapse_result fill_both(struct audit_db *db, struct page *page, struct ran
 /* Finds the revisions to search. No grant lasts longer than LIMIT_DURATION_MS_MAX, which bounds how far back an active
  * grant can have started. */
 static lapse_result find_query_range(struct audit_db *db, const struct audit_gaps *tracker, struct page *page,
-                                     struct range *range)
+                                     struct revision_range *range)
 {
     struct audit_job *job = page->job;
     bool owns = true;
@@ -431,7 +459,7 @@ static lapse_result find_query_range(struct audit_db *db, const struct audit_gap
         result = audit_owns_grant(db, tracker, job, &owns);
     if (lapse_is_ok(result) && !owns) { /* The record that shows the owner may be in a gap. */
         result = audit_require_records(tracker, tracker->oldest, tracker->newest, job);
-        *range = (struct range){1, 0};
+        *range = (struct revision_range){1, 0};
     }
     if (!lapse_is_ok(result) || !owns)
         return result;
@@ -450,7 +478,7 @@ lapse_result audit_query_run(struct audit_db *db, const struct audit_gaps *track
 {
     struct audit_in_force in_force = {.at_ms = job->filter.from_ms};
     struct page page = {.job = job, .put = put_in_response, .in_force = &in_force};
-    struct range rest;
+    struct revision_range rest;
     lapse_result result = find_query_range(db, tracker, &page, &rest);
     if (!lapse_is_ok(result))
         return result;
@@ -465,7 +493,7 @@ lapse_result audit_query_run(struct audit_db *db, const struct audit_gaps *track
     if (job->descending && lost != NULL && lost->last < rest.last)
         rest.first = lost->last + 1;
     /* To find the grants that were active when the time range started, all records up to that start are needed. */
-    const struct range needed = {rest.first, rest.last < page.begin ? page.begin - 1 : rest.last};
+    const struct revision_range needed = {rest.first, rest.last < page.begin ? page.begin - 1 : rest.last};
     if (rest.first <= rest.last)
         result = audit_require_records(tracker, needed.first, needed.last, job);
     bool is_next_gone = job->cursor != 0 && !job->descending && job->cursor < tracker->oldest;
@@ -508,7 +536,7 @@ lapse_result audit_tail_run(struct audit *audit, struct audit_db *db, const stru
                             struct audit_job *job)
 {
     struct page page = {.job = job, .put = audit_put_record};
-    struct range rest;
+    struct revision_range rest;
     (void)audit;
     lapse_result result = find_range(db, &job->filter, tracker, &rest, &job->error);
     if (!lapse_is_ok(result))

@@ -1,6 +1,6 @@
 /* The lifecycle of full segments:
  *
- *   full, without gaps, covered by a signed head --> indexed, one index at a time --> closed --> removed by age or size
+ *   full, without gaps, covered by a signed head --> indexed, one index at a time --> closed --> summarized --> removed
  *
  * The work is done in small steps, so that new events are written in between. */
 #include <sqlite3.h>
@@ -11,6 +11,8 @@
 
 #define KEEP_US (60ll * 1000 * 1000)
 #define CLOSE_AGAIN_US (2ll * 1000 * 1000)
+/* The pause between two summaries of older segments, which lack them after an upgrade from 0.6.0. */
+#define SUMMARY_PAUSE_US (250ll * 1000)
 #define PACE_US (1000ll * 1000)
 /* Indexes are half of the database's cost. While more than QUICK_RECORDS arrive per second, indexing is deferred for up
  * to SEGMENTS_WAIT full segments. Meanwhile, queries scan the unindexed segments, as they scan the segment that is
@@ -71,7 +73,7 @@ static lapse_result close_one(struct audit *audit, struct lapse_error *error)
     lapse_result result = audit_db_close_segment(writer->db, writer->segments.first, error);
     audit_resume_reader(audit);
     if (lapse_is_ok(result))
-        /* Continue with the next segment, and recheck retention. */
+        /* Summarize this segment, continue with the next one, and recheck retention. */
         writer->segments = (struct audit_segments){.has_more_work = true};
     return result.code == LAPSE_UNAVAILABLE ? close_later(writer, error) : result;
 }
@@ -107,6 +109,17 @@ static lapse_result close_full(struct audit *audit, int64_t now_us, struct lapse
     result = audit_db_index_segment(writer->db, writer->segments.first, &left, error);
     writer->segments.has_more_work = lapse_is_ok(result) && left > 0;
     return lapse_is_ok(result) && left == 0 ? close_one(audit, error) : result;
+}
+
+static lapse_result summarize_closed(struct audit *audit, int64_t now_us, struct lapse_error *error)
+{
+    struct audit_writer *writer = &audit->writer;
+    bool is_complete = false;
+    if (now_us < writer->segments.summary_us || atomic_load_explicit(&audit->full, memory_order_relaxed))
+        return lapse_ok();
+    lapse_result result = audit_db_summarize(writer->db, &is_complete, error);
+    writer->segments.summary_us = is_complete ? INT64_MAX : clock_boot_us() + SUMMARY_PAUSE_US;
+    return result;
 }
 
 /* --- Retention ---------------------------------------------------------------------------------------------------- */
@@ -149,6 +162,7 @@ static lapse_result remove_segment(struct audit *audit, const struct audit_catal
     while (tracker->n_gaps > 0 && tracker->gaps[0].last < oldest)
         audit_gaps_shrink(tracker, 0, 0, &segment->head);
     writer->segments.first = 0;
+    writer->segments.has_more_work = true;
     audit_publish(audit);
     return lapse_ok();
 }
@@ -171,14 +185,16 @@ static lapse_result forget_oldest(struct audit *audit, int64_t now_us, struct la
     struct audit_catalog_segment segment;
     int64_t time_ms = 0;
     uint64_t keep_bytes = audit->keep_bytes; /* Read the limit once, because a reload may change it. */
-    if ((audit->keep_ms == 0 && keep_bytes == 0) || now_us < writer->segments.keep_us ||
-        !audit_verify_is_over(&writer->verify))
+    const uint64_t keep_from = audit->keep_from;
+    /* A newly confirmed backup takes effect at once, because the disk may be full. */
+    const bool is_due = now_us >= writer->segments.keep_us || keep_from != writer->segments.keep_from;
+    if ((audit->keep_ms == 0 && keep_bytes == 0) || !is_due || !audit_verify_is_over(&writer->verify))
         return lapse_ok();
+    writer->segments.keep_from = keep_from;
     writer->segments.keep_us = now_us + KEEP_US;
     lapse_result result = audit_catalog_first_closed(&writer->db->catalog, &segment, error);
     if (!lapse_is_ok(result) || !is_next_to_expire(writer, segment.first))
         return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
-    const uint64_t keep_from = audit->keep_from;
     if (keep_from != 0 && audit_db_last(writer->db, segment.first) >= keep_from)
         return result;
     result = time_of_last(writer->db, segment.first, &time_ms, error);
@@ -196,6 +212,8 @@ void audit_segments_step(struct audit *audit, int64_t now_us)
     if (writer->db == NULL || now_us < writer->retry_us)
         return;
     lapse_result result = close_full(audit, now_us, &error);
+    if (lapse_is_ok(result))
+        result = summarize_closed(audit, now_us, &error);
     if (lapse_is_ok(result))
         result = forget_oldest(audit, now_us, &error);
     if (!lapse_is_ok(result))

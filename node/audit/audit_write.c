@@ -441,6 +441,7 @@ static void save_loss(struct audit *audit, int64_t now_us)
     if (writer->db == NULL || now_us < writer->retry_us ||
         audit_loss_has_same_ranges(&writer->loss, &writer->saved_loss))
         return;
+    writer->segments.keep_us = now_us; /* Retention can pass lost records, so check it again. */
     if (lapse_is_ok(audit_catalog_set_lost(&writer->db->catalog, writer->loss.ranges, writer->loss.n_ranges, &error)))
         writer->saved_loss = writer->loss;
     else

@@ -15,6 +15,14 @@ static const char schema[] =
     "CREATE TABLE keys(node_id INTEGER NOT NULL, key BLOB NOT NULL, PRIMARY KEY(node_id, key)) WITHOUT ROWID;"
     "PRAGMA user_version = 3";
 
+/* The additions for audit_summary.c. VERSION does not change, so that 0.6.0 can open the catalog after a rollback. That
+ * release resets `has_summary` whenever it changes a segment's row. */
+static const char summary_schema[] =
+    "ALTER TABLE segments ADD COLUMN has_summary INTEGER NOT NULL DEFAULT 0;"
+    "CREATE INDEX segments_without_summary ON segments(first) WHERE NOT has_summary;"
+    "CREATE TABLE summaries(span INTEGER NOT NULL, key INTEGER NOT NULL, first INTEGER NOT NULL,"
+    " PRIMARY KEY(span, key, first)) WITHOUT ROWID";
+
 /* --- File --------------------------------------------------------------------------------------------------------- */
 
 static lapse_result put_about(struct audit_catalog *catalog, struct lapse_error *error)
@@ -47,6 +55,14 @@ static lapse_result read_about(struct audit_catalog *catalog, bool *found, struc
                                          : result;
 }
 
+static lapse_result create_summaries(struct sqlite_file *file, struct lapse_error *error)
+{
+    int64_t n_tables = 0;
+    lapse_result result =
+        sqlite_number(file, "SELECT count(*) FROM sqlite_master WHERE name = 'summaries'", &n_tables, error);
+    return lapse_is_ok(result) && n_tables == 0 ? sqlite_execute_transaction(file, summary_schema, error) : result;
+}
+
 static lapse_result set_up(struct audit_catalog *catalog, enum sqlite_use use, struct lapse_error *error)
 {
     struct sqlite_file *file = &catalog->file;
@@ -60,6 +76,8 @@ static lapse_result set_up(struct audit_catalog *catalog, enum sqlite_use use, s
                             file->name, version);
     if (lapse_is_ok(result) && use == SQLITE_FILE_WRITE)
         result = sqlite_execute(file, "PRAGMA synchronous = FULL", error);
+    if (lapse_is_ok(result) && use == SQLITE_FILE_WRITE)
+        result = create_summaries(file, error);
     if (lapse_is_ok(result))
         result = read_about(catalog, &found, error);
     if (!lapse_is_ok(result) || found)
@@ -151,9 +169,12 @@ lapse_result audit_catalog_first_closed(struct audit_catalog *catalog, struct au
 lapse_result audit_catalog_put(struct audit_catalog *catalog, const struct audit_catalog_segment *segment,
                                struct lapse_error *error)
 {
-    struct sqlite3_stmt *put = sqlite_prepare(
-        &catalog->file, "INSERT OR REPLACE INTO segments(first, is_closed, is_verified, hash) VALUES(?, ?, ?, ?)",
-        error);
+    struct sqlite3_stmt *put =
+        sqlite_prepare(&catalog->file,
+                       "INSERT INTO segments(first, is_closed, is_verified, hash) VALUES(?1, ?2, ?3, ?4)"
+                       " ON CONFLICT(first) DO UPDATE SET is_closed = ?2, is_verified = ?3, hash = ?4,"
+                       " has_summary = has_summary AND ?2 AND hash = ?4",
+                       error);
     if (put == NULL)
         return lapse_failed(error->code);
     sqlite_bind_number(put, 1, segment->first);
@@ -177,17 +198,6 @@ lapse_result audit_catalog_remove(struct audit_catalog *catalog, uint64_t first,
     return run_with(catalog, "DELETE FROM segments WHERE first = ?", first, error);
 }
 
-/* Commits if `result`, the outcome of the steps since BEGIN, is OK. Otherwise rolls back. */
-static lapse_result end_transaction(struct audit_catalog *catalog, lapse_result result, struct lapse_error *error)
-{
-    struct lapse_error other;
-    if (lapse_is_ok(result))
-        result = sqlite_execute(&catalog->file, "COMMIT", error);
-    if (!lapse_is_ok(result) && !lapse_is_ok(sqlite_execute(&catalog->file, "ROLLBACK", &other)))
-        return result; /* SQLite has already rolled back. */
-    return result;
-}
-
 lapse_result audit_catalog_forget(struct audit_catalog *catalog, uint64_t oldest, const struct chain_head *before,
                                   struct lapse_error *error)
 {
@@ -202,7 +212,7 @@ lapse_result audit_catalog_forget(struct audit_catalog *catalog, uint64_t oldest
                           oldest, error);
     if (lapse_is_ok(result))
         result = run_with(catalog, "DELETE FROM gaps WHERE last < ?", oldest, error);
-    result = end_transaction(catalog, result, error);
+    result = sqlite_end_transaction(&catalog->file, result, error);
     if (lapse_is_ok(result))
         *catalog = changed;
     return result;
@@ -253,7 +263,7 @@ lapse_result audit_catalog_set_gaps(struct audit_catalog *catalog, const struct 
     lapse_result result = sqlite_execute(&catalog->file, "BEGIN IMMEDIATE; DELETE FROM gaps", error);
     for (uint32_t i = 0; i < n && lapse_is_ok(result); i++)
         result = audit_catalog_add_gap(catalog, &gaps[i], error);
-    return end_transaction(catalog, result, error);
+    return sqlite_end_transaction(&catalog->file, result, error);
 }
 
 /* --- Lost records ------------------------------------------------------------------------------------------------- */
@@ -307,7 +317,7 @@ lapse_result audit_catalog_set_lost(struct audit_catalog *catalog, const struct 
                        error);
     for (uint32_t i = 0; i < n && lapse_is_ok(result); i++)
         result = add_lost(catalog, ranges[i], error);
-    return end_transaction(catalog, result, error);
+    return sqlite_end_transaction(&catalog->file, result, error);
 }
 
 /* --- Keys --------------------------------------------------------------------------------------------------------- */

@@ -1,4 +1,5 @@
-/* DIR/audit/catalog.db lists the segments, the gaps, the lost records, and the public keys of all nodes.
+/* DIR/audit/catalog.db lists the segments, the gaps, the lost records, and the public keys of all nodes. It also has
+ * the summaries of closed segments (audit_summary.h).
  *
  * A gap is a range of revisions whose records may be missing. Every record outside the gaps exists and is durable. A
  * gap is written and synced before the records that follow it, and is shortened only after its records have been

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "node/audit/db/audit_summary.h"
 #include "node/audit/limits.h"
 
 #define CATALOG_NAME "catalog.db"
@@ -370,6 +371,25 @@ lapse_result audit_db_close_segment(struct audit_db *db, uint64_t first, struct 
     if (db->unsynced == first)
         db->unsynced = 0;
     return audit_catalog_put(&db->catalog, &known, error);
+}
+
+lapse_result audit_db_summarize(struct audit_db *db, bool *is_complete, struct lapse_error *error)
+{
+    struct audit_segment *segment = NULL;
+    struct audit_summary summary;
+    uint64_t first = 0;
+    lapse_result result = audit_summary_find_missing(&db->catalog, &first, error);
+    *is_complete = lapse_is_ok(result) && first == 0;
+    if (lapse_is_ok(result) && first != 0)
+        result = find_written(db, first, &segment, error);
+    if (!lapse_is_ok(result) || first == 0)
+        return result;
+    result = audit_db_record_damage(db, first, false, audit_summary_read(segment, &summary, error));
+    close_segment(db, 0); /* Release the page cache that the scan has filled. */
+    if (lapse_is_ok(result))
+        result = audit_summary_put(&db->catalog, &summary, error);
+    audit_summary_free(&summary);
+    return result;
 }
 
 typedef void (*file_cb)(const struct audit_db *db, uint64_t first, const char *path, void *arg);

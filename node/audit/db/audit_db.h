@@ -76,6 +76,9 @@ void audit_db_rollback(struct audit_db *db);
 lapse_result audit_db_index_segment(struct audit_db *db, uint64_t first, uint32_t *left,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_db_close_segment(struct audit_db *db, uint64_t first, struct lapse_error *error) LAPSE_MUST_USE;
+/* Stores the summary (audit_summary.h) of the newest closed segment that lacks one. Sets `*is_complete` instead if all
+ * closed segments have a summary. */
+lapse_result audit_db_summarize(struct audit_db *db, bool *is_complete, struct lapse_error *error) LAPSE_MUST_USE;
 /* Removes the records before `oldest`. `before` is the hash of the last of them. */
 lapse_result audit_db_forget(struct audit_db *db, uint64_t oldest, const struct chain_head *before,
                              struct lapse_error *error) LAPSE_MUST_USE;

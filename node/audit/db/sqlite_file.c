@@ -143,6 +143,11 @@ lapse_result sqlite_execute_transaction(struct sqlite_file *file, const char *sq
     lapse_result result = sqlite_execute(file, "BEGIN IMMEDIATE", error);
     if (lapse_is_ok(result))
         result = sqlite_execute(file, sql, error);
+    return sqlite_end_transaction(file, result, error);
+}
+
+lapse_result sqlite_end_transaction(struct sqlite_file *file, lapse_result result, struct lapse_error *error)
+{
     if (lapse_is_ok(result))
         result = sqlite_execute(file, "COMMIT", error);
     if (!lapse_is_ok(result) && !sqlite3_get_autocommit(file->sqlite))

@@ -47,6 +47,10 @@ lapse_result sqlite_execute(struct sqlite_file *file, const char *sql, struct la
 /* Runs `sql` in one transaction. */
 lapse_result sqlite_execute_transaction(struct sqlite_file *file, const char *sql,
                                         struct lapse_error *error) LAPSE_MUST_USE;
+/* Commits if `result`, the outcome of BEGIN and of the later steps, is OK. Otherwise rolls back, and returns
+ * `result`. */
+lapse_result sqlite_end_transaction(struct sqlite_file *file, lapse_result result,
+                                    struct lapse_error *error) LAPSE_MUST_USE;
 /* Gets the value of a PRAGMA, or the first column of a query's first row. It is -1 if there is no row. */
 lapse_result sqlite_number(struct sqlite_file *file, const char *sql, int64_t *number,
                            struct lapse_error *error) LAPSE_MUST_USE;

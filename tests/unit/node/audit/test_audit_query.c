@@ -1,9 +1,12 @@
 /* Tests queries of the audit database: paging, waiting, gaps and time ranges. */
 
 #include <stdlib.h>
+#include <sys/inotify.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "base/wire.h"
 #include "node/audit/limits.h"
 #include "proto/lapse/v1/audit.pb.h"
@@ -373,5 +376,136 @@ Test(audit_query, evidence_has_the_bulk_revocation_that_was_in_progress_and_not_
     job.up_to = chain->n;
     memcpy(job.filter.grant, &grant.id, 16);
     expect_revisions(world, &job, (const uint64_t[]){id - 1, id, id + 1}, 3);
+    audit_world_free(world);
+}
+
+/* --- Summaries ---------------------------------------------------------------------------------------------------- */
+
+enum { LONG_LOG_SEGMENTS = 40, LONG_LOG_SEGMENT_RECORDS = 10, LATE_SESSION = 205, LATE_RECEIPTS = 385 };
+/* The two searches for a time open at most six segments each. The log has three relevant segments. */
+#define OPENED_MAX 15
+
+static void await_summaries(const struct audit_node *node, int64_t n)
+{
+    for (int64_t i = 1; i <= n; i++) /* Each segment has its own timeout, because closing it needs several syncs. */
+        AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE has_summary") >= i);
+}
+
+/* Grant 50 is requested and revoked at revisions 2 and 3. A session's end and the receipts are recorded much later. */
+static struct audit_world *world_with_long_log(void)
+{
+    struct audit_world *world = audit_world_new();
+    struct event_chain *chain = &world->chain;
+    const struct grant grant = {.id = chain_grant_id(50), .state = GRANT_REVOKED, .subject = slice_str("user:dev1")};
+    const struct session session = {.grant = grant.id, .point = slice_str("web1")};
+    const struct barrier barrier = {.id = 3};
+    world->segment_records = LONG_LOG_SEGMENT_RECORDS;
+    add_event(chain, 50, STORE_EVENT_REQUESTED, "user:dev1", 0);
+    chain_add(chain, &(struct event_message){.type = STORE_EVENT_REVOKED, .grant = &grant, .barrier_id = barrier.id});
+    chain_grow(chain, LATE_SESSION - 1);
+    chain_add(chain, &(struct event_message){.type = STORE_EVENT_SESSION_ENDED, .session = &session});
+    chain_grow(chain, LATE_RECEIPTS - 1);
+    chain_add(chain, &(struct event_message){.type = STORE_EVENT_BARRIER_COMPLETED, .barrier = &barrier});
+    chain_grow(chain, LONG_LOG_SEGMENTS * LONG_LOG_SEGMENT_RECORDS);
+    audit_node_start(world, 0, 0);
+    audit_node_deliver(&world->nodes[0], chain->n);
+    await_summaries(&world->nodes[0], LONG_LOG_SEGMENTS);
+    return world;
+}
+
+/* Like expect_revisions, and returns how many segments were opened meanwhile. */
+static uint32_t count_opened(struct audit_world *world, struct audit_job *job, const uint64_t *expected, uint32_t n)
+{
+    _Alignas(struct inotify_event) char events[65536];
+    char directory[96];
+    uint32_t n_opened = 0;
+    const int fd = inotify_init1(IN_NONBLOCK);
+    (void)snprintf(directory, sizeof directory, "%s/audit", world->nodes[0].dir);
+    CHECK(inotify_add_watch(fd, directory, IN_OPEN) >= 0);
+    expect_revisions(world, job, expected, n);
+    const ssize_t size = read(fd, events, sizeof events);
+    for (ssize_t at = 0; at < size;) {
+        const struct inotify_event *event = (const void *)&events[at];
+        n_opened += event->len > 0 && event->name[0] == '0';
+        at += (ssize_t)(sizeof *event + event->len);
+    }
+    (void)close(fd);
+    return n_opened;
+}
+
+/* Searches the long log in every way that uses summaries. Returns the most segments that one search has opened. */
+static uint64_t search_long_log(struct audit_world *world)
+{
+    const struct grant_id id = chain_grant_id(50);
+    const uint64_t evidence[] = {2, 3, LATE_SESSION, LATE_RECEIPTS}, reversed[] = {LATE_RECEIPTS, LATE_SESSION, 3, 2};
+    struct audit_job job = build_query(2);
+    job.op = AUDIT_EVIDENCE;
+    memcpy(job.filter.grant, &id, sizeof id);
+    uint64_t most = count_opened(world, &job, evidence, 4);
+    for (int descending = 0; descending < 2; descending++) {
+        struct audit_job by_grant = build_query(2), by_type = build_query(1);
+        by_grant.descending = by_type.descending = descending;
+        memcpy(by_grant.filter.grant, &id, sizeof id);
+        event_types_add(&by_type.filter.types, STORE_EVENT_SESSION_ENDED);
+        event_types_add(&by_type.filter.types, STORE_EVENT_BARRIER_COMPLETED);
+        most = max_u64(most, count_opened(world, &by_grant, descending ? reversed + 1 : evidence, 3));
+        most = max_u64(most, count_opened(world, &by_type, descending ? reversed : evidence + 2, 2));
+    }
+    return most;
+}
+
+Test(audit_query, a_search_finds_late_records_without_opening_the_segments_between_them)
+{
+    struct audit_world *world = world_with_long_log();
+    expect_leq(search_long_log(world), OPENED_MAX);
+    audit_world_free(world);
+}
+
+Test(audit_query, segments_without_a_summary_are_searched_and_get_one_later)
+{
+    struct audit_world *world = world_with_long_log();
+    struct audit_node *node = &world->nodes[0];
+    /* 0.6.0 replaces a segment's row like this. The running node does not notice the change. */
+    audit_execute(node, AUDIT_CATALOG,
+                  "INSERT OR REPLACE INTO segments(first, is_closed, is_verified, hash)"
+                  " SELECT first, is_closed, is_verified, hash FROM segments WHERE first IN (1, 201, 301);"
+                  "DELETE FROM summaries WHERE first IN (1, 201, 301)");
+    (void)search_long_log(world);
+    audit_node_stop(node);
+    audit_node_start(world, 0, world->chain.n);
+    await_summaries(node, LONG_LOG_SEGMENTS);
+    (void)search_long_log(world);
+    audit_execute(node, AUDIT_CATALOG, "DROP TABLE summaries");
+    expect_gt(search_long_log(world), OPENED_MAX, "without summaries, all segments are searched");
+    audit_world_free(world);
+}
+
+Test(audit_query, an_event_type_is_found_at_the_boundaries_of_the_blocks_of_a_summary)
+{
+    static const uint64_t revisions[] = {1024, 1025, 2500, 2501, 3524, 3525, 5000};
+    struct audit_world *world = audit_world_new();
+    world->segment_records = 2500;
+    for (size_t i = 0; i < ARRAY_LEN(revisions); i++) {
+        chain_grow(&world->chain, (uint32_t)revisions[i] - 1);
+        add_event(&world->chain, 50, STORE_EVENT_REVOKED, "user:dev1", 0);
+    }
+    audit_node_start(world, 0, 0);
+    audit_node_deliver(&world->nodes[0], world->chain.n);
+    await_summaries(&world->nodes[0], 2);
+    struct audit_job job = build_query(3);
+    event_types_add(&job.filter.types, STORE_EVENT_REVOKED);
+    expect_revisions(world, &job, revisions, ARRAY_LEN(revisions));
+    audit_world_free(world);
+}
+
+Test(audit_query, the_summaries_of_removed_segments_are_deleted)
+{
+    struct audit_world *world = world_with_long_log();
+    struct audit_node *node = &world->nodes[0];
+    audit_set_keep(node->audit, 0, 1);
+    AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT oldest FROM about") == world->chain.n + 1);
+    chain_grow(&world->chain, world->chain.n + LONG_LOG_SEGMENT_RECORDS);
+    audit_node_deliver(node, world->chain.n);
+    AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT min(first) FROM summaries") == 321);
     audit_world_free(world);
 }
