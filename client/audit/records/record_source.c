@@ -5,7 +5,9 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/limits.h"
+#include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/lib/api.h"
 
@@ -13,6 +15,8 @@
  * a failover. */
 #define REVISIONS_PER_CALL 10000u
 #define FILTERED_REVISIONS_PER_CALL 200000u
+/* A call is fast if it needs less than its timeout divided by this number. */
+#define FAST_CALL_DIVISOR 16
 
 static void ignore_record(void *arg, const struct lapse_audit_record *record)
 {
@@ -115,18 +119,55 @@ void record_source_close(struct record_source *source)
     lapse_audit_head_free(&source->newest);
 }
 
+/* Passes a stream to the caller's callbacks, and tracks its position. */
+struct relay {
+    const struct lapse_audit_callbacks *callbacks;
+    void *arg;
+    uint64_t next; /* The first revision that may not have been delivered yet. */
+};
+
+static void relay_record(void *arg, const struct lapse_audit_record *record)
+{
+    struct relay *relay = arg;
+    relay->next = record->revision + 1;
+    relay->callbacks->on_record(relay->arg, record);
+}
+
+static void relay_head(void *arg, const struct lapse_signed_head *head)
+{
+    struct relay *relay = arg;
+    if (relay->callbacks->on_head != NULL)
+        relay->callbacks->on_head(relay->arg, head);
+}
+
+/* A node skips the revisions that lack a filter's event types. The filtered calls therefore grow while they are fast,
+ * so that their number does not depend on the length of the log. A larger call that times out resumes at the first
+ * size. */
 lapse_result record_source_read(struct lapse_client *client, uint32_t timeout_ms,
                                 const struct lapse_audit_tail_args *wanted,
                                 const struct lapse_audit_callbacks *callbacks, void *arg, struct lapse_error *error)
 {
+    static const struct lapse_audit_callbacks relayed = {relay_record, relay_head};
+    const bool is_filtered = wanted->filter.n_types > 0;
     const uint64_t last = wanted->to_revision,
-                   slice = wanted->filter.n_types == 0 ? REVISIONS_PER_CALL : FILTERED_REVISIONS_PER_CALL;
-    lapse_result result = lapse_ok();
-    for (uint64_t next = wanted->from_revision; lapse_is_ok(result) && next <= last; next += slice) {
-        const struct lapse_audit_tail_args args = {wanted->filter, next, last - next < slice ? last : next + slice - 1};
-        result = lapse_audit_tail(client, &args, timeout_ms, callbacks, arg, error);
+                   first_size = is_filtered ? FILTERED_REVISIONS_PER_CALL : REVISIONS_PER_CALL;
+    struct relay relay = {callbacks, arg, wanted->from_revision};
+    uint64_t size = first_size;
+    while (relay.next <= last) {
+        const struct lapse_audit_tail_args args = {wanted->filter, relay.next, min_u64(last, relay.next + size - 1)};
+        const int64_t started_us = clock_boot_us();
+        lapse_result result = lapse_audit_tail(client, &args, timeout_ms, &relayed, &relay, error);
+        if (result.code == LAPSE_DEADLINE_EXCEEDED && size > first_size) {
+            size = first_size;
+            continue;
+        }
+        if (!lapse_is_ok(result))
+            return result;
+        relay.next = args.to_revision + 1;
+        if (is_filtered && (clock_boot_us() - started_us) / 1000 < timeout_ms / FAST_CALL_DIVISOR)
+            size *= 2;
     }
-    return result;
+    return lapse_ok();
 }
 
 struct previous {

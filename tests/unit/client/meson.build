@@ -25,6 +25,8 @@ unit_programs += {
     'audit/reports/test_report_probes.c', 'audit/reports/test_undo.c', 'audit/reports/test_use_gaps.c',
     'audit/reports/test_who.c') + store_fixture,
     [audit_dep, store_dep]],
+  # The test replaces the stream of audit records.
+  'record-source': [files('../../../client/audit/records/record_source.c', 'audit/records/test_record_source.c'), [audit_dep]],
   # These tests use a fake guard whose verdicts they control.
   'agent': [files(
     'agent/config/test_config.c', 'agent/config/test_proxy.c', 'agent/connections/test_connections.c',
