@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/bytes.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/auditor/audit_file.h"
 
@@ -137,37 +138,32 @@ lapse_result audit_archive_read(struct audit_verify *verify, const char *path, s
     return result;
 }
 
-/* Checks that the names of the first `n` files are consecutive ranges. */
-static lapse_result check_names(const struct directory *directory, int n, struct lapse_error *error)
-{
-    for (int i = 1; i < n; i++) {
-        const uint64_t next = strtoull(strchr(directory->files[i - 1]->d_name, '-') + 1, NULL, 10) + 1;
-        if (strtoull(directory->files[i]->d_name, NULL, 10) != next)
-            return lapse_fail(error, LAPSE_DATA_LOSS,
-                              "%s lacks the file that starts with record %" PRIu64 "; restore it from a copy",
-                              directory->path, next);
-    }
-    return lapse_ok();
-}
-
-lapse_result audit_archive_read_full_files(struct audit_verify *verify, const char *path, bool is_last_only,
-                                           uint64_t *first, struct lapse_error *error)
+lapse_result audit_archive_list(const char *path, struct audit_archive_list *list, struct lapse_error *error)
 {
     struct directory directory;
     lapse_result result = directory_open(&directory, path, error);
+    *list = (struct audit_archive_list){.n = 0};
     if (!lapse_is_ok(result))
-        return result;
-    const int n = directory.n - (strcmp(directory.files[directory.n - 1]->d_name, AUDIT_ARCHIVE_LATEST) == 0);
-    if (n == 0)
-        result = lapse_fail(error, LAPSE_NOT_FOUND, "%s contains no full file", path);
-    else if (is_last_only)
-        result = check_names(&directory, n, error);
-    if (lapse_is_ok(result))
-        result = read_files(verify, &directory, is_last_only ? n - 1 : 0, n, error);
-    if (lapse_is_ok(result))
-        *first = strtoull(directory.files[0]->d_name, NULL, 10);
+        return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
+    list->files = mem_calloc((size_t)directory.n, sizeof *list->files);
+    for (int i = 0; i < directory.n; i++) {
+        char file[PATH_SIZE];
+        const char *name = directory.files[i]->d_name;
+        if (strcmp(name, AUDIT_ARCHIVE_LATEST) != 0)
+            list->files[list->n++] = (struct audit_archive_file){.path = mem_strdup(path_of(&directory, i, file)),
+                                                                 .first = strtoull(name, NULL, 10),
+                                                                 .last = strtoull(strchr(name, '-') + 1, NULL, 10)};
+    }
     directory_close(&directory);
     return result;
+}
+
+void audit_archive_list_free(struct audit_archive_list *list)
+{
+    for (size_t i = 0; i < list->n; i++)
+        free(list->files[i].path);
+    free(list->files);
+    *list = (struct audit_archive_list){.n = 0};
 }
 
 /* Reads from the last file that starts before the span through the first file that starts after it. */

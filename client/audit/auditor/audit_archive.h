@@ -23,11 +23,21 @@ const char *audit_archive_name(uint64_t first, uint64_t last, char name[AUDIT_AR
 lapse_result audit_archive_read(struct audit_verify *verify, const char *path,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Like audit_archive_read for a directory, but omits AUDIT_ARCHIVE_LATEST. Sets `*first` to the archive's first
- * revision according to the file names. With `is_last_only`, it reads only the last file, and returns DATA_LOSS if the
- * names have a gap. */
-lapse_result audit_archive_read_full_files(struct audit_verify *verify, const char *path, bool is_last_only,
-                                           uint64_t *first, struct lapse_error *error) LAPSE_MUST_USE;
+struct audit_archive_file {
+    char *path;
+    uint64_t first, last; /* The revisions in the file's name. */
+};
+struct audit_archive_list {
+    struct audit_archive_file *files; /* Oldest first. */
+    size_t n;
+};
+
+/* Lists the full files of an archive directory, which are all except AUDIT_ARCHIVE_LATEST. Returns INVALID_ARGUMENT and
+ * an empty list if the directory cannot be read. The caller frees the list. */
+lapse_result audit_archive_list(const char *path, struct audit_archive_list *list,
+                                struct lapse_error *error) LAPSE_MUST_USE;
+/* Frees the contents of `list`. Accepts a zeroed struct. */
+void audit_archive_list_free(struct audit_archive_list *list);
 
 /* A period within an archive. */
 struct audit_span {

@@ -1,13 +1,15 @@
 /* lapse audit archive: stores records for years, in files that can each be verified separately.
  * lapse audit backup: maintains one such archive per epoch, with the latest records and the nodes' keys.
  *
- *   existing files --verified--> next records --written to a temporary file, synced, read back--> renamed --> ...
+ *   last file --verified--> next records --written to a temporary file, synced, read back--> renamed --> ... --> scrub
  *
- * One verifier reads both the existing and the new files, so they form one chain. A file gets its final name once it is
- * complete and a node has signed its last record. */
+ * One verifier reads both the last existing file and the new files, so they form one chain. A file gets its final name
+ * once it is complete and a node has signed its last record. The older files are verified only afterwards, so they
+ * never delay the new records. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -33,18 +35,36 @@
 _Static_assert(LIMIT_AUDIT_SEGMENT == 65536, "the default of --records, below");
 
 #define PATH_SIZE 4096
-/* `lapse audit backup` runs every few minutes, so it verifies all files only at this interval. */
-#define VERIFY_INTERVAL_S (24 * 3600)
+/* `lapse audit backup` runs every few minutes, so it starts a scrub only at this interval. */
+#define SCRUB_INTERVAL_S (24 * 3600)
+/* Maximum number of files by which one run of `lapse audit backup` advances a scrub, so that the next run is on
+ * time. */
+#define SCRUB_FILES_PER_RUN 64u
+/* These two files have the first and the last revision that a scrub has verified. The first file exists only during a
+ * scrub. The second is written when a backup's scrub completes, and its modification time schedules the next one. */
+#define PROGRESS_FILE "verifying"
+#define SCRUBBED_FILE "verified"
+
+/* A scrub verifies all full files again, oldest first, so that a damaged file is found while the cluster may still have
+ * its records. It saves its progress after each file, and resumes in the next run. */
+struct scrub {
+    struct audit_verify *verify;  /* NULL if this run has read no file for the scrub. */
+    struct audit_verdict verdict; /* If the scrub is in progress, it has verified the records up to `verdict.last`. */
+    bool is_in_progress;
+};
 
 struct archiving {
     struct cli *cli;
     const char *directory;
     int fd; /* Descriptor of the archive directory, which is locked. */
     struct lapse_audit_head newest;
-    struct audit_source source;  /* Provides the nodes' public keys for verifying signatures. */
-    struct audit_verify *verify; /* Verifies all files in the directory. */
+    struct audit_source source;         /* Provides the nodes' public keys for verifying signatures. */
+    struct audit_archive_list existing; /* The full files that existed when this run started. */
+    struct audit_verify *verify;        /* Verifies the last existing file and the new files. */
     struct audit_verdict verdict;
-    uint64_t first;        /* First revision in the existing full files; 0 if there are none. */
+    struct scrub scrub;
+    bool is_backup;
+    uint64_t first;        /* First revision in the full files; 0 if there are none. */
     uint64_t latest_first; /* First revision in the existing file of latest records; 0 if there is none. */
     uint64_t written;      /* Number of new files. */
 };
@@ -79,19 +99,125 @@ static lapse_result open_directory(struct archiving *archiving, struct lapse_err
     return lapse_ok();
 }
 
-/* Verifies the full files again, so that a damaged file is found while the cluster may still have its records. */
-static lapse_result verify_existing(struct archiving *archiving, bool is_last_only, struct lapse_error *error)
+static struct audit_verify *create_verifier(const struct archiving *archiving)
 {
-    const struct lapse_signed_head *head = &archiving->newest.head;
-    archiving->verify = audit_verify_new(archiving->source.keys, NULL, NULL);
-    audit_verify_expect_cluster(archiving->verify, head->cluster, head->epoch);
-    lapse_result result =
-        audit_archive_read_full_files(archiving->verify, archiving->directory, is_last_only, &archiving->first, error);
-    if (result.code == LAPSE_NOT_FOUND)
-        return lapse_ok();
+    struct audit_verify *verify = audit_verify_new(archiving->source.keys, NULL, NULL);
+    audit_verify_expect_cluster(verify, archiving->newest.head.cluster, archiving->newest.head.epoch);
+    return verify;
+}
+
+/* Reads the existing file `i` into `verify`. The file must have the records that its name states, and a signed head for
+ * the last one. */
+static lapse_result verify_file(const struct archiving *archiving, size_t i, struct audit_verify *verify,
+                                struct audit_verdict *verdict, struct lapse_error *error)
+{
+    const struct audit_archive_file *file = &archiving->existing.files[i];
+    lapse_result result = audit_archive_read(verify, file->path, error);
     if (lapse_is_ok(result))
-        result = audit_source_behind(archiving->verify, head, error);
-    return lapse_is_ok(result) ? audit_verify_end(archiving->verify, &archiving->verdict, error) : result;
+        result = audit_verify_end(verify, verdict, error);
+    if (lapse_is_ok(result) &&
+        (verdict->first > file->first || verdict->last != file->last || verdict->signed_to != file->last))
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "%s lacks records that its name states, or their signed head; restore it from a copy",
+                          file->path);
+    return result;
+}
+
+/* Lists the full files, and verifies the last one, which the new records must continue. */
+static lapse_result verify_last_file(struct archiving *archiving, struct lapse_error *error)
+{
+    const struct audit_archive_list *existing = &archiving->existing;
+    archiving->verify = create_verifier(archiving);
+    lapse_result result = audit_archive_list(archiving->directory, &archiving->existing, error);
+    if (!lapse_is_ok(result) || existing->n == 0)
+        return result;
+    archiving->first = existing->files[0].first;
+    result = verify_file(archiving, existing->n - 1, archiving->verify, &archiving->verdict, error);
+    return lapse_is_ok(result) ? audit_source_behind(archiving->verify, &archiving->newest.head, error) : result;
+}
+
+/* --- Scrubbing ---------------------------------------------------------------------------------------------------- */
+
+/* Returns the last revision that a scrub's file lists as verified. Returns 0 if the file is missing or invalid, or if
+ * older files of the archive were added or removed since. */
+static uint64_t read_scrubbed(const struct archiving *archiving, const char *name)
+{
+    char path[PATH_SIZE];
+    uint64_t first = 0, last = 0;
+    FILE *file = fopen(path_of(archiving, name, path), "re");
+    if (file == NULL)
+        return 0;
+    const bool is_valid = fscanf(file, "%" SCNu64 " %" SCNu64, &first, &last) == 2 && first == archiving->first;
+    (void)fclose(file);
+    return is_valid ? last : 0;
+}
+
+static lapse_result write_scrubbed(const struct archiving *archiving, const char *name, uint64_t last,
+                                   struct lapse_error *error)
+{
+    char path[PATH_SIZE], line[48];
+    (void)snprintf(line, sizeof line, "%" PRIu64 " %" PRIu64 "\n", archiving->first, last);
+    return replace_file(path_of(archiving, name, path), slice_str(line), (struct replace_options){.mode = 0640}, error);
+}
+
+/* Records that all full files have been verified. An archive needs no such record, because every run scrubs it. */
+static lapse_result complete_scrub(const struct archiving *archiving, uint64_t last, struct lapse_error *error)
+{
+    char path[PATH_SIZE];
+    if (unlink(path_of(archiving, PROGRESS_FILE, path)) != 0 && errno != ENOENT)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
+    return archiving->is_backup ? write_scrubbed(archiving, SCRUBBED_FILE, last, error) : lapse_ok();
+}
+
+static bool is_scrub_due(const struct archiving *archiving)
+{
+    char path[PATH_SIZE];
+    struct stat stamp;
+    const time_t now = time(NULL);
+    return !archiving->is_backup || read_scrubbed(archiving, PROGRESS_FILE) != 0 ||
+           read_scrubbed(archiving, SCRUBBED_FILE) == 0 || stat(path_of(archiving, SCRUBBED_FILE, path), &stamp) != 0 ||
+           stamp.st_mtime > now + 1 || now - stamp.st_mtime >= SCRUB_INTERVAL_S;
+}
+
+static lapse_result require_consecutive_names(const struct archiving *archiving, struct lapse_error *error)
+{
+    const struct audit_archive_file *files = archiving->existing.files;
+    for (size_t i = 1; i < archiving->existing.n; i++)
+        if (files[i].first > files[i - 1].last + 1)
+            return lapse_fail(error, LAPSE_DATA_LOSS,
+                              "%s lacks the file that starts with record %" PRIu64 "; restore it from a copy",
+                              archiving->directory, files[i - 1].last + 1);
+    return lapse_ok();
+}
+
+/* Returns the index of the file with which the scrub continues. That is the last file that it has verified, because the
+ * next file must continue its chain. */
+static size_t find_scrub_position(const struct archiving *archiving)
+{
+    const uint64_t verified = read_scrubbed(archiving, PROGRESS_FILE);
+    for (size_t i = 0; i < archiving->existing.n; i++)
+        if (archiving->existing.files[i].last == verified)
+            return i;
+    return 0;
+}
+
+/* Starts or continues a scrub if one is due. It omits the files that this run has written and read back. */
+static lapse_result advance_scrub(struct archiving *archiving, struct lapse_error *error)
+{
+    struct scrub *scrub = &archiving->scrub;
+    const size_t n = archiving->existing.n, from = find_scrub_position(archiving);
+    const size_t to = archiving->is_backup && n - from > SCRUB_FILES_PER_RUN ? from + SCRUB_FILES_PER_RUN : n;
+    lapse_result result = require_consecutive_names(archiving, error);
+    if (!lapse_is_ok(result) || n == 0 || !is_scrub_due(archiving))
+        return result;
+    scrub->verify = create_verifier(archiving);
+    scrub->is_in_progress = to < n;
+    for (size_t i = from; i < to && lapse_is_ok(result); i++) {
+        result = verify_file(archiving, i, scrub->verify, &scrub->verdict, error);
+        if (lapse_is_ok(result) && i + 1 < n)
+            result = write_scrubbed(archiving, PROGRESS_FILE, scrub->verdict.last, error);
+    }
+    return lapse_is_ok(result) && to == n ? complete_scrub(archiving, scrub->verdict.last, error) : result;
 }
 
 /* ---- One file */
@@ -233,6 +359,10 @@ static lapse_result write_due(struct archiving *archiving, int64_t before_ms, st
             break;
         if (lapse_is_ok(result))
             result = write_file(archiving, audit_archive_name(from, to, name), from, to, error);
+        if (lapse_is_ok(result) && archiving->first == 0) {
+            archiving->first = from;
+            result = complete_scrub(archiving, to, error); /* The only full file has just been verified. */
+        }
         if (!lapse_is_ok(result))
             break;
         archiving->written++;
@@ -283,9 +413,11 @@ static void print_lost_ranges(const struct archiving *archiving)
     }
 }
 
-static void print_outcome(const struct archiving *archiving)
+static void print_outcome(struct archiving *archiving)
 {
-    const struct audit_verdict *v = &archiving->verdict;
+    struct audit_verdict *v = &archiving->verdict;
+    if (archiving->first != 0)
+        v->first = archiving->first; /* The verifier has started at the last existing file. */
     FILE *out = archiving->cli->out;
     char clock[AUDIT_CLOCK_SIZE];
     if (cli_output(archiving->cli) == CLI_JSON) {
@@ -310,6 +442,8 @@ static void print_outcome(const struct archiving *archiving)
 static void close_archive(struct archiving *archiving)
 {
     audit_verify_free(archiving->verify);
+    audit_verify_free(archiving->scrub.verify);
+    audit_archive_list_free(&archiving->existing);
     record_flags_free(&archiving->source);
     lapse_audit_head_free(&archiving->newest);
     if (archiving->fd >= 0)
@@ -330,9 +464,11 @@ static int cmd_audit_archive(struct cli *cli)
     if (lapse_is_ok(result) && archiving.source.keys == NULL)
         archiving.source.keys = audit_keys_of_nodes(&archiving.newest);
     if (lapse_is_ok(result))
-        result = verify_existing(&archiving, false, &error);
+        result = verify_last_file(&archiving, &error);
     if (lapse_is_ok(result))
         result = write_due(&archiving, cli_number(cli, "before"), &error);
+    if (lapse_is_ok(result))
+        result = advance_scrub(&archiving, &error);
     if (lapse_is_ok(result))
         print_outcome(&archiving);
     close_archive(&archiving);
@@ -367,18 +503,20 @@ static lapse_result update_keys(struct archiving *archiving, struct lapse_error 
     return lapse_is_ok(result) ? audit_keys_load(archiving->source.keys, directory, error) : result;
 }
 
-/* Verifies all full files if the file `verified` is older than VERIFY_INTERVAL_S, and otherwise the last one. */
-static lapse_result verify_due(struct archiving *archiving, struct lapse_error *error)
+/* Fails unless the cluster's history contains the last record that `verify` has read. */
+static lapse_result require_same_history(const struct archiving *archiving, const struct audit_verify *verify,
+                                         struct lapse_error *error)
 {
-    char path[PATH_SIZE];
-    struct stat stamp;
-    const time_t now = time(NULL);
-    const bool is_recent = stat(path_of(archiving, "verified", path), &stamp) == 0 && stamp.st_mtime <= now + 1 &&
-                           now - stamp.st_mtime < VERIFY_INTERVAL_S;
-    lapse_result result = verify_existing(archiving, is_recent, error);
-    if (!lapse_is_ok(result) || is_recent)
-        return result;
-    return replace_file(path, slice_str(""), (struct replace_options){.mode = 0640}, error);
+    uint8_t saved[LAPSE_AUDIT_HASH_BYTES], current[LAPSE_AUDIT_HASH_BYTES];
+    const uint64_t next = audit_verify_position(verify, saved);
+    lapse_result result =
+        record_source_previous(archiving->cli->client, archiving->cli->timeout_ms, next, current, error);
+    if (lapse_is_ok(result) && memcmp(saved, current, sizeof saved) != 0)
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "record %" PRIu64 " in %s differs from the cluster's; keep the directory as evidence, and "
+                          "find out why the cluster's history has changed",
+                          next - 1, archiving->directory);
+    return result;
 }
 
 /* Reads the latest records into `verify`, and checks that the cluster's history contains the last record that it has
@@ -387,8 +525,6 @@ static lapse_result check_history(const struct archiving *archiving, struct audi
                                   struct audit_verdict *verdict, struct lapse_error *error)
 {
     char path[PATH_SIZE];
-    uint8_t saved[LAPSE_AUDIT_HASH_BYTES], current[LAPSE_AUDIT_HASH_BYTES];
-    const struct cli *cli = archiving->cli;
     lapse_result result = lapse_ok();
     if (access(path_of(archiving, AUDIT_ARCHIVE_LATEST, path), F_OK) == 0)
         result = audit_archive_read(verify, path, error);
@@ -398,15 +534,7 @@ static lapse_result check_history(const struct archiving *archiving, struct audi
         result = audit_verify_end(verify, verdict, error);
     if (lapse_is_ok(result))
         result = audit_source_behind(verify, &archiving->newest.head, error);
-    if (lapse_is_ok(result))
-        result =
-            record_source_previous(cli->client, cli->timeout_ms, audit_verify_position(verify, saved), current, error);
-    if (lapse_is_ok(result) && memcmp(saved, current, sizeof saved) != 0)
-        return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "record %" PRIu64 " in %s differs from the cluster's; keep the directory as evidence, and "
-                          "find out why the cluster's history has changed",
-                          verdict->last, archiving->directory);
-    return result;
+    return lapse_is_ok(result) ? require_same_history(archiving, verify, error) : result;
 }
 
 static lapse_result write_backup(struct archiving *archiving, struct lapse_error *error)
@@ -424,8 +552,8 @@ static lapse_result write_backup(struct archiving *archiving, struct lapse_error
         result = find_begin(archiving, &from, error);
     if (lapse_is_ok(result) && from <= newest)
         result = write_file(archiving, AUDIT_ARCHIVE_LATEST, from, newest, error);
-    if (archiving->first != 0)
-        archiving->verdict.first = archiving->first; /* The verification may have started at the last full file. */
+    if (lapse_is_ok(result))
+        result = advance_scrub(archiving, error);
     if (lapse_is_ok(result))
         print_outcome(archiving);
     return result;
@@ -478,15 +606,36 @@ static lapse_result confirm_to_node(const struct archiving *archiving, const cha
     return result;
 }
 
+/* Finds the last revision that may be confirmed during a scrub. The scrub has not linked its files to the last file
+ * yet, so their own last hash must be in the cluster's history. */
+static lapse_result find_scrubbed_revision(const struct archiving *archiving, uint64_t *revision,
+                                           struct lapse_error *error)
+{
+    const struct scrub *scrub = &archiving->scrub;
+    lapse_result result = require_same_history(archiving, scrub->verify, error);
+    if (!lapse_is_ok(result) && result.code != LAPSE_OUT_OF_RANGE)
+        return result;
+    *revision = lapse_is_ok(result) ? scrub->verdict.last : 0; /* The node may have deleted these records already. */
+    fprintf(stderr,
+            "lapse: the daily verification has reached record %" PRIu64
+            ", so no later record is confirmed yet; the next run continues it\n",
+            scrub->verdict.last);
+    return lapse_ok();
+}
+
 /* Confirms the backup to every endpoint, and returns an exit code. */
 static int confirm_backup(struct archiving *archiving)
 {
     struct lapse_error error;
-    const uint64_t revision = archiving->verdict.records == 0 ? 0 : archiving->verdict.last;
+    uint64_t revision = archiving->verdict.records == 0 ? 0 : archiving->verdict.last;
     lapse_result result = check_history(archiving, archiving->verify, &archiving->verdict, &error);
     if (lapse_is_ok(result) && archiving->verdict.records == 0)
         result = lapse_fail(&error, LAPSE_NOT_FOUND, "%s contains no records; run the command without --confirm first",
                             archiving->directory);
+    if (lapse_is_ok(result))
+        result = advance_scrub(archiving, &error);
+    if (lapse_is_ok(result) && archiving->scrub.is_in_progress)
+        result = find_scrubbed_revision(archiving, &revision, &error);
     if (!lapse_is_ok(result))
         return cli_fail_records(&error);
     int code = CLI_OK;
@@ -506,7 +655,7 @@ static int confirm_backup(struct archiving *archiving)
 static int cmd_audit_backup(struct cli *cli)
 {
     char directory[PATH_SIZE / 2];
-    struct archiving archiving = {.cli = cli, .directory = directory, .fd = -1};
+    struct archiving archiving = {.cli = cli, .directory = directory, .fd = -1, .is_backup = true};
     struct lapse_error error;
     if (cli_number(cli, "records") == 0)
         return cli_usage_error(cli, "--records must be at least 1");
@@ -521,7 +670,7 @@ static int cmd_audit_backup(struct cli *cli)
     if (lapse_is_ok(result))
         result = update_keys(&archiving, &error);
     if (lapse_is_ok(result))
-        result = verify_due(&archiving, &error);
+        result = verify_last_file(&archiving, &error);
     if (lapse_is_ok(result) && !cli_given(cli, "confirm"))
         result = write_backup(&archiving, &error);
     int code = lapse_is_ok(result) ? CLI_OK : cli_fail_records(&error);
@@ -571,7 +720,8 @@ const struct cli_command command_audit_archive = {
     .summary = "archive audit records in compressed files that can be verified individually",
     .details = "Writes the records that are not archived yet to gzip files of --records records each, in the format "
                "of `lapse audit export`. A file gets its final name only after it has been written, read back and "
-               "verified. An interrupted run resumes where it stopped. Every run also verifies the existing files.\n\n"
+               "verified. Every run then verifies the older files. An interrupted run resumes where it "
+               "stopped.\n\n"
                "`lapse audit verify` and --export accept an archive directory in place of an export. With --archive, "
                "`lapse evidence` and `lapse report` read the archive and then the cluster's later records.",
     .flags = audit_archive_flags,
@@ -605,9 +755,11 @@ const struct cli_command command_audit_backup = {
     .summary = "back up all audit records, so that the nodes may delete old ones",
     .details = "Updates the archive DIR/epoch-N, as `lapse audit archive` does. The records that do not fill a file "
                "yet are written to latest.jsonl.gz, and the nodes' public keys to keys/. A restore starts a new "
-               "directory. All files are verified once a day, and the newest ones in every run.\n\n"
+               "directory. Each run saves the new records first. Once a day, all files are then verified again, up to "
+               "64 in each run.\n\n"
                "Copy DIR to another site, and then run the command with --confirm. For the next hour, the nodes apply "
-               "audit.keep-days and audit.keep-bytes to the records in the full files. --confirm requires the operator "
+               "audit.keep-days and audit.keep-bytes to the records in the full files. During the daily "
+               "verification, only the files that it has reached are confirmed. --confirm requires the operator "
                "role, and exits with code 9 if a node did not receive the confirmation.",
     .flags = audit_backup_flags,
     .examples = audit_backup_examples,
