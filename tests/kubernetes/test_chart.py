@@ -382,6 +382,19 @@ class Rendering(unittest.TestCase):
             for name in names:
                 run("openssl", "verify", "-CAfile", f"{pki}/ca.pem", "-verify_hostname", name, f"{pki}/node.pem")
 
+    def test_the_notes_warn_about_full_volumes_unless_records_can_be_deleted(self):
+        def print_notes(*settings):
+            options = [f"--set-json={setting}" for setting in settings]
+            return helm("install", "--dry-run=client", *options).stdout.partition("NOTES:")[2]
+
+        copy, limit = 'backup.copy={"image":"rclone","command":["rclone"]}', "config.audit.keep-days=90"
+        self.assertIn("after 1048 days at 1,000 grants per day, or after 104 days at 10,000", print_notes())
+        self.assertIn("after 146 days at 1,000", print_notes('storage.size="1.5G"'))
+        for settings in [copy], [limit], [copy, "config.audit.keep-days=0"], [copy, limit, "backup.enabled=false"]:
+            self.assertIn("will fill up", print_notes(*settings))
+        for settings in [copy, limit], ['config.audit={"keep-bytes":"5GiB","require-backup":"no"}']:
+            self.assertNotIn("will fill up", print_notes(*settings))
+
     def test_prometheus_accepts_the_alert_rules(self):
         rules = render("monitoring.enabled=true")["PrometheusRule", "lapse-alerts"]["spec"]
         self.assertEqual(rules, yaml.safe_load((ROOT / "dist/monitoring/lapse-alerts.yml").read_text()))

@@ -41,6 +41,7 @@ config:
     election-timeout-ms: 500
 
 # The data volume of each node. Kubernetes does not allow changes after the installation.
+# The audit log fills it unless you set backup.copy and a retention in config.audit. `helm install` prints the expected time.
 storage:
   size: 10Gi
   # The default is the cluster's default storage class.

@@ -1,16 +1,22 @@
 """Tests `lapse audit backup`, and that nodes delete only the audit records whose backup was confirmed."""
 
 import concurrent.futures
+import contextlib
 import os
 import shutil
+import signal
+import sqlite3
+import subprocess
 import unittest
 
 import pytest
 
-from tests.support.harness import LAPSED, Cluster, eventually, grpc, refused, run
+from tests.support import documents
+from tests.support.harness import BUILD, LAPSE, LAPSED, Cluster, eventually, grpc, principal, refused, run
 
 METRIC = "lapse_last_audit_backup_timestamp_seconds"
 SEGMENT_RECORDS = 65536
+CONFIRM = "audit", "backup", "audit", "--confirm"
 
 
 def back_up(cluster, *args, code=0, node=None, user="operator"):
@@ -19,6 +25,29 @@ def back_up(cluster, *args, code=0, node=None, user="operator"):
 
 def read_files(directory):
     return {path.name: path.read_bytes() for path in directory.glob("*.gz")}
+
+
+def read_oldest_revision(cluster, node):
+    return cluster.call("operator", "Audit", "Head", node).oldest_revision
+
+
+def start_with_small_segments(cluster, n_records):
+    """Starts a new cluster. Only the catalog has the size of the segments, so it is changed after a first start, and
+    the nodes rebuild their records from the Raft log."""
+    cluster.make()
+    cluster.start()
+    for node in cluster.nodes:
+        read_oldest_revision(cluster, node)  # Waits until the catalog exists.
+    for node in cluster.nodes:
+        node.kill()
+        for file in node.dir.glob("audit/0*"):
+            file.unlink()
+        with contextlib.closing(sqlite3.connect(node.dir / "audit/catalog.db")) as catalog:
+            catalog.executescript(f"UPDATE about SET segment_records = {n_records}; DELETE FROM segments")
+    for node in cluster.nodes:
+        node.start()
+        cluster.renew("operator", node)
+    cluster.wait_ready()
 
 
 class AuditBackup(unittest.TestCase):
@@ -63,6 +92,63 @@ class AuditBackup(unittest.TestCase):
             file.write_bytes(intact)
         self.assertEqual(cluster.nodes[0].metric(METRIC), 0)
         back_up(cluster, "--confirm")
+
+    def start_with_files(self, n_files):
+        """Returns a cluster, and its backup with at least `n_files` files of one record each."""
+        cluster, archive = self.start(nodes=1)
+        while cluster.status(cluster.nodes[0]).revision < n_files:
+            cluster.request_active()
+        back_up(cluster, "--records", 1)
+        return cluster, archive, sorted(archive.glob("0*.gz"))
+
+    def test_new_records_are_saved_before_an_old_file_fails_its_verification(self):
+        cluster, archive, files = self.start_with_files(10)
+        files[0].write_bytes(b"damaged")
+        os.utime(archive / "verified", (0, 0))
+        for command in ["backup", archive.parent], ["archive", "--out", archive]:
+            cluster.request_active()
+            self.assertIn(files[0].name, cluster.output("operator", "audit", *command, "--records", 1, code=2))
+            self.assertEqual(len(list(archive.glob("0*.gz"))), cluster.status(cluster.nodes[0]).revision)
+
+    def test_the_verification_advances_in_steps_and_resumes_after_a_kill(self):
+        cluster, archive, files = self.start_with_files(200)
+        os.utime(archive / "verified", (0, 0))
+        self.assertIn("has reached record 64,", cluster.lapse("operator", *CONFIRM, cwd=cluster.dir).stderr)
+
+        # The next run blocks when it opens the pipe, and is killed there.
+        intact = [file.read_bytes() for file in files]
+        files[99].unlink()
+        os.mkfifo(files[99])
+        command = [LAPSE, "audit", "backup", archive.parent]
+        with subprocess.Popen(command, env=cluster.environment("operator")) as job, files[99].open("wb"):
+            job.kill()
+            job.wait()
+        files[99].unlink()
+        files[99].write_bytes(intact[99])
+
+        files[97].write_bytes(b"damaged after its verification")
+        self.assertIn("has reached record 162,", cluster.lapse("operator", *CONFIRM, cwd=cluster.dir).stderr)
+        self.assertEqual(cluster.lapse("operator", *CONFIRM, cwd=cluster.dir).stderr, "")
+        os.utime(archive / "verified", (0, 0))
+        back_up(cluster)
+        self.assertIn(files[97].name, back_up(cluster, code=2))
+        self.assertIn(files[97].name, back_up(cluster, "--confirm", code=2))
+
+    def test_a_node_keeps_the_records_that_the_verification_has_not_reached(self):
+        cluster = Cluster(nodes=1, settings={"audit-keep-bytes": 1})
+        self.addCleanup(cluster.__exit__, None, None, None)
+        start_with_small_segments(cluster, 10)
+        (node,) = cluster.nodes
+        while cluster.status(node).revision < 100:
+            cluster.request_active()
+        back_up(cluster, "--records", 1)
+        (cluster.dir / "audit/epoch-1/verified").unlink()
+        back_up(cluster, "--confirm")
+        eventually("six segments are deleted", lambda: read_oldest_revision(cluster, node) >= 61)
+        eventually("the later segments are closed", lambda: not (node.dir / "audit/000000000081.db-wal").exists())
+        self.assertEqual(read_oldest_revision(cluster, node), 61)
+        back_up(cluster, "--confirm")
+        eventually("the later segments are deleted", lambda: read_oldest_revision(cluster, node) > 90)
 
     def test_another_history_never_overwrites_the_backup(self):
         cluster, archive = self.start(nodes=1)
@@ -117,3 +203,69 @@ class AuditBackup(unittest.TestCase):
         self.assertEqual([has_first_record(node) for node in cluster.nodes], [False, True, True])
         back_up(cluster, node=confirmed)
         self.assertIn("records 1 to", cluster.output("auditor", "audit", "verify", archive, "--keys", archive / "keys"))
+
+
+class FullDisks(unittest.TestCase):
+    """Follows "Free a full disk" in docs/operations/audit-storage.md. Each node has a small file system."""
+
+    def setUp(self):
+        sizes = {"raft-segment-bytes": "4MiB", "raft-disk-reserve-bytes": "2MiB", "audit-reserve-bytes": "1MiB"}
+        self.cluster = cluster = Cluster(settings=sizes)
+        self.addCleanup(cluster.__exit__, None, None, None)
+        cluster.settings["config"] = self.config = cluster.dir / "lapsed.conf"
+        self.config.write_text("")
+        for node in cluster.nodes:
+            node.dir.mkdir()
+            if run("mount", "-t", "tmpfs", "-o", "size=64m,mode=0700", "tmpfs", node.dir, check=False).returncode:
+                self.skipTest("mounting requires root")
+            self.addCleanup(run, "umount", "-l", node.dir)
+        start_with_small_segments(cluster, 500)
+
+    def fill_disks(self):
+        """Writes about 10 MiB of records, and shrinks the file systems until they have no free space."""
+        cluster = self.cluster
+        client = cluster.leader().endpoint, *cluster.pki.files("dev1")
+        run(BUILD / "tests/e2e/request-grants", *client, "db/table", 6000, 3600000, "x" * 1000)
+        for node in cluster.nodes:
+            eventually("the segments are closed", lambda: len(list(node.dir.glob("audit/0*-wal"))) <= 1)
+            size = lambda: f"remount,size={shutil.disk_usage(node.dir).used}"
+            eventually("the disk is full", lambda: run("mount", "-o", size(), node.dir, check=False).returncode == 0)
+        for node in cluster.nodes:
+            eventually("the node reports full disks", lambda: node.metric("lapse_disks_full") == 1)
+
+    def recover(self, apply_setting):
+        cluster, runbook = self.cluster, ("docs/operations/audit-storage.md", "bash", "## Free a full disk")
+        first = cluster.request_active()
+        self.fill_disks()
+        role = "cluster", "roles", "set", principal("outsider"), "operator", "--yes"
+        self.assertIn("disk", cluster.lapse("operator", *role, code=None).stderr)
+
+        save, confirm = map(str.strip, documents.blocks(*runbook))
+        save += " --records 500"  # A file holds one segment, as with the default sizes.
+        run("bash", "-ec", save, env=cluster.environment("operator"), cwd=cluster.dir)
+        self.config.write_text(documents.block(runbook[0], "keep-bytes", heading=runbook[2]).replace("5GiB", "1MiB"))
+        for node in cluster.nodes:
+            apply_setting(node)
+        self.assertEqual([read_oldest_revision(cluster, node) for node in cluster.nodes], [1, 1, 1])
+        run("bash", "-ec", confirm, env=cluster.environment("operator"), cwd=cluster.dir)
+
+        for node in cluster.nodes:
+            for metric in "lapse_disk_low", "lapse_audit_full", "lapse_disks_full":
+                eventually(f"{metric} is 0", lambda: node.metric(metric) == 0)
+            self.assertGreater(read_oldest_revision(cluster, node), first.revision)
+        cluster.lapse("operator", *role)
+        cluster.request_active()
+        archive = cluster.dir / "audit-backup/epoch-1"
+        self.assertIn(first.id, cluster.output("auditor", "audit", "query", "--export", archive, "--grant", first.id))
+
+    def test_an_existing_operator_frees_the_disks_of_running_nodes(self):
+        self.recover(lambda node: node.process.send_signal(signal.SIGHUP))
+
+    def test_an_existing_operator_frees_the_disks_with_a_rolling_restart(self):
+        """The Helm chart restarts the pods to change a setting, and waits until each is ready."""
+
+        def restart(node):
+            self.assertEqual(node.kill(signal.SIGTERM), 0)
+            eventually(f"node {node.id} is ready", node.start().is_ready)
+
+        self.recover(restart)

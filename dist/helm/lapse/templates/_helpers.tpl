@@ -99,3 +99,10 @@ resources:
 storageClassName: {{ quote . }}
 {{- end }}
 {{- end }}
+
+{{- /* Converts a Kubernetes quantity, such as 10Gi or 1.5T, to a whole number of KiB. */}}
+{{- define "lapse.kibibytes" -}}
+{{- $unit := regexFind "[MGT]i?$" . }}
+{{- $bytes := dict "M" 1e6 "G" 1e9 "T" 1e12 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- divf (mulf (trimSuffix $unit .) (get $bytes $unit)) 1024 | int64 }}
+{{- end }}
