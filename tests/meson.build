@@ -16,7 +16,7 @@ foreach name, is_enabled : features
 endforeach
 
 directories = ['integrations', 'pauses', 'next', 'unit', 'fuzz', 'sim']
-directories += has_core_features ? ['e2e', 'house', 'releases', 'fault'] : []
+directories += has_core_features ? ['e2e', 'house', 'releases', 'fault', 'ageing'] : []
 directories += has_all_features ? ['chaos'] : []
 foreach directory : directories
   subdir(directory)

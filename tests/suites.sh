@@ -42,6 +42,8 @@ suite login      --all   'build npm'   'Logins with Chromium and two OpenID prov
 suite gateway    --all   'root build npm' 'Single sign-on to Prometheus, with oauth2-proxy and Caddy on PATH' tests/integrations/console/gateway/run.sh
 suite postgres18 --all   'build'       'The database tests on PostgreSQL 18, whose programs must be in PATH' tests/integrations/common/run_postgres18.sh
 suite vault      --all   'build'       'Unattended renewal of certificates by Vault, which must be in PATH' tests/e2e/operations/test_vault.py
+suite ageing     --all   'build'       'A planned installation through 800 accelerated days' tests/ageing/test_years.py
+suite soak       --all   'build'       'The memory of loaded nodes over 12 accelerated hours' tests/ageing/test_soak.py
 suite containers --all   'root build'  'The images, Compose and the quickstart under Podman' tests/containers/run.sh
 suite kubernetes --all   'root build'  'The Helm chart on Kubernetes, whose programs must be in PATH' tests/kubernetes/run.sh
 suite site       --all   'build'       'The documentation site builds and its links resolve' scripts/site
