@@ -129,6 +129,14 @@ static void on_tick(struct enforcement_point *point)
         uv_stop(&point->loop);
 }
 
+/* Only a local session needs a file. The agent's other work depends on nothing but the guard. */
+static void find_problems(struct enforcement_point *point, struct point_problems *problems)
+{
+    const struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    if (agent->local != NULL && agent->config->ends != LAPSE_TERMINATION_NONE)
+        point_problems_add_directory(problems, agent->config->local_state);
+}
+
 static void write_metrics(void *point, struct exposition *page)
 {
     const struct agent *agent = CONTAINER_OF(point, struct agent, point);
@@ -238,6 +246,7 @@ static lapse_result start_point(struct agent *agent, bool accept_new_history, st
                       .stop = on_stop,
                       .tick = on_tick,
                       .tick_ms = 500,
+                      .find_problems = find_problems,
                       .metrics = write_metrics}};
     return point_begin(&agent->point, &options, error);
 }
@@ -273,7 +282,7 @@ static lapse_result start_listeners(struct agent *agent, struct lapse_error *err
     const struct agent_config *config = agent->config;
     struct agent_decider *decider = agent->decider;
     const struct agent_http_options http = {
-        .address = config->http, .config = config, .decider = decider, .pool = agent->pool};
+        .address = config->http, .config = config, .decider = decider, .pool = agent->pool, .point = &agent->point};
     const struct agent_local_options local = {.config = config, .decider = decider, .pool = agent->pool};
     lapse_result result = lapse_ok();
     if (config->http[0] != '\0') {

@@ -21,17 +21,27 @@ static double to_seconds(int64_t ms)
     return ms < 0 ? -1 : (double)ms / 1000;
 }
 
+static struct point_problems copy_problems(struct enforcement_point *point)
+{
+    CHECK(pthread_mutex_lock(&point->problems_lock) == 0);
+    const struct point_problems problems = point->problems;
+    CHECK(pthread_mutex_unlock(&point->problems_lock) == 0);
+    return problems;
+}
+
 static lapse_result render_metrics(void *arg, struct buf *out)
 {
     struct enforcement_point *point = arg;
     struct lapse_guard_status status;
     lapse_guard_get_status(point->guard, &status);
+    const struct point_problems problems = copy_problems(point);
     const struct {
         const char *name, *type, *help;
         double value;
     } rows[] = {
-        {"lapse_guard_ready", "gauge", "1 if this enforcement point can check access; 0 if it denies all access",
-         status.state == LAPSE_GUARD_DECIDING},
+        {"lapse_guard_ready", "gauge",
+         "1 if this enforcement point can check access and serve at a resource; 0 if it denies all access",
+         status.state == LAPSE_GUARD_DECIDING && !point_problems_prevent_service(&problems)},
         {"lapse_guard_state", "gauge",
          "State of this enforcement point: 1 starting, 2 deciding (normal), 3 stale (lease expired), 4 fenced, 5 "
          "failed",
@@ -80,21 +90,31 @@ static lapse_result render_metrics(void *arg, struct buf *out)
     return exposition_end(&page);
 }
 
-bool point_is_ready(struct lapse_guard *guard, char line[METRICS_READINESS_SIZE])
+bool point_is_ready(struct enforcement_point *point, char line[METRICS_READINESS_SIZE])
 {
+    const struct point_problems problems = copy_problems(point);
     struct lapse_guard_status status;
-    lapse_guard_get_status(guard, &status);
-    bool ready = status.state == LAPSE_GUARD_DECIDING;
-    const char *reason = ready || status.message == NULL ? "" : status.message;
-    (void)snprintf(line, METRICS_READINESS_SIZE, "%s%s%s%.160s",
-                   ready ? "ready" : "not ready: ", ready ? "" : lapse_guard_state_name(status.state),
-                   *reason == '\0' ? "" : ": ", reason);
-    return ready;
+    lapse_guard_get_status(point->guard, &status);
+    line[0] = '\0';
+    if (status.state != LAPSE_GUARD_DECIDING) {
+        const char *reason = status.message == NULL ? "" : status.message;
+        cstr_append(line, METRICS_READINESS_SIZE, "not ready: %s%s%s", lapse_guard_state_name(status.state),
+                    *reason == '\0' ? "" : ": ", reason);
+        return false;
+    }
+    if (point->is_stopping || point_problems_prevent_service(&problems)) {
+        cstr_append(line, METRICS_READINESS_SIZE, "not ready: %s",
+                    point->is_stopping ? "the program is stopping" : problems.text);
+        return false;
+    }
+    cstr_append(line, METRICS_READINESS_SIZE, "ready%s%s",
+                problems.worst == POINT_SERVES ? "" : ", with a problem: ", problems.text);
+    return true;
 }
 
-static bool is_ready(void *arg, char line[METRICS_READINESS_SIZE])
+static bool is_ready(void *point, char line[METRICS_READINESS_SIZE])
 {
-    return point_is_ready(((const struct enforcement_point *)arg)->guard, line);
+    return point_is_ready(point, line);
 }
 
 lapse_result point_metrics_start(struct enforcement_point *point, struct lapse_error *error)

@@ -10,7 +10,7 @@
 #include "client/point/config.h"
 #include "net/http1/http1_server.h"
 
-#define METRICS_READINESS_SIZE 256
+#define METRICS_READINESS_SIZE 512
 
 struct metrics_port {
     const struct point_config *config; /* Address and allowed networks. Borrowed until the port is stopped. */

@@ -17,6 +17,8 @@
 #define STARTING_LOG_INTERVAL_MS 10000
 /* How often host names are looked up again, so that a failover finds recent addresses in the DNS cache. */
 #define DNS_REFRESH_MS 30000
+/* A shorter problem, such as the first connection to a database server, is neither logged nor sent to the cluster. */
+#define PROBLEM_REPORT_DELAY_MS 3000
 
 /* ---- The guard's thread */
 
@@ -163,6 +165,7 @@ static void on_signal(uv_signal_t *handle, int signal)
         return;
     }
     notify_stopping();
+    point->is_stopping = true;
     point->callbacks.stop(point, signal);
 }
 
@@ -185,6 +188,33 @@ static void record_progress(struct enforcement_point *point)
     guard_defer(point->guard, &point->guard_progress);
 }
 
+static void report_problem(struct enforcement_point *point, const char *problem)
+{
+    const bool has_problem = problem[0] != '\0';
+    if (has_problem && !point->is_problem_reported)
+        log_warn("cannot serve at a resource", LOG_STR("error", problem));
+    else if (!has_problem && point->is_problem_reported)
+        log_info("serving at all resources again");
+    if (has_problem || point->is_problem_reported)
+        lapse_guard_set_problem(point->guard, problem);
+    point->is_problem_reported = has_problem;
+}
+
+static void update_problems(struct enforcement_point *point)
+{
+    const int64_t now_ms = clock_boot_ms();
+    struct point_problems found = {0};
+    point->callbacks.find_problems(point, &found);
+    CHECK(pthread_mutex_lock(&point->problems_lock) == 0);
+    point->problems = found;
+    CHECK(pthread_mutex_unlock(&point->problems_lock) == 0);
+    if (found.worst == POINT_SERVES)
+        point->problem_since_ms = 0;
+    else if (point->problem_since_ms == 0)
+        point->problem_since_ms = now_ms;
+    report_problem(point, now_ms - point->problem_since_ms >= PROBLEM_REPORT_DELAY_MS ? found.text : "");
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct enforcement_point *point = timer->data;
@@ -204,6 +234,7 @@ static void on_timer(uv_timer_t *timer)
     point->is_fenced = status.state == LAPSE_GUARD_FENCED;
     resolver_refresh(DNS_REFRESH_MS);
     point->callbacks.tick(point);
+    update_problems(point);
 }
 
 /* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
@@ -218,6 +249,8 @@ lapse_result point_begin(struct enforcement_point *point, const struct point_opt
                                         .callbacks = options->callbacks,
                                         .certificate_use = options->serves_tls ? TLS_USE_SERVER : TLS_USE_FIXED_CLIENT,
                                         .guard_progress.run = record_guard_progress};
+    CHECK(pthread_mutex_init(&point->problems_lock, NULL) == 0);
+    point_problems_add(&point->problems, NULL, POINT_SERVES_NOTHING, "the program is starting");
     CHECK(uv_loop_init(&point->loop) == 0);
     /* Handle signals first, so that a point that is stopped during startup also deregisters. */
     for (size_t i = 0; i < ARRAY_LEN(signals); i++) {
@@ -255,6 +288,7 @@ lapse_result point_serve(struct enforcement_point *point, struct lapse_error *er
 {
     const char *id = point->config->id;
     struct lapse_guard_status status;
+    update_problems(point);
     notify_ready();
     (void)uv_run(&point->loop, UV_RUN_DEFAULT);
     if (!point->is_fenced)
@@ -282,4 +316,5 @@ void point_end(struct enforcement_point *point)
     lapse_guard_close(point->guard);
     history_file_free(point->history);
     tls_identity_unref(point->identity);
+    CHECK(pthread_mutex_destroy(&point->problems_lock) == 0);
 }

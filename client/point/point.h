@@ -9,6 +9,7 @@
 #ifndef LAPSE_CLIENT_POINT_POINT_H
 #define LAPSE_CLIENT_POINT_POINT_H
 
+#include <pthread.h>
 #include <uv.h>
 
 #include "client/lib/client_thread.h"
@@ -17,6 +18,7 @@
 #include "client/point/counters.h"
 #include "client/point/history_file.h"
 #include "client/point/metrics_port.h"
+#include "client/point/problems.h"
 #include "net/tls/tls_watch.h"
 
 struct enforcement_point;
@@ -37,6 +39,9 @@ struct point_callbacks {
     void (*stop)(struct enforcement_point *point, int signal);
     void (*tick)(struct enforcement_point *point);
     uint32_t tick_ms;
+    /* Adds the state of each resource. It is called when point_serve starts and after each tick, and must not wait for
+     * a resource, because the loop's progress is the point's liveness. */
+    void (*find_problems)(struct enforcement_point *point, struct point_problems *problems);
     /* Writes program-specific metrics, on the metrics thread. May be NULL. */
     void (*metrics)(void *point, struct exposition *page);
 };
@@ -67,6 +72,11 @@ struct enforcement_point {
     /* The state of `identity`, for the metrics thread. */
     _Atomic(int64_t) certificate_expiry_s;
     _Atomic(bool) is_certificate_rejected;
+    pthread_mutex_t problems_lock; /* Protects `problems`, which only the loop changes. */
+    struct point_problems problems;
+    int64_t problem_since_ms; /* Boot time since which there has been a problem, or 0. */
+    bool is_problem_reported;
+    _Atomic(bool) is_stopping;
     uv_loop_t loop;
     uv_signal_t signals[3];
     uv_timer_t timer;
@@ -85,10 +95,11 @@ lapse_result point_serve(struct enforcement_point *point, struct lapse_error *er
  * only afterwards. */
 void point_end(struct enforcement_point *point);
 
-/* Returns true if the guard is deciding. Writes the response for /readyz to `line`, with the reason if it is not. */
-bool point_is_ready(struct lapse_guard *guard, char line[METRICS_READINESS_SIZE]);
+/* Returns true if the guard is deciding, the point can serve at a resource, and it is not stopping. Writes the response
+ * for /readyz to `line`, with any problem. Any thread may call this function. */
+bool point_is_ready(struct enforcement_point *point, char line[METRICS_READINESS_SIZE]);
 
-/* Starts the metrics port, which reports readiness while the guard is deciding. point_begin calls this. */
+/* Starts the metrics port. point_begin calls this. */
 lapse_result point_metrics_start(struct enforcement_point *point, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns the options for connecting to the cluster. They point into `config`. */

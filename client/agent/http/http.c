@@ -218,7 +218,7 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
     if (strcmp(path, "/healthz") == 0)
         return serve_health(connection);
     if (strcmp(path, "/readyz") == 0)
-        return http_respond_readiness(connection, agent_decider_guard(http->options.decider));
+        return http_respond_readiness(connection, http->options.point);
     return http_respond_error(connection, MHD_HTTP_NOT_FOUND, LAPSE_UNIMPLEMENTED,
                               "not found; the available paths are /auth, " DENIAL_PAGE_PATH
                               ", /v1/check, " PROGRAM_EVENTS_PATH ", " AUTHZEN_PATH ", /healthz and /readyz");

@@ -16,12 +16,14 @@
 #include "base/worker_pool.h"
 
 struct agent_http;
+struct enforcement_point;
 
 struct agent_http_options {
     const char *address;               /* The listen address, in the format of listen.h. */
     const struct agent_config *config; /* Header names, allowed hosts and allowed callers. */
     struct agent_decider *decider;
     struct worker_pool *pool;
+    struct enforcement_point *point; /* For /readyz. */
 };
 
 /* Starts listening, and borrows everything in `options`. Fails with UNAVAILABLE. */

@@ -7,7 +7,6 @@
 #include "base/check.h"
 #include "client/agent/http/denial_page.h"
 #include "client/agent/limits.h"
-#include "client/point/point.h"
 #include "client/lib/text/value.h"
 #include "net/http1/http1_server.h"
 #include "proto/api/authzen.h"
@@ -67,10 +66,10 @@ enum MHD_Result http_respond_events(struct MHD_Connection *connection, MHD_Conte
     return http1_send(connection, MHD_HTTP_OK, "text/event-stream", NULL, 0, response);
 }
 
-enum MHD_Result http_respond_readiness(struct MHD_Connection *connection, struct lapse_guard *guard)
+enum MHD_Result http_respond_readiness(struct MHD_Connection *connection, struct enforcement_point *point)
 {
     char line[METRICS_READINESS_SIZE];
-    bool ready = point_is_ready(guard, line);
+    bool ready = point_is_ready(point, line);
     return http_respond_text(connection, ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, line);
 }
 

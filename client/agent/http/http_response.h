@@ -7,6 +7,7 @@
 
 #include "client/agent/http/decide.h"
 #include "client/agent/config/config.h"
+#include "client/point/point.h"
 
 enum MHD_Result http_respond_text(struct MHD_Connection *connection, unsigned status, const char *text);
 /* Sends {"code": "not_found", "message": ...}, as the node's JSON API does. The pairs of `status` and `code` are
@@ -32,7 +33,7 @@ enum MHD_Result http_respond_json(struct MHD_Connection *connection, const struc
 enum MHD_Result http_respond_evaluated(struct MHD_Connection *connection, const char *body);
 /* Returns the object that http_respond_json sends, or NULL if it cannot be created. The caller releases it. */
 json_t *http_respond_members(const struct agent_response *response);
-enum MHD_Result http_respond_readiness(struct MHD_Connection *connection, struct lapse_guard *guard);
+enum MHD_Result http_respond_readiness(struct MHD_Connection *connection, struct enforcement_point *point);
 
 /* Parses a check request. It has "subject", "resource" and "action", and optionally:
  * - "certificate" (PEM), or "spiffe_id" and "certificate_sha256" (hex)

@@ -1,22 +1,20 @@
 #include "client/integrations/mcp/advisory.h"
 
-#include <curl/curl.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "net/http_client.h"
+#include "client/integrations/mcp/http_probe.h"
 
-#define PROBE_TIMEOUT_MS 3000L
 #define PROBE_INTERVAL_MS (10 * 60 * 1000)
 #define PROBE_RETRY_MS 2000
 
 struct advisory_probe {
     uv_work_t work;
     uv_loop_t *loop;
-    const struct mcp_config *config; /* The worker reads only members that no reload changes. */
-    long status;                     /* HTTP status, or 0 if there was no response. */
+    const struct mcp_config *config;
+    long status; /* HTTP status, or 0 if there was no response. */
     int64_t due_ms;
     const char **found;
 };
@@ -37,39 +35,10 @@ const char *advisory_of_settings(const struct mcp_config *config)
                : NULL;
 }
 
-/* Only the status matters. */
-static size_t refuse_body(char *bytes, size_t size, size_t n, void *arg)
-{
-    (void)bytes, (void)size, (void)n, (void)arg;
-    return 0;
-}
-
 static void probe_server(uv_work_t *work)
 {
     struct advisory_probe *probe = CONTAINER_OF(work, struct advisory_probe, work);
-    struct curl_slist *headers = curl_slist_append(NULL, "Content-Type: application/json");
-    CURL *curl = curl_easy_init();
-    CHECK(curl != NULL && headers != NULL &&
-          curl_slist_append(headers, "Accept: application/json, text/event-stream") != NULL);
-    (void)curl_easy_setopt(curl, CURLOPT_URL, probe->config->url);
-    struct curl_slist *addresses;
-    (void)http_resolve_url(probe->config->url, 0, &addresses);
-    (void)curl_easy_setopt(curl, CURLOPT_RESOLVE, addresses);
-    (void)curl_easy_setopt(curl, CURLOPT_QUICK_EXIT, 1L); /* A slow lookup must not occupy the thread pool. */
-    (void)curl_easy_setopt(curl, CURLOPT_PROXY, "");
-    (void)curl_easy_setopt(curl, CURLOPT_USERAGENT, "lapse-probe");
-    (void)curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
-    (void)curl_easy_setopt(curl, CURLOPT_POSTFIELDS, "{\"jsonrpc\":\"2.0\",\"id\":0,\"method\":\"ping\"}");
-    (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, refuse_body);
-    (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, PROBE_TIMEOUT_MS);
-    (void)curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    http_set_ca_file(curl, probe->config->ca_file);
-    (void)curl_easy_perform(curl);
-    probe->status = 0;
-    (void)curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &probe->status);
-    curl_easy_cleanup(curl);
-    curl_slist_free_all(headers);
-    curl_slist_free_all(addresses);
+    probe->status = http_probe_send(probe->config, HTTP_PROBE_PING, NULL).status;
 }
 
 static void on_probed(uv_work_t *work, int ignored)

@@ -156,8 +156,19 @@ static void on_tick(struct enforcement_point *point)
     http_listener_tick(gateway->http_listener);
     if (gateway->stdio_server != NULL)
         stdio_server_tick(gateway->stdio_server);
-    if (gateway->probe != NULL && gateway->phase == SERVING)
+    if (gateway->http_upstream != NULL && gateway->phase == SERVING) {
         advisory_probe_tick(gateway->probe);
+        http_upstream_tick(gateway->http_upstream);
+    }
+}
+
+static void find_problems(struct enforcement_point *point, struct point_problems *problems)
+{
+    const struct gateway *gateway = gateway_of(point);
+    if (gateway->http_upstream != NULL)
+        http_upstream_add_problems(gateway->http_upstream, problems);
+    else if (gateway->stdio_server != NULL)
+        stdio_server_add_problems(gateway->stdio_server, problems);
 }
 
 static lapse_result reload_config(struct enforcement_point *point, struct buf *changed, struct buf *held,
@@ -259,6 +270,7 @@ static lapse_result start_point(struct gateway *gateway, bool accept_new_history
                       .stop = on_stop,
                       .tick = on_tick,
                       .tick_ms = 500,
+                      .find_problems = find_problems,
                       .metrics = write_metrics}};
     return point_begin(&gateway->point, &options, error);
 }

@@ -23,6 +23,7 @@
 #include <sys/socket.h>
 
 #include "base/check.h"
+#include "client/integrations/mcp/http_probe.h"
 #include "client/integrations/mcp/http_text.h"
 #include "client/integrations/mcp/limits.h"
 #include "net/http_client.h"
@@ -83,6 +84,7 @@ struct http_upstream {
     CURLM *multi;
     uv_timer_t timer;
     struct buf secret;
+    struct http_readiness *readiness;
     uint32_t n_links;
     bool has_logged_failure; /* The last failure was logged, and nothing has succeeded since. */
     void (*closed)(void *arg);
@@ -411,6 +413,8 @@ static void report_loss(struct transfer *transfer)
     if (transfer->stop == STOP_NONE && !server->has_logged_failure)
         log_warn("a call to the MCP server failed without a result", LOG_STR("error", reason));
     server->has_logged_failure |= transfer->stop == STOP_NONE;
+    if (transfer->stop == STOP_NONE)
+        http_readiness_note_failed_call(server->readiness);
     if (transfer->stop == STOP_NONE && transfer->in_session && !unsent)
         send_cancellation(transfer);
     mcp_server_stopped(transfer->call, unsent ? MCP_STOP_UNSENT : MCP_STOP_UNKNOWN, reason);
@@ -634,8 +638,20 @@ lapse_result http_upstream_new(uv_loop_t *loop, const struct mcp_config *config,
           curl_multi_setopt(created->multi, CURLMOPT_SOCKETDATA, created) == CURLM_OK &&
           curl_multi_setopt(created->multi, CURLMOPT_TIMERFUNCTION, on_curl_timer) == CURLM_OK &&
           curl_multi_setopt(created->multi, CURLMOPT_TIMERDATA, created) == CURLM_OK);
+    created->readiness = http_readiness_new(loop, config);
+    http_upstream_tick(created);
     *server = created;
     return lapse_ok();
+}
+
+void http_upstream_tick(struct http_upstream *server)
+{
+    http_readiness_tick(server->readiness, &server->secret);
+}
+
+void http_upstream_add_problems(const struct http_upstream *server, struct point_problems *problems)
+{
+    http_readiness_add_problems(server->readiness, problems);
 }
 
 void http_upstream_close(struct http_upstream *server, void (*closed)(void *arg), void *arg)
@@ -647,7 +663,9 @@ void http_upstream_close(struct http_upstream *server, void (*closed)(void *arg)
 
 void http_upstream_free(struct http_upstream *server)
 {
-    if (server != NULL)
-        buf_wipe(&server->secret);
+    if (server == NULL)
+        return;
+    http_readiness_free(server->readiness);
+    buf_wipe(&server->secret);
     free(server);
 }

@@ -25,6 +25,7 @@
  * cannot collide with it. */
 #define INITIALIZE_ID 0
 #define CAPACITY_POLL_MS 20
+#define EXIT_REASON_SIZE 80
 
 enum link_state { LINK_NONE, LINK_INITIALIZING, LINK_RUNNING, LINK_CANCELLING, LINK_KILLING };
 
@@ -42,6 +43,7 @@ struct process {
     struct link *link;
     uint64_t number; /* The number of the process's record (server_records.h). */
     struct server_supervisor_page *page;
+    bool has_output;
 };
 
 struct link {
@@ -70,6 +72,9 @@ struct stdio_server {
     uint64_t n_started;
     LIST_HEAD(, link) links;
     uint32_t n_processes;
+    /* Since the last output of a process: the first subject whose process exited without any output, or "", and how the
+     * process of another subject then did the same, or "". One AI agent's input may crash its own process. */
+    char failed_subject[LIMIT_SUBJECT + 1], start_failure[EXIT_REASON_SIZE];
     void (*done)(void *arg);
     void *done_arg;
 };
@@ -160,16 +165,25 @@ static void on_process_closed(uv_handle_t *handle)
     free_when_done(server);
 }
 
+static void note_failed_start(struct stdio_server *server, const char *subject, const char *reason)
+{
+    if (server->failed_subject[0] == '\0')
+        (void)snprintf(server->failed_subject, sizeof server->failed_subject, "%s", subject);
+    else if (strcmp(server->failed_subject, subject) != 0)
+        (void)snprintf(server->start_failure, sizeof server->start_failure, "%s", reason);
+}
+
 static void on_exit_of_supervisor(uv_process_t *handle, int64_t code, int signal)
 {
     struct process *process = CONTAINER_OF(handle, struct process, handle);
     struct link *link = process->link;
     const bool all_dead = process->page->all_dead;
-    char reason[80];
+    const bool is_unexpected = link->reason == NULL;
+    char reason[EXIT_REASON_SIZE];
     uv_close((uv_handle_t *)handle, on_process_closed);
     (void)snprintf(reason, sizeof reason, "the server process exited with code %d",
                    signal != 0 ? 128 + signal : (int)code);
-    if (link->reason == NULL) {
+    if (is_unexpected) {
         log_warn("the MCP server exited unexpectedly", LOG_STR("error", reason));
         /* Fail the waiting requests. Otherwise a server that cannot start would be restarted forever. */
         for (struct request *request = TAILQ_FIRST(&link->requests); request != NULL;
@@ -181,6 +195,9 @@ static void on_exit_of_supervisor(uv_process_t *handle, int64_t code, int signal
                   !all_dead              ? "some of the server's processes may still be running"
                   : link->reason != NULL ? link->reason
                                          : reason);
+    /* leave_process has read the remaining output. */
+    if (is_unexpected && !process->has_output && link->session != NULL)
+        note_failed_start(link->server, mcp_session_subject(link->session), reason);
 }
 
 /* --- Output of the process ---------------------------------------------------------------------------------------- */
@@ -190,6 +207,9 @@ static void on_line(void *arg, struct slice line)
     struct link *link = arg;
     json_t *message = link->state == LINK_INITIALIZING ? mcp_message_read(line) : NULL;
     json_t *id = json_object_get(message, "id");
+    if (link->process != NULL)
+        link->process->has_output = true;
+    link->server->failed_subject[0] = link->server->start_failure[0] = '\0';
     if (json_is_integer(id) && json_integer_value(id) == INITIALIZE_ID && json_object_get(message, "method") == NULL) {
         link->state = LINK_RUNNING;
         if (link->initialized != NULL)
@@ -583,6 +603,25 @@ void stdio_server_tick(struct stdio_server *server)
             update_supervisor_deadline(link);
         if (is_idle(link))
             evict_if_unused(link, clock_boot_ms());
+    }
+}
+
+void stdio_server_add_problems(const struct stdio_server *server, struct point_problems *problems)
+{
+    char problem[POINT_PROBLEM_SIZE] = "";
+    const char *command = server->arguments[1];
+    struct point_problems records = {0};
+    if (server->records->directory[0] != '\0')
+        point_problems_add_directory(&records, server->records->directory);
+    if (records.worst != POINT_SERVES) {
+        point_problems_add(problems, NULL, records.worst, records.text);
+    } else if (!program_exists(command)) {
+        cstr_append(problem, sizeof problem, "cannot start the MCP server: %s is missing or not executable", command);
+        point_problems_add(problems, NULL, POINT_SERVES_NOTHING, problem);
+    } else if (server->start_failure[0] != '\0') {
+        /* The gateway stays ready, because only the next call can show that the server starts again. */
+        cstr_append(problem, sizeof problem, "the MCP server fails at startup: %s", server->start_failure);
+        point_problems_add(problems, NULL, POINT_SERVES_PARTLY, problem);
     }
 }
 

@@ -23,6 +23,8 @@ struct stdio_server *stdio_server_new(struct enforcement_point *point, const str
                                       const struct server_records *records);
 /* Call it several times per lease. */
 void stdio_server_tick(struct stdio_server *server);
+/* Adds whether the gateway can start the server. */
+void stdio_server_add_problems(const struct stdio_server *server, struct point_problems *problems);
 /* Call it after the core has stopped. Calls `done` and frees the server as soon as all its processes have exited. */
 void stdio_server_close(struct stdio_server *server, void (*done)(void *arg), void *arg);
 

@@ -16,6 +16,7 @@
 #define RECONCILE_MS 60000
 #define RETRY_MS 1000
 #define USE_POLL_MS 5000 /* Interval between polls of the server's connections. */
+#define PROBE_MS 10000   /* Interval between checks that the server can give roles. */
 #define SLICE_MS 200     /* See database_must_yield. */
 /* The number of unverified accesses that fit into one report of the guard, with typical names and reasons. */
 #define REPORTED_MAX 32u
@@ -372,6 +373,63 @@ void database_process_notices(struct database *database)
     } while (notice != NULL);
 }
 
+/* --- Readiness ---------------------------------------------------------------------------------------------------- */
+
+static void set_service(struct database *database, enum point_service service, const char *problem)
+{
+    CHECK(pthread_mutex_lock(&database->lock) == 0);
+    database->service = service;
+    (void)snprintf(database->problem, sizeof database->problem, "%s", problem);
+    CHECK(pthread_mutex_unlock(&database->lock) == 0);
+}
+
+void database_add_problems(struct database *database, struct point_problems *problems)
+{
+    CHECK(pthread_mutex_lock(&database->lock) == 0);
+    point_problems_add(problems, database->config->name, database->service, database->problem);
+    CHECK(pthread_mutex_unlock(&database->lock) == 0);
+}
+
+struct role_probe {
+    bool has_fault;                   /* The current role has a fault. */
+    char problem[POINT_PROBLEM_SIZE]; /* The first fault of any role. */
+};
+
+static void on_role_fault(void *arg, const char *fault)
+{
+    struct role_probe *probe = arg;
+    probe->has_fault = true;
+    if (probe->problem[0] == '\0')
+        cstr_append(probe->problem, sizeof probe->problem, "%s", fault);
+}
+
+/* Checks whether the primary can give each role. Failures of give_role do not count, because they may concern only one
+ * account. */
+static void probe_if_due(struct database *database)
+{
+    const struct provisioner_database *config = database->config;
+    const struct servers *servers = &database->servers;
+    struct role_probe probe = {.has_fault = false};
+    struct lapse_error error;
+    lapse_result result = lapse_ok();
+    uint32_t n_working = 0;
+    if (clock_boot_us() < database->probe_us)
+        return;
+    for (uint32_t i = 0; i < config->n_roles && lapse_is_ok(result); i++) {
+        probe.has_fault = false;
+        result =
+            servers->kind->probe_role(servers_primary(servers), config->roles[i].name, on_role_fault, &probe, &error);
+        if (!lapse_is_ok(result))
+            on_role_fault(&probe, error.message);
+        n_working += !probe.has_fault;
+    }
+    if (n_working == config->n_roles)
+        set_service(database, POINT_SERVES, "");
+    else
+        set_service(database, n_working == 0 ? POINT_SERVES_NOTHING : POINT_SERVES_PARTLY, probe.problem);
+    database->probe_us = clock_boot_us() + PROBE_MS * 1000;
+}
+
 /* --- Reconciliation with the server ------------------------------------------------------------------------------- */
 
 static void schedule_removal(struct database *database, const struct server_access *at)
@@ -594,6 +652,9 @@ static bool reconcile_server(struct database *database)
         fenced.code == LAPSE_UNAVAILABLE
             ? fenced
             : database->servers.kind->list(servers_primary(&database->servers), on_listed, database, &error);
+    if (database->servers.kind->probe_role == NULL)
+        set_service(database, lapse_is_ok(result) ? POINT_SERVES : POINT_SERVES_NOTHING,
+                    lapse_is_ok(result) ? "" : error.message);
     if (lapse_is_ok(result) && !database->is_unsure && is_scanning && lapse_is_ok(fenced))
         advance_scan(database);
     origin_close(&database->origin);
@@ -778,6 +839,7 @@ static bool run_round(struct database *database)
     servers_save_records(&database->servers);
     complete_scan_if_verified(database);
     database->is_cleared = status.is_locked && !has_given(database);
+    probe_if_due(database);
     return done;
 }
 
@@ -800,7 +862,7 @@ static int wait_for_notification(struct database *database, uint32_t ms)
 static uint32_t pause_after(const struct database *database, bool had_changes, bool done)
 {
     int64_t due_us = database->use_us == 0 ? database->reconcile_us : min_i64(database->use_us, database->reconcile_us);
-    int64_t left_ms = (due_us - clock_boot_us()) / 1000;
+    int64_t left_ms = (min_i64(due_us, database->probe_us) - clock_boot_us()) / 1000;
     left_ms = database->stand_by_ms == 0 ? left_ms : min_i64(left_ms, database->stand_by_ms);
     return had_changes || !done || left_ms < RETRY_MS ? RETRY_MS : (uint32_t)left_ms;
 }
@@ -828,6 +890,8 @@ struct database *database_start(const struct database_options *options)
     TAILQ_INIT(&database->accesses);
     CHECK(pthread_mutex_init(&database->lock, NULL) == 0);
     clock_condition_init(&database->changed);
+    database->probe_us = database->servers.kind->probe_role == NULL ? INT64_MAX : 0;
+    set_service(database, POINT_SERVES_NOTHING, "the provisioner has not reached the database server yet");
     CHECK(pthread_create(&database->thread, NULL, run_thread, database) == 0);
     return database;
 }

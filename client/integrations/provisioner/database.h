@@ -19,6 +19,7 @@
 
 #include "client/integrations/provisioner/active_grants.h"
 #include "client/integrations/provisioner/servers.h"
+#include "client/point/problems.h"
 
 struct database;
 
@@ -46,6 +47,8 @@ void database_notify(struct database *database);
 void database_scan(struct database *database);
 /* Returns true once the point is locked, and its roles and their connections are removed. Any thread. */
 bool database_is_cleared(const struct database *database);
+/* Adds whether the server can give roles, as of the last probe. Any thread; it does not wait for the server. */
+void database_add_problems(struct database *database, struct point_problems *problems);
 /* The guard's callbacks for sessions that a database has begun. */
 void database_on_end_session(void *point, struct lapse_guard_session *session,
                              const struct lapse_guard_termination *ending);

@@ -68,10 +68,12 @@ struct database {
     struct database_options options;
     const struct provisioner_database *config;
     pthread_t thread;
-    pthread_mutex_t lock; /* Protects the next five members. */
+    pthread_mutex_t lock; /* Protects the members up to `problem`. */
     pthread_cond_t changed;
     STAILQ_HEAD(, database_notice) notices;
     bool needs_round, stops, wants_scan;
+    enum point_service service;
+    char problem[POINT_PROBLEM_SIZE];
     _Atomic(bool) is_cleared;
     /* Used only by the database's thread. */
     struct servers servers;
@@ -79,7 +81,7 @@ struct database {
     struct accesses accesses;
     struct active_grant *grants; /* A snapshot of the active grants, for the current round. */
     size_t n_grants;
-    int64_t started_us, reconcile_us, use_us;
+    int64_t started_us, reconcile_us, use_us, probe_us;
     uint64_t generation;  /* The generation of the servers at the last round. */
     uint32_t stand_by_ms; /* Maximum delay until the servers need the next round; 0: no limit. */
     enum database_scan_phase scan;

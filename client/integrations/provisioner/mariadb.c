@@ -927,7 +927,7 @@ static lapse_result check_read_access(struct server *server, server_fault_cb eac
                : lapse_ok();
 }
 
-static lapse_result check_role(struct server *server, const char *role, server_fault_cb each, void *arg,
+static lapse_result probe_role(struct server *server, const char *role, server_fault_cb each, void *arg,
                                struct lapse_error *error)
 {
     struct server_access access = {.deadline_ms = 0};
@@ -962,7 +962,7 @@ static lapse_result check_setup(struct server *server, server_fault_cb each, voi
     if (lapse_is_ok(result))
         result = check_read_access(server, each, arg, error);
     for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++)
-        result = check_role(server, server->database->roles[i].name, each, arg, error);
+        result = probe_role(server, server->database->roles[i].name, each, arg, error);
     for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++)
         result = check_leftovers(server, server->database->roles[i].name, each, arg, error);
     return result;
@@ -996,6 +996,7 @@ const struct server_kind server_mariadb = {
     .elsewhere = find_remaining_access,
     .list = list_accesses,
     .check = check_setup,
+    .probe_role = probe_role,
     .others = list_privileged_accounts,
     .close = close_server,
     .other_servers = other_servers,

@@ -934,18 +934,20 @@ static const char check_login[] =
     "configuration', rolname, "
     "rolname) FROM pg_roles WHERE rolname = current_user AND NOT rolcreaterole AND NOT rolsuper";
 
-/* From PostgreSQL 16, the creator of a role is a member that can administer the role but cannot use it. Only a
- * superuser could revoke that membership, so it is reported as standing access and not as a fault. Also from that
- * version, REVOKE removes only the membership from one grantor, which for a superuser is the bootstrap superuser (OID
- * 10). */
-static const char check_role[] =
+static const char check_grantable[] =
     "SELECT format('the role %I does not exist: CREATE ROLE %I; GRANT %I TO %I WITH ADMIN OPTION', $1::text, $1::text, "
     "$1::text, current_user) "
     "WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = $1) UNION ALL "
     "SELECT format('%I cannot grant the role %I to other accounts: GRANT %I TO %I WITH ADMIN OPTION', u.rolname, "
     "r.rolname, "
     "r.rolname, u.rolname) FROM pg_roles r, pg_roles u WHERE r.rolname = $1 AND u.rolname = current_user "
-    "AND NOT pg_has_role(u.oid, r.oid, 'MEMBER WITH ADMIN OPTION') UNION ALL "
+    "AND NOT pg_has_role(u.oid, r.oid, 'MEMBER WITH ADMIN OPTION')";
+
+/* From PostgreSQL 16, the creator of a role is a member that can administer the role but cannot use it. Only a
+ * superuser could revoke that membership, so it is reported as standing access and not as a fault. Also from that
+ * version, REVOKE removes only the membership from one grantor, which for a superuser is the bootstrap superuser (OID
+ * 10). */
+static const char check_members[] =
     "SELECT format('%I has the role %I permanently, granted by %I: REVOKE %I FROM %I%s', a.rolname, r.rolname, "
     "g.rolname, r.rolname, a.rolname, CASE WHEN j ? 'set_option' AND g.oid <> 10 THEN format(' GRANTED BY %I', "
     "g.rolname) END) "
@@ -965,6 +967,15 @@ static lapse_result report_rows(struct server *server, const char *sql, const ch
     return result;
 }
 
+static lapse_result probe_role(struct server *server, const char *role, server_fault_cb each, void *arg,
+                               struct lapse_error *error)
+{
+    static const char read_only[] = "SELECT 'the server is read-only, so it cannot grant roles' "
+                                    "WHERE current_setting('transaction_read_only')::bool";
+    const lapse_result result = report_rows(server, read_only, NULL, each, arg, error);
+    return lapse_is_ok(result) ? report_rows(server, check_grantable, role, each, arg, error) : result;
+}
+
 static lapse_result check_setup(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
     lapse_result result = report_rows(server, check_self, NULL, each, arg, error);
@@ -975,8 +986,11 @@ static lapse_result check_setup(struct server *server, server_fault_cb each, voi
     result = find_remaining_access(server, NULL, each, arg, error);
     if (lapse_is_ok(result) && server->database->login)
         result = report_rows(server, check_login, NULL, each, arg, error);
-    for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++)
-        result = report_rows(server, check_role, server->database->roles[i].name, each, arg, error);
+    for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++) {
+        result = report_rows(server, check_grantable, server->database->roles[i].name, each, arg, error);
+        if (lapse_is_ok(result))
+            result = report_rows(server, check_members, server->database->roles[i].name, each, arg, error);
+    }
     return result;
 }
 
@@ -1000,6 +1014,7 @@ const struct server_kind server_postgresql = {
     .are_gone = check_are_gone,
     .list = list_accesses,
     .check = check_setup,
+    .probe_role = probe_role,
     .others = list_privileged_accounts,
     .close = close_server,
     .stand_by = stand_by,

@@ -132,6 +132,13 @@ static void on_tick(struct enforcement_point *point)
     uv_stop(&point->loop);
 }
 
+static void find_problems(struct enforcement_point *point, struct point_problems *problems)
+{
+    const struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
+    for (uint32_t i = 0; i < provisioner->config->n_databases; i++)
+        database_add_problems(provisioner->databases[i], problems);
+}
+
 static void write_metrics(void *point, struct exposition *page)
 {
     scanners_write_metrics(CONTAINER_OF(point, struct provisioner, point)->scanners, LIMIT_PROVISIONER_DATABASES, page);
@@ -203,6 +210,7 @@ static lapse_result start_point(struct provisioner *provisioner, bool accept_new
                       .stop = on_stop,
                       .tick = on_tick,
                       .tick_ms = 500,
+                      .find_problems = find_problems,
                       .metrics = write_metrics}};
     lapse_result result = point_begin(&provisioner->point, &options, error);
     server_locations_free(&locations);

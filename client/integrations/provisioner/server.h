@@ -101,6 +101,10 @@ struct server_kind {
     lapse_result (*list)(struct server *server, server_access_cb each, void *arg, struct lapse_error *error);
     /* Reports problems that would prevent the provisioner from working, each with its fix. */
     lapse_result (*check)(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error);
+    /* Reports whether the server would refuse to give `role` to every account. It is cheap and changes nothing. NULL if
+     * only `list` can show that the server works. */
+    lapse_result (*probe_role)(struct server *server, const char *role, server_fault_cb each, void *arg,
+                               struct lapse_error *error);
     /* Lists the accounts that have privileges from outside Lapse, which `admit` refuses unless the configuration
      * assigns them to a subject. NULL if `admit` never refuses for that reason. */
     lapse_result (*others)(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error);

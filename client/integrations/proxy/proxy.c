@@ -287,6 +287,8 @@ static void on_tick(struct enforcement_point *point)
     for (uint32_t i = 0; i < proxy->n_watchdogs; i++) {
         session_host_renew_watchdog(&proxy->host, proxy->host.upstreams[i].watchdog);
         session_host_confirm(&proxy->host, &proxy->host.upstreams[i]);
+        login_probe_tick(proxy->host.upstreams[i].login_probe, &config_of(proxy)->databases[i],
+                         proxy->host.upstreams[i].logins);
     }
     session_host_tick(&proxy->host);
     statement_logs_tick(proxy->statement_logs);
@@ -297,6 +299,24 @@ static void on_tick(struct enforcement_point *point)
     if (proxy->watchdog_died && !proxy->host.draining) {
         stop_listening(proxy);
         session_end_all(&proxy->host, "the proxy is restarting; please reconnect");
+    }
+}
+
+/* Checks the conditions under which session_login.c rejects the sessions of all users. A proxy that has reached its
+ * limit of connections stays ready, because a load balancer would otherwise overload the other proxies. */
+static void find_problems(struct enforcement_point *point, struct point_problems *problems)
+{
+    const struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
+    for (uint32_t i = 0; i < proxy->n_watchdogs; i++) {
+        const struct proxy_upstream *upstream = &proxy->host.upstreams[i];
+        enum point_service service = POINT_SERVES_NOTHING;
+        struct statement_refusal refusal;
+        const char *problem;
+        if (upstream->log != NULL && !statement_log_is_available(upstream->log, &refusal))
+            problem = refusal.reason;
+        else if (watchdog_is_ready(upstream->watchdog, &problem))
+            service = login_probe_get_result(upstream->login_probe, &problem);
+        point_problems_add(problems, config_of(proxy)->databases[i].name, service, problem);
     }
 }
 
@@ -347,6 +367,7 @@ static lapse_result start_point(struct proxy *proxy, const struct proxy_config *
                       .stop = on_stop,
                       .tick = on_tick,
                       .tick_ms = 100,
+                      .find_problems = find_problems,
                       .metrics = write_metrics}};
     lapse_result result = point_begin(&proxy->point, &options, error);
     server_locations_free(&locations);
@@ -415,6 +436,7 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
         result = statement_logs_open(config, &proxy->statement_logs, error);
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++) {
         upstreams[i].logins = worker_pool_new(LIMIT_PROXY_LOGINS, LIMIT_AGENT_WAITING);
+        upstreams[i].login_probe = login_probe_new();
         upstreams[i].open_roles = open_roles_new();
         upstreams[i].log = statement_logs_get(proxy->statement_logs, i);
     }
@@ -428,6 +450,7 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
         watchdog_stop(upstreams[i].watchdog);
         worker_pool_end(upstreams[i].logins);
         worker_pool_free(upstreams[i].logins);
+        login_probe_free(upstreams[i].login_probe);
         scan_free(upstreams[i].scan);
         open_roles_free(upstreams[i].open_roles);
     }

@@ -19,6 +19,7 @@
 #include "base/worker_pool.h"
 #include "client/integrations/proxy/backend_file.h"
 #include "client/integrations/proxy/config.h"
+#include "client/integrations/proxy/login_probe.h"
 #include "client/integrations/proxy/open_roles.h"
 #include "client/integrations/proxy/statement_log.h"
 #include "client/integrations/proxy/watchdog.h"
@@ -33,6 +34,7 @@ struct proxy_upstream {
     struct watchdog *watchdog;
     struct statement_log *log; /* NULL if statements are not logged. */
     struct worker_pool *logins;
+    struct login_probe *login_probe;
     struct open_roles *open_roles;
     struct proxy_scan *scan;
 };

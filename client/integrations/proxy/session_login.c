@@ -142,6 +142,7 @@ void session_on_logged_in(struct proxy_session *session)
     } else if (session->failed) {
         log_warn("cannot log in to the database server", LOG_STR("database", session->database->name),
                  LOG_STR("role", session->role->name), LOG_STR("error", session->fault.message));
+        login_probe_request(session->upstream->login_probe);
         session_release_access(session, "login to the database server failed", NULL);
         session_refuse(session, "08001", session->fault.message,
                        "The proxy's operator can diagnose this with: lapse proxy --check");

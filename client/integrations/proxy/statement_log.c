@@ -85,14 +85,27 @@ static void describe_refusal(const struct statement_log *log, enum space_verdict
                     verdict == SPACE_LOW_FOR_USER ? " and your recent statements have used more than your share" : "");
 }
 
-static bool admit_user(struct statement_log *log, const struct statement_user *user, const char *name,
-                       struct statement_refusal *refusal)
+/* `user` is NULL for a user without usage. */
+static bool can_admit(struct statement_log *log, const struct statement_user *user, struct statement_refusal *refusal)
 {
     const bool is_writable = statement_log_is_writable(log);
     const enum space_verdict verdict = statement_space_decide(log->space, user, log->file.level);
     if (is_writable && verdict == SPACE_ADMITTED)
         return true;
     describe_refusal(log, verdict, refusal);
+    return false;
+}
+
+bool statement_log_is_available(struct statement_log *log, struct statement_refusal *refusal)
+{
+    return can_admit(log, NULL, refusal);
+}
+
+static bool admit_user(struct statement_log *log, const struct statement_user *user, const char *name,
+                       struct statement_refusal *refusal)
+{
+    if (can_admit(log, user, refusal))
+        return true;
     log->metrics[METRIC_REFUSALS]++;
     if (clock_boot_ms() >= log->warn_after_ms) {
         log->warn_after_ms = clock_boot_ms() + WARNING_INTERVAL_MS;
@@ -232,11 +245,10 @@ void statement_logs_tick(struct statement_logs *logs)
         struct statement_log *log = statement_logs_get(logs, i);
         if (log == NULL)
             continue;
-        const bool is_writable = statement_log_is_writable(log);
+        struct statement_refusal refusal;
+        log->metrics[METRIC_AVAILABLE] = statement_log_is_available(log, &refusal);
         const struct space_level level = log->file.level;
         statement_space_age(log->space, level, clock_boot_ms());
-        log->metrics[METRIC_AVAILABLE] =
-            is_writable && statement_space_decide(log->space, NULL, level) == SPACE_ADMITTED;
         log->metrics[METRIC_FREE] = level.free_bytes;
         log->metrics[METRIC_FLOOR] = level.floor_bytes;
     }

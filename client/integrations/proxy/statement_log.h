@@ -46,6 +46,8 @@ void statement_logs_write_metrics(const struct statement_logs *logs, struct expo
 
 /* Returns true if the principal `user` may start a session now. Otherwise fills `refusal`. */
 bool statement_log_admit(struct statement_log *log, const char *user, struct statement_refusal *refusal) LAPSE_MUST_USE;
+/* Returns true if the log admits at least those users who have written nothing recently. Otherwise fills `refusal`. */
+bool statement_log_is_available(struct statement_log *log, struct statement_refusal *refusal) LAPSE_MUST_USE;
 /* Returns true if the file accepts lines, regardless of the floor. */
 bool statement_log_is_writable(struct statement_log *log);
 

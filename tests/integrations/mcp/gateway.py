@@ -13,6 +13,7 @@ import urllib.request
 
 from tests.support.harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports, read_log
 
+DECIDING = 2  # A value of lapse_guard_state.
 NEW = "2026-07-28"
 META = {
     "io.modelcontextprotocol/protocolVersion": NEW,
@@ -75,7 +76,7 @@ class Gateway:
 
     def is_ready(self):
         with contextlib.suppress(OSError):  # The metrics port opens after the port for AI agents.
-            return self.metric("lapse_guard_ready")
+            return self.metric("lapse_guard_state") == DECIDING
 
     def log(self):
         return read_log(self.log_path, self.process)

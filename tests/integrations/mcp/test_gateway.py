@@ -838,11 +838,20 @@ class ServersWithTls(unittest.TestCase):
             grant, token = gateway.token()
             raw = Raw(gateway, token)
 
+            def accept_call():
+                """Closes the connections of the gateway's probes. Only a call offers just HTTP/1.1 in ALPN."""
+                while True:
+                    connection = port.accept()[0]
+                    with contextlib.suppress(ConnectionError):
+                        if b"\x00\x09\x08http/1.1" in connection.recv(4096, socket.MSG_PEEK):
+                            return connection
+                    connection.close()
+
             def received_by_server(shown, before_the_handshake=lambda: None):
                 call, context = raw.begin(call_of(raw, "drop_db")), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
                 context.load_cert_chain(*cluster.pki.files(shown)[:2])
                 arrived = b""
-                with port.accept()[0] as connection, contextlib.suppress(OSError):
+                with accept_call() as connection, contextlib.suppress(OSError):
                     before_the_handshake()
                     with context.wrap_socket(connection, server_side=True) as secured:
                         while b"drop_db" not in arrived and (more := secured.recv(4096)):

@@ -43,7 +43,7 @@ static struct agent_http *listen_at(const char *address)
 {
     struct lapse_error error;
     struct agent_http *made = NULL;
-    const struct agent_http_options options = {address, &config, decider, pool};
+    const struct agent_http_options options = {address, &config, decider, pool, &point};
     expect(lapse_is_ok(agent_http_start(&options, &made, &error)), "%s", error.message);
     return made;
 }
@@ -715,6 +715,30 @@ Test(agent_http, readiness_follows_the_state_of_the_guard)
     assert_says(ask_at(agent_http_port(http), "GET /healthz HTTP/1.1\r\n" END), "HTTP/1.1 200 ");
 }
 
+Test(agent_http, a_point_is_ready_while_it_can_serve_at_one_resource)
+{
+    point_problems_add(&point.problems, "orders", POINT_SERVES_PARTLY, "one role fails");
+    point_problems_add(&point.problems, "billing", POINT_SERVES_NOTHING, "the server is down");
+    const char *response = ask_at(point.metrics.port, "GET /readyz HTTP/1.1\r\n" END);
+    assert_says(response, "HTTP/1.1 200 ");
+    assert_says(response, "ready, with a problem: billing: the server is down");
+
+    point.problems = (struct point_problems){0};
+    point_problems_add_directory(&point.problems, "/dev/null/sessions");
+    response = ask_at(agent_http_port(http), "GET /readyz HTTP/1.1\r\n" END);
+    assert_says(response, "HTTP/1.1 503 ");
+    assert_says(response, "cannot record new sessions in /dev/null/sessions");
+    assert_says(ask_at(point.metrics.port, "GET /metrics HTTP/1.1\r\n" END), "lapse_guard_ready 0\n");
+    assert_says(ask_at(point.metrics.port, "GET /healthz HTTP/1.1\r\n" END), "HTTP/1.1 200 ");
+}
+
+Test(agent_http, a_stopping_point_is_not_ready_but_raises_no_alert)
+{
+    point.is_stopping = true;
+    assert_says(ask_at(point.metrics.port, "GET /readyz HTTP/1.1\r\n" END), "HTTP/1.1 503 ");
+    assert_says(ask_at(point.metrics.port, "GET /metrics HTTP/1.1\r\n" END), "lapse_guard_ready 1\n");
+}
+
 Test(agent_http, metrics_count_decisions_by_reason)
 {
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
@@ -762,7 +786,7 @@ Test(agent_http, a_unix_socket_is_for_its_owner_and_group_and_outlives_a_crash)
     expect_eq(stat(at.sun_path, &there), 0);
     expect_eq(there.st_mode & 0777, 0660);
     struct agent_http *second = NULL;
-    const struct agent_http_options options = {address, &config, decider, pool};
+    const struct agent_http_options options = {address, &config, decider, pool, &point};
     expect_eq(agent_http_start(&options, &second, &error).code, LAPSE_UNAVAILABLE);
     assert_says(error.message, "another process listens there");
     int fd = socket(AF_UNIX, SOCK_STREAM, 0);

@@ -29,7 +29,7 @@ static char directory[] = "/tmp/lapse-programs-XXXXXX";
 static void start_agent(void)
 {
     struct lapse_error error;
-    const struct agent_http_options options = {"127.0.0.1:0", &config, NULL, NULL};
+    const struct agent_http_options options = {.address = "127.0.0.1:0", .config = &config};
     log_setup(LOG_ERROR, LOG_TEXT, STDERR_FILENO);
     guard.n_scans = 0;
     decider = agent_decider_new(&guard, &counters, &config.maps);
