@@ -616,3 +616,156 @@ tests:
       - expr: 'count(ALERTS{alertname="LapseGatewayFull",alertstate="firing"})'
         eval_time: 15m
         exp_samples: [{labels: '{}', value: 1}]
+
+  # One of two clusters disappears from service discovery.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="lapse-nodes",cluster="prod",instance="node1"}', values: 1x9 stale}
+      - {series: 'up{job="lapse-nodes",cluster="test",instance="node2"}', values: 1x70}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseClusterMissing",alertstate="firing"})'
+        eval_time: 11m
+      - expr: 'count by (cluster) (ALERTS{alertname="LapseClusterMissing",alertstate="firing"})'
+        eval_time: 12m
+        exp_samples: [{labels: '{cluster="prod"}', value: 1}]
+      - expr: 'count by (cluster) (ALERTS{alertname="LapseClusterMissing",alertstate="firing"})'
+        eval_time: 60m
+        exp_samples: [{labels: '{cluster="prod"}', value: 1}]
+
+  # The pods of a new Helm release never start.
+  - interval: 1m
+    input_series:
+      - {series: 'cluster:lapse_expected:info{cluster="prod"}', values: _x10 1x60}
+      - {series: 'up{job="lapse-nodes",cluster="test",instance="node2"}', values: 1x70}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseClusterMissing",alertstate="firing"})'
+        eval_time: 11m
+      - expr: 'count by (cluster) (ALERTS{alertname="LapseClusterMissing",alertstate="firing"})'
+        eval_time: 12m
+        exp_samples: [{labels: '{cluster="prod"}', value: 1}]
+
+  # Prometheus has never had a target for a node.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="node-exporter"}', values: 1x70}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseClusterMissing",alertstate="firing"})'
+        eval_time: 1m
+      - expr: 'count(ALERTS{alertname="LapseClusterMissing",alertstate="firing"})'
+        eval_time: 2m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  # Node 2 is down from minute 5, which LapseNodeDown covers, and its target disappears in minute 10.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="lapse-nodes",cluster="prod",instance="node1"}', values: 1x70}
+      - {series: 'lapse_member_local{cluster="prod",instance="node1",member="1"}', values: 1x70}
+      - {series: 'lapse_member_local{cluster="prod",instance="node1",member="2"}', values: 0x70}
+      - {series: 'up{job="lapse-nodes",cluster="prod",instance="node2"}', values: 1x4 0x4 stale}
+      - {series: 'lapse_member_local{cluster="prod",instance="node2",member="1"}', values: 0x4 stale}
+      - {series: 'lapse_member_local{cluster="prod",instance="node2",member="2"}', values: 1x4 stale}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseNodeMissing",alertstate="firing"})'
+        eval_time: 11m
+      - expr: 'count by (member) (ALERTS{alertname="LapseNodeMissing",alertstate="firing"})'
+        eval_time: 12m
+        exp_samples: [{labels: '{member="2"}', value: 1}]
+
+  # The alert continues when the cluster deregisters the silent point.
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_ready{instance="node1"}', values: 1x70}
+      - {series: 'lapse_ready{instance="node2"}', values: 0x70}
+      - {series: 'lapse_point_unhealthy{instance="node2",point="stale",condition="silent"}', values: 1x70}
+      - {series: 'lapse_points_silent{instance="node1"}', values: 0x9 1 0x60}
+      - {series: 'lapse_point_unhealthy{instance="node1",point="web",condition="silent"}', values: _x10 1 stale}
+      - {series: 'lapse_point_unhealthy{instance="node1",point="web",condition="lost"}', values: _x11 1x59}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapsePointSilent",alertstate="firing"})'
+        eval_time: 11m
+      - expr: 'count by (point) (ALERTS{alertname="LapsePointSilent",alertstate="firing"})'
+        eval_time: 12m
+        exp_samples: [{labels: '{point="web"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_ready{instance="node1"}', values: 1x70}
+      - {series: 'lapse_ready{instance="node2"}', values: 0x70}
+      - {series: 'lapse_point_unhealthy{instance="node2",point="stale",condition="not_serving"}', values: 1x70}
+      - {series: 'lapse_points_not_serving{instance="node1"}', values: 0x9 1x60}
+      - {series: 'lapse_point_unhealthy{instance="node1",point="web",condition="not_serving"}', values: _x10 1x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapsePointCannotServe",alertstate="firing"})'
+        eval_time: 10m
+      - expr: 'count by (point) (ALERTS{alertname="LapsePointCannotServe",alertstate="firing"})'
+        eval_time: 11m
+        exp_samples: [{labels: '{point="web"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_admin_roles_expired{instance="node1"}', values: 0x9 1x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseRolesExpired",alertstate="firing"})'
+        eval_time: 14m
+      - expr: 'count(ALERTS{alertname="LapseRolesExpired",alertstate="firing"})'
+        eval_time: 15m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_limit_used{instance="node1",limit="locks"}', values: 79x9 80x60}
+      - {series: 'lapse_limit_max{instance="node1",limit="locks"}', values: 100x70}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseLimitNearlyReached",alertstate="firing"})'
+        eval_time: 14m
+      - expr: 'count by (limit) (ALERTS{alertname="LapseLimitNearlyReached",alertstate="firing"})'
+        eval_time: 15m
+        exp_samples: [{labels: '{limit="locks"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_limit_used{instance="node1",limit="locks"}', values: 99x9 100x60}
+      - {series: 'lapse_limit_max{instance="node1",limit="locks"}', values: 100x70}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseLimitReached",alertstate="firing"})'
+        eval_time: 14m
+      - expr: 'count by (limit) (ALERTS{alertname="LapseLimitReached",alertstate="firing"})'
+        eval_time: 15m
+        exp_samples: [{labels: '{limit="locks"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_certificate_remaining_seconds{instance="node1"}', values: 259200x9 259199x60}
+      - {series: 'lapse_ca_certificate_remaining_seconds{instance="node1"}', values: 9000000x70}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseCertificateExpiryImminent",alertstate="firing"})'
+        eval_time: 14m
+      - expr: 'count(ALERTS{alertname="LapseCertificateExpiryImminent",alertstate="firing"})'
+        eval_time: 15m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  # The runbook link uses the installed documentation, unless the external label is set.
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_disk_low{instance="node1"}', values: 1x1}
+    alert_rule_test:
+      - alertname: LapseDiskLow
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {instance: node1, severity: warning}
+            exp_annotations:
+              summary: This node's disk is nearly full. If most nodes are affected, the cluster rejects new grants.
+              runbook_url: file:///usr/share/doc/lapse-doc/html/operations/alerts.html#lapsedisklow
+
+  - interval: 1m
+    external_labels: {lapse_docs_url: 'https://docs.example.org/lapse'}
+    input_series:
+      - {series: 'lapse_disk_low{instance="node1"}', values: 1x1}
+    alert_rule_test:
+      - alertname: LapseDiskLow
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {instance: node1, severity: warning}
+            exp_annotations:
+              summary: This node's disk is nearly full. If most nodes are affected, the cluster rejects new grants.
+              runbook_url: https://docs.example.org/lapse/operations/alerts.html#lapsedisklow

@@ -229,7 +229,8 @@ static void publish_metrics(const struct core *core)
                                     .values = {[MEMBER_METRIC_SYNC] = (double)member->sync_us / 1e6,
                                                [MEMBER_METRIC_PAUSE] = member->health.pause_ms / 1e3,
                                                [MEMBER_METRIC_ROUND_TRIP] = (double)member->round_trip_us / 1e6,
-                                               [MEMBER_METRIC_LAG] = (double)member->lag_entries}};
+                                               [MEMBER_METRIC_LAG] = (double)member->lag_entries,
+                                               [MEMBER_METRIC_LOCAL] = member->id == core->config.node_id}};
     }
     member_metrics_set(members, diagnosis.n_members);
 }

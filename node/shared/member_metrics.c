@@ -22,6 +22,7 @@ static const struct {
                              "Longest pause of the member's event loop in the last ten seconds"},
     [MEMBER_METRIC_ROUND_TRIP] = {"lapse_member_round_trip_seconds", "Shortest recent round trip to the member"},
     [MEMBER_METRIC_LAG] = {"lapse_member_lag_entries", "Number of committed log entries that the member lacks"},
+    [MEMBER_METRIC_LOCAL] = {"lapse_member_local", "1 if the member is this node, and 0 for the other members"},
 };
 
 void member_metrics_set(const struct member_metrics *members, uint32_t n)

@@ -12,13 +12,14 @@ enum member_metric {
     MEMBER_METRIC_PAUSE,
     MEMBER_METRIC_ROUND_TRIP,
     MEMBER_METRIC_LAG,
+    MEMBER_METRIC_LOCAL,
     MEMBER_METRICS
 };
 
 struct member_metrics {
     uint64_t id;
     const char *condition;         /* A static string, which is empty for a healthy member. */
-    double values[MEMBER_METRICS]; /* In seconds, except for the lag, which is in entries. */
+    double values[MEMBER_METRICS]; /* Durations are in seconds, and the lag is in entries. */
 };
 
 /* Only a few points are named, so that an outage of a large fleet creates few time series. */

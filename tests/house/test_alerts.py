@@ -9,13 +9,13 @@ import tempfile
 import pytest
 
 from tests.support.harness import ROOT
-from tests.support.monitoring import ALERT, ALERTS, MONITORING, TESTS
+from tests.support.monitoring import ALERT, ALERTS, DOCS_URL, MONITORING, TESTS
 
 pytestmark = pytest.mark.skipif(shutil.which("promtool") is None, reason="there is no promtool: install prometheus")
 
 THRESHOLD = re.compile(r"(expr: .+ (?:<|>|>=) )(-?\d+)$", re.M)
 WAIT = re.compile(r"(for: )(\d+)(?=m$)", re.M)
-RUNBOOK = re.compile(r"runbook: ([^#\n]+)#(.+)")
+RUNBOOK = re.compile(rf"runbook_url: '{re.escape(DOCS_URL)}/([^#\n]+)\.html#(.+)'")
 
 
 def promtool(*args, where=MONITORING):
@@ -75,7 +75,7 @@ def anchors(document):
 
 
 def test_the_runbook_of_each_alert_exists(alerts):
-    runbooks = RUNBOOK.findall(alerts)
+    runbooks = [(f"docs/{page}.md", anchor) for page, anchor in RUNBOOK.findall(alerts)]
     assert len(runbooks) == alerts.count("- alert:"), "an alert has no runbook"
     missing = [f"{document}#{anchor}" for document, anchor in runbooks if anchor not in anchors(document)]
     assert not missing, f"no such section: {', '.join(missing)}"

@@ -402,6 +402,21 @@ class Rendering(unittest.TestCase):
             yaml.dump(rules, file)
             run("promtool", "check", "rules", file.name)
 
+    def test_every_runbook_link_starts_with_the_configured_address(self):
+        objects = render("monitoring.enabled=true", "monitoring.docsUrl=https://docs.example.org/lapse/")
+        for group in objects["PrometheusRule", "lapse-alerts"]["spec"]["groups"]:
+            for rule in group["rules"]:
+                self.assertEqual(
+                    rule["annotations"]["runbook_url"],
+                    f"https://docs.example.org/lapse/operations/alerts.html#{rule['alert'].lower()}",
+                )
+
+    def test_a_release_without_alerts_still_declares_that_its_cluster_is_expected(self):
+        objects = render("monitoring.enabled=true", "monitoring.alerts=false")
+        (rule,) = objects["PrometheusRule", "lapse-expected"]["spec"]["groups"][0]["rules"]
+        self.assertEqual(rule["labels"], {"cluster": "lapse"})
+        self.assertIn(f"or {rule['record']})", (ROOT / "dist/monitoring/lapse-alerts.yml").read_text())
+
 
 class Installation(unittest.TestCase):
     @classmethod

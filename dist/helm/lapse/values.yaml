@@ -127,6 +127,8 @@ monitoring:
   enabled: false
   # Also creates a PrometheusRule with the alerts. The rules cover all clusters, so one release per Prometheus is sufficient.
   alerts: true
+  # The address of your copy of the documentation, such as https://docs.example.org/lapse, for the runbook links of the alerts.
+  docsUrl: ""
   # The labels by which your Prometheus selects these objects.
   labels: {}
 

@@ -3,6 +3,8 @@
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
+  # The address of your copy of the documentation, for the runbook links of the alerts.
+  # external_labels: {lapse_docs_url: "https://docs.example.org/lapse"}
 
 rule_files:
   - lapse-alerts.yml

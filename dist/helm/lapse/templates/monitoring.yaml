@@ -37,11 +37,27 @@ spec:
     - port: lapse-metrics
       {{- include "lapse.scrape" (list $ "lapse-points") | nindent 6 }}
 {{- end }}
+---
+# LapseClusterMissing fires while a cluster with this series has no pod.
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata: {{- include "lapse.monitoringMetadata" (list . "expected") | nindent 2 }}
+spec:
+  groups:
+    - name: lapse-expected
+      rules:
+        - record: cluster:lapse_expected:info
+          expr: vector(1)
+          labels: {cluster: {{ .Release.Name | quote }}}
 {{- if .Values.monitoring.alerts }}
+{{- $rules := .Files.Get "files/lapse-alerts.yml" }}
+{{- with .Values.monitoring.docsUrl }}
+{{- $rules = replace `{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}` (trimSuffix "/" .) $rules }}
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata: {{- include "lapse.monitoringMetadata" (list . "alerts") | nindent 2 }}
-spec: {{- .Files.Get "files/lapse-alerts.yml" | nindent 2 }}
+spec: {{- $rules | nindent 2 }}
 {{- end }}
 {{- end }}
