@@ -37,6 +37,7 @@ suite proxies    --all   'root build'  'Conformance of the current Caddy and Tra
 suite upgrade    --all   'root build npm' 'A rolling upgrade from the previous release, and a rollback' tests/releases/upgrade.sh
 suite threads    --all   'build'       'Real nodes under ThreadSanitizer' tests/e2e/cluster/test_threads.sh
 suite monitoring --all   'build'       'Alerts and dashboard queries in a real Prometheus' tests/integrations/common/test_monitoring.py
+suite health     --all   'root build'  'What the status displays and alerts report for each injected fault' tests/integrations/common/health/run.sh
 suite console    --all   'build npm'   'The console in Chromium' tests/integrations/console/pages/run.sh
 suite login      --all   'build npm'   'Logins with Chromium and two OpenID providers' tests/integrations/proxy/login_providers/run.sh
 suite gateway    --all   'root build npm' 'Single sign-on to Prometheus, with oauth2-proxy and Caddy on PATH' tests/integrations/console/gateway/run.sh

@@ -10,7 +10,6 @@ import shutil
 import subprocess
 import sys
 import types
-import urllib.parse
 
 import pytest
 
@@ -18,11 +17,11 @@ from tests.integrations.mcp.gateway import Gateway
 from tests.integrations.proxy.database_proxy import SCHEMA, Proxy
 from tests.support.documents import block
 from tests.support.harness import LAPSE, Cluster, eventually, free_ports
-from tests.support.monitoring import ALERT, ALERTS, MONITORING
+from tests.support.monitoring import ALERT, ALERTS, MONITORING, Prometheus
 from tests.support.point import Point
 from tests.integrations.common.postgres import Postgres
 from tests.integrations.probe.prober import Prober, Web
-from tests.support.proxies import Process, fetch, shipped
+from tests.support.proxies import Process, shipped
 
 pytestmark = [
     pytest.mark.external,
@@ -32,11 +31,10 @@ pytestmark = [
 RESOURCE = "db/prod/orders"
 
 
-class Prometheus(Process):
+class ShippedPrometheus(Prometheus):
     """Runs Prometheus with the shipped configuration. Only addresses and intervals are changed."""
 
     def __init__(self, cluster, point_ports, prober_port):
-        self.port = free_ports(1)[0]
         config, nodes = cluster.dir / "prometheus.yml", [f"127.0.0.1:{node.http_port}" for node in cluster.nodes]
         config.write_text(
             shipped(
@@ -52,25 +50,7 @@ class Prometheus(Process):
                 },
             )
         )
-        super().__init__(
-            "prometheus",
-            cluster.dir,
-            "prometheus",
-            f"--config.file={config}",
-            "--log.level=warn",
-            f"--storage.tsdb.path={cluster.dir}/prometheus",
-            f"--web.listen-address=127.0.0.1:{self.port}",
-        )
-
-    def query(self, expression):
-        """Returns (labels, value) for each sample. It omits NaN, which is the quantile of an empty histogram."""
-        status, _, body = fetch(self.port, "/api/v1/query?" + urllib.parse.urlencode({"query": expression}))
-        assert status in (0, 200, 503), f"{expression}: {body}"  # 0 and 503 occur during startup.
-        samples = json.loads(body)["data"]["result"] if status == 200 else []
-        return [(sample["metric"], float(sample["value"][1])) for sample in samples if sample["value"][1] != "NaN"]
-
-    def number(self, expression):
-        return next((value for _, value in self.query(expression)), 0)
+        super().__init__("prometheus", config)
 
     def wait_scraped(self, targets, times):
         """Waits until all `targets` targets are up and have been scraped `times` more times."""
@@ -187,7 +167,7 @@ def check_on_cluster(queries):
         (metrics_port,) = free_ports(1)
         tester, database = prober(cluster, at_the_end), proxy(cluster, at_the_end)
         gateway = at_the_end.enter_context(Gateway(cluster, "idle", ["cat"], lease_ms=3000))
-        prometheus = Prometheus(
+        prometheus = ShippedPrometheus(
             cluster, (metrics_port, database.metrics_port, gateway.metrics_port), tester.metrics_port
         )
         for process in (agent(cluster, metrics_port), database, tester, prometheus):
