@@ -23,7 +23,7 @@ lease_sources = [lease_frame_sources, files(
 node_deps = [proto_dep, json_dep, authzen_dep, replica_dep, https_dep, notify_dep, cjose_dep, http_client_dep, sqlite_dep, jemalloc_dep, threads_dep]
 node_lib = static_library('lapse-node', lease_sources, audit_codecs,
   files(
-    'shared/call_metrics.c', 'shared/expiry.c', 'shared/paced_queue.c', 'shared/forced_exit.c', 'shared/heap.c', 'shared/mailbox.c', 'shared/member_metrics.c', 'shared/memory.c', 'shared/metrics.c', 'shared/ring.c',
+    'shared/call_metrics.c', 'shared/expiry.c', 'shared/paced_queue.c', 'shared/forced_exit.c', 'shared/heap.c', 'shared/limit_metrics.c', 'shared/mailbox.c', 'shared/member_metrics.c', 'shared/memory.c', 'shared/metrics.c', 'shared/ring.c',
     'shared/side_file.c'),
   files(
     'config/bootstrap.c', 'config/config.c', 'config/config_check.c', 'config/config_value.c', 'config/auxiliary_config.c'),

@@ -46,7 +46,7 @@ store_sources = [
     'operations/apply.c', 'operations/apply_advance.c', 'operations/apply_approve.c', 'operations/apply_end.c',
     'operations/apply_request.c', 'operations/apply_roles.c', 'operations/binding.c', 'operations/change_sets.c',
     'operations/command_needs.c', 'operations/command_table.c', 'operations/command_validate.c', 'operations/decision.c',
-    'operations/known_names.c', 'operations/object_kinds.c', 'operations/offers.c', 'operations/points.c',
+    'operations/known_names.c', 'operations/limit_usage.c', 'operations/object_kinds.c', 'operations/offers.c', 'operations/points.c',
     'operations/presenters.c', 'operations/query.c', 'operations/remaining_access.c', 'operations/store.c',
     'operations/waiting.c'),
   files(

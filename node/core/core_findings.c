@@ -12,6 +12,7 @@
 #include "proto/command/levels.h"
 #include "proto/policy/admin_roles.h"
 #include "store/exposures.h"
+#include "store/limit_usage.h"
 
 #define HOUR_MS (INT64_C(3600) * 1000)
 #define DAY_MS (24 * HOUR_MS)
@@ -165,6 +166,17 @@ static void check_backups(struct collector *collector)
     else if (collector->time_ms - last_ms > BACKUP_OLD_MS)
         findings_add(collector->findings, FINDING_BACKUP_OLD, FINDING_WARNING, "",
                      "the newest stored backup is too old (%s)", format_duration(collector->time_ms - last_ms).text);
+}
+
+static void check_limits(struct collector *collector)
+{
+    struct store_limit limits[STORE_LIMITS];
+    store_list_limits(collector->store, limits);
+    for (const struct store_limit *row = limits; row < limits + STORE_LIMITS; row++)
+        if (row->usage.used * UINT64_C(100) >= row->usage.limit * (uint64_t)STORE_LIMIT_WARNING_PERCENT)
+            findings_add(&collector->restricted, FINDING_LIMIT_USED,
+                         row->usage.used >= row->usage.limit ? FINDING_CRITICAL : FINDING_WARNING, row->name,
+                         "the cluster uses %u of %u %s", row->usage.used, row->usage.limit, row->name);
 }
 
 static void check_cluster(struct collector *collector)
@@ -372,6 +384,7 @@ void core_findings_collect(struct core_call *call, const struct diagnosis *diagn
     check_node_certificates(&collector);
     check_versions(&collector);
     check_backups(&collector);
+    check_limits(&collector);
     check_exposures(&collector);
     check_revocations(&collector);
     check_points(&collector);

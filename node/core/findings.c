@@ -61,6 +61,8 @@ const struct finding_spec finding_specs[FINDING_KINDS] = {
     [FINDING_ROLE_EXPIRED] = {"role_expired", "role",
         "Another operator must assign the role again with `lapse cluster roles set`, or confirm its removal: "
         DOCS "monitoring.md#expired-roles"},
+    [FINDING_LIMIT_USED] = {"limit_used", "limit",
+        "Remove unneeded entries: " DOCS "alerts.md#lapselimitnearlyreached"},
     [FINDING_BACKUP_MISSING] = {"backup_missing", "backup",
         "Schedule a nightly backup: " DOCS "backup.md"},
     [FINDING_BACKUP_OLD] = {"backup_old", "backup",

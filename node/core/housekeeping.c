@@ -9,8 +9,10 @@
 #include "node/core/core_lease.h"
 #include "node/core/core_refusals.h"
 #include "node/core/core_uses.h"
+#include "node/shared/limit_metrics.h"
 #include "node/shared/metrics.h"
 #include "proto/api/health.h"
+#include "store/limit_usage.h"
 
 #define HOUSEKEEPING_MS 100
 _Static_assert(HOUSEKEEPING_MS == HEALTH_ROUND_MS, "each round of housekeeping is a round of core_health.c");
@@ -150,6 +152,13 @@ static void set_gauges(struct core *core)
     core_audit_set_gauges(core);
 }
 
+static void set_limit_gauges(const struct core *core)
+{
+    struct store_limit limits[STORE_LIMITS];
+    store_list_limits(replica_store(core->replica), limits);
+    limit_metrics_set(limits);
+}
+
 bool core_is_leader(const struct core *core)
 {
     struct replica_status status;
@@ -194,6 +203,7 @@ static void on_housekeeping(uv_timer_t *timer)
     if (closely) {
         log_check_free_space(core->log);
         core_certificates_check(core);
+        set_limit_gauges(core);
     }
     bool low = log_is_low_on_space(core->log) || core_audit_is_full(core);
     set_gauges(core);

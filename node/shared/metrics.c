@@ -2,6 +2,7 @@
 
 #include "base/exposition.h"
 #include "node/shared/call_metrics.h"
+#include "node/shared/limit_metrics.h"
 #include "node/shared/member_metrics.h"
 #include "raft/log/log.h"
 
@@ -53,6 +54,7 @@ lapse_result metrics_render(struct buf *out)
     exposition_metric(&page, "lapse_log_sync_seconds", "histogram", "Duration of syncing the Raft log to disk");
     exposition_histogram(&page, "lapse_log_sync_seconds", "", &log_sync_times, 10);
     member_metrics_write(&page);
+    limit_metrics_write(&page);
     call_metrics_write(&page);
     exposition_process(&page, LAPSE_VERSION);
     return exposition_end(&page);

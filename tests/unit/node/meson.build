@@ -23,11 +23,13 @@ unit_programs += {
   'core-barrier': [files(
     '../../../node/core/core_barrier.c', '../../../node/core/core_barrier_response.c',
     '../../../node/core/core_call_memory.c', '../../../node/shared/call_metrics.c', '../../../node/shared/mailbox.c',
+    '../../../node/shared/limit_metrics.c',
     '../../../node/shared/member_metrics.c', '../../../node/shared/metrics.c',
     'core/test_core_barrier.c') + store_fixture,
     [proto_dep, replica_dep, threads_dep], '-DLAPSE_VERSION="test"'],
   'core-point': [files(
     '../../../node/core/core_point.c', '../../../node/shared/call_metrics.c', '../../../node/shared/mailbox.c',
+    '../../../node/shared/limit_metrics.c',
     '../../../node/shared/member_metrics.c', '../../../node/shared/metrics.c', '../../../node/shared/renewal_gate.c',
     'core/test_core_point.c'), [proto_dep, replica_dep, threads_dep], '-DLAPSE_VERSION="test"'],
 }

@@ -6,6 +6,7 @@
 #include "proto/model.h"
 #include "store/changes/objects.h"
 #include "store/lifecycle/limits.h"
+#include "store/limit_usage.h"
 #include "store/limits.h"
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/groups.h"
@@ -694,4 +695,37 @@ Test(store_leavers, operators_manage_scim_clients_and_only_the_cluster_submits_t
     expect_refused(store, put_command(store, (struct scim_resource){name_of("Users", 2), slice_str("dEV1")}),
                    LAPSE_ALREADY_EXISTS, "userName");
     points_finish(store);
+}
+
+static struct store_usage usage_of(const struct store *store, const char *name)
+{
+    struct store_limit limits[STORE_LIMITS];
+    uint32_t i = 0;
+    store_list_limits(store, limits);
+    while (strcmp(limits[i].name, name) != 0)
+        CHECK(++i < STORE_LIMITS);
+    return limits[i].usage;
+}
+
+Test(store_leavers, the_usage_of_a_shared_table_is_that_of_the_fullest_share)
+{
+    struct store *store = store_with_sender();
+    expect_eq(usage_of(store, "scim_resources").limit, LIMIT_SCIM_RESOURCES / 2);
+    fixture_must(store, put_sender("contractors", "corp", 2), T0);
+    for (unsigned i = 1; i <= 2; i++) {
+        char name[SCIM_NAME_SIZE];
+        (void)snprintf(name, sizeof name, "contractors Users %032x", i);
+        const struct scim_resource user = {slice_str(name), scim_id_of(slice_str(name))};
+        fixture_must(store, put_command(store, user), T0);
+    }
+    put_scim_user(store, 1, "gone1", false);
+    put_scim_user(store, 2, "gone2", false);
+    fixture_must(store, put_command(store, (struct scim_resource){name_of("Groups", 1), slice_str("oncall")}), T0);
+    expect_eq(usage_of(store, "scim_resources").used, 3);
+    expect_eq(usage_of(store, "scim_resources").limit, (LIMIT_SCIM_RESOURCES - 2) / 2);
+    expect_eq(usage_of(store, "scim_groups").used, 1);
+    expect_eq(usage_of(store, "scim_clients").used, 2);
+    expect_eq(usage_of(store, "leavers").used, 2);
+    expect_eq(usage_of(store, "leavers_without_login").limit, LIMIT_LEAVERS / 4);
+    store_free(store);
 }
