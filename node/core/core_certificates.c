@@ -64,9 +64,14 @@ static void check_peer_certificates(const struct core *core)
     int64_t soonest_s = metric_get(METRIC_CERTIFICATE_LEFT_S);
     for (uint32_t i = 0; i < n; i++) {
         struct validity certificate;
+        struct peer_last_hello hello;
         char name[32];
         if (members[i].id == core->config.node_id || !peers_certificate(core->peers, members[i].id, &certificate))
             continue;
+        /* A link can outlast the renewal of the certificate that the peer presented on it. */
+        if (peers_last_hello(core->peers, members[i].id, &hello) &&
+            hello.health.certificate_expires_s > certificate.until_s)
+            certificate.until_s = hello.health.certificate_expires_s;
         (void)snprintf(name, sizeof name, "node %" PRIu64, members[i].id);
         expiry_warn_if_near(EXPIRY_NODE, name, certificate);
         soonest_s = left_s(certificate) < soonest_s ? left_s(certificate) : soonest_s;
