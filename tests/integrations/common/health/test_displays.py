@@ -147,6 +147,7 @@ def deploy_points(deployment, alerts):
     """Replaces an agent with one that has a new ID, as a Deployment of Kubernetes does, and restarts all points."""
     for name in "web-a", "web-b":
         deployment.add_web_agent(name, "sessions")
+        deployment.wait_ready()
         alerts.discover()
         alerts.wait_scraped()
         assert deployment.points.pop(name).stop() == 0
