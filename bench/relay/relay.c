@@ -41,7 +41,7 @@ struct side {
     STAILQ_HEAD(, segment) segments;
     size_t queued_bytes;
     bool is_at_end;
-    bool is_blocked; /* The receiver is full, so a late delivery is not a lag of the relay. */
+    bool is_blocked; /* The receiver is full or the path was cut, so a late delivery is not a lag of the relay. */
 };
 
 struct connection {
@@ -215,8 +215,9 @@ static bool forward_segments(struct side *side, int64_t now_ns)
 
 static void forward_connection(struct connection *connection, int64_t now_ns)
 {
-    if (!connection->is_partitioned &&
-        !(forward_segments(&connection->client, now_ns) && forward_segments(&connection->node, now_ns))) {
+    if (connection->is_partitioned)
+        connection->client.is_blocked = connection->node.is_blocked = true;
+    else if (!forward_segments(&connection->client, now_ns) || !forward_segments(&connection->node, now_ns)) {
         close_connection(connection);
         return;
     }

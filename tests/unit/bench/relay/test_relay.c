@@ -125,6 +125,23 @@ Test(bench_relay, a_cut_holds_the_clients_of_its_node_in_both_directions_but_not
     expect_eq(read(at_late, &byte, 1), 1);
 }
 
+Test(bench_relay, data_that_a_cut_has_held_is_not_counted_as_a_lag_of_the_relay)
+{
+    const int client = dial(DISTANT), node = accept(server, NULL, NULL);
+    struct samples lags = {0};
+    char byte;
+    transfer_byte(client, node);
+    relay_cut_clients(relay, 1);
+    CHECK(write(node, "x", 1) == 1);
+    expect(stays_quiet(client));
+    relay_collect_lags(relay, &lags); /* Waits for the relay's thread, which then has the byte. */
+    relay_heal(relay);
+    expect_eq(read(client, &byte, 1), 1);
+    relay_collect_lags(relay, &lags);
+    expect_eq(lags.n, 1, "only the byte from before the cut has a sample");
+    samples_free(&lags);
+}
+
 Test(bench_relay, connections_to_a_stopped_node_are_refused_until_it_returns)
 {
     relay_refuse(relay, 1);
