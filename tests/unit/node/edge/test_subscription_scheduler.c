@@ -483,6 +483,23 @@ Test(subscription_scheduler, G7_a_watch_receives_the_events_of_a_scope_that_its_
     (void)until_all_are_at(newest_revision());
 }
 
+/* The scheduler never ticks in this test, so only the index can deliver the last event. */
+Test(subscription_scheduler, a_watch_that_has_read_ahead_of_the_index_is_woken_by_its_next_event)
+{
+    for (int i = 0; i < WATCHES; i++)
+        reopen_watch(&f.watchers[i], "db/a", FIRST);
+    run_iterations(20);
+    append_activation("db/a");
+    subscription_scheduler_ring_grew(&f.edge);
+    append_activation("db/a");
+    (void)until_all_are_at(FIRST + 2);
+    subscription_scheduler_ring_grew(&f.edge);
+    run_iterations(50);
+    append_activation("db/a");
+    subscription_scheduler_ring_grew(&f.edge);
+    (void)until_all_are_at(FIRST + 3);
+}
+
 /* The edge is woken late, so subscriptions are often ahead of the scheduler's cursor. */
 Test(subscription_scheduler, G7_watches_with_random_scopes_receive_the_events_that_a_full_scan_finds)
 {
