@@ -470,8 +470,6 @@ static lapse_result handle_use_batch(struct point_stream *stream, struct slice b
     if (!lapse_is_ok(fill_write(stream, write, &command, error)))
         write->outcome = *error;
     stream->has_batch = true;
-    if (batch.last) /* A guard of release 0.6.0 does not set Ack.closing. */
-        point_writes_expedite(stream);
     point_write_begin(stream, write);
     return result;
 }

@@ -444,6 +444,7 @@ static void on_word(struct fake_edge_node *node, struct grpc_call *call, const l
         break;
     case lapse_v1_SubscribeRequest_ack_tag:
         messages->n_acks++;
+        messages->n_closing_acks += request->kind.ack.closing;
         check_told(messages, call, request->kind.ack.received);
         note_ack(messages, grpc_call_data(call), &request->kind.ack);
         break;

@@ -65,6 +65,7 @@ struct fake_messages {
     struct fake_registration registrations[64];
     uint32_t n_registrations;
     uint32_t n_pings, n_acks, n_goodbyes, n_uses;
+    uint32_t n_closing_acks;
     bool not_ended;                  /* The flag in the last goodbye message: some sessions were not terminated. */
     uint64_t received, enforced;     /* The revisions in the last acknowledgement on any stream. */
     uint64_t confirmed;              /* The confirmed revision in the last ping. */

@@ -54,6 +54,31 @@ Test(guard_sessions, a_revocation_that_is_enforced_at_once_needs_one_acknowledge
     end(&f);
 }
 
+static void *close_guard(void *guard)
+{
+    lapse_guard_close(guard);
+    return NULL;
+}
+
+Test(guard_sessions, a_closing_guard_announces_that_it_waits_for_its_reports)
+{
+    struct fixture f;
+    struct lapse_guard_decision decision;
+    pthread_t closing;
+    begin(&f);
+    const struct fake_messages *messages = &f.edge->messages;
+    SET(f.edge, holds_reports, true);
+    lapse_guard_session_close(begin_session(&f, "db/prod/orders", "read", &decision), NULL);
+    WAIT_FOR(f.edge, messages->n_began == 1 && messages->enforced == 11);
+    expect_eq(messages->n_closing_acks, 0);
+    expect_eq(pthread_create(&closing, NULL, close_guard, f.guard), 0);
+    WAIT_FOR(f.edge, messages->n_closing_acks + messages->n_goodbyes > 0);
+    expect_eq(pthread_join(closing, NULL), 0);
+    expect_eq(messages->n_closing_acks, 1);
+    expect_eq(messages->n_false, 0);
+    fake_edge_free(f.edge);
+}
+
 Test(guard_sessions, sessions_of_descendants_of_an_ended_grant_end_too)
 {
     struct fixture f;
