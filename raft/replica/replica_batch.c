@@ -79,6 +79,15 @@ static bool is_stale(const struct replica *replica, uint64_t from, const struct 
     return echo_us == 0 || replica->now.boot_us - echo_us > age_us_max;
 }
 
+static bool is_queued(const struct forwarded_list *list, uint64_t node, uint64_t sequence)
+{
+    const struct forwarded_command *item;
+    STAILQ_FOREACH (item, &list->commands, link)
+        if (item->node == node && item->sequence == sequence)
+            return true;
+    return false;
+}
+
 void replica_batch_forwarded(struct replica *replica, uint64_t from, const struct message *message)
 {
     struct slice commands = message->forward.commands;
@@ -91,6 +100,10 @@ void replica_batch_forwarded(struct replica *replica, uint64_t from, const struc
     buf_init(&refusals, LIMIT_PEER_FRAME / 2);
     while (message_command_next(&commands, &command)) {
         if (lapse_is_ok(check_forwarded(replica, command.command, &lane, &error))) {
+            /* The sender resends a batch that waits here for its pace, because the batch is not in the log. The copies
+             * would use up that pace. */
+            if (lane == LANE_REPORTS && is_queued(&replica->batch.lanes[lane], from, command.sequence))
+                continue;
             struct forwarded_command *item = mem_alloc(sizeof *item + command.command.len);
             *item = (struct forwarded_command){.node = from,
                                                .sequence = command.sequence,
@@ -262,26 +275,46 @@ static bool add_within_share(struct replica *replica, struct entry_writer *write
     return is_added;
 }
 
-/* Adds commands from the queue `lane` to the entry in order of arrival, first forwarded ones and then local ones. */
-static void fill_from_lane(struct replica *replica, enum write_lane lane, struct entry_writer *writer)
+/* Adds the queue's forwarded commands to the entry in order of arrival. Returns false if some remain. */
+static bool add_forwarded_commands(struct replica *replica, enum write_lane lane, struct entry_writer *writer)
 {
     struct forwarded_list *list = &replica->batch.lanes[lane];
-    struct replica_write *write;
     while (list->n > 0) {
         const struct forwarded_command *first = STAILQ_FIRST(&list->commands);
         struct entry_item item = {first->node, first->sequence, slice_of(first->bytes, first->len)};
         /* After a pause, the sender has given up, and the store may have forgotten the key of another attempt. */
         const bool has_expired = replica->now.boot_us - first->received_us > LIMIT_MAJORITY_MS * 1000ll;
         if (!has_expired && !add_within_share(replica, writer, lane, item))
-            return;
+            return false;
         pop_forwarded(list);
     }
+    return true;
+}
+
+/* Adds the queue's commands from this node to the entry in order of arrival. Returns false if some remain. */
+static bool add_local_commands(struct replica *replica, enum write_lane lane, struct entry_writer *writer)
+{
+    struct replica_write *write;
     while ((write = TAILQ_FIRST(&replica->writes.lists[WRITE_UNSENT + lane])) != NULL) {
         struct entry_item item = {replica->options.node_id, write->sequence, buf_slice(&write->command)};
         if (!add_within_share(replica, writer, lane, item))
-            return;
+            return false;
         replica_write_sent(replica, write);
     }
+    return true;
+}
+
+/* Adds commands from the queue `lane` to the entry. During a backlog, the forwarded and the local commands take turns
+ * at the front of the entries, so that the clients of other nodes cannot starve those of the leader. */
+static void fill_from_lane(struct replica *replica, enum write_lane lane, struct entry_writer *writer)
+{
+    bool *is_local_first = &replica->batch.is_local_first[lane];
+    const uint32_t n_before = writer->n;
+    const bool is_drained =
+        *is_local_first ? add_local_commands(replica, lane, writer) && add_forwarded_commands(replica, lane, writer)
+                        : add_forwarded_commands(replica, lane, writer) && add_local_commands(replica, lane, writer);
+    if (writer->n > n_before)
+        *is_local_first = !is_drained && !*is_local_first;
 }
 
 void replica_batch_flush(struct replica *replica)

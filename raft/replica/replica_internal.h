@@ -160,6 +160,7 @@ struct report_schedule {
 
 struct replica_batch {
     struct forwarded_list lanes[LANES];
+    bool is_local_first[LANES]; /* The next entry takes this node's own commands before the forwarded ones. */
     struct report_schedule reports;
     /* An ADVANCE (the command that processes expired deadlines) of this term is in the log and not applied yet. */
     bool advancing;

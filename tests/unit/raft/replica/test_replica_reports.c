@@ -228,3 +228,42 @@ Test(replica_reports, G8_a_backlog_of_reports_is_paced_and_does_not_block_other_
         expect_eq(writes[i].done, 1);
     fixture_free(fixture);
 }
+
+/* The pace admits about 130 of these batches per second. */
+enum { BACKLOG_BATCHES = 300 };
+
+/* Returns a cluster with slow disks, in which one follower has just submitted a backlog of reports. */
+static struct fixture *start_backlog(struct fixture_write writes[BACKLOG_BATCHES])
+{
+    struct fixture *fixture = start_cluster();
+    for (uint32_t i = 0; i < 3; i++)
+        fixture->nodes[i].sync_us = 100000;
+    for (uint32_t i = 0; i < BACKLOG_BATCHES; i++)
+        write_reports(fixture_follower(fixture), &writes[i], REPORTS_PER_COMMAND);
+    fixture_run(fixture, 100);
+    return fixture;
+}
+
+Test(replica_reports, G8_a_backlog_of_forwarded_reports_does_not_starve_the_reports_of_the_leader)
+{
+    static struct fixture_write writes[BACKLOG_BATCHES];
+    struct fixture *fixture = start_backlog(writes);
+    struct fixture_write own;
+    write_reports(fixture_leader(fixture), &own, 1);
+    fixture_run(fixture, 500);
+    expect_eq(writes[BACKLOG_BATCHES - 1].done, 0);
+    expect_recorded(&own);
+    fixture_free(fixture);
+}
+
+Test(replica_reports, a_batch_that_is_resent_while_it_waits_for_the_pace_enters_the_log_once)
+{
+    static struct fixture_write writes[BACKLOG_BATCHES];
+    struct fixture *fixture = start_backlog(writes);
+    struct fixture_node *leader = fixture_leader(fixture);
+    fixture_run(fixture, 20000);
+    expect_eq(writes[BACKLOG_BATCHES - 1].done, 1);
+    expect_gt(writes[BACKLOG_BATCHES - 1].write.attempts, 1);
+    expect_lt(leader->applied, BACKLOG_BATCHES * 3 / 2, "only a batch that has just left the queue may be repeated");
+    fixture_free(fixture);
+}
