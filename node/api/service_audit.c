@@ -223,6 +223,7 @@ static void on_core_response(struct core_call *core_request)
     struct audit_call *call = core_request->owner;
     call->at_core = false;
     call->checked_us = clock_boot_us();
+    core_request->awaits_reports = false;
     if (core_request->error.code != LAPSE_OK) {
         finish_call(call, core_request->error.code, core_request->error.message);
     } else if (!may_read(call)) {
@@ -289,6 +290,7 @@ static lapse_result parse_query_request(struct audit_call *call, struct slice by
         result = parse_page_token(message->page_token, &call->job.cursor, error);
     if (lapse_is_ok(result) && message->has_filter)
         result = parse_audit_filter(call, &message->filter, error);
+    call->core_request->awaits_reports = message->page_token[0] == '\0';
     call->job.descending = message->descending;
     call->job.in_force = message->in_force;
     call->job.deadline_us = clock_boot_us() + edge_timeout_of(call->grpc) * 1000;
@@ -354,6 +356,7 @@ static struct audit_call *new_call(struct grpc_call *grpc, enum audit_op op)
     struct core_call *core_request = edge_new_call(CORE_AUDIT_OPEN, call->grpc, edge_timeout_of(call->grpc));
     core_request->owner = call;
     core_request->on_response = on_core_response;
+    core_request->awaits_reports = true;
     call->core_request = core_request;
     grpc_call_set_data(grpc, call);
     return call;

@@ -240,7 +240,7 @@ static void begin_read(struct core_call *call)
 {
     metric_add(METRIC_READS, 1);
     call->read = (struct replica_read){.done = on_read, .owner = call};
-    if (core_ops[call->op].sees_reports) {
+    if (call->awaits_reports) {
         call->read.whole_log = true;
         call->read.whole_log_until_us = clock_boot_us() + min_i64(call->timeout_ms / 2, LIMIT_REPORTS_READ_MS) * 1000;
     }

@@ -41,8 +41,11 @@ struct core_call {
     char request_id[LIMIT_REQUEST_ID + 1]; /* Identifies the call to its caller and in the log. */
     int64_t requested_us;                  /* Boot time at which the node received the call. */
     int64_t timeout_ms;
-    bool open_ended;             /* The caller has set no deadline. */
-    bool stale;                  /* A read may be served from this node's store without a quorum. */
+    bool open_ended; /* The caller has set no deadline. */
+    bool stale;      /* A read may be served from this node's store without a quorum. */
+    /* A read runs after the reports that have reached the leader are applied, or after LIMIT_REPORTS_READ_MS. That
+     * can take a commit, so only the first call of a listing or a stream sets it. */
+    bool awaits_reports;
     struct core_string *strings; /* Strings owned by the call. The slices in `state` point into them. */
     struct core_write write;
     union core_op_state state;

@@ -59,7 +59,7 @@ const struct core_op_spec core_ops[CORE_OPS] = {
     [CORE_SYSTEM_WRITE] = {begin_system_write, .on_written = respond_with_commit, .is_internal = true},
     /* The store checks the principal of each report. */
     [CORE_REPORTS] = {.on_written = respond_with_rejected_reports, .is_internal = true},
-    [CORE_FLUSH_REPORTS] = {core_call_respond, .quorum = true, .sees_reports = true, .is_internal = true},
+    [CORE_FLUSH_REPORTS] = {core_call_respond, .quorum = true, .is_internal = true},
 
     [CORE_GET] = {core_grants_get, .quorum = true, .stale = true},
     [CORE_LIST] = {core_grants_list, .quorum = true, .stale = true, .is_long = true, .is_page = true},
@@ -82,14 +82,13 @@ const struct core_op_spec core_ops[CORE_OPS] = {
                      .denial = "only operators and auditors may list enforcement points"},
     [CORE_FIND_POINTS] = {core_points_find, .quorum = true, .is_long = true},
     [CORE_EXPOSURES] = {core_exposures_list, .quorum = true, .is_long = true, .is_page = true},
-    [CORE_SESSIONS] = {core_sessions_list, .quorum = true, .stale = true, .sees_reports = true, .is_long = true,
-                       .is_page = true},
+    [CORE_SESSIONS] = {core_sessions_list, .quorum = true, .stale = true, .is_long = true, .is_page = true},
     [CORE_BARRIER] = {core_points_barrier, .quorum = true, .stale = true, .is_long = true, .is_page = true},
     [CORE_AWAITED_POINTS] = {core_failover_list_awaited, .is_internal = true},
 
     /* This lookup runs for each connection. If it is refused, the refusal of the client's next call is recorded. */
     [CORE_CALLER] = {core_call_respond, .ignores_refusal = true},
-    [CORE_AUDIT_OPEN] = {core_call_respond, .quorum = true, .stale = true, .sees_reports = true},
+    [CORE_AUDIT_OPEN] = {core_call_respond, .quorum = true, .stale = true},
     [CORE_WATCH_OPEN] = {core_subscriptions_open_watch, .quorum = true, .may_begin = core_may_subscribe},
     [CORE_GUARD_OPEN] = {core_subscriptions_open_guard, .quorum = true},
     [CORE_SECOND_STREAM_OPEN] = {core_subscriptions_open_second_stream, .quorum = true},

@@ -24,7 +24,7 @@ enum core_op {
     CORE_SEED_ROLES,    /* Like CORE_COMMIT, but runs as the cluster's first operator (`lapsed --dev`). */
     CORE_SYSTEM_WRITE,  /* Like CORE_COMMIT, but runs as the cluster itself, for the SCIM port. */
     CORE_REPORTS,       /* Writes a COMMAND_RECORD_REPORTS -> `rejected_reports` */
-    CORE_FLUSH_REPORTS, /* Makes the leader write the reports that wait for an entry -> no response */
+    CORE_FLUSH_REPORTS, /* `awaits_reports` -> no response */
 
     CORE_GET,          /* `get` -> GetResponse */
     CORE_LIST,         /* `list` -> ListResponse */
@@ -92,8 +92,6 @@ struct core_op_spec {
     bool (*may_begin)(struct core_call *call);
     bool quorum; /* Linearizable: a quorum must respond before `begin`. */
     bool stale; /* The caller may request a read without a quorum. Set only for reads that never decide about access. */
-    /* `begin` runs after the reports that have reached the leader are applied, or after LIMIT_REPORTS_READ_MS. */
-    bool sees_reports;
     bool is_internal;     /* Issued by the node itself, so no role is checked. */
     bool is_long;         /* The operation is an expensive read, which run_queue.c schedules. */
     bool is_snapshot;     /* The read does not count against an enforcer's share of the loop (run_queue.c). */

@@ -94,6 +94,7 @@ void report_batch_flush(struct edge *edge)
     /* The call has no result. It is freed on the core loop, so it may outlive the edge. If it fails, the reports are
      * written after their usual wait. */
     struct core_call *call = core_call_new(CORE_FLUSH_REPORTS, "", CALL_TIMEOUT_MS_DEFAULT);
+    call->awaits_reports = true;
     call->on_response = core_call_free;
     if (!core_submit(edge->core, call))
         core_call_free(call);

@@ -4,17 +4,19 @@ storage or a failing SSD."""
 import pathlib
 import signal
 import tempfile
+import time
 import unittest
 
 import pytest
 
 from tests.fault.hostile import Cluster, eventually
-from tests.support.harness import BUILD, LONG_LEASES, message
+from tests.support.harness import BUILD, LONG_LEASES, grpc, message
 from tests.support.probe import WithProbes
 
 pytestmark = [pytest.mark.usefixtures("default_timing"), pytest.mark.no_sanitizer, pytest.mark.slow]
 
 HUNG_DISK = BUILD / "tests/fault/libhung-disk.so"
+REPORTS_READ_S = 1  # LIMIT_REPORTS_READ_MS
 
 
 class HungDisk(unittest.TestCase):
@@ -81,6 +83,35 @@ class HungDisk(unittest.TestCase):
             old.kill()
             eventually("a new leader has committed", another_has_committed)
             self.slow.unlink()
+
+    def test_only_the_first_page_of_a_listing_waits_for_uncommitted_entries(self):
+        with self.cluster(settings={"raft-election-timeout-ms": 2000}) as cluster:
+            grant = cluster.request_active()
+            terms = {"subject": grant.subject, "resource": grant.resource, "actions": ["read"], "duration_ms": 60_000}
+            request = message("Grants", "Request")(justification="test", **terms)
+
+            def is_read_without_waiting(service, method, page_token):
+                """Reads a page while a write cannot commit. A busy machine can make one attempt fail."""
+                leader, switches = cluster.leader(), [self.switches[node.id - 1] for node in cluster.followers()]
+                read, writes = getattr(cluster.stub("operator", service, leader), method), "lapse_writes_total"
+                n_writes = leader.metric(writes)
+                for switch in switches:
+                    switch.touch()
+                write = cluster.stub("dev1", "Grants", leader).Request.future(request, timeout=10)
+                try:
+                    eventually("the leader has the write", lambda: write.done() or leader.metric(writes) > n_writes)
+                    begun = time.monotonic()
+                    read(message(service, method)(page_token=page_token), timeout=10)
+                    return time.monotonic() - begun < REPORTS_READ_S and not write.done()
+                except grpc.RpcError:
+                    return False
+                finally:
+                    for switch in switches:
+                        switch.unlink()
+                    write.exception()
+
+            for page in ("Audit", "Query", f"{1:016x}"), ("Enforcement", "ListSessions", f"{1:016x}{grant.id}"):
+                eventually(f"{page[1]} does not wait", lambda: is_read_without_waiting(*page))
 
 
 class SlowDisk(WithProbes):
