@@ -13,11 +13,6 @@
 #include "client/audit/records/record_source.h"
 #include "client/audit/reports/calls.h"
 
-/* Maximum time between the completion of a barrier and an MCP gateway's reports of interrupted tool calls. A gateway
- * confirms the revocation before it sends these reports. */
-#define REPORT_DELAY_MS 5000
-#define POLL_INTERVAL_US 50000
-
 struct lapse_get_barrier_args cli_barrier_named(const char *text)
 {
     const size_t len = strlen(text);
@@ -51,7 +46,7 @@ static lapse_result wait_for_reports(struct cli *cli, const struct lapse_barrier
     static const enum lapse_grant_state revoked[] = {LAPSE_STATE_REVOKED};
     const struct lapse_list_sessions_args args = {
         .filter = {.states = revoked, .n_states = 1}, .page_size = LIMIT_PAGE, .page_token = cli->page_token};
-    for (;; (void)usleep(POLL_INTERVAL_US)) {
+    for (;; (void)usleep(REPORT_POLL_INTERVAL_US)) {
         struct unreported_calls unreported = {.view = view};
         lapse_result result = cli_list_each(cli, &cli_sessions, &args, count_unreported, &unreported, error);
         *open = unreported.n;

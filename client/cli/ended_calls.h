@@ -5,6 +5,11 @@
 #include "client/cli/cli.h"
 #include "client/rpc.h"
 
+/* Maximum time after the completion of a barrier for which a command waits for the reports of terminated sessions and
+ * tool calls. An enforcement point confirms the revocation before it sends them, and possibly through another node. */
+#define REPORT_DELAY_MS 5000
+#define REPORT_POLL_INTERVAL_US 50000
+
 /* Parses GRANT-ID or REVISION, as `lapse barrier` accepts them. The result borrows `text`. */
 struct lapse_get_barrier_args cli_barrier_named(const char *text);
 

@@ -87,6 +87,16 @@ bool evidence_lacks_use(const struct grant_evidence *evidence)
            audit_number(evidence->grant, "times_used") == 0 && audit_number(evidence->grant, "uses") == 0;
 }
 
+bool evidence_lacks_session_end(const struct grant_evidence *evidence)
+{
+    const char *id;
+    json_t *session;
+    json_object_foreach (evidence->sessions, id, session)
+        if (audit_number(session, "ended_ms") == 0)
+            return true;
+    return evidence->task != NULL && task_timeline_lacks_session_end(evidence->task);
+}
+
 void evidence_classify_use(struct grant_evidence *evidence, struct use_gaps *gaps)
 {
     const json_t *grant = evidence->grant;

@@ -40,6 +40,8 @@ void evidence_set_open_exposures(struct grant_evidence *evidence, const struct l
 json_t *evidence_exposures(const struct grant_evidence *evidence);
 /* Returns true if the grant was activated, but no use of it is recorded. */
 bool evidence_lacks_use(const struct grant_evidence *evidence);
+/* Returns true if a session of the grant, or of another grant of its task, has no recorded end. */
+bool evidence_lacks_session_end(const struct grant_evidence *evidence);
 /* Determines whether a grant without recorded use is proven to be unused. Without this call, the document leaves that
  * question open. */
 void evidence_classify_use(struct grant_evidence *evidence, struct use_gaps *gaps);

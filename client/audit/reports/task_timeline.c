@@ -42,6 +42,14 @@ void task_timeline_free(struct task_timeline *timeline)
     free(timeline);
 }
 
+bool task_timeline_lacks_session_end(const struct task_timeline *timeline)
+{
+    for (size_t i = 0; i < timeline->n; i++)
+        if (evidence_lacks_session_end(timeline->grants[i]))
+            return true;
+    return false;
+}
+
 uint64_t task_timeline_first(const struct task_timeline *timeline)
 {
     return (uint64_t)audit_number(json_array_get(timeline->timeline, 0), "revision");

@@ -19,6 +19,8 @@ void task_timeline_add(struct grant_evidence *first, const struct lapse_audit_re
 void task_timeline_free(struct task_timeline *timeline);
 /* Returns the revision at which the task started. */
 uint64_t task_timeline_first(const struct task_timeline *timeline);
+/* Applies evidence_lacks_session_end to the task's grants other than its first. */
+bool task_timeline_lacks_session_end(const struct task_timeline *timeline);
 /* Extends the document of the task's first grant into the document of the task. */
 void task_timeline_extend(const struct task_timeline *timeline, const struct evidence_proof *proof, json_t *document);
 

@@ -1,6 +1,7 @@
 /* lapse evidence: the history of one grant or task, with proof. */
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/arrays.h"
 #include "base/bytes.h"
@@ -9,6 +10,7 @@
 #include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
+#include "client/cli/ended_calls.h"
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
 #include "client/audit/records/record_source.h"
@@ -26,7 +28,7 @@
 
 struct timeline {
     const char *grant_id;
-    bool lists_all_sessions;
+    bool lists_all_sessions, is_stale;
     struct audit_source source;
     struct grant_evidence *evidence; /* NULL until the first record arrives. */
     struct audit_proof proof;
@@ -71,6 +73,13 @@ static void add_streamed(void *arg, const struct lapse_audit_record *record)
     json_decref(event);
 }
 
+static void discard_records(struct timeline *timeline)
+{
+    evidence_free(timeline->evidence);
+    timeline->evidence = NULL;
+    timeline->n = 0;
+}
+
 /* Reads the grant's records without verifying them. Their number is not known in advance, so a stream that times out
  * while it delivers records is repeated with the longest timeout. */
 static lapse_result read_unverified(struct timeline *timeline, struct lapse_error *error)
@@ -81,10 +90,43 @@ static lapse_result read_unverified(struct timeline *timeline, struct lapse_erro
     lapse_result result = lapse_audit_evidence(source->client, &args, source->timeout_ms, &callbacks, timeline, error);
     if (result.code != LAPSE_DEADLINE_EXCEEDED || timeline->n == 0)
         return result;
-    evidence_free(timeline->evidence);
-    timeline->evidence = NULL;
-    timeline->n = 0;
+    discard_records(timeline);
     return lapse_audit_evidence(source->client, &args, LIMIT_CALL_MS, &callbacks, timeline, error);
+}
+
+/* Gets the revocation's progress, which a node keeps for a limited time. Returns false if it is not available. */
+static bool get_barrier(const struct timeline *timeline, struct lapse_barrier_view *view)
+{
+    /* The barrier of a bulk revocation can be queried only by its ID. The barrier of an ancestor's revocation may be
+     * visible to the caller only through this grant's ID. */
+    const struct lapse_get_barrier_args by_grant = {.grant_id = timeline->grant_id},
+                                        by_id = {.barrier = evidence_barrier_id(timeline->evidence)};
+    const struct audit_source *source = &timeline->source;
+    struct lapse_error error;
+    return source->client != NULL && by_id.barrier != 0 &&
+           (lapse_is_ok(lapse_get_barrier(source->client, &by_id, source->timeout_ms, view, &error)) ||
+            lapse_is_ok(lapse_get_barrier(source->client, &by_grant, source->timeout_ms, view, &error)));
+}
+
+/* Returns whether points have just confirmed the termination of sessions whose ends are not recorded yet. */
+static bool expects_session_ends(const struct timeline *timeline)
+{
+    const struct lapse_list_exposures_args args = {.selector.grant_id = timeline->grant_id, .page_size = 1};
+    const struct audit_source *source = &timeline->source;
+    struct lapse_barrier_view view;
+    struct lapse_exposure_list list;
+    struct lapse_error error;
+    if (timeline->is_stale || timeline->evidence == NULL || !evidence_lacks_session_end(timeline->evidence) ||
+        !get_barrier(timeline, &view))
+        return false;
+    const bool is_confirmed = view.barrier.outcome == LAPSE_OUTCOME_ENFORCED && view.barrier.enforced > 0;
+    const int64_t until_ms = view.barrier.done_ms + REPORT_DELAY_MS;
+    lapse_barrier_view_free(&view);
+    if (!is_confirmed || !lapse_is_ok(lapse_list_exposures(source->client, &args, source->timeout_ms, &list, &error)))
+        return false;
+    const bool is_expected = list.n_exposures == 0 && list.time_ms <= until_ms;
+    lapse_exposure_list_free(&list);
+    return is_expected;
 }
 
 /* Adds the revisions of lock events. Locks also affect other grants, so a node does not return them with this grant's
@@ -139,6 +181,11 @@ static lapse_result read_cluster(struct timeline *timeline, struct lapse_error *
     struct audit_source *source = &timeline->source;
     struct lapse_audit_head newest = {0};
     lapse_result result = read_unverified(timeline, error);
+    while (lapse_is_ok(result) && expects_session_ends(timeline)) {
+        (void)usleep(REPORT_POLL_INTERVAL_US);
+        discard_records(timeline);
+        result = read_unverified(timeline, error);
+    }
     if (lapse_is_ok(result) && timeline->evidence != NULL)
         result = lapse_audit_head(source->client, NULL, source->timeout_ms, &newest, error);
     if (!lapse_is_ok(result) || timeline->evidence == NULL)
@@ -181,19 +228,10 @@ static lapse_result read_cluster(struct timeline *timeline, struct lapse_error *
 
 /* --- Assembling the evidence -------------------------------------------------------------------------------------- */
 
-/* Adds the revocation's progress, which a node keeps for a limited time. */
 static void add_barrier(struct timeline *timeline)
 {
-    /* The barrier of a bulk revocation can be queried only by its ID. The barrier of an ancestor's revocation may be
-     * visible to the caller only through this grant's ID. */
-    const struct lapse_get_barrier_args by_grant = {.grant_id = timeline->grant_id},
-                                        by_id = {.barrier = evidence_barrier_id(timeline->evidence)};
-    const struct audit_source *source = &timeline->source;
     struct lapse_barrier_view view;
-    struct lapse_error error;
-    if (source->client == NULL || by_id.barrier == 0 ||
-        (!lapse_is_ok(lapse_get_barrier(source->client, &by_id, source->timeout_ms, &view, &error)) &&
-         !lapse_is_ok(lapse_get_barrier(source->client, &by_grant, source->timeout_ms, &view, &error))))
+    if (!get_barrier(timeline, &view))
         return;
     evidence_barrier(timeline->evidence, &view.barrier);
     lapse_barrier_view_free(&view);
@@ -259,8 +297,10 @@ static int print_evidence(struct cli *cli, const struct timeline *timeline)
 
 static int cmd_evidence(struct cli *cli)
 {
-    struct timeline timeline = {
-        .grant_id = cli->operands[0], .lists_all_sessions = cli_given(cli, "all-sessions"), .points = unused_new()};
+    struct timeline timeline = {.grant_id = cli->operands[0],
+                                .lists_all_sessions = cli_given(cli, "all-sessions"),
+                                .is_stale = cli_given(cli, "stale"),
+                                .points = unused_new()};
     struct lapse_error error;
     lapse_result result = record_flags_parse(cli, &timeline.source, &error);
     const bool is_listed = lapse_is_ok(result) && timeline.source.client != NULL && !cli_given(cli, "export") &&
@@ -274,7 +314,7 @@ static int cmd_evidence(struct cli *cli)
         result = lapse_fail(&error, LAPSE_NOT_FOUND, "no audit record found for grant %s", timeline.grant_id);
     if (lapse_is_ok(result))
         add_barrier(&timeline);
-    if (lapse_is_ok(result) && timeline.source.client != NULL && !cli_given(cli, "stale"))
+    if (lapse_is_ok(result) && timeline.source.client != NULL && !timeline.is_stale)
         result = add_open_exposures(&timeline, &error);
     if (lapse_is_ok(result) && evidence_lacks_use(timeline.evidence))
         evaluate_use(&timeline, is_listed);
@@ -317,20 +357,22 @@ const struct cli_command command_evidence = {
     .operands_min = 1,
     .operands_max = 1,
     .summary = "show the complete history of a grant or task, with proof",
-    .details = "Shows the grant's request, reason, policy, approvals, uses, sessions, end, receipts, exposures and "
-               "review. The command also reports whether any record is missing, and whether the records pass "
-               "verification. For a task, which has the id of its first grant, it shows one timeline of all the "
-               "task's grants. The timeline includes the AI agent, its responsible person, its login claims, each "
-               "tool call, and the requests that were rejected or sent to manual approval.\n\n"
-               "The first 50 sessions of a grant are listed. Later sessions are checked as well, but are only counted "
-               "unless they have no recorded end, outlived the grant or have another finding.\n\n"
-               "Auditors and operators may query every grant. Other users may query grants that they requested, are "
-               "the subject of or are responsible for, even long after the grants have ended. With --keys, auditors "
-               "also read and verify all intervening records, which proves that no record was omitted.\n\n"
-               "The exit code is 0 if the evidence is complete, 5 if something is missing or still in progress, 2 if "
-               "records fail verification, and 7 if no record is missing but existing sessions may be open. The "
-               "evidence is never complete while the grant has an open exposure. An exposure that was resolved by an "
-               "attestation is shown as ATTESTED.",
+    .details =
+        "Shows the grant's request, reason, policy, approvals, uses, sessions, end, receipts, exposures and "
+        "review. The command also reports whether any record is missing, and whether the records pass "
+        "verification. For a task, which has the id of its first grant, it shows one timeline of all the "
+        "task's grants. The timeline includes the AI agent, its responsible person, its login claims, each "
+        "tool call, and the requests that were rejected or sent to manual approval.\n\n"
+        "The first 50 sessions of a grant are listed. Later sessions are checked as well, but are only counted "
+        "unless they have no recorded end, outlived the grant or have another finding. After a successful revocation, "
+        "the command waits up to 5 s for the enforcement points to report the ends of the sessions.\n\n"
+        "Auditors and operators may query every grant. Other users may query grants that they requested, are "
+        "the subject of or are responsible for, even long after the grants have ended. With --keys, auditors "
+        "also read and verify all intervening records, which proves that no record was omitted.\n\n"
+        "The exit code is 0 if the evidence is complete, 5 if something is missing or still in progress, 2 if "
+        "records fail verification, and 7 if no record is missing but existing sessions may be open. The "
+        "evidence is never complete while the grant has an open exposure. An exposure that was resolved by an "
+        "attestation is shown as ATTESTED.",
     .flags = evidence_flags,
     .examples = evidence_examples,
     .run = cmd_evidence,
