@@ -82,11 +82,23 @@ def check_level_is_refused(run, outdated):
     assert read_levels(run) == levels
 
 
+def count_second_streams(run):
+    return sum(node.metric("lapse_second_streams") for node in run.deployment.cluster.nodes)
+
+
+def has_batched_reports(run):
+    return any("wrote a batch of reports" in node.log() for node in run.deployment.cluster.nodes)
+
+
 def raise_level(run):
+    """Also checks that the second streams and the batches of reports begin with the level, and without a restart."""
     (level,) = read_levels(run)
     time.sleep(STEP_INTERVAL_S)
+    assert count_second_streams(run) == 0 and not has_batched_reports(run)
     run.deployment.cluster.lapse("operator", "cluster", "upgrade")
     eventually("all nodes are at the next feature level", lambda: read_levels(run) == {level + 1})
+    eventually("each point has a second stream", lambda: count_second_streams(run) == len(run.deployment.points))
+    eventually("a node has written a batch of reports", lambda: has_batched_reports(run))
     time.sleep(STEP_INTERVAL_S)
 
 

@@ -162,10 +162,11 @@ class Delivery(Case):
             self.assert_refused(Code.FAILED_PRECONDITION, "no such position", position=other)
 
     def test_G11_it_is_closed_when_its_events_exceed_its_bandwidth(self):
-        """The grants exist before the stream starts, so their events form one burst however slow the machine is."""
+        """The grants exist before the stream starts, so their events form one burst. It has four times the
+        allowed size, because the allowance grows while a busy machine delays the burst."""
         position = self.point.position
         terms = {"subject": principal("dev1"), "resource": self.resource, "actions": ["read"], "duration_ms": 600_000}
-        for _ in range(150):
+        for _ in range(450):
             grant = self.cluster.grants("dev1", "Request", justification="x" * 1000, **terms).grant
             self.cluster.grants("oncall", "Approve", grant_id=grant.id)
         self.assert_closed(self.open_stream(position=position), Code.RESOURCE_EXHAUSTED, "bandwidth")
