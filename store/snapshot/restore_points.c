@@ -327,14 +327,22 @@ const char *restore_session(struct store *store, struct restored_points *read, s
 /* Final checks */
 
 struct completed_barrier {
-    uint64_t done_revision;
+    uint64_t done_revision, id;
+    /* The barrier belongs to a grant that ended tasks, and completed without waiting for a point. It then has no event
+     * of its own (end_families), and takes the revision of the preceding event, which may have completed another
+     * barrier. Such barriers complete last, in the order of their IDs. */
+    bool shares_revision;
     uint32_t item;
 };
 
 static int compare_completed(const void *a, const void *b)
 {
     const struct completed_barrier *x = a, *y = b;
-    return x->done_revision < y->done_revision ? -1 : x->done_revision > y->done_revision;
+    if (x->done_revision != y->done_revision)
+        return x->done_revision < y->done_revision ? -1 : 1;
+    if (x->shares_revision != y->shares_revision)
+        return x->shares_revision ? 1 : -1;
+    return x->id < y->id ? -1 : x->id > y->id;
 }
 
 /* Builds the list of completed barriers, in order of completion. */
@@ -343,7 +351,7 @@ static const char *list_completed(struct barriers *barriers, struct completed_ba
     if (n > 0)
         qsort(completed, n, sizeof completed[0], compare_completed);
     for (uint32_t i = 0; i < n; i++) {
-        if (i > 0 && completed[i].done_revision == completed[i - 1].done_revision)
+        if (i > 0 && completed[i].done_revision == completed[i - 1].done_revision && !completed[i].shares_revision)
             return "two barriers have the same completion revision";
         barriers_append(barriers, &barriers->completed, completed[i].item);
     }
@@ -385,7 +393,12 @@ static const char *check_barriers(struct store *store, struct completed_barrier 
         if (reason != NULL)
             return reason;
         if (receipt_list != NULL && u48_get(receipt_list->done_revision) != 0)
-            completed[(*n_completed)++] = (struct completed_barrier){u48_get(receipt_list->done_revision), item};
+            completed[(*n_completed)++] = (struct completed_barrier){
+                .done_revision = u48_get(receipt_list->done_revision),
+                .id = u48_get(barrier->id),
+                .shares_revision = !grant_id_is_zero(barrier->grant) &&
+                                   u48_get(receipt_list->done_revision) == u48_get(receipt_list->revision),
+                .item = item};
         digest_add(&store->digest, barrier_digest(barrier, receipt_list, store->strings.chunks));
     }
     return n_in_progress == store->bulk_revocations.n + movers_confirmed(store, 0) + leavers_confirmed(store, 0)

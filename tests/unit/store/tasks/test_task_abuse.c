@@ -109,6 +109,29 @@ Test(store_task_abuse, G5_an_extension_starts_no_task_that_would_leave_the_exten
     points_finish(store);
 }
 
+/* Expects that two barriers have completed at one revision, and that the task's barrier was the first. That order
+ * determines which barrier is evicted first. */
+static void expect_task_barrier_first(const struct store *store)
+{
+    const struct barriers *barriers = &store->barriers;
+    expect_eq(barriers->completed.n, 2);
+    const uint32_t first = barriers->completed.oldest, second = barriers->completed.newest;
+    expect_eq(u48_get(barrier_at(barriers, first)->id), task_numbered(store, 2).barrier_id);
+    expect_eq(u48_get(receipt_list_of(barriers, first)->done_revision),
+              u48_get(receipt_list_of(barriers, second)->done_revision));
+}
+
+Test(store_task_abuse, a_snapshot_is_valid_after_a_revocation_has_ended_a_task_that_no_point_enforces)
+{
+    struct store *store = with_grant_from_outside();
+    fixture_must(store, task_delegate(2, 1, AGENT, HELPER), T0);
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
+    expect_task_barrier_first(store);
+    store = tasks_restored(store);
+    expect_task_barrier_first(store);
+    points_finish(store);
+}
+
 Test(store_task_abuse, G5_the_id_of_a_task_names_no_barrier_while_its_grants_are_active)
 {
     struct store *store = tasks_store(wide, false);
