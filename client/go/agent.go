@@ -9,7 +9,7 @@
 // are counted as uses of their grant.
 //
 // The package fails closed. If the agent exits or is silent for 5 seconds, all sessions are terminated. New sessions
-// are denied until the agent is reachable again.
+// are denied until the agent is reachable again. Open sessions survive a shorter interruption of the event stream.
 package lapse
 
 import (
@@ -28,6 +28,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -49,6 +50,11 @@ const (
 // ErrUnavailable is wrapped by the error of a check that has no result, because the agent is unreachable, misconfigured
 // or overloaded, or has no contact with the cluster.
 var ErrUnavailable = errors.New("lapse: the agent is unavailable")
+
+var (
+	errSilent     = fmt.Errorf("the agent was silent for %v", silenceTimeout)
+	errUnknownRun = errors.New("the agent has restarted, or has discarded this registration")
+)
 
 // Config describes a program and its agent.
 type Config struct {
@@ -83,18 +89,19 @@ type Agent struct {
 	sessions map[string]*Session
 }
 
-// A run is one registration of the program at the agent. It lasts as long as its event stream.
+// A run is one registration of the program at the agent. It lasts until its event stream cannot be resumed.
 type run struct {
 	id      string
 	version int             // The version of the agent's protocol, or 0 for an agent of release 0.5.0.
-	lost    context.Context // Done when the event stream has closed.
+	lost    context.Context // Done when the run is over.
 	open    sync.WaitGroup  // Counts the run's entries in Agent.sessions.
 	drained chan struct{}   // Closed when the sessions of this run and of all earlier runs are confirmed.
 	flush   chan struct{}   // Requests that the next batch of confirmations is sent without delay.
 
 	// Agent.mu protects the remaining fields.
-	closed       []string // The names of the closed sessions that are not in a batch yet.
-	isConfirming bool     // Agent.confirmBatches is running.
+	closed        []string // The names of the closed sessions that are not in a batch yet.
+	isConfirming  bool     // Agent.confirmBatches is running.
+	isInterrupted bool     // The event stream is being resumed, so new sessions are denied.
 }
 
 // Connect registers the program at the agent. It retries until it succeeds or ctx is done.
@@ -191,11 +198,11 @@ func (a *Agent) serveRun(registered chan<- struct{}) error {
 	a.mu.Lock()
 	earlier, isDraining := a.latest, len(a.sessions) > 0
 	a.mu.Unlock()
-	stream, err := a.openStream(lost, disconnect, isDraining)
-	if err != nil {
+	stream := a.newStream(lost, disconnect, isDraining)
+	defer stream.close()
+	if err := stream.open(""); err != nil {
 		return err
 	}
-	defer stream.close()
 	greeting, err := stream.next()
 	if err != nil {
 		return err
@@ -231,21 +238,30 @@ func (a *Agent) serveRun(registered chan<- struct{}) error {
 	case <-a.stopping.Done():
 		a.terminateRun(r, "SHUTDOWN")
 		<-r.drained
+		disconnect()
+		<-failed
 	}
 	return nil
 }
 
-// dispatchEvents terminates each session that the stream names. It returns the error that closed the stream.
+// dispatchEvents terminates each session that the stream names, and resumes the stream whenever it breaks. It returns
+// the error that ends the run.
 func (a *Agent) dispatchEvents(r *run, stream *eventStream) error {
 	for {
 		event, err := stream.next()
 		if err != nil {
-			return err
+			a.mu.Lock()
+			r.isInterrupted = true
+			a.mu.Unlock()
+			if event, err = stream.resume(r.id); err != nil {
+				return err
+			}
 		}
 		if event.Connection != "" {
 			event.Connections = []string{event.Connection}
 		}
 		a.mu.Lock()
+		r.isInterrupted = false
 		for _, name := range event.Connections {
 			if session := a.sessions[name]; session != nil {
 				go session.terminate(&TerminatedError{Reason: event.Reason, Detail: event.Detail})
@@ -384,38 +400,70 @@ type event struct {
 	Connection              string // Replaces Connections before batchVersion.
 }
 
-// An eventStream reads the agent's server-sent events.
+// An eventStream reads the server-sent events of one run, over one connection at a time.
 type eventStream struct {
-	body    io.Closer
-	lines   *bufio.Scanner
-	silence *time.Timer
+	ctx       context.Context
+	transport *http.Transport
+	url       string
+	silence   *time.Timer // Only a received line restarts it.
+	body      io.Closer
+	lines     *bufio.Scanner
 }
 
-// openStream opens the event stream. It calls cancel, which must cancel ctx, when the agent is silent.
-func (a *Agent) openStream(ctx context.Context, cancel func(), isDraining bool) (*eventStream, error) {
+// newStream returns a stream that is not open yet. It calls cancel, which must cancel ctx, when the agent is silent.
+func (a *Agent) newStream(ctx context.Context, cancel func(), isDraining bool) *eventStream {
 	parameter := "program"
 	if isDraining {
 		parameter = "draining"
 	}
 	query := url.Values{"version": {"2"}, parameter: {a.config.Program}}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, a.url+"/v1/connections?"+query.Encode(), nil)
+	return &eventStream{
+		ctx:       ctx,
+		transport: a.streams,
+		url:       a.url + "/v1/connections?" + query.Encode(),
+		silence:   time.AfterFunc(silenceTimeout, cancel),
+		body:      http.NoBody,
+	}
+}
+
+// open replaces the stream's connection. It continues the run with this ID, or starts a new run if id is empty.
+func (s *eventStream) open(id string) error {
+	s.body.Close()
+	request, err := http.NewRequestWithContext(s.ctx, http.MethodGet, s.url, nil)
 	if err != nil {
-		return nil, err
+		return err
+	}
+	if id != "" {
+		request.Header.Set("Last-Event-ID", id)
 	}
 	request.Close = true
-	silence := time.AfterFunc(silenceTimeout, cancel)
-	response, err := a.streams.RoundTrip(request)
+	response, err := s.transport.RoundTrip(request)
 	if err != nil {
-		silence.Stop()
-		return nil, err
+		return err
 	}
-	stream := &eventStream{body: response.Body, lines: bufio.NewScanner(response.Body), silence: silence}
-	if response.StatusCode != http.StatusOK {
-		defer stream.close()
-		stream.lines.Scan()
-		return nil, fmt.Errorf("status %d: %s", response.StatusCode, errorMessage(stream.lines.Bytes()))
+	s.body, s.lines = response.Body, bufio.NewScanner(response.Body)
+	switch response.StatusCode {
+	case http.StatusOK:
+		return nil
+	case http.StatusGone:
+		return errUnknownRun
 	}
-	return stream, nil
+	s.lines.Scan()
+	return fmt.Errorf("status %d: %s", response.StatusCode, errorMessage(s.lines.Bytes()))
+}
+
+// resume reopens the stream of a run, and returns its greeting. It retries until the run is lost or the agent is
+// silent. An agent that does not listen has exited, and has thereby lost the run.
+func (s *eventStream) resume(id string) (greeting event, err error) {
+	for ; s.ctx.Err() == nil; sleep(s.ctx, retryInterval) {
+		if err = s.open(id); err == nil {
+			greeting, err = s.next()
+		}
+		if err == nil || err == errUnknownRun || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, os.ErrNotExist) {
+			return greeting, err
+		}
+	}
+	return event{}, errSilent
 }
 
 func (s *eventStream) next() (event, error) {
@@ -431,7 +479,7 @@ func (s *eventStream) next() (event, error) {
 	case err == nil:
 		return e, errors.New("the agent closed the event stream")
 	case errors.Is(err, context.Canceled):
-		return e, fmt.Errorf("the agent was silent for %v", silenceTimeout)
+		return e, errSilent
 	default:
 		return e, err
 	}

@@ -27,7 +27,7 @@ type Request struct {
 
 // A DeniedError reports that the agent has denied a request.
 type DeniedError struct {
-	Reason string // For example, "NO_GRANT". lapse-agent(5) lists the reasons.
+	Reason string // For example, "NO_GRANT". docs/reference/errors.md lists the reasons.
 	Detail string
 }
 
@@ -114,14 +114,14 @@ func (a *Agent) Begin(ctx context.Context, request Request) (*Session, error) {
 	return nil, denied
 }
 
-// register adds a session to the current run, and returns false if there is none.
+// register adds a session to the current run, and returns false if there is none or its stream is interrupted.
 func (a *Agent) register(s *Session, address string) bool {
 	if net.ParseIP(address) == nil {
 		address = "" // A batch of confirmations relies on short names.
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if s.run = a.run; s.run == nil {
+	if s.run = a.run; s.run == nil || s.run.isInterrupted {
 		return false
 	}
 	a.sequence++

@@ -1,5 +1,5 @@
-// The client of the agent's session protocol. A run is one registration of the program, and lasts as long as its event
-// stream.
+// The client of the agent's session protocol. A run is one registration of the program, and lasts until its event
+// stream cannot be resumed.
 import { createHash } from "node:crypto";
 import dgram from "node:dgram";
 import { once } from "node:events";
@@ -26,6 +26,9 @@ const LOCK_PORT = 7480; // A UDP port, on which no data is exchanged.
 const UNAVAILABLE_REASONS = new Set(
   "STARTING STALE FENCED FAILED BUSY CLUSTER_TIMEOUT NO_CONNECTION AGENT_LOST SHUTDOWN".split(" "),
 );
+
+// The errors of a connection to an agent that does not listen. That agent has exited, and has thereby lost the run.
+const EXITED_CODES = new Set(["ECONNREFUSED", "ENOENT"]);
 
 export async function connect({
   program,
@@ -91,12 +94,63 @@ function errorMessage(body) {
   }
 }
 
-async function* readEvents(response) {
-  let rest = "";
-  for await (const chunk of response.setEncoding("utf8")) {
-    const lines = (rest + chunk).split("\n");
-    rest = lines.pop();
-    yield* lines.filter((line) => line.startsWith("data: ")).map((line) => JSON.parse(line.slice("data: ".length)));
+// The event stream of one run. It passes each event to `onEvent`, and resumes whenever its connection breaks.
+class EventStream {
+  isOpen = false; // False until the greeting has arrived, and while the stream is being resumed.
+  lost; // Resolves with the error that ends the run.
+  #id;
+  #request;
+  #silence; // Only received data restarts this timer.
+  #isClosed = false;
+
+  constructor(options, onEvent) {
+    this.lost = new Promise((resolve) => {
+      const onSilence = () => resolve(new Error(`the agent was silent for ${SILENCE_TIMEOUT_MS} ms`));
+      this.#silence = setTimeout(onSilence, SILENCE_TIMEOUT_MS);
+      this.#follow(options, onEvent).then(resolve);
+    });
+  }
+
+  close() {
+    this.#isClosed = true;
+    clearTimeout(this.#silence);
+    this.#request?.destroy();
+  }
+
+  async #follow(options, onEvent) {
+    while (!this.#isClosed) {
+      const error = await this.#read(options, onEvent).catch((error) => error);
+      const wasOpen = this.isOpen;
+      this.isOpen = false;
+      this.#request?.destroy();
+      if (!this.#id || error.status === 410 || EXITED_CODES.has(error.code)) return error;
+      if (!wasOpen) await sleep(RETRY_INTERVAL_MS);
+    }
+  }
+
+  // Reads the events of one connection. Rejects with the error that closed it.
+  async #read(options, onEvent) {
+    const headers = this.#id ? { "Last-Event-ID": this.#id } : {};
+    const response = await new Promise((resolve, reject) => {
+      this.#request = http.get({ ...options, agent: false, headers }, resolve).on("error", reject);
+    });
+    const status = response.statusCode;
+    if (status !== 200)
+      throw Object.assign(new Error(`status ${status}: ${errorMessage(await readBody(response))}`), { status });
+    let rest = "";
+    for await (const chunk of response.setEncoding("utf8")) {
+      if (this.#isClosed) break;
+      this.#silence.refresh();
+      const lines = (rest + chunk).split("\n");
+      rest = lines.pop();
+      for (const line of lines.filter((line) => line.startsWith("data: "))) {
+        const event = JSON.parse(line.slice("data: ".length));
+        this.#id ??= event.program;
+        this.isOpen = true;
+        onEvent(event);
+      }
+    }
+    throw new Error("the agent closed the event stream");
   }
 }
 
@@ -268,6 +322,7 @@ class Registry {
 class Agent {
   #options;
   #registry;
+  #stream;
   #isClosing = false;
   #onClosing;
   #closed;
@@ -279,7 +334,8 @@ class Agent {
   }
 
   async begin(access) {
-    if (!this.#registry.id || this.#isClosing) throw new UnavailableError("the program is not connected to the agent");
+    if (!this.#registry.id || !this.#stream.isOpen || this.#isClosing)
+      throw new UnavailableError("the program is not connected to the agent");
     return this.#registry.begin(access);
   }
 
@@ -311,46 +367,30 @@ class Agent {
     const { program, target } = this.#options;
     const registry = this.#registry;
     const isDraining = registry.sessions.size > 0;
-    const request = http.get({
-      ...target,
-      agent: false,
-      timeout: SILENCE_TIMEOUT_MS,
-      path: `/v1/connections?version=2&${isDraining ? "draining" : "program"}=${encodeURIComponent(program)}`,
-    });
-    const failed = new Promise((resolve) => {
-      request
-        .on("error", resolve)
-        .on("timeout", () => resolve(new Error(`the agent was silent for ${SILENCE_TIMEOUT_MS} ms`)))
-        .on("response", (response) => this.#dispatchEvents(request, response, isDraining).catch(resolve));
-    });
-    const error = await Promise.race([failed, new Promise((resolve) => (this.#onClosing = resolve))]);
+    const path = `/v1/connections?version=2&${isDraining ? "draining" : "program"}=${encodeURIComponent(program)}`;
+    const stream = new EventStream({ ...target, path }, (event) => this.#dispatchEvent(event, isDraining));
+    this.#stream = stream;
+    const error = await Promise.race([stream.lost, new Promise((resolve) => (this.#onClosing = resolve))]);
     registry.terminateAll(error ? "AGENT_LOST" : "SHUTDOWN");
-    if (!error) await Promise.race([registry.waitConfirmed(), failed]);
+    if (!error) await Promise.race([registry.waitConfirmed(), stream.lost]);
     const wasRegistered = registry.id !== undefined;
-    request.destroy();
+    stream.close();
     registry.disconnect();
     if (error && !wasRegistered) throw error;
     if (error) this[reportError](new UnavailableError(`lost the agent; denying access meanwhile: ${error.message}`));
   }
 
-  // Terminates each session that the stream names. Rejects with the error that closed the stream.
-  async #dispatchEvents(request, response, isDraining) {
-    if (response.statusCode !== 200)
-      throw new Error(`status ${response.statusCode}: ${errorMessage(await readBody(response))}`);
+  // Starts the run at its first greeting, and terminates each session that a later event names.
+  #dispatchEvent(event, isDraining) {
     const registry = this.#registry;
-    for await (const event of readEvents(response)) {
-      if (request.destroyed) break;
-      if (event.program) {
-        registry.startRun(event, isDraining);
-        this.#options.onRegistered();
-        continue;
-      }
-      for (const name of event.connections ?? [event.connection]) {
-        if (registry.sessions.has(name)) registry.sessions.get(name)[terminate](event.reason, event.detail);
-        else registry.queueConfirmation(name); // The response to the check, or the confirmation, was lost.
-      }
-      registry.flush(); // Some of the sessions may be closed already.
+    if (event.program) {
+      if (event.program !== registry.id) registry.startRun(event, isDraining);
+      return this.#options.onRegistered();
     }
-    throw new Error("the agent closed the event stream");
+    for (const name of event.connections ?? [event.connection]) {
+      if (registry.sessions.has(name)) registry.sessions.get(name)[terminate](event.reason, event.detail);
+      else registry.queueConfirmation(name); // The response to the check, or the confirmation, was lost.
+    }
+    registry.flush(); // Some of the sessions may be closed already.
   }
 }

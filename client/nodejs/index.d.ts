@@ -131,7 +131,7 @@ export function protectConnections(
   handler: (socket: Socket, session: Session) => unknown,
 ): (socket: Socket) => void;
 
-/** The agent has denied an access. lapse-agent(5) lists the reasons, such as `NO_GRANT`. */
+/** The agent has denied an access. docs/reference/errors.md lists the reasons, such as `NO_GRANT`. */
 export class DeniedError extends Error {
   readonly reason: string;
   readonly detail: string;
