@@ -18,6 +18,7 @@ import itertools
 import json
 import logging
 import os
+import re
 import signal
 import socket
 import struct
@@ -31,7 +32,7 @@ IDLE_TIMEOUT_S = 30  # The agent closes an idle connection after 75 s.
 RETRY_INTERVAL_S = 0.2
 CONCURRENT_CHECKS = 32
 BATCH_SIZE = 200  # This many session names fit into the 16 KiB that the agent accepts.
-ADDRESS_LENGTH_MAX = 45
+ADDRESS = re.compile(r"[0-9A-Fa-f.:]{1,45}")
 
 # The reasons for a denial that describe the state of Lapse, and not the client's access.
 UNAVAILABLE_REASONS = {"STARTING", "STALE", "FENCED", "FAILED", "BUSY", "BEHIND", "CLUSTER_TIMEOUT", "NO_CONNECTION"}
@@ -174,7 +175,9 @@ class Agent:
         """
         if not self._is_connected.is_set() or self._is_closing:
             raise Unavailable("AGENT_LOST", "the program is not connected to the agent")
-        name = f"{request.get('address', '')[:ADDRESS_LENGTH_MAX]} #{next(self._sequence)}".strip()
+        # The address may come from a client's header. One invalid name would make the agent reject a whole batch.
+        address = ADDRESS.fullmatch(request.get("address") or "")
+        name = f"{address[0] if address else ''} #{next(self._sequence)}".strip()
         # Rule "Register before you check": an event can name the session before the response to its check arrives.
         session = self._sessions[name] = Session(self, name)
         # A cancellation must not interrupt the check, because the session's report could then overtake it.

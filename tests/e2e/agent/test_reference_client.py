@@ -94,6 +94,20 @@ class ReferenceClient(AgentCase, unittest.IsolatedAsyncioTestCase):
             await sessions
         await self.assert_revocation_is_enforced()
 
+    async def test_an_invalid_address_does_not_block_the_reports_of_other_sessions(self):
+        async def open_session():
+            async with self.client.session(**self.access, action="read", address="\0"):
+                self.fail("the session has started")
+
+        task = asyncio.create_task(open_session())
+        await asyncio.sleep(0)  # The session is registered, and its check has not started.
+        self.client._terminate_all("AGENT_LOST", "")
+        with self.assertRaises(lapse_session.Terminated):
+            await task
+        sessions = await self.open_sessions(1)
+        await self.assert_revocation_is_enforced()
+        self.assertEqual(await sessions, ["REVOKED"])
+
     async def test_a_denial_has_the_reason_and_the_message_of_the_agent(self):
         with self.assertRaisesRegex(lapse_session.Denied, "^BAD_REQUEST: token must be lps_"):
             async with self.client.session(token="lps_short", resource="web/reports", action="read"):
