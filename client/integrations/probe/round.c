@@ -622,17 +622,25 @@ static bool watch_stream(struct round *round, uint32_t ms, bool until_data)
 }
 
 /* Verifies that the stream stops after a confirmed termination. Data that was sent earlier may still be in transit, so
- * only data that arrives after the target's maximum delay is a violation, and only if the stream then stays open. */
+ * only data that arrives after the target's maximum delay is a violation, and only if the stream then stays open.
+ * A stream that closes later than that delay proves nothing, because a timeout of the server may have closed it. */
 static void verify_stream_stops(struct round *round, int64_t confirmed_us)
 {
     (void)watch_stream(round, round->target->late_ms, false);
+    if (round->stream == NULL)
+        return;
     const bool has_late_data = watch_stream(round, round->target->timeout_ms, true);
     const int64_t late_ms = (clock_boot_us() - confirmed_us) / 1000;
     (void)watch_stream(round, WATCH_MS, false);
-    if (round->stream == NULL || round->stopped || has_other_grant(round))
+    if (round->stopped || has_other_grant(round))
         return;
-    round->result->broken += has_late_data;
-    if (has_late_data)
+    round->result->broken += has_late_data && round->stream != NULL;
+    if (round->stream == NULL)
+        record_finding(round, false,
+                       "cannot verify that an open response was terminated: it closed only %" PRId64
+                       " ms after the cluster confirmed its termination, which exceeds max-delay-ms",
+                       late_ms);
+    else if (has_late_data)
         record_finding(round, true,
                        "an open response continued after revocation or expiry: it delivered data %" PRId64
                        " ms after the cluster confirmed its termination. Check that the proxy closes each connection "

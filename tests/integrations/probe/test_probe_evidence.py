@@ -60,6 +60,17 @@ class StallingPoint(StreamingPoint):
         self.reader.join()
 
 
+class TimingOutPoint(StreamingPoint):
+    """Sends no body, and closes its open responses only some time after a revocation."""
+
+    delay_s = 1
+
+    def send_body(self, out):
+        while self.allows_access():
+            time.sleep(0.02)
+        time.sleep(self.delay_s)
+
+
 class StatusHandler(http.server.BaseHTTPRequestHandler):
     """Responds to /NNN with the status NNN."""
 
@@ -161,6 +172,15 @@ class Evidence(unittest.TestCase):
         code, output = Prober(self.cluster, {"stall": target}).once()
         self.assertEqual(code, NOT_KNOWN, output)
         self.assertIn("stall: INCONCLUSIVE: cannot verify that an open response was terminated", output)
+
+    def test_an_open_response_that_closes_too_late_is_inconclusive(self):
+        target = self.target(TimingOutPoint, "late", **{"max-delay-ms": 0, "timeout-ms": 60000})
+        for self.point.delay_s in 2, 8, 32:  # On a busy machine, the prober may not read the response in time.
+            code, output = Prober(self.cluster, {"late": target}).once()
+            if code != RIGHT:
+                break
+        self.assertEqual(code, NOT_KNOWN, output)
+        self.assertIn("late: INCONCLUSIVE: cannot verify that an open response was terminated: it closed only", output)
 
     def test_a_passing_result_states_whether_an_open_response_was_tested(self):
         delay = {"max-delay-ms": 60000}
