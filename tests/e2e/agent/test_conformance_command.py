@@ -27,12 +27,13 @@ pytestmark = pytest.mark.no_sanitizer
 COMMAND, RULES = ROOT / "scripts/conformance", "docs/reference/agent-protocol.md"
 HTTP = "127.0.0.1:{port}", "127.0.0.1:{upstream}"
 TCP = "{port}", "127.0.0.1", "{upstream}", "db/orders", "{certificate}", "{key}", "{ca}"
-PASSED = "The program passed all 13 scenarios."
+PASSED = "The program passed all 18 scenarios."
 EXIT_FAILED, EXIT_UNTESTED, EXIT_USAGE = 1, 2, 64
 
 TERMINATE = 'self._sessions[name]._terminate(event["reason"], event["detail"])'
 REGISTER = "session = self._sessions[name] = Session(self, name)"
 REPORT = "if not isinstance(outcome, Denied):"
+CONTACT = "self._last_contact = time.monotonic()\n                if line"
 
 # Each defect has the rule that it breaks, and the replacements that plant it in the reference client.
 DEFECTS = {
@@ -66,6 +67,31 @@ FURTHER_DEFECTS = {
     "is named after its process": (
         "keep-the-program-name",
         {"self._program = program": 'self._program = f"{program}-{os.getpid()}"'},
+    ),
+    "allows access after an error": (
+        "check-every-connection",
+        {'raise Denied("BAD_REQUEST", response["message"])': "return"},
+    ),
+    "ignores unknown reasons": (
+        "close-every-named-connection",
+        {TERMINATE: f'event["reason"] in ("REVOKED", "EXPIRED", "LOCKED") and {TERMINATE}'},
+    ),
+    "reads one name of an event": (
+        "close-every-named-connection",
+        {'event.get("connections", [])': 'event.get("connections", [])[:1]'},
+    ),
+    "never retries a report": ("report-every-closed-connection", {"        return False\n": "        return True\n"}),
+    "never resumes": (
+        "resume-an-interrupted-stream",
+        {"self._is_connected.clear()": 'self._is_connected.clear(); self._run_id = None; self._terminate_all("", "")'},
+    ),
+    "restarts the silence timeout at each attempt": (
+        "close-everything-after-silence",
+        {"await self._read_stream()": "self._last_contact = time.monotonic(); await self._read_stream()"},
+    ),
+    "ignores keepalives": (
+        "keep-other-connections-open",
+        {CONTACT: CONTACT.replace("\n", ' if line.startswith(b"data:") else self._last_contact\n')},
     ),
     "exits without reports": ("shut-down-cleanly", {"(signal.SIGTERM, signal.SIGINT)": "()"}),
 }
@@ -126,7 +152,6 @@ class Verdicts(CommandCase):
             with self.subTest(name):
                 self.assertEqual(code, 0, output)
                 self.assertIn(PASSED, output)
-                self.assertEqual("does not resume" in output, not name.startswith("Python"), output)
 
     def assert_defects_are_found(self, defects):
         programs = {name: self.patch_proxy(name, replacements) for name, (_, replacements) in defects.items()}
@@ -146,7 +171,7 @@ class Verdicts(CommandCase):
 
     def test_each_documented_rule_has_a_defect(self):
         headings = re.findall(r"^### (.*)", documents.section((ROOT / RULES).read_text(), "## Rules"), re.M)
-        rules = [rule for rule, _ in (DEFECTS | FURTHER_DEFECTS).values()]
+        rules = {rule for rule, _ in (DEFECTS | FURTHER_DEFECTS).values()}
         self.assertCountEqual([rule.replace("-", " ").capitalize() for rule in rules], headings)
         for name, (_, replacements) in FURTHER_DEFECTS.items():
             self.patch_proxy(name, replacements)
