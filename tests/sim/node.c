@@ -329,9 +329,15 @@ static void on_send(void *arg, uint64_t to, struct slice frame)
     if (node->fatal) {
         sim_fail(node->sim, "G1", "node %llu sends a frame after it has stopped", (unsigned long long)node->id);
     }
-    /* A crash rarely exposes a vote that was used before it was durable, so check the rule itself. */
     struct message message;
-    CHECK(lapse_is_ok(frame_decode(frame, &message, NULL)));
+    struct lapse_error error;
+    if (!lapse_is_ok(frame_decode(frame, &message, &error))) {
+        /* The other nodes reject such frames, which has the same effect as a stop of this node. */
+        sim_fail(node->sim, STOP_FAILURE, "node %llu sends an invalid frame: %s", (unsigned long long)node->id,
+                 error.message);
+        return;
+    }
+    /* A crash rarely exposes a vote that was used before it was durable, so check the rule itself. */
     const bool grants_vote = message.type == MESSAGE_VOTE && message.vote.granted && !message.vote.pre_vote;
     if ((grants_vote || message.envelope.leading) && node->vote_term <= message.envelope.term &&
         (node->vote_term < message.envelope.term || node->voted_for != (grants_vote ? to : node->id))) {
