@@ -51,7 +51,7 @@ bool grpc_channel_is_ready(const struct grpc_channel *channel);
 void grpc_channel_set_keepalive(struct grpc_channel *channel, uint32_t keepalive_ms, uint32_t timeout_ms);
 /* Returns for how long a keepalive PING has been outstanding without any input from the server; 0 if none is. */
 int64_t grpc_channel_ping_age_ms(const struct grpc_channel *channel);
-/* Starts to close the connection. The loop then ends the open calls with UNAVAILABLE, without waiting for the server. */
+/* Starts to close the connection. The loop then fails the open calls with UNAVAILABLE without waiting for the peer. */
 void grpc_channel_close(struct grpc_channel *channel);
 
 /* Starts a call with a copy of `message`. `trace` is the call's trace ID (grpc_trace.h), or NULL. `timeout_ms` is sent
