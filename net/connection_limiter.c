@@ -13,7 +13,7 @@ struct limited_connection {
     uint32_t network;
     bool has_uid;
     uid_t uid;
-    int64_t active_ms; /* Boot time at which the connection was added, or at which its activity was last recorded. */
+    int64_t request_ms; /* Boot time of the last recorded request, or at which the connection was added. */
     struct limited_connection_pool *pool; /* NULL after the connection has been evicted. */
     TAILQ_ENTRY(limited_connection) entry;
 };
@@ -64,7 +64,7 @@ struct limited_connection *connection_limiter_add(struct connection_limiter *lim
 {
     struct limited_connection *connection = mem_calloc(1, sizeof *connection);
     connection->socket = socket;
-    connection->active_ms = clock_boot_ms();
+    connection->request_ms = clock_boot_ms();
     connection->network = peer_network(client);
     if (limiter->waiting.n >= limiter->waiting.max)
         evict_connection(&limiter->waiting);
@@ -76,7 +76,6 @@ void connection_limiter_record_activity(struct connection_limiter *limiter, stru
 {
     if (connection->pool == NULL)
         return;
-    connection->active_ms = clock_boot_ms();
     remove_connection(connection);
     if (limiter->waiting.n >= limiter->waiting.max)
         evict_connection(&limiter->waiting);
@@ -95,9 +94,11 @@ bool connection_limiter_protect(struct connection_limiter *limiter, struct limit
     return true;
 }
 
-int64_t limited_connection_inactive_ms(const struct limited_connection *connection)
+int64_t limited_connection_record_request(struct limited_connection *connection)
 {
-    return clock_boot_ms() - connection->active_ms;
+    const int64_t previous_ms = connection->request_ms;
+    connection->request_ms = clock_boot_ms();
+    return connection->request_ms - previous_ms;
 }
 
 uint32_t limited_connection_network(const struct limited_connection *connection)

@@ -49,8 +49,9 @@ void connection_limiter_record_activity(struct connection_limiter *limiter, stru
  * progress in total or for its network. */
 bool connection_limiter_protect(struct connection_limiter *limiter,
                                 struct limited_connection *connection) LAPSE_MUST_USE;
-/* Returns the time since the connection was added or its activity was recorded, including any pause of the machine. */
-int64_t limited_connection_inactive_ms(const struct limited_connection *connection);
+/* Records a request. Returns the milliseconds since the previous one, or since the connection was added, including any
+ * pause of the machine. The intervals are contiguous, so each pause is part of exactly one result. */
+int64_t limited_connection_record_request(struct limited_connection *connection);
 /* Returns the hash that identifies the client's source network (net/peer_network.h). */
 uint32_t limited_connection_network(const struct limited_connection *connection);
 /* Works like peer_user_find (net/peer_user.h), but queries the kernel only until it has identified the user, because

@@ -252,7 +252,7 @@ static enum MHD_Result begin_exchange(struct scim_exchange *exchange)
     }
     /* Only a pause of the node outlasts the idle timeout this much. The provider has then retried the request at
      * another node, and applying it now could undo a later change. */
-    if (limited_connection_inactive_ms(http1_limited_connection(exchange->connection)) > LIMIT_CONNECTION_PAUSE_MS) {
+    if (limited_connection_record_request(http1_limited_connection(exchange->connection)) > LIMIT_CONNECTION_PAUSE_MS) {
         scim_fail(&exchange->error, 503, NULL, "this node was paused while the request waited: send it again");
         return send_error(exchange);
     }
