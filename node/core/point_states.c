@@ -23,7 +23,7 @@ struct point_record {
     bool is_scanned;  /* The current pass has found the point in the store. */
 };
 
-const char *point_state_name(enum point_state state)
+const char *point_state_name(enum contact_state state)
 {
     static const char *const names[POINT_STATES] = {"unknown", "connected", "synchronizing", "silent"};
     return names[state];
@@ -113,8 +113,8 @@ static bool is_reporting(const struct point_states *states, const struct point_s
     return false;
 }
 
-static enum point_state decide_state(const struct point_states *states, const struct point_states_input *input,
-                                     const struct point *point, const struct point_record *record, int64_t contact_ms)
+static enum contact_state decide_state(const struct point_states *states, const struct point_states_input *input,
+                                       const struct point *point, const struct point_record *record, int64_t contact_ms)
 {
     const int64_t delay_ms = 2 * compute_pass_ms(input->store);
     if (input->now_ms - contact_ms <= point->lease_ms + delay_ms)
@@ -166,7 +166,7 @@ static void add_culprit(struct point_tally *tally, enum point_condition conditio
 }
 
 static void count_point(struct point_tally *tally, const struct point *point, const struct point_record *record,
-                        enum point_state state)
+                        enum contact_state state)
 {
     tally->in_state[state]++;
     if (state == POINT_SILENT || state == POINT_UNKNOWN)
@@ -200,7 +200,7 @@ static void scan_point(struct point_states *states, const struct point_states_in
         if (is_current(record, &contact))
             store_contact(record, &contact);
     }
-    const enum point_state state = decide_state(states, input, point, record, record->contact_ms);
+    const enum contact_state state = decide_state(states, input, point, record, record->contact_ms);
     record->is_silent = state == POINT_SILENT;
     record->is_scanned = true;
     if (!point->fenced)

@@ -27,7 +27,7 @@
 /* Maximum size of a report. An entry has at most 40 bytes in addition to its problem. */
 #define POINT_STATES_REPORT_BYTES (POINT_STATES_SLICE * (LIMIT_POINT_PROBLEM + 48u))
 
-enum point_state { POINT_UNKNOWN, POINT_CONNECTED, POINT_SYNCHRONIZING, POINT_SILENT, POINT_STATES };
+enum contact_state { POINT_UNKNOWN, POINT_CONNECTED, POINT_SYNCHRONIZING, POINT_SILENT, POINT_STATES };
 
 /* A node's latest observation of a point. */
 struct point_contact {
@@ -38,7 +38,7 @@ struct point_contact {
 };
 
 struct point_status {
-    enum point_state state;
+    enum contact_state state;
     struct point_contact contact;
 };
 
@@ -102,7 +102,7 @@ void point_states_receive(struct point_states *states, const struct store *store
 struct point_status point_states_get(const struct point_states *states, const struct point_states_input *input,
                                      const struct point *point);
 /* Returns the value of Point.state, which is a static string. */
-const char *point_state_name(enum point_state state);
+const char *point_state_name(enum contact_state state);
 void point_states_free(struct point_states *states);
 
 #endif

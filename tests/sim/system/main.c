@@ -44,7 +44,7 @@ static struct {
 
 /* What a child returns in shared memory. */
 struct result {
-    struct findings findings;
+    struct oracle_result findings;
     uint64_t fingerprint;
     int64_t simulated_us, skipped_us;
 };

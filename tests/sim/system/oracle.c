@@ -26,10 +26,10 @@
 #define LIST_NAME(identifier, name) name,
 static const char *const property_names[] = {PROPERTIES(LIST_NAME)};
 
-static struct findings *findings;
+static struct oracle_result *findings;
 static SLIST_HEAD(, command_run) successes;
 
-void oracle_init(struct findings *out)
+void oracle_init(struct oracle_result *out)
 {
     findings = out;
 }

@@ -55,14 +55,14 @@ enum property { PROPERTIES(LIST_IDENTIFIER) };
 enum counter { COUNTERS(LIST_IDENTIFIER) COUNTER_COUNT };
 
 /* The result of one seed. It has no pointers, so that a child process can return it in shared memory. */
-struct findings {
+struct oracle_result {
     char failure[1024]; /* The violation; empty if there was none. */
     uint64_t counts[COUNTER_COUNT];
     uint64_t successes[FEATURE_COUNT]; /* Number of successes of each kind of command. */
 };
 
 /* Directs all results to `findings`, which must be zeroed. */
-void oracle_init(struct findings *findings);
+void oracle_init(struct oracle_result *findings);
 void oracle_count(enum counter counter);
 void oracle_report(enum property property, const char *format, ...) LAPSE_PRINTF(2, 3);
 /* Ends the run because an operation that must succeed has failed. */

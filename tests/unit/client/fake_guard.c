@@ -145,6 +145,12 @@ lapse_result lapse_guard_wait_revision(struct lapse_guard *guard, uint64_t revis
     return lapse_ok();
 }
 
+void lapse_guard_set_problem(struct lapse_guard *guard, const char *problem)
+{
+    (void)guard;
+    (void)problem;
+}
+
 lapse_result lapse_guard_reload(struct lapse_guard *guard, struct lapse_error *error)
 {
     atomic_fetch_add(&guard->reloads, 1);

@@ -97,7 +97,7 @@ static struct point_status status_at(int node)
     return point_states_get(&nodes[node].states, &input, &point);
 }
 
-static void expect_everywhere(enum point_state state, uint64_t node_id)
+static void expect_everywhere(enum contact_state state, uint64_t node_id)
 {
     for (int i = 0; i < NODES; i++) {
         expect_eq(status_at(i).state, state, "node %d", i + 1);
