@@ -362,6 +362,11 @@ static void visit_name(void *arg, struct slice name)
     (void)arg, (void)name;
 }
 
+static void visit_role_problem(void *arg, const struct role_expiry *expiry, enum store_role_problem problem)
+{
+    (void)arg, (void)expiry, (void)problem;
+}
+
 static void visit_offer(void *arg, const struct offer *offer)
 {
     (void)arg, (void)offer;
@@ -429,6 +434,7 @@ static void query_principals(struct run *run)
     QUERY(store_roles_bound(store, user));
     QUERY(store_roles_by_choice(store, user, 5));
     QUERY(store_role_at(store, 0, &(struct role_binding){0}));
+    QUERY(store_visit_role_problems(store, now_ms, DAY_MS, visit_role_problem, NULL));
     QUERY(store_admin_counts(store, now_ms, &(struct store_admin_counts){0}));
     QUERY(store_groups_named(store, (struct slice[]){S("group:dba")}, 1, &(bool){false}));
     QUERY(store_is_enabled(store, user, &error).code);
