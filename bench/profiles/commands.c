@@ -353,7 +353,7 @@ static lapse_result run_render(struct bench *bench, struct lapse_error *error)
     lapse_result result = lapse_ok();
     if (json == NULL)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s: %s", bench->from, problem.text);
-    else if (!result_is(json, "schema", RESULT_SCHEMA) && !result_is(json, "schema", RESULT_SCHEMA_PREVIOUS))
+    else if (!result_is(json, "schema", RESULT_SCHEMA))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s does not have the schema " RESULT_SCHEMA, bench->from);
     else
         verdict_conclude(json);

@@ -205,8 +205,6 @@ static void describe_running_cluster(const struct totals *totals, json_t *summar
                               result_format_ms(result_number(row, "enforced.p99"), text[1]),
                               result_format_ms(result_number(row, "enforced.max"), text[2]),
                               result_get(row, "targets") == NULL ? " No latency target was set." : ""));
-    if (result_get(row, "observation") == NULL) /* The result is from 0.6.0. */
-        return;
     json_array_append_new(summary, json_sprintf("Cluster status during the run: %s.", result_text(row, "observation")));
     if (totals->slowest != NULL)
         json_array_append_new(summary, json_sprintf("The slowest incident started at %.1f s (%s).",
@@ -218,7 +216,7 @@ static json_t *describe_counts(const struct totals *totals)
 {
     char text[5][RESULT_TEXT_SIZE];
     return json_sprintf(
-        "In all rows, %s of %s revocations were not enforced, %s of %s checks were wrongly denied, and "
+        "In the whole run, %s of %s revocations were not enforced, %s of %s checks were wrongly denied, and "
         "%s sessions were wrongly terminated.",
         result_format_count(totals->unenforced, text[0]), result_format_count(totals->revocations, text[1]),
         result_format_count(totals->wrong_denials, text[2]), result_format_count(totals->checks, text[3]),

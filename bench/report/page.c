@@ -1,6 +1,7 @@
 #include "bench/report/page.h"
 
 #include <errno.h>
+#include <math.h>
 #include <string.h>
 
 #include "base/bytes.h"
@@ -13,6 +14,7 @@
 #define CELL_SIZE 256
 #define COLUMNS_MAX 11
 #define TEXT_SIZE 1024
+#define BLOCK_END "<!-- lapse-bench end -->\n"
 
 /* --- Cells -------------------------------------------------------------------------------------------------------- */
 
@@ -38,6 +40,13 @@ static void format_count(const json_t *row, const char *path, char out[CELL_SIZE
 static void format_ms(const json_t *row, const char *path, char out[CELL_SIZE])
 {
     result_format_ms(result_number(row, path), out);
+}
+
+static void format_above_floor(const json_t *row, const char *path, char out[CELL_SIZE])
+{
+    const double ms = result_number(row, path) - result_number(row, "floor");
+    char text[RESULT_TEXT_SIZE];
+    snprintf(out, CELL_SIZE, "%c%s", ms < 0 ? '-' : '+', result_format_ms(fabs(ms), text));
 }
 
 /* Writes p50, p99 and the maximum of a set of samples. */
@@ -131,6 +140,12 @@ static bool is_of_profile(const struct table *table, const json_t *row)
     return result_is(row, "profile", table->name);
 }
 
+static bool is_production(const struct table *table, const json_t *row)
+{
+    (void)table;
+    return result_is(row, "profile", "production");
+}
+
 /* The peers are compared with the idle profile, which has the same rate and the same distance to its clients. */
 static bool is_compared(const struct table *table, const json_t *row)
 {
@@ -173,6 +188,16 @@ static bool has_parts(const struct table *table, const json_t *row)
 #define RESULT_COLUMN {"Result", "result", format_result}
 
 static const struct table tables[] = {
+    {"above_floor",
+     "Time above the floor",
+     is_production,
+     "The time in ms that the revocations of the production profile took in addition to the floor.",
+     {FAULT_COLUMN,
+      {"Floor, ms", "floor", format_ms},
+      {"Median", "enforced.p50", format_above_floor},
+      {"p99", "enforced.p99", format_above_floor},
+      {"Slowest", "enforced.max", format_above_floor},
+      {"Slowest during the repair", "repair.enforced.max", format_above_floor}}},
     {"production",
      "Production profile",
      is_of_profile,
@@ -279,10 +304,6 @@ static const struct table tables[] = {
 };
 
 #define TIMEOUT_NOTE "† A timeout of the client, and not the recovery of the servers, determines these values."
-#define PREVIOUS_SCHEMA_NOTE                                                                                           \
-    "This result has the definitions and targets of lapse-bench 0.6.0, so it is not comparable with a new report. "    \
-    "Its floor uses the fastest samples, and a fault's samples end with the recovery. "                                \
-    "The other systems bypassed the relay, and unrecorded session reports did not count as saturation."
 
 static int count_columns(const struct table *table)
 {
@@ -414,8 +435,6 @@ static const char *format_summary(const json_t *result, char out[TEXT_SIZE])
     snprintf(out, TEXT_SIZE, "%s", json_is_true(result_get(result, "brief")) ? "Not a measurement (--brief)." : "");
     RESULT_FOREACH (result, "verdict.summary", sentence)
         cstr_append(out, TEXT_SIZE, "%s%s", *out != '\0' ? " " : "", result_string(sentence));
-    if (result_is(result, "schema", RESULT_SCHEMA_PREVIOUS))
-        cstr_append(out, TEXT_SIZE, " " PREVIOUS_SCHEMA_NOTE);
     return out;
 }
 
@@ -501,8 +520,8 @@ static void write_html(FILE *out, const json_t *result)
     html_paragraph(out, format_summary(result, text));
     write_problems(out, result, html_paragraph);
     fputs("</div>\n", out);
-    /* A running cluster has no faults to compare. A result of 0.6.0 has no timeline. */
-    if (!is_running_cluster || !timeline_plot_has_rows(result))
+    /* A running cluster has no faults to compare. */
+    if (!is_running_cluster)
         write_plot(out, page_plot, result);
     if (timeline_plot_has_rows(result))
         write_plot(out, timeline_plot, result);
@@ -522,20 +541,61 @@ static void write_html(FILE *out, const json_t *result)
     html_end(out, text);
 }
 
+/* Returns the row of the idle profile for a fault, or NULL if it was not measured. */
+static const json_t *find_idle_row(const json_t *result, const char *fault)
+{
+    const json_t *row;
+    RESULT_FOREACH (result, "rows", row)
+        if (result_is(row, "profile", "idle") && result_is(row, "fault", fault) && result_get(row, "enforced") != NULL)
+            return row;
+    return NULL;
+}
+
+static void write_loopback_latency(FILE *out, const json_t *result)
+{
+    const json_t *steady = find_idle_row(result, "none"), *killed = find_idle_row(result, "leader-killed"),
+                 *frozen = find_idle_row(result, "leader-frozen");
+    char text[3][RESULT_TEXT_SIZE];
+    if (steady == NULL || killed == NULL || frozen == NULL)
+        return;
+    const double max_ms = result_number(steady, "enforced.max"), pause_ms = result_number(steady, "disk_pause");
+    fputs("<!-- lapse-bench loopback -->\n", out);
+    fprintf(out, "**On loopback, a revocation is enforced in %s ms** (median; p99 %s ms; maximum %s ms",
+            result_format_ms(result_number(steady, "enforced.p50"), text[0]),
+            result_format_ms(result_number(steady, "enforced.p99"), text[1]), result_format_ms(max_ms, text[2]));
+    if (pause_ms >= max_ms / 2)
+        fprintf(out, ", while the disk paused for %s ms", result_format_ms(pause_ms, text[0]));
+    fprintf(out, "). The slowest revocation took %s ms when the leader was killed, and %s ms when it was frozen.\n",
+            result_format_ms(result_number(killed, "enforced.max"), text[0]),
+            result_format_ms(result_number(frozen, "enforced.max"), text[1]));
+    fputs(BLOCK_END, out);
+}
+
+/* Writes the last sentence of the summary, which counts the errors. A verdict other than "pass" precedes it. */
+static void write_correctness(FILE *out, const json_t *result)
+{
+    const json_t *summary = result_get(result, "verdict.summary");
+    fputs("<!-- lapse-bench correctness -->\n", out);
+    if (!result_is(result, "verdict.result", "pass") && json_array_size(summary) > 1)
+        fprintf(out, "%s ", result_string(json_array_get(summary, 0)));
+    fprintf(out, "%s\n" BLOCK_END, result_string(json_array_get(summary, json_array_size(summary) - 1)));
+}
+
 static void write_markdown(FILE *out, const json_t *result)
 {
-    static const char end[] = "<!-- lapse-bench end -->\n";
     char text[TEXT_SIZE];
-    fprintf(out, "<!-- lapse-bench verdict -->\n%s\n%s", format_summary(result, text), end);
-    fprintf(out, "<!-- lapse-bench environment -->\n`%s`, version %s, on %.10s. The machine had %s.\n%s",
+    write_loopback_latency(out, result);
+    write_correctness(out, result);
+    fprintf(out, "<!-- lapse-bench verdict -->\n%s\n" BLOCK_END, format_summary(result, text));
+    fprintf(out, "<!-- lapse-bench environment -->\n`%s`, version %s, on %.10s. The machine had %s.\n" BLOCK_END,
             result_text(result, "command"), result_text(result, "benchmark"), result_text(result, "time"),
-            format_machine(result, text), end);
+            format_machine(result, text));
     for (const struct table *table = tables; table < tables + ARRAY_LEN(tables); table++) {
         if (!has_rows(table, result))
             continue;
         fprintf(out, "<!-- lapse-bench %s -->\n\n", table->name);
         write_table(out, PAGE_MARKDOWN, table, result);
-        fprintf(out, "\n%s", end);
+        fputs("\n" BLOCK_END, out);
     }
 }
 

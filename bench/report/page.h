@@ -11,7 +11,7 @@ enum page_format {
     PAGE_HTML,     /* A self-contained page without scripts: the verdict, the plots, and the folded tables. */
     PAGE_SVG,      /* The plot of the rows. */
     PAGE_TIMELINE, /* The plot of every revocation against time. */
-    PAGE_MARKDOWN  /* The verdict and each table, between <!-- lapse-bench NAME --> and <!-- lapse-bench end -->. */
+    PAGE_MARKDOWN  /* Summaries and tables, each between <!-- lapse-bench NAME --> and <!-- lapse-bench end -->. */
 };
 
 /* Writes a file. Returns UNAVAILABLE with the path and the cause. */

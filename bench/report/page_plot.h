@@ -5,7 +5,8 @@
 #include <jansson.h>
 #include <stdio.h>
 
-/* Writes an SVG element (svg.h) with one line for each row except those of the capacity curve, grouped by fault. */
+/* Writes an SVG element (svg.h) with one line for each row except those of the capacity curve. The rows are grouped by
+ * distance, and then by fault. */
 void page_plot(FILE *out, const json_t *result);
 
 #endif

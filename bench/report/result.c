@@ -43,6 +43,11 @@ bool result_is_running_cluster(const json_t *result)
     return result_is(json_array_get(result_get(result, "rows"), 0), "profile", RESULT_RUNNING_CLUSTER);
 }
 
+bool result_has_distance(const json_t *row)
+{
+    return result_is(row, "profile", "production") || result_is(row, "profile", "capacity");
+}
+
 bool result_starts_group(const json_t *result, const json_t *row)
 {
     const json_t *first;

@@ -9,8 +9,6 @@
 #include <stdbool.h>
 
 #define RESULT_SCHEMA "lapse-bench-report/3"
-/* The schema of 0.6.0. Its results can be rendered, but their floor and their samples have other definitions. */
-#define RESULT_SCHEMA_PREVIOUS "lapse-bench-report/2"
 #define RESULT_TEXT_SIZE 64
 /* The profile of a measurement with --endpoints. */
 #define RESULT_RUNNING_CLUSTER "running cluster"
@@ -28,6 +26,9 @@ const char *result_main_stage(const json_t *row);
 /* Returns whether the result is that of a running cluster. Its first row then has all revocations, and each further
  * row is an incident. */
 bool result_is_running_cluster(const json_t *result);
+/* Returns whether the row's enforcement points are at a simulated distance. Its latencies are then not comparable with
+ * those of a row on loopback. */
+bool result_has_distance(const json_t *row);
 /* Returns whether no earlier row of the result has the label of this row. */
 bool result_starts_group(const json_t *result, const json_t *row);
 

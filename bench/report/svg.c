@@ -29,6 +29,13 @@ void svg_draw_text(FILE *out, double x, double y, const char *anchor, const char
     fputs("</text>\n", out);
 }
 
+void svg_draw_heading(FILE *out, double x, double y, const char *text)
+{
+    fputs("<g font-weight=\"bold\">", out);
+    svg_draw_text(out, x, y, "start", text);
+    fputs("</g>\n", out);
+}
+
 void svg_draw_line(FILE *out, double x1, double y1, double x2, double y2, const char *colour, int width)
 {
     fprintf(out, "<line x1=\"%.1f\" y1=\"%.1f\" x2=\"%.1f\" y2=\"%.1f\" style=\"stroke:%s;stroke-width:%d\"/>\n", x1,

@@ -17,6 +17,8 @@ void svg_begin(FILE *out, const char *title, double height);
 void svg_end(FILE *out);
 /* Writes a label whose vertical centre is `y`. `anchor` is "start", "middle" or "end". */
 void svg_draw_text(FILE *out, double x, double y, const char *anchor, const char *text);
+/* Writes a bold label that starts at `x`. */
+void svg_draw_heading(FILE *out, double x, double y, const char *text);
 void svg_draw_line(FILE *out, double x1, double y1, double x2, double y2, const char *colour, int width);
 
 /* Returns the position of a latency on its axis, from 0 to 1. A latency outside the axis is placed at its end. */

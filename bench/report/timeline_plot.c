@@ -8,7 +8,8 @@
 #include "bench/report/svg.h"
 
 /* Positions and sizes in pixels. A panel consists of its title, the labels of its axes, and the area with the dots. */
-#define HEAD 62
+#define HEAD 38
+#define HEADING_HEIGHT 26
 #define COLUMNS 3
 #define PANEL_WIDTH 300
 #define PANEL_HEIGHT 190
@@ -101,9 +102,11 @@ static void draw_fault(const struct panel *panel)
 }
 
 /* Draws one dot for all revocations at the same pixel, which limits the size of the file. A revocation that never
- * completed is drawn at the upper edge. */
+ * completed is drawn at the upper edge. A simulated distance would hide the effect of a fault, so the floor of such a
+ * row is subtracted. */
 static void draw_revocations(const struct panel *panel)
 {
+    const double floor_ms = result_has_distance(panel->row) ? result_number(panel->row, "floor") : 0;
     const long stride = panel->height + 1;
     bool *is_drawn = mem_calloc((size_t)((panel->width + 1) * stride), sizeof *is_drawn);
     const json_t *round, *latency;
@@ -112,7 +115,7 @@ static void draw_revocations(const struct panel *panel)
     RESULT_FOREACH (panel->row, "timeline", round) {
         size_t i = 0;
         RESULT_FOREACH (round, "latencies", latency) {
-            const double ms = json_is_number(latency) ? json_number_value(latency) : INFINITY;
+            const double ms = json_is_number(latency) ? json_number_value(latency) - floor_ms : INFINITY;
             const long x = lround(time_position(panel, due_ms(panel->row, round, i++)) - panel->left);
             const long y = lround(latency_position(panel, ms) - panel->top);
             if (!is_drawn[x * stride + y])
@@ -124,24 +127,29 @@ static void draw_revocations(const struct panel *panel)
     free(is_drawn);
 }
 
-static void draw_panel(FILE *out, const json_t *row, int index)
+static void draw_panel(FILE *out, const json_t *row, double section_top, int index)
 {
     const int column = index % COLUMNS, line = index / COLUMNS;
     struct panel panel = {
-        out, row, column * PANEL_WIDTH + AREA_LEFT, HEAD + line * PANEL_HEIGHT + AREA_TOP, AREA_WIDTH, AREA_HEIGHT};
-    char system[RESULT_TEXT_SIZE];
+        out,        row,        column * PANEL_WIDTH + AREA_LEFT, section_top + line * PANEL_HEIGHT + AREA_TOP,
+        AREA_WIDTH, AREA_HEIGHT};
+    char subtitle[2 * RESULT_TEXT_SIZE], floor_ms[RESULT_TEXT_SIZE];
+    if (result_has_distance(row))
+        snprintf(subtitle, sizeof subtitle, "Time above the floor of %s ms",
+                 result_format_ms(result_number(row, "floor"), floor_ms));
+    else
+        result_format_system(row, subtitle);
     find_time_range(&panel);
-    fputs("<g font-weight=\"bold\">", out);
-    svg_draw_text(out, panel.left, panel.top - 28, "start", result_text(row, "label"));
-    fputs("</g>\n", out);
-    svg_draw_text(out, panel.left, panel.top - 13, "start", result_format_system(row, system));
+    svg_draw_heading(out, panel.left, panel.top - 28, result_text(row, "label"));
+    svg_draw_text(out, panel.left, panel.top - 13, "start", subtitle);
     draw_axes(&panel);
     draw_fault(&panel);
     draw_revocations(&panel);
 }
 
-/* Draws the panels, or only counts them if `out` is NULL. Returns their number. */
-static int draw_panels(FILE *out, const json_t *result)
+/* Draws the panels with or without a distance from `top` on, or only counts them if `out` is NULL. Returns their
+ * number. */
+static int draw_panels(FILE *out, const json_t *result, bool has_distance, double top)
 {
     const json_t *group, *row;
     int n = 0;
@@ -149,19 +157,42 @@ static int draw_panels(FILE *out, const json_t *result)
         if (!result_starts_group(result, group))
             continue;
         RESULT_FOREACH (result, "rows", row) {
-            if (result_get(row, "timeline") == NULL || !result_is(row, "label", result_text(group, "label")))
+            if (result_get(row, "timeline") == NULL || result_has_distance(row) != has_distance ||
+                !result_is(row, "label", result_text(group, "label")))
                 continue;
             if (out != NULL)
-                draw_panel(out, row, n);
+                draw_panel(out, row, top, n);
             n++;
         }
     }
     return n;
 }
 
+/* Draws a heading and the panels, or only measures them if `out` is NULL. Returns the position of their lower edge. */
+static double draw_section(FILE *out, const json_t *result, bool has_distance, double top)
+{
+    const int n_lines = (draw_panels(NULL, result, has_distance, top) + COLUMNS - 1) / COLUMNS;
+    if (n_lines == 0)
+        return top;
+    if (out != NULL) {
+        svg_draw_heading(out, 8, top + HEADING_HEIGHT / 2.0,
+                         has_distance ? "With a simulated distance to the enforcement points: time until a revocation "
+                                        "is enforced, above the floor"
+                                      : "On loopback: time until a revocation is enforced (Lapse), or until a deletion "
+                                        "is committed (other systems)");
+        draw_panels(out, result, has_distance, top + HEADING_HEIGHT);
+    }
+    return top + HEADING_HEIGHT + n_lines * PANEL_HEIGHT;
+}
+
+static double draw_sections(FILE *out, const json_t *result)
+{
+    return draw_section(out, result, true, draw_section(out, result, false, HEAD));
+}
+
 bool timeline_plot_has_rows(const json_t *result)
 {
-    return draw_panels(NULL, result) > 0;
+    return draw_sections(NULL, result) > HEAD;
 }
 
 /* Shades an incident, writes its number above the area, and its label in line `number` below the area. */
@@ -205,15 +236,11 @@ void timeline_plot(FILE *out, const json_t *result)
         draw_running_cluster(out, result_get(result, "rows"));
         return;
     }
-    const int lines = (draw_panels(NULL, result) + COLUMNS - 1) / COLUMNS;
-    svg_begin(out, TITLE, HEAD + lines * PANEL_HEIGHT);
+    svg_begin(out, TITLE, draw_sections(NULL, result));
     svg_draw_text(out, 8, 12, "start",
-                  "A dot is the time until one revocation is enforced (Lapse), or until one deletion is committed "
-                  "(other systems).");
-    svg_draw_text(out, 8, 29, "start",
-                  "Its horizontal position is the time at which it was due. All rounds are overlaid, and each panel "
-                  "has its own time scale.");
-    svg_draw_text(out, 8, 46, "start", "The fault starts at the orange line. The shading ends when its repair starts.");
-    draw_panels(out, result);
+                  "A dot is one revocation, at the time when it was due. All rounds are overlaid, and each panel has "
+                  "its own time scale.");
+    svg_draw_text(out, 8, 29, "start", "The fault starts at the orange line. The shading ends when its repair starts.");
+    draw_sections(out, result);
     svg_end(out);
 }

@@ -8,8 +8,8 @@
 
 /* Returns whether a row of the result has a timeline. */
 bool timeline_plot_has_rows(const json_t *result);
-/* Writes an SVG element (svg.h) with one panel for each row that has a timeline, grouped by fault. A running
- * cluster has one wide panel with its incidents. */
+/* Writes an SVG element (svg.h) with one panel for each row that has a timeline, grouped by distance and then by
+ * fault. A running cluster has one wide panel with its incidents. */
 void timeline_plot(FILE *out, const json_t *result);
 
 #endif

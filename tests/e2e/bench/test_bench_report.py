@@ -242,6 +242,49 @@ class ReportTest(unittest.TestCase):
     def test_the_published_results_match_the_stored_result(self):
         run(ROOT / "scripts/bench-publish", "--check")
 
+    def publish(self, change):
+        """Publishes a changed copy of the stored result in a copy of the documents. Returns the finished process."""
+        for name in "README.md", "scripts/bench-publish", "docs/reference/performance.md":
+            (self.dir / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, self.dir / name)
+        (self.dir / "docs/images").mkdir()
+        result = json.loads((ROOT / "docs/reference/performance.json").read_text())
+        change(result, {(row["profile"], row["fault"]): row for row in result["rows"]})
+        (self.dir / "new.json").write_text(json.dumps(result))
+        env = {**os.environ, "LAPSE_BUILD": str(BUILD)}
+        return run(self.dir / "scripts/bench-publish", self.dir / "new.json", env=env, check=False)
+
+    def test_a_new_result_replaces_the_figures_of_the_readme(self):
+        def change(_, rows):
+            rows["idle", "none"]["enforced"]["p50"] = 7.7
+            row = rows["production", "leader-frozen"]
+            row |= {"floor": 100, "result": "fail"}
+            row["enforced"] |= {"p50": 102.5, "p99": 150, "max": 1300}
+            row["repair"]["enforced"]["max"] = 99
+
+        self.assertEqual(self.publish(change).returncode, 0)
+        self.assertRegex(
+            (self.dir / "README.md").read_text(),
+            r"(?s)On loopback, a revocation is enforced in 7\.7 ms.*"
+            + re.escape("| Leader frozen | 100 | +2.5 | +50 | +1,200 | -1.0 |")
+            + ".*Lapse missed a target",
+        )
+
+    def test_a_result_without_the_idle_profile_is_not_published(self):
+        def change(result, _):
+            result["rows"] = [row for row in result["rows"] if row["profile"] != "idle"]
+
+        self.assertIn("the result lacks loopback", self.publish(change).stderr)
+        self.assertFalse((self.dir / "docs/reference/performance.json").exists())
+
+    def test_the_plots_separate_simulated_distance_from_loopback(self):
+        for name, distant in ("failover", "Lapse, production"), ("timeline", "Time above the floor"):
+            loopback, _, rest = (ROOT / f"docs/images/{name}.svg").read_text().partition("With a simulated distance")
+            self.assertIn("etcd", loopback)
+            self.assertNotIn(distant, loopback)
+            self.assertIn(distant, rest)
+            self.assertNotRegex(rest, "etcd|Lapse, idle")
+
     def test_the_manual_lists_every_scenario_and_flag(self):
         output = run(BENCH, "--help").stdout
         manual = (ROOT / "docs/man/lapse-bench.1").read_text()

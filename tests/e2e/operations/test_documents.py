@@ -1,4 +1,4 @@
-"""Runs the commands of README.md and docs/, as written, against a cluster from scripts/dev-cluster.
+"""Runs the commands of docs/, as written, against a cluster from scripts/dev-cluster.
 
 Each test follows one document. It runs each command as a reader would, and then verifies the documented result. Access
 is verified at an enforcement point. A test fails if its document has a command that it does not run."""

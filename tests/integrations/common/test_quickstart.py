@@ -46,8 +46,8 @@ class Quickstart(unittest.TestCase):
         def without_values(text):
             return re.sub(r"\b[0-9A-Z]{26}\b|\d+|(?<=curl: ).*", "N", text).splitlines()
 
-        for line in without_values(documents.block("README.md", "== A revocation closes")):
-            self.assertIn(line, without_values(output), "the README's transcript is out of date")
+        for line in without_values(documents.block("docs/getting-started/tutorial.md", "== A revocation closes")):
+            self.assertIn(line, without_values(output), "the tutorial's transcript is out of date")
 
         *_, open_console, _, stop_cluster = output.splitlines()
         with subprocess.Popen(
