@@ -186,6 +186,11 @@ copy_sources() (
   git -C "$root" ls-files -z --cached --others --exclude-standard | tar -C "$root" --null -T - -c | tar -C "$1" -x
 )
 
+# Exits unless the argument is valid as the URL of an apt repository.
+validate_repository_url() {
+  [[ $1 =~ ^(https?://|file:/)[^[:space:]]+$ ]] || die "invalid --url \"$1\": it must begin with https://, http:// or file:/, and contain no spaces"
+}
+
 # Prints the compiler command, prefixed with ccache if that is installed.
 compiler() {
   if command -v ccache >/dev/null; then

@@ -3,6 +3,7 @@ name: CI
 on:
   push:
     branches: [main]
+    tags: ['v*']
   pull_request:
 permissions:
   contents: read
@@ -21,3 +22,30 @@ jobs:
           persist-credentials: false
       - run: git config --system --add safe.directory "$PWD"
       - run: .ci/run
+  package:
+    if: github.ref_type == 'tag'
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: debian:12
+    steps:
+      - run: apt-get update && apt-get install --yes ca-certificates git
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: git config --system --add safe.directory "$PWD"
+      - name: Check that the tag names the version
+        run: |
+          grep -F " version: '${GITHUB_REF_NAME#v}'" meson.build
+      - run: scripts/package
+      # The apt repository is omitted, because this job signs it with a temporary key.
+      - uses: actions/upload-artifact@v4
+        with:
+          name: lapse-${{ github.ref_name }}
+          if-no-files-found: error
+          path: |
+            build-packages/*.deb
+            build-packages/*.tar.gz
+            build-packages/*.tar.gz.sha256
+            build-packages/SHA256SUMS
