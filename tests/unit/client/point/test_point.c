@@ -41,6 +41,11 @@ static void on_tick(struct enforcement_point *point)
         uv_stop(&point->loop);
 }
 
+static void find_problems(struct enforcement_point *point, struct point_problems *problems)
+{
+    (void)point, (void)problems;
+}
+
 static void write_file(const char *path, const char *text)
 {
     FILE *file = fopen(path, "w");
@@ -53,9 +58,12 @@ static struct lapse_error error;
 
 static lapse_result begin_point(struct fixture *f)
 {
-    const struct point_options options = {
-        .config = &f->config,
-        .callbacks = {.reload = reload_settings, .stop = on_stop, .tick = on_tick, .tick_ms = 10}};
+    const struct point_options options = {.config = &f->config,
+                                          .callbacks = {.reload = reload_settings,
+                                                        .stop = on_stop,
+                                                        .tick = on_tick,
+                                                        .tick_ms = 10,
+                                                        .find_problems = find_problems}};
     return point_begin(&f->point, &options, &error);
 }
 
