@@ -95,6 +95,11 @@ class Machines(PlannedCase):
         self.install(NODES)
         self.wipe(NODES[2])
         with self.copy_without("initialised", "member", "node3.pem", "login-signer-3.pem"):
+            ssh = self.work / "bin/ssh"
+            original = ssh.read_text()
+            ssh.write_text(original.replace("\n", f'\n[ "$1" = {NODES[2]} ] || exit 255\n', 1))
+            self.run_sh("prepare", "sign", "nodes", error="until a majority of the nodes responds")
+            ssh.write_text(original)
             self.run_sh("prepare", "sign", "nodes", error="must not rejoin")
         self.assertEqual(list(self.work.glob(f"{NODES[2]}/var/lib/lapse/*")), [])
 

@@ -304,18 +304,26 @@ initialise() {
 }
 
 # An older copy of the plan lacks the marker files, and a reinstalled machine has no record either. A node is therefore
-# initialised only if no other node has ever been connected to it.
+# initialised only if a majority of the nodes has responded, and none of them has ever been connected to it.
 initialise_first_nodes() {
-  local id unmarked=() known=
+  local id peers unmarked=() known='' n_responses=0
   for id in "${node_ids[@]}"; do
     [[ ,$first != *,$id=* || -e node$id/restore-id || -e node$id/initialised ]] || has_failed "node$id" || unmarked+=("$id")
   done
   [ ${#unmarked[@]} -gt 0 ] || return 0
   for id in "${node_ids[@]}"; do
-    has_failed "node$id" || known+=$(on "node$id" peers || true)$'\n'
+    if ! has_failed "node$id" && peers=$(on "node$id" peers); then
+      known+=$peers$'\n' n_responses=$((n_responses + 1))
+    fi
   done
   for id in "${unmarked[@]}"; do
-    if grep -qx "$id" <<<"$known"; then mark_initialised "node$id"; else initialise "node$id" || true; fi
+    if grep -qx "$id" <<<"$known"; then
+      mark_initialised "node$id"
+    elif ((2 * n_responses > ${#node_ids[@]})); then
+      initialise "node$id" || true
+    else
+      postpone "node$id" "it is not initialised until a majority of the nodes responds, because it may have lost its data"
+    fi
   done
 }
 
