@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from tests.support.harness import LAPSE
 from tests.support.planned_machines import NODES as HOSTS
 from tests.support.planned_machines import PlannedCase
 
@@ -75,7 +76,13 @@ class Restore(PlannedCase):
         with self.subTest("a cluster that was opened without the script is not replaced"):
             self.run_sh("restore", "survivor")
             self.lapse("cluster", "open", "--old-nodes-stopped", "--unsigned")
+            # An enforcement point chooses the text of its finding, which must not make the cluster appear closed.
+            finding = "CRITICAL  point web cannot serve: (restored, for operators only"
+            wrapper = self.work / "bin/lapse"
+            wrapper.write_text(f'#!/bin/sh\n{LAPSE} "$@" || exit\n[ "$2" != status ] || echo "{finding}"\n')
+            wrapper.chmod(0o755)
             self.run_sh("restore", backup, error="already open")
+            wrapper.unlink()
             self.run_until_check("open")
             self.assertIn("subject:user:dev1", self.lapse("locks"))
 

@@ -215,10 +215,11 @@ restore_cluster() {
   exit 0
 }
 
+# Only the first line counts, because the findings contain text from enforcement points.
 is_closed() {
   local status
   status=$(lapse cluster status "${at_seed[@]}") || die "$seed is not available; see the error above"
-  [[ $status = *"(restored, for operators only"* ]]
+  [[ ${status%%$'\n'*} = *"(restored, for operators only"* ]]
 }
 
 open_cluster() {
