@@ -124,6 +124,14 @@ static void check_node(struct collector *collector, const struct diagnosis_membe
         findings_add_node(&collector->restricted, FINDING_CERTIFICATE_REJECTED, FINDING_WARNING, id,
                           "node %" PRIu64 " has rejected its certificate files%s%s", id, rejection != NULL ? ": " : "",
                           rejection != NULL ? rejection : "");
+    if ((faults & PEER_FAULT_AUDIT_DISPUTED) != 0)
+        findings_add_node(&collector->restricted, FINDING_AUDIT_DISPUTED, FINDING_CRITICAL, id,
+                          "the audit records of node %" PRIu64 " differ from those that another node has signed", id);
+    if ((faults & PEER_FAULT_HISTORY_LOST) != 0)
+        findings_add_node(&collector->restricted, FINDING_HISTORY_LOST, FINDING_CRITICAL, id,
+                          "an enforcement point denies all access, because it has received events that node %" PRIu64
+                          " does not have",
+                          id);
     if (member->health.clock_offset_s > CLOCK_OFFSET_S)
         findings_add_node(findings, FINDING_CLOCK_OFFSET, FINDING_WARNING, id,
                           "the clock of node %" PRIu64 " differs from cluster time by %s", id,
@@ -193,6 +201,21 @@ static void check_cluster(struct collector *collector)
                      "no policy is in force, so a single approver can grant any access for up to 30 days");
 }
 
+/* Adds the users who keep their access although the identity provider or an operator has removed it. */
+static void check_lifecycle(struct collector *collector)
+{
+    const struct object *hold;
+    char name[FINDING_CULPRIT_SIZE];
+    for (uint32_t i = 0; (hold = store_object_at(collector->store, OBJECT_HOLD, i)) != NULL; i++) {
+        (void)snprintf(name, sizeof name, "%.*s", (int)hold->name.len, (const char *)hold->name.data);
+        findings_add(&collector->restricted, FINDING_CHANGE_HELD, FINDING_WARNING, name,
+                     "the hold %s awaits an operator's confirmation, so its users keep their access", name);
+    }
+    if (store_operators_spared(collector->store) > 0)
+        findings_add(&collector->restricted, FINDING_LAST_OPERATOR_DISABLED, FINDING_CRITICAL, "",
+                     "the identity provider has disabled the last operator, who still has access");
+}
+
 /* --- Enforcement points ------------------------------------------------------------------------------------------- */
 
 static const char *name_point(struct slice id, char culprit[POINT_CULPRIT_SIZE])
@@ -223,7 +246,8 @@ static void add_point(struct findings *findings, enum point_condition condition,
     if (condition == POINT_CERTIFICATE_IS_DUE)
         check_certificate(findings, culprit, "the certificate of ", culprit, contact->certificate_expires_s * 1000);
     else if (condition == POINT_CANNOT_SERVE)
-        findings_add(findings, kind, severity, culprit, "%s cannot serve: %s", culprit, contact->problem);
+        findings_add(findings, kind, severity, culprit, "%s cannot serve: %s", culprit,
+                     contact->problem[0] != '\0' ? contact->problem : "it has not loaded its grants within a minute");
     else if (condition == POINT_IS_UNKNOWN)
         findings_add(findings, kind, severity, culprit, "the state of %s is unknown", culprit);
     else if (condition == POINT_IS_CHECK_ONLY)
@@ -388,6 +412,7 @@ void core_findings_collect(struct core_call *call, const struct diagnosis *diagn
     check_exposures(&collector);
     check_revocations(&collector);
     check_points(&collector);
+    check_lifecycle(&collector);
     check_offline_certificates(&collector);
     store_visit_role_problems(collector.store, collector.time_ms, EXPIRY_WARNING_MS, add_role, &collector);
     findings_merge(findings, &collector.restricted, collector.may_read_all);

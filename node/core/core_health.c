@@ -21,6 +21,9 @@
 #define OVERDUE_ROUNDS_MIN 4
 /* Time after a member's start until all reports reflect its new process. */
 #define NEW_MEMBER_MS (2 * REPORT_INTERVAL_MS)
+/* A point with a history mismatch keeps reconnecting, so the mismatch is resolved once none has occurred for this
+ * time. */
+#define HISTORY_LOST_MS 60000
 
 _Static_assert(HEALTH_ROUND_MS == POINT_STATES_ROUND_MS, "each round scans one slice of the points");
 
@@ -83,6 +86,16 @@ static void measure_syncs(struct core_health *health, int64_t now_ms)
     health->own.sync_us = now_ms - health->synced_ms < SYNC_VALID_MS ? find_median(samples) : 0;
 }
 
+static bool has_recent_rollback(struct core_health *health)
+{
+    const int64_t rollbacks = metric_get(METRIC_AUDIT_ROLLBACKS) + metric_get(METRIC_POINT_INVALID_CURSORS);
+    const int64_t now_ms = clock_boot_ms();
+    if (rollbacks != health->rollbacks)
+        health->rollback_ms = now_ms;
+    health->rollbacks = rollbacks;
+    return rollbacks > 0 && now_ms - health->rollback_ms < HISTORY_LOST_MS;
+}
+
 static void measure_faults(struct core *core)
 {
     struct peer_health *own = &core->health.own;
@@ -92,7 +105,9 @@ static void measure_faults(struct core *core)
                   (metric_get(METRIC_DISK_FULL_IN_MS) < CORE_DISK_WARNING_MS ? PEER_FAULT_DISK_FILLING : 0) |
                   (memory == REPLICA_MEMORY_TIGHT ? PEER_FAULT_MEMORY_TIGHT : 0) |
                   (memory == REPLICA_MEMORY_SHORT ? PEER_FAULT_MEMORY_SHORT : 0) |
-                  (core_reload_error(core) != NULL ? PEER_FAULT_CERTIFICATE_REJECTED : 0);
+                  (core_reload_error(core) != NULL ? PEER_FAULT_CERTIFICATE_REJECTED : 0) |
+                  (metric_get(METRIC_AUDIT_DISPUTES) > 0 ? PEER_FAULT_AUDIT_DISPUTED : 0) |
+                  (has_recent_rollback(&core->health) ? PEER_FAULT_HISTORY_LOST : 0);
     own->clock_offset_s = clamp_u32(llabs(metric_get(METRIC_TIME_AHEAD_MS)) / 1000);
     own->certificate_expires_s = core_first_certificate_expiry_s(core);
     own->ca_expires_s = tls_identity_authority_validity(peers_identity(core->peers)).until_s;

@@ -56,6 +56,7 @@ struct core_health {
     struct health_peer peers[LIMIT_PEERS];        /* By position in the configuration. */
     struct peer_health own;                       /* The latest report of this node. */
     int64_t sent_ms;                              /* Time at which a report was last sent. */
+    int64_t rollbacks, rollback_ms;               /* The count of history mismatches, and when it last increased. */
     struct point_states points;
     struct lost_point lost_points[FINDINGS_PER_KIND]; /* The latest ones. */
 };

@@ -165,13 +165,14 @@ static void add_culprit(struct point_tally *tally, enum point_condition conditio
     culprit->contact = load_contact(record);
 }
 
-static void count_point(struct point_tally *tally, const struct point *point, const struct point_record *record,
-                        enum contact_state state)
+static void count_point(struct point_tally *tally, const struct point_states_input *input, const struct point *point,
+                        const struct point_record *record, enum contact_state state)
 {
+    const bool is_stalled = input->cluster_time_ms - point->registered_ms > POINT_STATES_SYNCHRONIZING_MS;
     tally->in_state[state]++;
     if (state == POINT_SILENT || state == POINT_UNKNOWN)
         add_culprit(tally, state == POINT_SILENT ? POINT_IS_SILENT : POINT_IS_UNKNOWN, point, record);
-    else if (state == POINT_CONNECTED && record->problem != NULL)
+    else if (state == POINT_SYNCHRONIZING ? is_stalled : record->problem != NULL)
         add_culprit(tally, POINT_CANNOT_SERVE, point, record);
     if (point->termination == TERMINATION_NONE)
         add_culprit(tally, POINT_IS_CHECK_ONLY, point, record);
@@ -204,7 +205,7 @@ static void scan_point(struct point_states *states, const struct point_states_in
     record->is_silent = state == POINT_SILENT;
     record->is_scanned = true;
     if (!point->fenced)
-        count_point(&states->next_tally, point, record, state);
+        count_point(&states->next_tally, input, point, record, state);
 }
 
 /* Publishes the tally, and removes the records of the points that are no longer registered. */

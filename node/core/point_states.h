@@ -24,6 +24,8 @@
 #define POINT_STATES_SLICE 1024u
 /* Minimum interval between the starts of two passes over all points. */
 #define POINT_STATES_PASS_MS 500
+/* A point that is still synchronizing this long after its registration counts as unable to serve. */
+#define POINT_STATES_SYNCHRONIZING_MS 60000
 /* Maximum size of a report. An entry has at most 40 bytes in addition to its problem. */
 #define POINT_STATES_REPORT_BYTES (POINT_STATES_SLICE * (LIMIT_POINT_PROBLEM + 48u))
 

@@ -15,7 +15,9 @@ enum peer_fault {
     PEER_FAULT_DISK_FILLING = 4,
     PEER_FAULT_MEMORY_TIGHT = 8,
     PEER_FAULT_MEMORY_SHORT = 16,
-    PEER_FAULT_CERTIFICATE_REJECTED = 32
+    PEER_FAULT_CERTIFICATE_REJECTED = 32,
+    PEER_FAULT_AUDIT_DISPUTED = 64, /* Another node has signed audit records that differ from this node's. */
+    PEER_FAULT_HISTORY_LOST = 128   /* An enforcement point has recently presented a history that the node lacks. */
 };
 
 struct peer_health {

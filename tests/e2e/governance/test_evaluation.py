@@ -207,6 +207,10 @@ class WithAgent(unittest.TestCase):
             lambda: fetch(self.port, "/readyz")[0] == 503 and self.agent_verdict(question) == (False, "FAILED"),
         )
         self.assertTrue(any(node.metric("lapse_point_invalid_cursors_total") > 0 for node in self.cluster.nodes))
+        eventually(
+            "the status reports the rollback",
+            lambda: "history_lost" in {f.name for f in self.cluster.call("operator", "Cluster", "Status").findings},
+        )
         self.assertEqual(self.agent.stop(), 0)
         self.start_agent("--accept-new-history")
         self.wait_ready()

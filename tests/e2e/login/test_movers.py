@@ -160,6 +160,7 @@ class Movers(unittest.TestCase):
         eventually("all three are held", lambda: self.held() == {"group:dba": 3})
         self.assertTrue(all(echoes(person.connection) for person in others))
         eventually("the metric counts the hold", lambda: self.cluster.nodes[0].metric("lapse_holds") == 1)
+        self.assertRegex(lapse_output("operator", "cluster", "status"), r"\nWARNING +the hold group:dba awaits")
         eventually("the chat receives the hold", lambda: "lapse lifecycle show group:dba" in str(self.chat.events()))
         self.cluster.lapse("oncall", "lifecycle", "show", "--holds", code=2)
         self.cluster.lapse(

@@ -220,6 +220,23 @@ class Audit(unittest.TestCase):
             self.assertIn("record 8", node.log())
             self.assertEqual(len(list(node.dir.glob("audit/000000000001.db.bad-*[0-9]"))), 1)
 
+    def test_nodes_that_sign_different_records_are_not_healthy(self):
+        with Cluster() as cluster:
+            node = cluster.followers()[0]
+            wait_for_complete_audit(node)
+            with sqlite3.connect(node.dir / "audit/000000000001.db", timeout=WAIT_TIMEOUT_S) as db:
+                db.execute(
+                    "CREATE TRIGGER forge AFTER INSERT ON records"
+                    " BEGIN UPDATE records SET hash = randomblob(32) WHERE revision = new.revision; END"
+                )
+
+            def is_reported():
+                cluster.request_active()
+                findings = cluster.call("operator", "Cluster", "Status", cluster.leader()).findings
+                return any(finding.name == "audit_disputed" for finding in findings)
+
+            eventually("the leader reports the dispute", is_reported, pause_s=1)
+
     def test_lost_database_is_rebuilt(self):
         with Cluster(settings={"raft-snapshot-bytes": "1MiB"}) as cluster:
             self.fill(cluster, cluster.leader(), 1500, in_flight=32)

@@ -207,7 +207,9 @@ class Scim(ScimCase):
             lambda: node.metric("lapse_scim_last_operator_accounts") == 1
             and "disabled the last operator" in node.log(),
         )
+        self.assertRegex(self.operator("cluster", "status"), r"\nCRITICAL .* has disabled the last operator")
         sender.set_active(user, True)
+        self.assertNotIn("disabled the last operator", self.operator("cluster", "status"))
         self.assertNotIn("sub-operator", self.leavers())
 
     def test_large_groups_pages_and_filters(self):

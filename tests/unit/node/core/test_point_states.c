@@ -138,6 +138,20 @@ Test(point_states, the_old_stream_of_a_point_that_has_moved_does_not_count)
     }
 }
 
+Test(point_states, a_point_that_stays_in_contact_but_never_finishes_synchronizing_cannot_serve)
+{
+    const struct point_culprits *culprits = &nodes[0].states.tally.with[POINT_CANNOT_SERVE];
+    struct command command = fixture_register("loading", 2, "db/*");
+    command.register_point.synchronizing = true;
+    fixture_must(store, command, T0);
+    run_for(POINT_STATES_SYNCHRONIZING_MS - LEASE_MS);
+    expect_eq(nodes[0].states.tally.in_state[POINT_SYNCHRONIZING], 1);
+    expect_eq(culprits->n, 0);
+    run_for(2 * LEASE_MS);
+    expect_eq(culprits->n, 1);
+    expect_str_eq(culprits->named[0].id, "loading");
+}
+
 Test(point_states, a_point_is_unknown_while_a_node_that_may_serve_it_does_not_report)
 {
     nodes[1].sends_no_reports = true;
