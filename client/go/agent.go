@@ -1,6 +1,6 @@
 // Package lapse enforces Lapse grants in a Go server or proxy, through a "lapse agent" on the same host.
 //
-// Each allowed request or connection is a [Session]. When its grant expires or is revoked, the package resets the
+// Each allowed request or connection is a [Session]. When its grant expires or is revoked, the package closes the
 // session's connections and cancels its context. The revocation succeeds only after the program has closed the session.
 //
 // Use [Agent.Middleware] for HTTP handlers, [Agent.Wrap] for connections, and [Agent.Begin] for other work.
@@ -28,6 +28,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -35,6 +36,7 @@ import (
 const (
 	defaultAddress = "http://127.0.0.1:7480"
 	silenceTimeout = 5 * time.Second  // The agent sends a keepalive twice a second.
+	readGrace      = time.Second      // The last part of silenceTimeout, in which a process that was paused reads its keepalives.
 	requestTimeout = 15 * time.Second // A check can wait for the cluster, if its grant has a use limit.
 	idleTimeout    = 5 * time.Second  // Shorter than the agent's, so that the agent never closes a pooled connection.
 	retryInterval  = 200 * time.Millisecond
@@ -405,7 +407,8 @@ type eventStream struct {
 	ctx       context.Context
 	transport *http.Transport
 	url       string
-	silence   *time.Timer // Only a received line restarts it.
+	silence   *time.Timer               // Only a received line restarts it.
+	contact   atomic.Pointer[time.Time] // The time of the latest line, or nil.
 	body      io.Closer
 	lines     *bufio.Scanner
 }
@@ -417,13 +420,19 @@ func (a *Agent) newStream(ctx context.Context, cancel func(), isDraining bool) *
 		parameter = "draining"
 	}
 	query := url.Values{"version": {"2"}, parameter: {a.config.Program}}
-	return &eventStream{
+	s := &eventStream{
 		ctx:       ctx,
 		transport: a.streams,
 		url:       a.url + "/v1/connections?" + query.Encode(),
-		silence:   time.AfterFunc(silenceTimeout, cancel),
 		body:      http.NoBody,
 	}
+	s.silence = time.AfterFunc(silenceTimeout-readGrace, func() {
+		time.Sleep(readGrace)
+		if contact := s.contact.Load(); contact == nil || time.Since(*contact) >= silenceTimeout {
+			cancel()
+		}
+	})
+	return s
 }
 
 // open replaces the stream's connection. It continues the run with this ID, or starts a new run if id is empty.
@@ -469,7 +478,9 @@ func (s *eventStream) resume(id string) (greeting event, err error) {
 func (s *eventStream) next() (event, error) {
 	var e event
 	for s.lines.Scan() {
-		s.silence.Reset(silenceTimeout)
+		now := time.Now()
+		s.contact.Store(&now)
+		s.silence.Reset(silenceTimeout - readGrace)
 		if line := s.lines.Text(); strings.HasPrefix(line, "data: ") {
 			err := json.Unmarshal([]byte(strings.TrimPrefix(line, "data: ")), &e)
 			return e, err

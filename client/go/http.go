@@ -16,16 +16,19 @@ type connKey struct{}
 // ConnContext must be the ConnContext of an http.Server that uses [Agent.Middleware].
 // It gives the middleware access to the client's connection.
 func ConnContext(ctx context.Context, conn net.Conn) context.Context {
-	return context.WithValue(ctx, connKey{}, conn)
+	return context.WithValue(ctx, connKey{}, &clientConn{Conn: conn})
 }
 
 // Middleware runs each request in a session. describe returns the resource and the action that a request requires.
 // Unless describe supplies them, the middleware adds the client's address, its verified certificate, and a Lapse token
 // from the Authorization header. It removes such a token from the request that the handler receives.
 //
-// When the session is terminated, the middleware resets the client's connection and cancels the request's context.
-// With HTTP/2, this also fails the connection's other requests. The session is closed when the handler has returned
-// and, if the handler has hijacked the connection, has closed it. Hijacking makes the session recorded.
+// When the session is terminated, the middleware closes the client's connection and cancels the request's context. If
+// no part of the response has been sent, the client first receives status 403, or 503 during an outage. Otherwise, the
+// connection is reset. An HTTP/2 connection is always reset, which also fails its other requests.
+//
+// The session is closed when the handler has returned and, if the handler has hijacked the connection, has closed it.
+// Hijacking makes the session recorded.
 //
 // A denied request receives status 401 or 403. The status is 503 while Lapse is unavailable.
 // An upgrade to a protocol other than WebSocket is denied, because the requests inside such a tunnel would not be
@@ -33,12 +36,13 @@ func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 func (a *Agent) Middleware(describe func(*http.Request) Request) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			conn, ok := r.Context().Value(connKey{}).(net.Conn)
+			conn, ok := r.Context().Value(connKey{}).(*clientConn)
 			if !ok {
 				a.config.ErrorLog.Print("lapse: the middleware cannot access the connection; set http.Server.ConnContext to lapse.ConnContext")
 				http.Error(w, "the server is misconfigured", http.StatusInternalServerError)
 				return
 			}
+			exchange := newExchange(conn, w, r)
 			upgrade := strings.ToLower(strings.Join(r.Header.Values("Upgrade"), ","))
 			// PRI is the method with which a client starts h2c without an upgrade.
 			if (upgrade != "" && upgrade != "websocket" && upgrade != "h2c") || r.Method == "PRI" {
@@ -55,22 +59,27 @@ func (a *Agent) Middleware(describe func(*http.Request) Request) func(http.Handl
 				writeDenial(w, err)
 				return
 			}
-			writer := &responseWriter{ResponseWriter: w, session: session}
+			writer := &responseWriter{ResponseWriter: w, session: session, exchange: exchange}
 			writer.users.Store(1)
 			defer writer.release()
-			session.Attach(conn)
-			r = r.WithContext(session.Context())
+			if r.ProtoMajor != 1 { // These versions have no hijacking, so the handler receives the original writer.
+				session.Attach(conn.Conn)
+			} else if err := session.setExchange(exchange); err != nil {
+				writeDenial(w, err)
+				return
+			} else {
+				w = writer
+			}
+			r = r.WithContext(context.WithValue(session.Context(), exchangeKey{}, exchange))
 			if token != "" {
 				r.Header = withoutHeader(r.Header, "Authorization")
 			}
 			if upgrade == "h2c" {
 				r.Header = withoutHeader(r.Header, "Upgrade")
 			}
-			if r.ProtoMajor == 1 { // Other versions have no hijacking, so the handler receives the original writer.
-				w = writer
-			}
 			defer removeUploads(r, r.MultipartForm)
 			next.ServeHTTP(w, r)
+			writer.abortIfDetached()
 		})
 	}
 }
@@ -98,15 +107,22 @@ func bearerToken(r *http.Request) string {
 	return words[1]
 }
 
-func writeDenial(w http.ResponseWriter, err error) {
+// describeDenial returns the status and the message of the response to an error of Begin.
+func describeDenial(err error) (status int, message string) {
 	var denied *DeniedError
 	switch {
 	case !errors.As(err, &denied):
-		http.Error(w, "access cannot be checked; retry later", http.StatusServiceUnavailable)
+		return http.StatusServiceUnavailable, "access cannot be checked; retry later"
 	case denied.Reason == "NO_SUBJECT" || denied.Reason == "UNKNOWN_TOKEN":
-		w.Header().Set("WWW-Authenticate", `Bearer realm="lapse"`)
-		http.Error(w, "access denied: "+denied.Reason, http.StatusUnauthorized)
-	default:
-		http.Error(w, "access denied: "+denied.Reason, http.StatusForbidden)
+		return http.StatusUnauthorized, "access denied: " + denied.Reason
 	}
+	return http.StatusForbidden, "access denied: " + denied.Reason
+}
+
+func writeDenial(w http.ResponseWriter, err error) {
+	status, message := describeDenial(err)
+	if status == http.StatusUnauthorized {
+		w.Header().Set("WWW-Authenticate", `Bearer realm="lapse"`)
+	}
+	http.Error(w, message, status)
 }

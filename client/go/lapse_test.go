@@ -19,6 +19,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -411,6 +412,158 @@ func TestShutdownKeepsNameUntilSessionsAreClosed(t *testing.T) {
 	session.Close()
 	f.agent.Shutdown(context.Background())
 	f.expectExit(0, "revoke", f.grant, "--reason", "laptop lost")
+}
+
+func TestRequestWithoutResponseReceivesDenial(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	starts := []func(http.ResponseWriter, *http.Request){
+		func(http.ResponseWriter, *http.Request) {},
+		func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "buffered") },
+		func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) },
+	}
+	var waiting, finished sync.WaitGroup
+	for _, start := range starts {
+		for _, listen := range []func(*httptest.Server){(*httptest.Server).Start, (*httptest.Server).StartTLS} {
+			start := start
+			server := f.newServer(f.request, func(w http.ResponseWriter, r *http.Request) {
+				if r.Header.Get("Authorization") == "short" {
+					return
+				}
+				start(w, r)
+				io.Copy(w, readerFunc(func([]byte) (int, error) {
+					waiting.Done()
+					<-r.Context().Done()
+					return 0, io.EOF
+				}))
+				if _, err := io.WriteString(w, "secret"); err == nil {
+					t.Error("a write succeeded after the termination")
+				}
+			})
+			listen(server)
+			f.expectResponse(f.get(server, "short"), http.StatusOK, "") // The next request reuses this connection.
+			waiting.Add(1)
+			finished.Add(1)
+			go func() {
+				defer finished.Done()
+				f.expectResponse(f.get(server, ""), http.StatusForbidden, "access denied: REVOKED\n")
+			}()
+		}
+	}
+	waiting.Wait()
+	f.expectExit(0, "revoke", f.grant, "--reason", "laptop lost")
+	finished.Wait()
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(buffer []byte) (int, error) {
+	return f(buffer)
+}
+
+func TestRequestWithoutResponseReceives503AtShutdown(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	server := f.newServer(f.request, func(_ http.ResponseWriter, r *http.Request) {
+		go f.agent.Shutdown(context.Background())
+		<-r.Context().Done()
+	})
+	server.Start()
+	f.expectResponse(f.get(server, ""), http.StatusServiceUnavailable, "retry later")
+}
+
+func TestConnectionIsResetIfDataIsUnsentOrResponseHasStarted(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const size = 1 << 20 // This fits into the kernel's send buffer, but not into the client's receive buffer.
+	var waiting sync.WaitGroup
+	server := f.newServer(f.request, func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/large":
+			w.Write(make([]byte, size))
+			return
+		case "/started":
+			w.Write(make([]byte, 8192)) // This exceeds the buffers of net/http.
+		}
+		waiting.Done()
+		<-r.Context().Done()
+	})
+	// With two checks for a request, the outer session must also reset the connection.
+	other := newFixture(t)
+	inner := other.agent.Middleware(func(*http.Request) lapse.Request { return other.request })
+	nested := f.newServer(f.request, inner(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.(http.Flusher).Flush()
+		waiting.Done()
+		<-r.Context().Done()
+	})).ServeHTTP)
+	server.Start()
+	nested.Start()
+	send := func(server *httptest.Server, paths ...string) net.Conn {
+		conn, err := net.Dial("tcp", server.Listener.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		waiting.Add(1)
+		for _, path := range paths {
+			fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: localhost\r\n\r\n", path)
+		}
+		return conn
+	}
+	conns := []net.Conn{send(server, "/large", "/"), send(server, "/started"), send(nested, "/")}
+	waiting.Wait()
+	f.expectExit(0, "revoke", f.grant, "--reason", "laptop lost")
+	for i, conn := range conns {
+		data, err := io.ReadAll(conn)
+		if !errors.Is(err, syscall.ECONNRESET) || len(data) >= size || strings.Contains(string(data), "denied") {
+			t.Errorf("connection %d: got %d bytes and %v, want a reset without a denial", i, len(data), err)
+		}
+	}
+}
+
+func TestHandlerThatOutlivesItsRequestLeavesConnectionToNextClient(t *testing.T) {
+	t.Parallel()
+	f, other := newFixture(t), newFixture(t)
+	for _, isNextProtected := range []bool{true, false} {
+		started, finish := make(chan struct{}, 2), make(chan struct{})
+		next := http.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			started <- struct{}{}
+			<-finish
+			io.WriteString(w, "complete")
+		}))
+		if isNextProtected {
+			next = other.agent.Middleware(func(*http.Request) lapse.Request { return other.request })(next)
+		} else {
+			f = newFixture(t)
+		}
+		server := f.newServer(f.request, func(_ http.ResponseWriter, r *http.Request) {
+			started <- struct{}{}
+			<-finish
+		})
+		slow := http.TimeoutHandler(server.Config.Handler, time.Millisecond, "timeout")
+		server.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost {
+				next.ServeHTTP(w, r)
+			} else {
+				slow.ServeHTTP(w, r)
+			}
+		})
+		server.Start()
+		f.expectResponse(f.get(server, ""), http.StatusServiceUnavailable, "timeout")
+		<-started
+		go func() {
+			<-started
+			f.expectExit(exitExposed, "revoke", f.grant, "--reason", "laptop lost")
+			close(finish)
+		}()
+		response, err := server.Client().Post(server.URL, "", nil) // The client does not retry a POST request.
+		<-finish
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.expectResponse(response, http.StatusOK, "complete")
+		f.waitEnforced()
+	}
 }
 
 // BenchmarkRequest measures sequential HTTP requests on one connection, without and with the middleware.

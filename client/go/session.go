@@ -35,13 +35,14 @@ func (e *DeniedError) Error() string {
 	return strings.TrimSuffix("lapse: access denied: "+e.Reason+": "+e.Detail, ": ")
 }
 
-// isUnavailable reports whether the reason describes the state of Lapse or of the program, and not the client's access.
-func (e *DeniedError) isUnavailable() bool {
-	switch e.Reason {
+// newDenial returns a *DeniedError. It returns an error that wraps ErrUnavailable instead if the reason describes the
+// state of Lapse or of the program, and not the client's access.
+func newDenial(reason, detail string) error {
+	switch reason {
 	case "STARTING", "STALE", "FENCED", "FAILED", "BUSY", "CLUSTER_TIMEOUT", "NO_CONNECTION", "AGENT_LOST", "SHUTDOWN":
-		return true
+		return fmt.Errorf("%w: %s", ErrUnavailable, strings.TrimSuffix(reason+": "+detail, ": "))
 	}
-	return false
+	return &DeniedError{Reason: reason, Detail: detail}
 }
 
 // A TerminatedError reports why a session was terminated.
@@ -67,10 +68,11 @@ type Session struct {
 
 	upstreams upstreams
 
-	mu     sync.Mutex
-	conns  []net.Conn
-	err    error
-	closed bool
+	mu       sync.Mutex
+	conns    []net.Conn
+	exchange *exchange // The HTTP/1 request that the session serves, or nil.
+	err      *TerminatedError
+	closed   bool
 }
 
 type sessionKey struct{}
@@ -99,19 +101,15 @@ func (a *Agent) Begin(ctx context.Context, request Request) (*Session, error) {
 	switch {
 	case errors.As(err, &denied):
 		s.release(false)
+		return nil, newDenial(denied.Reason, denied.Detail)
 	case err != nil:
 		s.Close()
 		return nil, err
 	case errors.As(s.Err(), &terminated):
 		s.Close()
-		denied = &DeniedError{Reason: terminated.Reason, Detail: terminated.Detail}
-	default:
-		return s, nil
+		return nil, newDenial(terminated.Reason, terminated.Detail)
 	}
-	if denied.isUnavailable() {
-		return nil, fmt.Errorf("%w: %s", ErrUnavailable, strings.TrimSuffix(denied.Reason+": "+denied.Detail, ": "))
-	}
-	return nil, denied
+	return s, nil
 }
 
 // register adds a session to the current run, and returns false if there is none or its stream is interrupted.
@@ -172,7 +170,22 @@ func (s *Session) Context() context.Context {
 func (s *Session) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.err == nil {
+		return nil
+	}
 	return s.err
+}
+
+// setExchange makes a termination close the connection of a request. If the session has already been terminated, it
+// returns the denial instead.
+func (s *Session) setExchange(e *exchange) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err != nil {
+		return newDenial(s.err.Reason, s.err.Detail)
+	}
+	s.exchange = e
+	return nil
 }
 
 // Attach adds a connection that is reset when the session is terminated, such as a proxy's connection to its server.
@@ -217,7 +230,7 @@ func (s *Session) release(needsConfirmation bool) {
 	if s.closed {
 		return
 	}
-	s.closed, s.conns = true, nil
+	s.closed, s.conns, s.exchange = true, nil, nil
 	s.cancel()
 	switch {
 	case !needsConfirmation:
@@ -254,7 +267,11 @@ func (s *Session) terminate(err *TerminatedError) {
 	for _, conn := range s.conns {
 		reset(conn)
 	}
+	needsDenial := s.exchange != nil && s.exchange.terminate()
 	s.cancel()
+	if needsDenial {
+		s.exchange.deny(newDenial(err.Reason, err.Detail))
+	}
 }
 
 // reset closes the socket below conn. Closing a TLS connection itself would block while its peer does not read.

@@ -88,15 +88,18 @@ func (u *upstreams) waitDrained() {
 // countUnsent returns the number of unsent bytes in a socket's send buffer, and whether the socket is open. A
 // connection without a file descriptor counts as closed, and a Unix socket as empty.
 func countUnsent(socket net.Conn) (unsent int32, isOpen bool) {
+	isOpen = control(socket, func(fd uintptr) {
+		syscall.Syscall(syscall.SYS_IOCTL, fd, ioctlUnsentBytes, uintptr(unsafe.Pointer(&unsent)))
+	})
+	return unsent, isOpen
+}
+
+// control calls f with a socket's file descriptor. It returns false if the socket is closed or has no descriptor.
+func control(socket net.Conn, f func(fd uintptr)) bool {
 	file, ok := socket.(syscall.Conn)
 	if !ok {
-		return 0, false
+		return false
 	}
 	raw, err := file.SyscallConn()
-	if err == nil {
-		err = raw.Control(func(fd uintptr) {
-			syscall.Syscall(syscall.SYS_IOCTL, fd, ioctlUnsentBytes, uintptr(unsafe.Pointer(&unsent)))
-		})
-	}
-	return unsent, err == nil
+	return err == nil && raw.Control(f) == nil
 }

@@ -3,22 +3,62 @@ package lapse
 import (
 	"bufio"
 	"io"
+	"io/fs"
 	"net"
 	"net/http"
 	"sync/atomic"
 )
 
-// A responseWriter keeps the session open for a hijacked connection, which can outlive its handler. It implements every
-// optional interface of net/http's writer for HTTP/1, because frameworks assert them.
+// A responseWriter records the handler's writes, and rejects them after a termination. It also keeps the session open
+// for a hijacked connection, which can outlive its handler. It implements every optional interface of net/http's writer
+// for HTTP/1, because frameworks assert them.
 type responseWriter struct {
 	http.ResponseWriter
-	session *Session
-	users   atomic.Int32 // The handler, and the hijacked connection.
+	session  *Session
+	exchange *exchange
+	users    atomic.Int32 // The handler, and the hijacked connection.
 }
 
 func (w *responseWriter) release() {
 	if w.users.Add(-1) == 0 {
 		w.session.Close()
+	}
+}
+
+// beginWrite registers a write in progress, which the caller completes with endWrite. It returns a *TerminatedError if
+// the session has been terminated. An informational status, such as 100, does not start the response.
+func (w *responseWriter) beginWrite(startsResponse bool) error {
+	w.session.mu.Lock()
+	defer w.session.mu.Unlock()
+	if w.session.err != nil {
+		return w.session.err
+	}
+	e := w.exchange
+	if startsResponse && !e.hasWritten {
+		e.hasWritten = true
+		e.earlierBytes, _ = countWritten(socketOf(e.conn.Conn))
+	}
+	e.writes++
+	return nil
+}
+
+func (w *responseWriter) endWrite() {
+	w.addWrites(-1)
+}
+
+func (w *responseWriter) addWrites(n int) {
+	w.session.mu.Lock()
+	defer w.session.mu.Unlock()
+	w.exchange.writes += n
+}
+
+// abortIfDetached aborts the response if a termination has left the connection open. This has no effect if the request
+// is complete. Otherwise, it prevents net/http from completing a truncated response.
+func (w *responseWriter) abortIfDetached() {
+	w.session.mu.Lock()
+	defer w.session.mu.Unlock()
+	if w.exchange.isDetached {
+		panic(http.ErrAbortHandler)
 	}
 }
 
@@ -39,8 +79,12 @@ func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	if err := w.session.Record(); err != nil {
 		return nil, nil, err
 	}
+	if err := w.beginWrite(true); err != nil {
+		return nil, nil, err
+	}
 	conn, buffered, err := hijacker.Hijack()
 	if err != nil {
+		w.endWrite()
 		return nil, nil, err
 	}
 	// A reverse proxy hijacks the client's connection after its upstream server has accepted the upgrade.
@@ -49,6 +93,21 @@ func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	}
 	w.users.Add(1)
 	return &Conn{Conn: conn, session: w.session, release: w.release}, buffered, nil
+}
+
+func (w *responseWriter) WriteHeader(status int) {
+	if w.beginWrite(status >= http.StatusOK || status == http.StatusSwitchingProtocols) == nil {
+		defer w.endWrite()
+		w.ResponseWriter.WriteHeader(status)
+	}
+}
+
+func (w *responseWriter) Write(data []byte) (int, error) {
+	if err := w.beginWrite(true); err != nil {
+		return 0, err
+	}
+	defer w.endWrite()
+	return w.ResponseWriter.Write(data)
 }
 
 func (w *responseWriter) Flush() {
@@ -60,6 +119,10 @@ func (w *responseWriter) FlushError() error {
 	if !ok {
 		return http.ErrNotSupported
 	}
+	if err := w.beginWrite(true); err != nil {
+		return err
+	}
+	defer w.endWrite()
 	if reporter, ok := flusher.(interface{ FlushError() error }); ok {
 		return reporter.FlushError()
 	}
@@ -78,10 +141,48 @@ func (w *responseWriter) CloseNotify() <-chan bool {
 }
 
 func (w *responseWriter) ReadFrom(source io.Reader) (int64, error) {
+	if err := w.beginWrite(true); err != nil {
+		return 0, err
+	}
+	defer w.endWrite()
+	if !isRegularFile(source) { // net/http sends a file with sendfile, unless it is wrapped.
+		source = &copySource{Reader: source, writer: w}
+	}
 	return io.Copy(w.ResponseWriter, source)
 }
 
+// A copySource is the source of ReadFrom. The time in which it blocks does not count as a write in progress.
+type copySource struct {
+	io.Reader
+	writer *responseWriter
+}
+
+func (s *copySource) Read(buffer []byte) (int, error) {
+	s.writer.addWrites(-1)
+	n, err := s.Reader.Read(buffer)
+	s.writer.addWrites(1)
+	if terminated := s.writer.session.Err(); terminated != nil {
+		return 0, terminated
+	}
+	return n, err
+}
+
+func isRegularFile(source io.Reader) bool {
+	switch source := source.(type) {
+	case *io.LimitedReader:
+		return isRegularFile(source.R)
+	case fs.File:
+		info, err := source.Stat()
+		return err == nil && info.Mode().IsRegular()
+	}
+	return false
+}
+
 func (w *responseWriter) WriteString(s string) (int, error) {
+	if err := w.beginWrite(true); err != nil {
+		return 0, err
+	}
+	defer w.endWrite()
 	return io.WriteString(w.ResponseWriter, s)
 }
 
