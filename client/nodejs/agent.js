@@ -7,7 +7,7 @@ import http from "node:http";
 import { isIP } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { DeniedError, Session, UnavailableError, reportError, terminate } from "./session.js";
+import { Session, UnavailableError, createDenial, reportError, terminate } from "./session.js";
 
 const DEFAULT_ADDRESS = "http://127.0.0.1:7480";
 const SILENCE_TIMEOUT_MS = 5000; // The agent sends a keepalive twice a second.
@@ -20,12 +20,6 @@ const BATCH_SIZE = 200; // This many session names fit into the 16 KiB that the 
 const BATCH_DELAY_MS = 25; // Maximum time for which confirmations are collected. A termination sends them immediately.
 const ADDRESS_LENGTH_MAX = 45;
 const LOCK_PORT = 7480; // A UDP port, on which no data is exchanged.
-
-// The reasons for a denial or a termination that describe the state of Lapse or of the program, and not the client's
-// access.
-const UNAVAILABLE_REASONS = new Set(
-  "STARTING STALE FENCED FAILED BUSY CLUSTER_TIMEOUT NO_CONNECTION AGENT_LOST SHUTDOWN".split(" "),
-);
 
 // The errors of a connection to an agent that does not listen. That agent has exited, and has thereby lost the run.
 const EXITED_CODES = new Set(["ECONNREFUSED", "ENOENT"]);
@@ -74,11 +68,6 @@ async function reserveName(program, agentAddress) {
   return lock;
 }
 
-function createDenial({ reason, detail }) {
-  if (!UNAVAILABLE_REASONS.has(reason)) return new DeniedError(reason, detail);
-  return new UnavailableError(["access cannot be checked", reason, detail].filter(Boolean).join(": "));
-}
-
 async function readBody(response) {
   let body = "";
   for await (const chunk of response.setEncoding("utf8")) body += chunk;
@@ -101,12 +90,17 @@ class EventStream {
   #id;
   #request;
   #silence; // Only received data restarts this timer.
+  #chunks = 0; // The number of chunks that have been received.
   #isClosed = false;
 
   constructor(options, onEvent) {
     this.lost = new Promise((resolve) => {
-      const onSilence = () => resolve(new Error(`the agent was silent for ${SILENCE_TIMEOUT_MS} ms`));
-      this.#silence = setTimeout(onSilence, SILENCE_TIMEOUT_MS);
+      // After synchronous work, Node.js runs expired timers before it reads the data that has arrived in the meantime.
+      // It runs an immediate after that read.
+      const onSilence = (chunks) => {
+        if (chunks === this.#chunks) resolve(new Error(`the agent was silent for ${SILENCE_TIMEOUT_MS} ms`));
+      };
+      this.#silence = setTimeout(() => setImmediate(onSilence, this.#chunks), SILENCE_TIMEOUT_MS);
       this.#follow(options, onEvent).then(resolve);
     });
   }
@@ -140,6 +134,7 @@ class EventStream {
     let rest = "";
     for await (const chunk of response.setEncoding("utf8")) {
       if (this.#isClosed) break;
+      this.#chunks++;
       this.#silence.refresh();
       const lines = (rest + chunk).split("\n");
       rest = lines.pop();
@@ -297,7 +292,7 @@ class Registry {
   }
 
   #post(agent, path, message) {
-    let timer;
+    let timer, immediate;
     return new Promise((resolve, reject) => {
       const body = JSON.stringify(message);
       const request = http.request({
@@ -311,11 +306,16 @@ class Registry {
         readBody(response).then((body) => resolve({ status: response.statusCode, body }), reject),
       );
       request.on("error", reject).end(body);
-      timer = setTimeout(() => {
+      const onTimeout = () => {
         reject(new Error(`no response within ${REQUEST_TIMEOUT_MS} ms`));
         request.destroy();
-      }, REQUEST_TIMEOUT_MS);
-    }).finally(() => clearTimeout(timer));
+      };
+      // As for the event stream, a response that has arrived during synchronous work is read first.
+      timer = setTimeout(() => (immediate = setImmediate(onTimeout)), REQUEST_TIMEOUT_MS);
+    }).finally(() => {
+      clearTimeout(timer);
+      clearImmediate(immediate);
+    });
   }
 }
 

@@ -89,8 +89,12 @@ type Describe<T> = Access | ((client: T) => Access | Promise<Access>);
  * from the Authorization header. It removes such a token from `request.headers`. A denied request receives status 401
  * or 403. The status is 503 while Lapse is unavailable. An upgrade to a protocol other than WebSocket is denied.
  *
- * When the session is terminated, the client's connection is reset. The session is closed when the response or the
- * upgraded connection has closed and the handler has finished. README.md defines when a handler counts as finished.
+ * When the session is terminated, the client's connection is closed, unless the request and its response are complete.
+ * If no part of the response has been sent, the client first receives status 403, or 503 during an outage. Otherwise,
+ * the connection is reset. The session is closed when the response or the upgraded connection has closed and the
+ * handler has finished. README.md defines when a handler counts as finished.
+ *
+ * The pipelined requests of a connection are checked one at a time. If 1,024 are waiting, further ones receive 503.
  */
 export function protectServer<T extends Server>(agent: Agent, access: Describe<IncomingMessage>, server: T): T;
 

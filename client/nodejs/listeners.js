@@ -3,10 +3,21 @@ import http from "node:http";
 import https from "node:https";
 
 import { isExpressApplication, trackExpress } from "./adapters.js";
+import { Exchange, denialOf, encodeDenial } from "./exchange.js";
 import { callHandler, callNextHandler, sessions, wrapListeners } from "./handlers.js";
-import { DeniedError, UnavailableError, detach, hasUnfinishedHandler, reportError, resetSockets } from "./session.js";
+import {
+  DeniedError,
+  UnavailableError,
+  createDenial,
+  exchange,
+  hasUnfinishedHandler,
+  reportError,
+  resetSockets,
+} from "./session.js";
 
 const UNFINISHED_WARNING_MS = 10000; // Time from the close of a connection until an unfinished handler is reported.
+const PIPELINE_DEPTH_MAX = 1024; // Maximum number of one connection's requests that wait for their checks.
+const PIPELINE_FULL = new UnavailableError("too many pipelined requests");
 
 // The events with which an HTTP server passes a request to the application.
 const SERVE_BY_EVENT = new Map([
@@ -69,16 +80,16 @@ function trackServerListener(listener) {
     try {
       const isDelegate = listenerDepth++ > 0;
       const call = () => listener.call(this, request, ...args);
-      callHandler(session, call, { isDelegate, onRejected: (error) => failConnection(session, request.socket, error) });
+      callHandler(session, call, { isDelegate, onRejected: (error) => failHandler(session, request.socket, error) });
     } finally {
       listenerDepth--;
     }
   };
 }
 
-function failConnection(session, socket, error) {
-  if (!socket.destroyed) session[reportError](error);
-  socket.destroy();
+function failHandler(session, socket, error) {
+  if (!socket.destroyed && !session.signal.aborted) session[reportError](error);
+  session[exchange].fail();
 }
 
 function serveRequest(agent, access, dispatch, request, response) {
@@ -121,11 +132,7 @@ function serveUpgrade(agent, access, dispatch, request, socket) {
       observeRejection(socket, () => session.markFinished());
       if (!dispatch()) socket.destroy();
     },
-    deny({ status, headers, body }) {
-      const lines = Object.entries({ ...headers, Connection: "close" }).map(([name, value]) => `${name}: ${value}\r\n`);
-      const head = `HTTP/1.1 ${status} ${http.STATUS_CODES[status]}\r\n${lines.join("")}`;
-      socket.end(`${head}\r\n${body}`, () => socket.destroy());
-    },
+    deny: (denial) => socket.end(encodeDenial(denial, request), () => socket.destroy()),
   });
 }
 
@@ -166,16 +173,6 @@ function describeUpgrade(access, request) {
   return describeRequest(access, request);
 }
 
-function denialOf(error) {
-  const headers = { "Content-Type": "text/plain; charset=utf-8" };
-  if (error instanceof UnavailableError)
-    return { status: 503, headers, body: "access cannot be checked; retry later\n" };
-  if (!(error instanceof DeniedError)) return { status: 500, headers, body: "internal error\n" };
-  const body = `access denied: ${error.reason}\n`;
-  if (error.reason !== "NO_SUBJECT" && error.reason !== "UNKNOWN_TOKEN") return { status: 403, headers, body };
-  return { status: 401, headers: { ...headers, "WWW-Authenticate": 'Bearer realm="lapse"' }, body };
-}
-
 // Resolves when the socket has closed, or when both the request and the response have. A request's body can continue
 // after its response is complete. A pipelined response emits no event if its socket closes first.
 function waitClosed(session, socket, request, response) {
@@ -190,8 +187,7 @@ function waitClosed(session, socket, request, response) {
     if (!response) return;
     const waitMessage = (message) => message.destroyed || new Promise((resolve) => message.on("close", resolve));
     Promise.all([request, response].map(waitMessage)).then(() => {
-      // The handler may still be running, but a load balancer can now use the connection for another client.
-      session[detach](socket.off("close", onSocketClose));
+      socket.off("close", onSocketClose);
       resolve();
     });
   });
@@ -206,24 +202,41 @@ function warnIfUnfinished(session, request) {
   setTimeout(warn, UNFINISHED_WARNING_MS).unref();
 }
 
+const pipelines = new WeakMap(); // For each socket, the number of unfinished checks and the promise of the last one.
+
+// Runs the checks of one connection one at a time. Node.js emits all pipelined requests at once, and their checks would
+// otherwise delay those of all other connections. The denials of excess requests make Node.js pause the connection.
+function queueCheck(socket, check) {
+  if (!pipelines.has(socket)) pipelines.set(socket, { depth: 0 });
+  const pipeline = pipelines.get(socket);
+  if (pipeline.depth === PIPELINE_DEPTH_MAX) throw PIPELINE_FULL;
+  const result = pipeline.depth++ === 0 ? check() : pipeline.last.then(check);
+  const leave = () => void pipeline.depth--;
+  pipeline.last = result.then(leave, leave);
+  return result;
+}
+
 async function serve(agent, socket, { request, response, describe, handle, deny }) {
   let session;
   try {
-    session = await agent.begin(await describe());
+    session = await queueCheck(socket, async () => (socket.destroyed ? undefined : agent.begin(await describe())));
+    if (!session) return;
     if (!response) await session.record(); // The session is a whole connection, not a request.
+    if (session.signal.aborted) throw createDenial(session.signal.reason);
   } catch (error) {
     session?.close();
     const denial = denialOf(error);
     if (denial.status === 500) agent[reportError](error);
     return deny(denial);
   }
-  if (!session.attach(socket).destroyed) {
+  if (!socket.destroyed) {
+    session[exchange] = new Exchange(socket, request, response);
     if (request) sessions.set(request, session);
     const closed = waitClosed(session, socket, request, response);
     try {
       await handle(session);
     } catch (error) {
-      failConnection(session, socket, error);
+      failHandler(session, socket, error);
     }
     await closed;
     warnIfUnfinished(session, request);

@@ -23,8 +23,20 @@ export class UnavailableError extends Error {
   name = "UnavailableError";
 }
 
+// The reasons for a denial or a termination that describe the state of Lapse or of the program, and not the client's
+// access.
+const UNAVAILABLE_REASONS = new Set(
+  "STARTING STALE FENCED FAILED BUSY CLUSTER_TIMEOUT NO_CONNECTION AGENT_LOST SHUTDOWN".split(" "),
+);
+
+// Returns the error for the reason of a denial or a termination.
+export function createDenial({ reason, detail }) {
+  if (!UNAVAILABLE_REASONS.has(reason)) return new DeniedError(reason, detail);
+  return new UnavailableError(["access cannot be checked", reason, detail].filter(Boolean).join(": "));
+}
+
 // Closes a socket synchronously, and discards the data in the kernel's send buffer.
-function reset(socket) {
+export function reset(socket) {
   // libuv fails to reset a socket while its FIN is pending, and then leaks it. The program has written all its data by
   // then.
   const isSendingFin = socket.writableEnded && !socket.writableFinished && socket.writableLength === 0;
@@ -39,7 +51,7 @@ function reset(socket) {
 
 // The keys of the members of Session that are private to the package.
 export const terminate = Symbol("terminate");
-export const detach = Symbol("detach");
+export const exchange = Symbol("exchange");
 export const resetSockets = Symbol("resetSockets");
 export const isActive = Symbol("isActive");
 export const beginHandler = Symbol("beginHandler");
@@ -50,6 +62,7 @@ export const hasUnfinishedHandler = Symbol("hasUnfinishedHandler");
 export class Session {
   subject;
   grant;
+  [exchange]; // The session's use of a client's connection, if the package serves that connection.
   #controller = new AbortController();
   #sockets = new Set();
   #promises = 0; // The number of tracked promises that are pending.
@@ -82,10 +95,6 @@ export class Session {
     if (this[isActive]) this.#sockets.add(socket);
     else reset(socket);
     return socket;
-  }
-
-  [detach](socket) {
-    this.#sockets.delete(socket);
   }
 
   record() {
@@ -129,6 +138,7 @@ export class Session {
   [terminate](reason, detail) {
     if (!this.#onConfirm) return;
     // Reset first. An aborted handler could close a socket normally, and the kernel would then send its buffer.
+    if (!this.signal.aborted) this[exchange]?.terminate(createDenial({ reason, detail }));
     this[resetSockets]();
     this.#controller.abort(new TerminatedError(reason, detail));
   }

@@ -291,6 +291,125 @@ test("a request that a listener emits again is not checked again", () =>
     assert.equal(await revoke(), 0);
   }));
 
+// Returns everything that a socket receives until it closes.
+function readAll(socket) {
+  let received = "";
+  socket.on("error", () => {}).on("data", (data) => (received += data));
+  return new Promise((resolve) => socket.resume().on("close", () => resolve(received)));
+}
+
+const waitAborted = (request) => once(sessionOf(request).signal, "abort");
+const denial = (status, body) =>
+  new RegExp(`HTTP/1.1 ${status} [^]*Content-Length: ${body.length + 1}\r\nConnection: close\r\n\r\n${body}\n$`);
+
+test("a request without a response receives 403, also with TLS, as an upgrade, or on a reused connection", () =>
+  withFixture(async ({ agent, access, revoke, listen }) => {
+    let waiting = 0;
+    const listener = async (request, response) => {
+      if (request.url === "/short") return response.end();
+      response.writeHead?.(200); // This only stores the header.
+      waiting++;
+      await waitAborted(request);
+      response.end("secret");
+    };
+    const serve = (server) => listen(protectServer(agent, access, server.on("upgrade", listener)));
+    const port = await serve(http.createServer({ keepAliveTimeout: 0 }, listener));
+    const securePort = await serve(https.createServer(credentials("node1"), listener));
+    const clients = [
+      [net.connect(port, "127.0.0.1"), REQUEST],
+      [net.connect(port, "127.0.0.1"), UPGRADE],
+      [tls.connect({ host: "127.0.0.1", port: securePort, rejectUnauthorized: false }), REQUEST],
+      [(await send(port, REQUEST.replace("/", "/short")))[0], REQUEST],
+    ];
+    const responses = clients.map(([socket, request]) => (socket.write(request), readAll(socket)));
+    await eventually(() => waiting === clients.length);
+    assert.equal(await revoke(), 0);
+    for (const response of responses) assert.match(await response, denial(403, "access denied: REVOKED"));
+  }));
+
+test("a request without a response receives 500 if its handler fails, and 503 at a shutdown", () =>
+  withFixture(async ({ agent, access, listen }) => {
+    const server = http.createServer(async (request) => {
+      if (request.url === "/fail") throw new Error("the handler has failed");
+      await Promise.all([waitAborted(request), void agent.close()]);
+    });
+    const port = await listen(protectServer(agent, access, server));
+    assert.equal(await get(port, { path: "/fail" }), "500 internal error");
+    assert.equal(await get(port), "503 access cannot be checked; retry later");
+  }));
+
+test("a denial does not deliver the unsent data of an earlier response", () =>
+  withFixture(async ({ agent, access, revoke, listen }) => {
+    const size = 1 << 20; // This fits into the kernel's send buffer, but not into the client's receive buffer.
+    let isWaiting, isWritten;
+    const server = http.createServer({ keepAliveTimeout: 0 }, async (request, response) => {
+      if (request.url === "/large") return response.end(Buffer.alloc(size), () => (isWritten = true));
+      isWaiting = true;
+      await waitAborted(request);
+    });
+    const socket = net.connect(await listen(protectServer(agent, access, server)), "127.0.0.1").pause();
+    socket.write(REQUEST.replace("/", "/large") + REQUEST);
+    await eventually(() => isWaiting && isWritten);
+    assert.equal(await revoke(), 0);
+    assert((await readAll(socket)).length < size);
+  }));
+
+test("a terminated handler with an unread body does not close the connection of the next client", () =>
+  withFixture(async ({ agent, access, revoke, listen }) => {
+    let connection;
+    const server = http.createServer({ keepAliveTimeout: 0 }, async (request, response) => {
+      connection = request.socket;
+      request.read(1); // Node.js discards the body only if the handler has not started to read it.
+      request.pause();
+      response.end();
+      await waitAborted(request);
+      request.socket.destroy(); // The error handler of Express does this.
+      throw sessionOf(request).signal.reason;
+    });
+    const port = await listen(protectServer(agent, access, server));
+    await send(port, "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 6\r\n\r\nunread");
+    assert.equal(await revoke(), 0);
+    assert(!connection.destroyed);
+  }));
+
+test("synchronous work for longer than the silence timeout terminates no session", () =>
+  withFixture(async ({ agent, access }) => {
+    const session = await agent.begin(access);
+    try {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5500);
+      (await agent.begin(access)).close();
+      assert(!session.signal.aborted);
+    } finally {
+      session.close();
+    }
+  }));
+
+test("a pipelining connection has one check at a time, and a limited number of waiting requests", () =>
+  withFixture(async ({ agent, access, listen }) => {
+    let release;
+    let checks = 0;
+    const released = new Promise((resolve) => (release = resolve));
+    const describe = async (request) => {
+      if (request.url === "/bystander") return access;
+      checks++;
+      await released;
+      return { ...access, subject: undefined };
+    };
+    const server = http.createServer((request, response) => response.end("done"));
+    const port = await listen(protectServer(agent, describe, server));
+    const socket = net.connect(port, "127.0.0.1");
+    const responses = readAll(socket);
+    const requests = REQUEST.repeat(1029) + REQUEST.replace("Host", "Connection: close\r\nHost");
+    const [[connection]] = await Promise.all([once(server, "connection"), socket.write(requests)]);
+    await eventually(() => connection.bytesRead === requests.length);
+    assert.equal(await get(port, { path: "/bystander" }), "200 done");
+    const concurrentChecks = checks;
+    release();
+    const statuses = [...(await responses).matchAll(/HTTP\/1.1 (\d+)/g)].map(([, status]) => status);
+    assert.equal(concurrentChecks, 1);
+    assert.deepEqual(statuses, [...Array(1024).fill("401"), ...Array(6).fill("503")]);
+  }));
+
 test("a server that cannot be protected is rejected", () => {
   assert.throws(() => protectServer({}, {}, http2.createServer()), /requires a server of node:http/);
   assert.throws(() => protectRequests({}, {}, () => {}), /use protectServer/);
