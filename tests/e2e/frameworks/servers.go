@@ -1,6 +1,6 @@
 // Servers serves the application of test_frameworks.py with each Go framework.
 //
-//	servers FRAMEWORK=PORT...
+//	servers PROGRAM FRAMEWORK=PORT...
 package main
 
 import (
@@ -33,6 +33,12 @@ type framework string
 
 // run runs an operation, and delivers data to the client with send.
 func (f framework) run(ctx context.Context, operation string, send func(string)) {
+	if operation == "wait" {
+		file, _ := os.CreateTemp(".", "*.waiting")
+		file.Close()
+		<-ctx.Done()
+		return
+	}
 	send("started")
 	if operation == "ignore" {
 		f.ignoreCancellation()
@@ -124,11 +130,11 @@ func (f framework) newHandler(protect func(http.Handler) http.Handler) http.Hand
 func main() {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM)
-	agent, err := lapse.Connect(context.Background(), lapse.Config{Program: "go"})
+	agent, err := lapse.Connect(context.Background(), lapse.Config{Program: os.Args[1]})
 	if err != nil {
 		log.Fatal(err)
 	}
-	for _, argument := range os.Args[1:] {
+	for _, argument := range os.Args[2:] {
 		name, port, _ := strings.Cut(argument, "=")
 		protect := agent.Middleware(func(r *http.Request) lapse.Request {
 			return lapse.Request{Subject: r.Header.Get("X-User"), Resource: "web/" + name, Action: "read"}

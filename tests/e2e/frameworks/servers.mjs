@@ -1,14 +1,19 @@
 // Serves the application of test_frameworks.py with each Node.js framework.
 //
-//     node servers.mjs FRAMEWORK=PORT...
+//     node servers.mjs PROGRAM FRAMEWORK=PORT...
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import fs from "node:fs";
 import http from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import Hapi from "@hapi/hapi";
+import { getRequestListener } from "@hono/node-server";
 import express5 from "express";
 import express4 from "express4";
 import Fastify from "fastify";
+import { Hono } from "hono";
+import { streamSSE } from "hono/streaming";
 import { Server as SocketIoServer } from "socket.io";
 import { WebSocketServer } from "ws";
 
@@ -18,6 +23,11 @@ const INTERVAL_MS = 100;
 
 // Runs an operation. `send` delivers data to the client, and `complete` completes the response.
 async function run(framework, operation, { signal }, send, complete = () => {}) {
+  if (operation === "wait") {
+    fs.writeFileSync(`${randomUUID()}.waiting`, "");
+    await once(signal, "abort");
+    signal.throwIfAborted();
+  }
   send("started");
   while (operation === "stream") {
     await sleep(INTERVAL_MS, undefined, { signal }); // A termination rejects this promise.
@@ -69,6 +79,28 @@ async function serveFastify(framework, server) {
   await app.ready();
 }
 
+// Hono and hapi have no adapter. Their handlers attach their own work, as the package's README shows.
+function serveHono(framework, server) {
+  const app = new Hono().onError((error, c) => c.text("failed", 500));
+  app.get("/run/wait", (c) => run(framework, "wait", sessionOf(c.env.incoming)));
+  app.get("/run/:operation", (c) => {
+    const session = sessionOf(c.env.incoming);
+    const sendEvents = (stream) =>
+      run(framework, c.req.param("operation"), session, (data) => stream.writeSSE({ data }));
+    return streamSSE(c, (stream) => session.track(sendEvents(stream)));
+  });
+  protect(framework, server).on("request", getRequestListener(app.fetch));
+}
+
+async function serveHapi(framework, server) {
+  const app = Hapi.server({ listener: protect(framework, server), autoListen: false, debug: false });
+  app.events.on("response", (request) => sessionOf(request.raw.req).markFinished());
+  const respond = ({ raw }, h) => runRequest(framework, raw.req, raw.res).then(() => h.abandon);
+  const handler = (request, h) => sessionOf(request.raw.req).track(respond(request, h));
+  app.route({ method: "GET", path: "/run/{operation}", handler });
+  await app.start();
+}
+
 function serveWs(framework, server) {
   trackWebSockets(new WebSocketServer({ server: protect(framework, server) })).on("connection", (socket) => {
     socket.on("message", (operation) => run(framework, `${operation}`, sessionOf(socket), (data) => socket.send(data)));
@@ -94,6 +126,8 @@ const FRAMEWORKS = {
   express4: serveExpress.bind(null, express4),
   express5: serveExpress.bind(null, express5),
   fastify: serveFastify,
+  hono: serveHono,
+  hapi: serveHapi,
   ws: serveWs,
   "socket-io": serveSocketIo,
   "socket-io-polling": serveSocketIo,
@@ -105,8 +139,8 @@ function protect(framework, server) {
   return protectServer(agent, describe, server);
 }
 
-const agent = await connect({ program: "node" });
-for (const [framework, port] of process.argv.slice(2).map((argument) => argument.split("="))) {
+const agent = await connect({ program: process.argv[2] });
+for (const [framework, port] of process.argv.slice(3).map((argument) => argument.split("="))) {
   const server = http.createServer();
   await FRAMEWORKS[framework](framework, server);
   server.listen(port, "127.0.0.1");

@@ -1,8 +1,10 @@
 """The conformance suite of the Go and Node.js packages. Each scenario runs against every framework, with a real cluster
 and agent. The Node.js frameworks are installed from npm.
 
-servers.mjs and servers.go serve the same application with each framework. Each operation first sends "started":
+servers.mjs and servers.go serve the same application with each framework. Each operation except "wait" first sends
+"started":
 
+wait      creates a file *.waiting, and sends nothing until it is cancelled.
 ping      completes.
 stream    sends "tick" until it is cancelled.
 ignore    ignores cancellation. It runs until the file "release" exists, and then creates FRAMEWORK.ignore.finished.
@@ -11,6 +13,7 @@ callback  behaves like "ignore", in a callback that completes Fastify's reply or
 delay     waits for "release" in middleware. The handler then creates FRAMEWORK.delay.finished.
 """
 
+import collections
 import concurrent.futures
 import contextlib
 import functools
@@ -20,6 +23,7 @@ import os
 import pathlib
 import shutil
 import signal
+import threading
 import time
 import unittest
 
@@ -27,7 +31,7 @@ import pytest
 
 from tests.support import harness, npm
 from tests.support.harness import BUILD, LAPSE, ROOT, Cluster, eventually, free_ports, principal, run
-from tests.support.proxies import Process
+from tests.support.proxies import Process, write_nginx
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -41,7 +45,8 @@ EXIT_EXPOSED = 5  # The exit code of `lapse revoke` if a session is still open.
 @pytest.fixture(scope="module", autouse=True)
 def npm_packages():
     # Fastify 5 does not support Debian 12's Node.js.
-    npm.fetch(WORK.name, ["express@5", "express4@npm:express@4", "fastify@4", "socket.io@4", "ws@8"])
+    with_adapter = "express@5", "express4@npm:express@4", "fastify@4", "socket.io@4", "ws@8"
+    npm.fetch(WORK.name, ["@hapi/hapi@21", "hono@4", "@hono/node-server@1", *with_adapter])
 
 
 class HttpClient:
@@ -152,6 +157,8 @@ NODEJS = {
     "express4": HttpClient,
     "express5": HttpClient,
     "fastify": HttpClient,
+    "hono": HttpClient,
+    "hapi": HttpClient,
     "ws": WebSocketClient,
     "socket-io": SocketIoClient,
     "socket-io-polling": PollingClient,
@@ -165,6 +172,7 @@ GO = {
     "reverse-proxy-websocket": WebSocketClient,
 }
 FRAMEWORKS = NODEJS | GO
+BALANCED = [name for name in FRAMEWORKS if name != "socket-io-polling"]  # Long polling requires sticky sessions.
 
 
 @functools.cache
@@ -200,18 +208,40 @@ class Pod:
             f"[point]\nid = {name}\nscope = web/*\nlease-ms = {lease_ms}\ntermination = sessions\n"
             f"state-directory = {self.directory}/state\n[http]\nlisten = {address}\n"
         )
-        self.ports = dict(zip(FRAMEWORKS, free_ports(len(FRAMEWORKS))))
+        self.test, self.address = test, address
         self.agent = Process("agent", self.directory, LAPSE, "agent", "--config", config)
-        prefix = "env", "-C", self.directory, f"LAPSE_AGENT={address}"
-        self.servers = [
-            Process(language, self.directory, *prefix, *command, *(f"{each}={self.ports[each]}" for each in frameworks))
-            for language, command, frameworks in (
-                ("nodejs", ["node", WORK / "servers.mjs"], NODEJS),
-                ("go", [build_go("servers")], GO),
+        test.addCleanup(self.agent.start().stop, signal.SIGKILL)
+        self.ports, self.servers = self.start_replica("first")
+
+    def start_replica(self, name):
+        """Starts the servers of all frameworks. Returns the port of each framework, and the processes."""
+        ports = dict(zip(FRAMEWORKS, free_ports(len(FRAMEWORKS))))
+        prefix = "env", "-C", self.directory, f"LAPSE_AGENT={self.address}"
+        servers = [
+            Process(program, self.directory, *prefix, *command, program, *(f"{each}={ports[each]}" for each in names))
+            for program, command, names in (
+                (f"nodejs-{name}", ["node", WORK / "servers.mjs"], NODEJS),
+                (f"go-{name}", [build_go("servers")], GO),
             )
         ]
-        for process in self.agent, *self.servers:
-            test.addCleanup(process.start().stop, signal.SIGKILL)
+        for process in servers:
+            self.test.addCleanup(process.start().stop, signal.SIGKILL)
+        return ports, servers
+
+    def start_nginx(self, replicas):
+        """Starts nginx in front of the replicas, with its default handling of failures. Returns its ports."""
+        ports, site = dict(zip(BALANCED, free_ports(len(BALANCED)))), "proxy_buffering off;\n"
+        for name, port in ports.items():
+            servers = "".join(f"server 127.0.0.1:{replica[name]}; " for replica in replicas)
+            upgrade = "proxy_http_version 1.1; proxy_set_header Upgrade websocket; proxy_set_header Connection upgrade;"
+            location = f"proxy_pass http://{name}; {'' if FRAMEWORKS[name] is HttpClient else upgrade}"
+            site += f"upstream {name} {{ {servers}}}\n"
+            site += f"server {{ listen 127.0.0.1:{port}; location / {{ {location} }} }}\n"
+        config = write_nginx(self.directory, site)
+        # Each worker selects replicas and counts their failures separately.
+        config.write_text(config.read_text().replace("worker_processes 2", "worker_processes 1"))
+        self.test.addCleanup(Process("nginx", self.directory, "nginx", "-e", "stderr", "-c", config).start().stop)
+        return ports
 
 
 class ClusterCase(unittest.TestCase):
@@ -240,31 +270,80 @@ class Conformance(ClusterCase):
             results = dict(zip(frameworks, pool.map(function, frameworks)))
         self.assertEqual({name: result for name, result in results.items() if result != expected}, {})
 
-    def connect(self, framework, user, operation):
-        client = FRAMEWORKS[framework](self.pod.ports[framework], user, operation)
+    def connect(self, framework, user, operation, ports=None):
+        """Connects to the pod's first replica, unless `ports` has the ports of another replica or of nginx."""
+        client = FRAMEWORKS[framework]((ports or self.pod.ports)[framework], user, operation)
         self.addCleanup(client.close)
         return client
 
-    def get_status(self, framework, user):
-        with contextlib.closing(self.connect(framework, user, "ping")) as client:
+    def get_status(self, framework, user, ports=None):
+        with contextlib.closing(self.connect(framework, user, "ping", ports)) as client:
             return client.status if client.status != 200 or client.receives(b"started") else 0
 
-    def wait_status(self, user, status):
-        for framework in FRAMEWORKS:
-            eventually(f"{framework} responds with {status}", lambda: self.get_status(framework, user) == status)
+    def wait_status(self, user, status, ports=None):
+        for name in ports or FRAMEWORKS:
+            eventually(f"{name} responds with {status}", lambda: self.get_status(name, user, ports) == status)
 
     def start_pod(self, name="pod", lease_ms=60000):
         self.pod = Pod(self, name, lease_ms)
         self.wait_status("dev2", 200)
 
-    def start_operations(self, user, operation, frameworks=FRAMEWORKS):
+    def start_operations(self, user, operation, frameworks=FRAMEWORKS, ports=None):
         """Returns the client of each framework."""
 
         def start(framework):
-            client = self.connect(framework, user, operation)
+            client = self.connect(framework, user, operation, ports)
             return client.status == 200 and client.receives(b"started") and client
 
         return {name: eventually(f"{name} starts {operation}", lambda: start(name)) for name in frameworks}
+
+    def start_waiting(self, frameworks, ports):
+        """Sends a request of dev1 through nginx to both replicas of each HTTP framework. Returns the connections."""
+        connections = []
+        for name in 2 * [name for name in frameworks if FRAMEWORKS[name] is HttpClient]:
+            connection = http.client.HTTPConnection("127.0.0.1", ports[name], timeout=harness.WAIT_TIMEOUT_S)
+            self.addCleanup(connection.close)
+            connection.request("GET", "/run/wait", headers={"X-User": principal("dev1")})
+            connections.append((name, connection))
+        eventually("the requests wait", lambda: len(list(self.pod.directory.glob("*.waiting"))) == len(connections))
+        return connections
+
+    @contextlib.contextmanager
+    def assert_bystander_is_unharmed(self, frameworks=FRAMEWORKS):
+        """Starts a pod with two replicas behind nginx, for a block that revokes dev1's grants for the frameworks.
+
+        dev1 has a request waiting at each replica. dev2 has open streams and sends steady requests, none of which may
+        fail. After the block, the revocation of dev2's grant must succeed."""
+        self.pod = Pod(self, "pod", 60000)
+        replicas = self.pod.ports, self.pod.start_replica("second")[0]
+        for replica in replicas:
+            self.wait_status("dev2", 200, replica)
+        ports = self.pod.start_nginx(replicas)
+        streams = self.start_operations("dev2", "stream", BALANCED, ports)
+        streams |= self.start_operations("dev2", "stream", FRAMEWORKS.keys() - BALANCED)
+        waiting, statuses, is_done = self.start_waiting(frameworks, ports), collections.Counter(), threading.Event()
+
+        def send_requests():
+            is_last = False
+            while not is_last:
+                is_last = is_done.wait(0.2)
+                statuses.update((name, self.get_status(name, "dev2", ports)) for name in BALANCED)
+
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            requests = pool.submit(send_requests)
+            try:
+                yield
+            finally:
+                is_done.set()
+            requests.result()
+        self.assertEqual(set(statuses), {(name, 200) for name in BALANCED}, statuses)
+        self.assert_streaming(streams, True)
+        for name, connection in waiting:
+            response = connection.getresponse()
+            self.assertEqual((response.status, response.read()), (403, b"access denied: REVOKED\n"), name)
+        self.assertEqual(self.revoke(self.bystander), 0)
+        for name, client in streams.items():
+            eventually(f"{name} closes dev2's stream", lambda: not client.is_streaming())
 
     def assert_streaming(self, clients, expected):
         self.assert_each(lambda framework: clients[framework].is_streaming(), expected, clients)
@@ -287,23 +366,32 @@ class Conformance(ClusterCase):
         self.assert_each(lambda framework: self.get_status(framework, "dev2"), 200)
 
     def test_G5_open_stream_is_closed_before_the_revocation_returns(self):
+        with self.assert_bystander_is_unharmed():
+            streams, bystanders = self.start_operations("dev1", "stream"), self.start_operations("dev2", "stream")
+            self.assert_streaming(streams, True)
+            self.assert_revocations_exit_with(0)
+            self.assert_streaming(streams, False)
+            self.assertEqual(self.list_exposures(), [])
+            self.assert_streaming(bystanders, True)
+
+    def test_G11_pause_of_the_servers_closes_no_stream(self):
         self.start_pod()
-        streams, bystanders = self.start_operations("dev1", "stream"), self.start_operations("dev2", "stream")
+        streams = self.start_operations("dev2", "stream")
+        for server in self.pod.servers:
+            server.send(signal.SIGSTOP)
+        time.sleep(5.5)  # This exceeds the packages' silence timeout, while the agent sends keepalives.
+        for server in self.pod.servers:
+            server.send(signal.SIGCONT)
+        self.assert_each(lambda framework: self.get_status(framework, "dev2"), 200)
         self.assert_streaming(streams, True)
-        self.assert_revocations_exit_with(0)
-        self.assert_streaming(streams, False)
-        self.assertEqual(self.list_exposures(), [])
-        self.assert_streaming(bystanders, True)
 
     def assert_exposed_until_finished(self, operation, frameworks, disconnects=False):
-        self.start_pod()
-        clients = self.start_operations("dev1", operation, frameworks)
-        bystanders = self.start_operations("dev2", "stream")
-        for client in clients.values() if disconnects else ():
-            client.close()
-        self.assert_revocations_exit_with(EXIT_EXPOSED, frameworks)
-        self.assertEqual(len(self.list_exposures()), len(frameworks))
-        self.assert_streaming(bystanders, True)
+        with self.assert_bystander_is_unharmed(frameworks):
+            clients = self.start_operations("dev1", operation, frameworks)
+            for client in clients.values() if disconnects else ():
+                client.close()
+            self.assert_revocations_exit_with(EXIT_EXPOSED, frameworks)
+            self.assertEqual(len(self.list_exposures()), len(frameworks))
         (self.pod.directory / "release").touch()
         eventually("the exposures are resolved", lambda: not self.list_exposures())
         self.assert_each(lambda name: (self.pod.directory / f"{name}.{operation}.finished").exists(), True, frameworks)
@@ -343,9 +431,9 @@ class Conformance(ClusterCase):
 
     def test_G5_handler_does_not_start_after_a_termination(self):
         frameworks = ["express4", "express5", "fastify"]
-        self.start_pod()
-        self.start_operations("dev1", "delay", frameworks)
-        self.assert_revocations_exit_with(EXIT_EXPOSED, frameworks)
+        with self.assert_bystander_is_unharmed(frameworks):
+            self.start_operations("dev1", "delay", frameworks)
+            self.assert_revocations_exit_with(EXIT_EXPOSED, frameworks)
         (self.pod.directory / "release").touch()
         eventually("the exposures are resolved", lambda: not self.list_exposures())
         self.assertEqual(list(self.pod.directory.glob("*.finished")), [])
