@@ -74,7 +74,7 @@ install_data('../dist/oauth2-proxy/Caddyfile', '../dist/oauth2-proxy/nginx.conf'
 install_data('../dist/traefik/lapse.yml', '../dist/traefik/traefik.yml', install_dir: get_option('datadir') / 'doc/lapse/examples/traefik')
 install_data('../dist/policies/production.yaml', '../dist/policies/production-tests.yaml', '../dist/policies/agents.yaml',
   '../dist/policies/agents-tests.yaml', install_dir: get_option('datadir') / 'doc/lapse/examples/policies')
-install_data('../dist/issuers/corp.yaml', '../dist/issuers/ci.yaml', '../dist/issuers/claims.json',
+install_data('../dist/issuers/corp.yaml', '../dist/issuers/google.yaml', '../dist/issuers/ci.yaml', '../dist/issuers/claims.json',
   install_dir: get_option('datadir') / 'doc/lapse/examples/issuers')
 install_data('../dist/kubernetes/web.yaml', install_dir: get_option('datadir') / 'doc/lapse/examples/kubernetes')
 install_data('../dist/monitoring/prometheus.yml', '../dist/monitoring/lapse-alerts.yml', '../dist/monitoring/lapse-alerts.test.yml',

@@ -1,7 +1,9 @@
 /* Validates issuers, and converts between lapse.v1.Issuer and struct issuer. */
 #include "proto/policy/issuer.h"
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include "base/check.h"
 #include "proto/grant/identifiers.h"
@@ -139,9 +141,9 @@ static lapse_result check_workloads(const struct issuer *issuer, struct lapse_er
     struct lapse_error inner = {0};
     if (issuer->n_workloads > LIMIT_WORKLOAD_RULES)
         return REFUSE(error, "workloads has %u rules; the limit is %u", issuer->n_workloads, LIMIT_WORKLOAD_RULES);
-    if (issuer->scopes.len > 0 || issuer->device || issuer->consent)
-        return REFUSE(error,
-                      "scopes, device and consent apply only to user logins; remove them from an issuer for workloads");
+    if (issuer->scopes.len > 0 || issuer->device || issuer->consent || issuer->authorization_parameters.n > 0)
+        return REFUSE(error, "scopes, device, consent and authorization_parameters apply only to user logins; remove "
+                             "them from an issuer for workloads");
     for (uint32_t i = 0; i < issuer->n_workloads; i++)
         if (!lapse_is_ok(check_workload(issuer, i, &inner)))
             return REFUSE(error, "workloads: rule %u (%.*s): %s", i + 1, (int)issuer->workloads[i].name.len,
@@ -198,6 +200,57 @@ static lapse_result check_strings(const struct issuer *issuer, struct lapse_erro
     return lapse_is_ok(result) ? text_validate(issuer->removed, LIMIT_REASON, "removed", error) : result;
 }
 
+/* Returns true if a login sets the parameter itself, or if the parameter can replace others or redirect the
+ * response. */
+static bool is_reserved_parameter(struct slice name)
+{
+    static const char *const reserved[] = {"acr_values",    "client_assertion", "client_assertion_type", "client_id",
+                                           "client_secret", "code_challenge",   "code_challenge_method", "max_age",
+                                           "nonce",         "prompt",           "redirect_uri",          "request",
+                                           "request_uri",   "response_mode",    "response_type",         "scope",
+                                           "state"};
+    for (size_t i = 0; i < ARRAY_LEN(reserved); i++)
+        if (name.len == strlen(reserved[i]) && strncasecmp((const char *)name.data, reserved[i], name.len) == 0)
+            return true;
+    return false;
+}
+
+/* Rejects dots, spaces and brackets, because some web frameworks would read "redirect.uri" as "redirect_uri". */
+static bool is_parameter_name(struct slice name)
+{
+    for (size_t i = 0; i < name.len; i++) {
+        const uint8_t c = name.data[i];
+        if (!(c >= 'a' && c <= 'z') && !(c >= 'A' && c <= 'Z') && !(c >= '0' && c <= '9') && c != '_' && c != '-')
+            return false;
+    }
+    return name.len > 0;
+}
+
+static lapse_result validate_parameters(const struct policy_patterns *parameters, struct lapse_error *error)
+{
+    if (parameters->n > LIMIT_AUTHORIZATION_PARAMETERS)
+        return REFUSE(error, "authorization_parameters has %u entries; the limit is %u", parameters->n,
+                      LIMIT_AUTHORIZATION_PARAMETERS);
+    for (uint32_t i = 0; i < parameters->n; i++) {
+        struct slice name, value;
+        lapse_result result =
+            printable_validate(parameters->items[i], LIMIT_AUTHORIZATION_PARAMETER, "authorization_parameters", error);
+        if (!lapse_is_ok(result))
+            return result;
+        if (!issuer_split_parameter(parameters->items[i], &name, &value) || !is_parameter_name(name) || value.len == 0)
+            return REFUSE(error,
+                          "authorization_parameters: entry %u is invalid; write NAME=VALUE, such as "
+                          "access_type=offline, with only letters, digits, - and _ in the name",
+                          i + 1);
+        if (is_reserved_parameter(name))
+            return REFUSE(error,
+                          "authorization_parameters: %.*s belongs to the login protocol, and cannot be overridden; "
+                          "remove it (the keys scopes and consent set scope and prompt)",
+                          (int)name.len, (const char *)name.data);
+    }
+    return lapse_ok();
+}
+
 lapse_result issuer_validate(const struct issuer *issuer, struct lapse_error *error)
 {
     lapse_result result = object_name_validate(issuer->name, "name", error);
@@ -207,7 +260,28 @@ lapse_result issuer_validate(const struct issuer *issuer, struct lapse_error *er
         result = check_strings(issuer, error);
     if (lapse_is_ok(result))
         result = check_times(issuer, error);
+    if (lapse_is_ok(result))
+        result = validate_parameters(&issuer->authorization_parameters, error);
     return lapse_is_ok(result) ? check_rules(issuer, error) : result;
+}
+
+/* --- Login requests ----------------------------------------------------------------------------------------------- */
+
+void issuer_format_scope(const struct issuer *issuer, bool has_offline_access, char scope[ISSUER_SCOPE_SIZE])
+{
+    const struct slice defaults = slice_str(has_offline_access ? "profile email offline_access" : "profile email");
+    const struct slice scopes = issuer->scopes.len > 0 ? issuer->scopes : defaults;
+    (void)snprintf(scope, ISSUER_SCOPE_SIZE, "openid %.*s", (int)scopes.len, (const char *)scopes.data);
+}
+
+bool issuer_split_parameter(struct slice parameter, struct slice *name, struct slice *value)
+{
+    const uint8_t *equals = parameter.len == 0 ? NULL : memchr(parameter.data, '=', parameter.len);
+    if (equals == NULL)
+        return false;
+    *name = slice_of(parameter.data, (size_t)(equals - parameter.data));
+    *value = slice_of(equals + 1, parameter.len - name->len - 1);
+    return true;
 }
 
 /* --- Encoding ----------------------------------------------------------------------------------------------------- */

@@ -50,6 +50,7 @@ struct issuer {
     uint64_t revision;
     struct slice removed;
     bool consent;
+    struct policy_patterns authorization_parameters;
 };
 
 /* Checks an issuer's format, limits and consistency. For example, it must have rules for people or workloads, its
@@ -77,11 +78,13 @@ static inline struct slice issuer_id_claim(const struct issuer *issuer)
 /* Returns true if secrets may be sent to the URL, because it uses HTTPS or a loopback address. */
 bool issuer_url_is_safe(struct slice url);
 
-/* Returns the scopes that a login requests in addition to "openid". */
-static inline struct slice issuer_scopes(const struct issuer *issuer)
-{
-    return issuer->scopes.len > 0 ? issuer->scopes : slice_str("profile email offline_access");
-}
+#define ISSUER_SCOPE_SIZE (sizeof "openid " + LIMIT_REASON)
+/* Writes the parameter `scope` of a login with a valid issuer. The default scopes include offline_access only if
+ * `has_offline_access` is true. */
+void issuer_format_scope(const struct issuer *issuer, bool has_offline_access, char scope[ISSUER_SCOPE_SIZE]);
+
+/* Splits an authorization parameter at its first equals sign. Returns false if it has none. */
+bool issuer_split_parameter(struct slice parameter, struct slice *name, struct slice *value);
 
 /* --- Claims of a token -------------------------------------------------------------------------------------------- */
 

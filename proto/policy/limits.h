@@ -23,6 +23,10 @@
 #define LIMIT_CLAIM_TESTS 16u
 /* Maximum number of workload rules of one OpenID issuer. Each workload token is compared with all of these rules. */
 #define LIMIT_WORKLOAD_RULES 128u
+/* Maximum number of an issuer's authorization parameters. Fully escaped, they use less than half of a URL of 8 KiB. */
+#define LIMIT_AUTHORIZATION_PARAMETERS 8u
+/* Maximum length of one authorization parameter as NAME=VALUE. */
+#define LIMIT_AUTHORIZATION_PARAMETER 128u
 /* Maximum length of a stored claim as "NAME=VALUE". An image name with its digest fits. */
 #define LIMIT_STORED_CLAIM 256
 /* Maximum number of helpers of one task. A helper is a subject, other than the task's AI agent, that has a grant in the

@@ -34,6 +34,10 @@ class Issuer:
         self.redirects = None  # If this is a set, only these exact redirect URIs are accepted.
         self.codes, self.refresh_tokens, self.access_tokens, self.devices = {}, {}, {}, {}
         self.requests = []  # The requested paths, in order.
+        self.login_forms = []  # The parameters of each authorization request and device request.
+        self.scopes = None  # If this is a list, the discovery document has it, and other scopes are rejected.
+        # Issues a refresh token only for access_type=offline, and returns verification_url for a device.
+        self.is_like_google = False
         self.token_client_port = None  # The source port of the latest request to the token endpoint.
         # Faults
         self.silent = False  # Accepts connections, but never responds.
@@ -117,7 +121,7 @@ class Issuer:
         return {
             "token_type": "Bearer",
             "access_token": access_token,
-            "refresh_token": refresh_token,
+            **({} if login.get("is_online") else {"refresh_token": refresh_token}),
             "id_token": self.sign(
                 self.claims(
                     f"sub-{login['who']}", auth_time=login["time"], acr=login.get("acr", "pwd"), **nonce, **person
@@ -173,12 +177,18 @@ class Issuer:
             "jwks_uri": f"{self.url}/keys",
             "userinfo_endpoint": f"{self.url}/userinfo",
             "device_authorization_endpoint": f"{self.url}/device",
-        }
+        } | ({} if self.scopes is None else {"scopes_supported": self.scopes})
+
+    def check_scopes(self, form):
+        self.login_forms.append(form)
+        if self.scopes and not set(form["scope"].split()) <= set(self.scopes):
+            raise Refused("invalid_scope")
 
     def keys(self, request, form):
         return {"keys": [self.key.export_public(as_dict=True)]}
 
     def authorize(self, request, form):
+        self.check_scopes(form)
         if self.redirects is not None and form["redirect_uri"] not in self.redirects:
             raise Refused("invalid_request")
         code = secrets.token_urlsafe()
@@ -191,6 +201,7 @@ class Issuer:
             "nonce": form.get("nonce"),
             "redirect_uri": form["redirect_uri"],
             "challenge": form["code_challenge"],
+            "is_online": self.is_like_google and form.get("access_type") != "offline",
         }
         request.send_response(302)
         request.send_header(
@@ -243,12 +254,13 @@ class Issuer:
 
     def device(self, request, form):
         self.check_client(request, form)
+        self.check_scopes(form)
         code, user_code = secrets.token_urlsafe(), secrets.token_hex(3).upper()
         self.devices[code] = {"user_code": user_code, "who": None}
         return {
             "device_code": code,
             "user_code": user_code,
-            "verification_uri": f"{self.url}/activate",
+            "verification_url" if self.is_like_google else "verification_uri": f"{self.url}/activate",
             "expires_in": 60,
             "interval": 1,
         }

@@ -77,6 +77,7 @@ static const struct yaml_key issuer_keys[] = {
     {"scopes", NULL, YAML_STRING, ISSUER(scopes)},
     {"device", NULL, YAML_FLAG, ISSUER(device)},
     {"consent", NULL, YAML_FLAG, ISSUER(consent)},
+    {"authorization_parameters", NULL, YAML_STRINGS, ISSUER(authorization_parameters)},
     END,
 };
 

@@ -79,8 +79,9 @@ struct oidc_request {
         /* The new refresh token, or empty if the provider returned none. After REFRESH the old token may be invalid,
          * even if the fault is OIDC_SILENT. */
         new_refresh_token;
-    struct slice authorization_endpoint;
-    bool has_device; /* DESCRIBE: the provider supports the device flow. */
+    struct slice authorization_endpoint; /* DESCRIBE: includes the issuer's authorization parameters. */
+    bool has_device;                     /* DESCRIBE: the provider supports the device flow. */
+    bool has_offline_access; /* DESCRIBE: the provider lists the scope offline_access, or lists no scopes. */
     struct oidc_device device;
 
     /* Private. */

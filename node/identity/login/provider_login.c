@@ -295,12 +295,50 @@ static struct slice copy_text(struct provider_call *call, const json_t *from, co
     return arena_copy(&call->request->arena, slice_str(json_string_value(json_object_get(from, member))));
 }
 
+/* Some providers, such as Google, reject a login that requests a scope that they do not list. */
+static bool has_offline_access(const struct provider_call *call)
+{
+    const json_t *scopes = json_object_get(call->metadata, "scopes_supported");
+    return json_array_size(scopes) == 0 || is_listed(scopes, "offline_access");
+}
+
+static void add_authorization_parameters(struct provider_call *call, struct buf *form)
+{
+    const struct policy_patterns *parameters = &call->request->issuer->authorization_parameters;
+    for (uint32_t i = 0; i < parameters->n; i++) {
+        char key[LIMIT_AUTHORIZATION_PARAMETER + 1];
+        struct slice name, value;
+        const bool is_valid =
+            issuer_split_parameter(parameters->items[i], &name, &value) && slice_to_cstr(name, key, sizeof key);
+        CHECK(is_valid);
+        add_form_field(call, form, key, value);
+    }
+}
+
+/* Returns `url` with the issuer's authorization parameters. Clients must keep an endpoint's query (RFC 6749, 3.1), so
+ * the parameters also reach the provider from clients of earlier releases. */
+static struct slice build_authorization_endpoint(struct provider_call *call, const char *url)
+{
+    struct buf query;
+    buf_init(&query, FORM_BYTES_MAX);
+    add_authorization_parameters(call, &query);
+    const size_t size = strlen(url) + query.len + sizeof "?";
+    char *endpoint = arena_alloc(&call->request->arena, size);
+    (void)snprintf(endpoint, size, "%s", url);
+    if (query.len > 0)
+        cstr_append(endpoint, size, "%c%.*s", strchr(url, '?') == NULL ? '?' : '&', (int)query.len,
+                    (const char *)query.data);
+    buf_free(&query);
+    return slice_str(endpoint);
+}
+
 static lapse_result describe_provider(struct provider_call *call)
 {
     const char *url = provider_endpoint(call, "authorization_endpoint");
     if (url == NULL)
         return lapse_failed(call->request->error.code);
-    call->request->authorization_endpoint = arena_copy(&call->request->arena, slice_str(url));
+    call->request->authorization_endpoint = build_authorization_endpoint(call, url);
+    call->request->has_offline_access = has_offline_access(call);
     call->request->has_device = json_object_get(call->metadata, "device_authorization_endpoint") != NULL;
     return lapse_ok();
 }
@@ -314,18 +352,20 @@ static uint32_t read_ms(const json_t *response, const char *member, int64_t othe
 static lapse_result begin_device(struct provider_call *call)
 {
     struct oidc_device *device = &call->request->device;
-    struct slice scopes = issuer_scopes(call->request->issuer);
-    char scope[sizeof "openid " + LIMIT_REASON];
+    char scope[ISSUER_SCOPE_SIZE];
     struct buf form;
     json_t *response = NULL;
     buf_init(&form, FORM_BYTES_MAX);
-    (void)snprintf(scope, sizeof scope, "openid %.*s", (int)scopes.len, (const char *)scopes.data);
+    issuer_format_scope(call->request->issuer, has_offline_access(call), scope);
     add_form_field(call, &form, "scope", slice_str(scope));
+    add_authorization_parameters(call, &form);
     lapse_result result = post_form(call, "device_authorization_endpoint", &form, &response);
     if (lapse_is_ok(result)) {
         device->device_code = copy_text(call, response, "device_code");
         device->user_code = copy_text(call, response, "user_code");
         device->verification_uri = copy_text(call, response, "verification_uri");
+        if (device->verification_uri.len == 0) /* Google uses the name from a draft of RFC 8628. */
+            device->verification_uri = copy_text(call, response, "verification_url");
         device->verification_uri_complete = copy_text(call, response, "verification_uri_complete");
         device->interval_ms = read_ms(response, "interval", DEVICE_INTERVAL_S);
         device->expires_ms = read_ms(response, "expires_in", 600);

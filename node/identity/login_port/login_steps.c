@@ -401,11 +401,13 @@ static lapse_result begin_device(struct login_exchange *exchange)
 
 /* --- Describe ----------------------------------------------------------------------------------------------------- */
 
-static lapse_result describe_issuer(struct login_exchange *exchange, const struct issuer *issuer, struct slice endpoint)
+/* `described` is the provider's response to OIDC_DESCRIBE, or NULL if the provider was not queried. */
+static lapse_result describe_issuer(struct login_exchange *exchange, const struct issuer *issuer,
+                                    const struct oidc_request *described)
 {
-    char scopes[LIMIT_REASON + sizeof "openid "];
-    struct slice more = issuer_scopes(issuer);
-    (void)snprintf(scopes, sizeof scopes, "openid %.*s", (int)more.len, (const char *)more.data);
+    const struct slice endpoint = described != NULL ? described->authorization_endpoint : (struct slice){0};
+    char scopes[ISSUER_SCOPE_SIZE];
+    issuer_format_scope(issuer, described == NULL || described->has_offline_access, scopes);
     const struct login_issuer listed = {.name = issuer->name,
                                         .description = issuer->description,
                                         .client_id = issuer->client_id,
@@ -434,7 +436,7 @@ static lapse_result on_described(struct login_exchange *exchange)
 {
     lapse_result result = handle_issuer_response(exchange);
     if (lapse_is_ok(result))
-        result = describe_issuer(exchange, exchange->issuer, exchange->oidc_request.authorization_endpoint);
+        result = describe_issuer(exchange, exchange->issuer, &exchange->oidc_request);
     return lapse_is_ok(result) ? describe_cluster(exchange) : result;
 }
 
@@ -454,7 +456,7 @@ static lapse_result describe_all(struct login_exchange *exchange)
     struct wire_reader reader = wire_reader(buf_slice(&exchange->call->response));
     for (struct issuer *issuer; (issuer = next_issuer(&reader)) != NULL; issuer_free(issuer))
         if (lapse_is_ok(result))
-            result = describe_issuer(exchange, issuer, (struct slice){0});
+            result = describe_issuer(exchange, issuer, NULL);
     return lapse_is_ok(result) ? describe_cluster(exchange) : result;
 }
 

@@ -604,6 +604,38 @@ rules:
         self.cluster.output("operator", "issuer", "remove", "backdoor", "--accounts")
         self.assertNotIn("backdoor", self.cluster.output("operator", "audit", "undo", "user:operator"))
 
+    def test_the_example_for_google_works_with_a_stub(self):
+        issuer = self.enterContext(Issuer(client_id="000000000000-example.apps.googleusercontent.com"))
+        issuer.scopes, issuer.is_like_google, issuer.person = ["openid", "email", "profile"], True, "g1"
+        issuer.people["g1"] = {"email": "g1@corp.example", "email_verified": True, "hd": "corp.example"}
+        example = (ROOT / "dist/issuers/google.yaml").read_text().replace("https://accounts.google.com", issuer.url)
+        file = self.cluster.dir / "google.yaml"
+        file.write_text(example.replace("=offline]", '=offline, "hint=a b&state=c"]') + "device: true\n")
+        self.cluster.output("operator", "issuer", "apply", file)
+        self.addCleanup(self.cluster.output, "operator", "issuer", "remove", "google", "--accounts")
+
+        self.assertIn("You are user:g1", Person(self.cluster, "g1").log_in("--issuer", "google"))
+        self.assertEqual([login["is_online"] for login in issuer.refresh_tokens.values()], [False])
+        with ThreadPoolExecutor() as pool:
+            login = pool.submit(Person(self.cluster, "g1-device").log_in, "--issuer", "google", "--device")
+            eventually("the device has a code", lambda: issuer.devices or login.done())
+            for device in issuer.devices.values():
+                issuer.type_code(device["user_code"], "g1")
+            self.assertIn("You are user:g1", login.result())
+        self.assertEqual(
+            [(form["scope"], form["access_type"], form["hint"]) for form in issuer.login_forms],
+            [("openid profile email", "offline", "a b&state=c")] * 2,
+        )
+
+    def test_offline_access_is_requested_if_the_provider_lists_it_or_lists_no_scopes(self):
+        for number, scopes in enumerate((None, [], ["openid", "profile", "email", "offline_access"])):
+            issuer, name = self.enterContext(Issuer()), f"scopes{number}"
+            issuer.scopes, issuer.person, issuer.people[name] = scopes, name, {"preferred_username": name}
+            self.cluster.apply_issuer(issuer, issuer=name)
+            self.addCleanup(self.cluster.output, "operator", "issuer", "remove", name, "--accounts")
+            Person(self.cluster, name).log_in("--issuer", name)
+            self.assertEqual(issuer.login_forms[0]["scope"], "openid profile email offline_access")
+
     def test_unusable_issuer_is_applied_only_with_confirmation(self):
         issuer = self.enterContext(Issuer())
         file = self.cluster.dir / "wrong.yaml"

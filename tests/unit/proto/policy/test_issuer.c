@@ -11,6 +11,7 @@
 
 #define PEOPLE "\"name\": \"corp\", \"url\": \"https://login.corp.example\", \"client_id\": \"lapse\""
 #define JOBS "\"name\": \"ci\", \"url\": \"https://ci.example/tokens\", \"client_id\": \"lapse\""
+#define PARAMETERS(list) PEOPLE ", \"person\": {\"name\": \"email\"}, \"authorization_parameters\": [" list "]"
 #define RULE(identity)                                                                                                 \
     JOBS ", \"workloads\": [{\"name\": \"build\", \"when\": [{\"claim\": \"repository\", \"pattern\": \"shop/.*\"}], " \
          "\"identity\": \"" identity "\"}]"
@@ -111,6 +112,15 @@ Test(issuer, an_inconsistent_document_is_rejected_with_the_reason)
         {JOBS ", \"workloads\": [{\"name\": \"a\", \"identity\": \"ci/a\"}]", "when is missing"},
         {RULE("ci/{repository/}") ", \"device\": true", "only to user logins"},
         {RULE("ci/{repository/}") ", \"consent\": true", "only to user logins"},
+        {RULE("ci/{repository/}") ", \"authorization_parameters\": [\"a=b\"]", "only to user logins"},
+        {PARAMETERS("\"a=b\", \"redirect_uri=https://evil.example\""), "redirect_uri belongs to the login protocol"},
+        {PARAMETERS("\"Nonce=1\""), "Nonce belongs to the login protocol"},
+        {PARAMETERS("\"request_uri=https://evil.example\""), "request_uri belongs to the login protocol"},
+        {PARAMETERS("\"redirect.uri=https://evil.example\""), "entry 1 is invalid"},
+        {PARAMETERS("\"a&state=1\""), "entry 1 is invalid"},
+        {PARAMETERS("\"a=b\", \"offline\""), "entry 2 is invalid"},
+        {PARAMETERS("\"a=\""), "entry 1 is invalid"},
+        {PARAMETERS("\"a=1\", \"a=2\", \"a=3\", \"a=4\", \"a=5\", \"a=6\", \"a=7\", \"a=8\", \"a=9\""), "limit is 8"},
         {RULE("{repository/}"), "begins with a claim"},
         {RULE("user/{repository}"), "begins with user/"},
         {RULE("Lapse/{repository}"), "begins with lapse/"},
