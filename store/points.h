@@ -95,6 +95,9 @@ bool store_barrier_next_waiting(const struct store *store, uint64_t id, uint32_t
  * exist. */
 typedef void (*store_receipt_cb)(void *arg, const struct receipt *receipt, struct slice point);
 bool store_barrier_receipts(const struct store *store, uint64_t id, store_receipt_cb visit, void *arg);
+/* Returns the union of the supervised units (lapse.v1.SupervisedUnit) of the points in a barrier's scope, including
+ * points that have deregistered since. Returns 0 if the barrier does not exist. */
+uint32_t store_barrier_supervised_units(const struct store *store, uint64_t id);
 
 bool store_session_get(const struct store *store, struct random_id id, struct session *session);
 /* A cursor over all sessions, which are ordered by the age of their points and then by ID. A cursor is valid on all

@@ -206,6 +206,16 @@ static lapse_result locate_work(struct agent *agent, char name[POINT_LOCATION_SI
     return point_location("", detail, name, error);
 }
 
+/* Returns 0 for a check-only agent. The configuration allows at most one of the three units. */
+static enum lapse_supervised_unit find_supervised_unit(const struct agent *agent)
+{
+    if (agent->helper != NULL)
+        return LAPSE_UNIT_CLIENT_CONNECTION;
+    if (agent->config->ends == LAPSE_TERMINATION_NONE)
+        return 0;
+    return agent_config_has_programs(agent->config) ? LAPSE_UNIT_REGISTERED_SESSION : LAPSE_UNIT_LOGIN_PROCESSES;
+}
+
 static lapse_result start_point(struct agent *agent, bool accept_new_history, struct lapse_error *error)
 {
     const struct agent_config *config = agent->config;
@@ -227,6 +237,7 @@ static lapse_result start_point(struct agent *agent, bool accept_new_history, st
         .config = &config->point,
         .accept_new_history = accept_new_history,
         .is_confined = true,
+        .supervised_unit = find_supervised_unit(agent),
         .guard =
             {
                 .scope = scope,

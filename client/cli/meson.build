@@ -21,7 +21,7 @@ cli_sources = [
   files(
   'access.c', 'restore_replay.c', 'cluster.c', 'commands.c', 'completion.c', 'ended_calls.c', 'exposures.c', 'flags.c', 'help.c', 'id_suffix.c', 'inactive_grant.c', 'lists.c', 'man.c', 'offers.c',
   'known_name.c', 'outcome.c', 'output.c', 'policies.c', 'policy_change.c',
-  'remaining.c', 'run.c', 'side_effects.c'),
+  'remaining.c', 'run.c', 'side_effects.c', 'supervision.c'),
   files(
   'commands/cmd_scim.c',
   'commands/cmd_account.c', 'commands/cmd_archive.c', 'commands/cmd_audit.c', 'commands/cmd_backup.c', 'commands/cmd_break_glass.c',

@@ -13,11 +13,14 @@
 #include "client/audit/records/record_source.h"
 #include "client/audit/reports/exposure_trail.h"
 #include "client/cli/remaining.h"
+#include "client/cli/supervision.h"
 #include "client/lib/api.h"
 
 #define POLL_INTERVAL_MS 50
 /* How long to wait for a restarted enforcement point to scan for the sessions that its previous process has left. */
 #define RESTART_SCAN_MS 2000
+/* The supervised units and the remaining access only inform, so their query must not hold up the result for long. */
+#define DETAILS_TIMEOUT_MS 2000
 
 int outcome_exit_code(const struct lapse_barrier *barrier, int pending)
 {
@@ -264,24 +267,61 @@ bool outcome_is_check_only(const struct cli_outcome *outcome)
     return barrier->points > 0 && barrier->received == barrier->points && barrier->exposures == 0;
 }
 
+/* What a command prints in addition to its outcome. */
+struct details {
+    uint32_t supervised_units;
+    json_t *remaining; /* NULL if the command lists no remaining access. The caller releases it. */
+};
+
+static struct details fetch_details(const struct cli_outcome *outcome, const struct lapse_barrier *barrier)
+{
+    const struct cli *cli = outcome->cli;
+    const uint32_t timeout_ms = (uint32_t)min_i64(cli->timeout_ms, DETAILS_TIMEOUT_MS);
+    struct lapse_get_barrier_args args = {.barrier = barrier->id, .with_remaining = outcome->lists_remaining};
+    struct details details = {0};
+    struct lapse_barrier_view view;
+    struct lapse_error error;
+    if (barrier->id == 0 || (barrier->points == 0 && !outcome->lists_remaining))
+        return details;
+    lapse_result result = lapse_get_barrier(cli->client, &args, timeout_ms, &view, &error);
+    if (result.code == LAPSE_NOT_FOUND && outcome->grant_id != NULL) {
+        args.barrier = 0;
+        args.grant_id = outcome->grant_id;
+        result = lapse_get_barrier(cli->client, &args, timeout_ms, &view, &error);
+    }
+    if (outcome->lists_remaining)
+        details.remaining = remaining_describe(lapse_is_ok(result) ? &view.remaining : NULL);
+    if (lapse_is_ok(result)) {
+        details.supervised_units = view.supervised_units;
+        lapse_barrier_view_free(&view);
+    }
+    return details;
+}
+
 void outcome_print_json(struct cli_outcome *outcome, const struct codec_message *message, const void *response,
                         const struct lapse_barrier *barrier)
 {
     json_t *json = output_response_json(message, response, outcome->request_id);
-    if (outcome->lists_remaining && barrier->id != 0)
-        json_object_set_new(json, "remaining", remaining_fetch(outcome->cli, barrier->id, outcome->grant_id));
+    const struct details details = fetch_details(outcome, barrier);
+    if (details.supervised_units != 0)
+        json_object_set_new(json, "supervision", supervision_describe(details.supervised_units));
+    if (details.remaining != NULL)
+        json_object_set_new(json, "remaining", details.remaining);
     output_json_line(outcome->cli->out, json);
 }
 
-static void print_remaining(const struct cli_outcome *outcome, const struct lapse_barrier *barrier)
+static void print_details(const struct cli_outcome *outcome, const struct lapse_barrier *barrier)
 {
     struct cli *cli = outcome->cli;
-    if (!outcome->lists_remaining || barrier->id == 0 || cli_output(cli) == CLI_JSON)
+    if (cli_output(cli) == CLI_JSON)
         return;
     fflush(cli->out);
-    json_t *remaining = remaining_fetch(cli, barrier->id, outcome->grant_id);
-    remaining_print(cli_output(cli) == CLI_TABLE ? cli->out : stderr, remaining);
-    json_decref(remaining);
+    const struct details details = fetch_details(outcome, barrier);
+    if (cli_output(cli) == CLI_TABLE)
+        supervision_print(cli->out, details.supervised_units);
+    if (details.remaining != NULL)
+        remaining_print(cli_output(cli) == CLI_TABLE ? cli->out : stderr, details.remaining);
+    json_decref(details.remaining);
 }
 
 int outcome_finish(struct cli_outcome *outcome, const struct lapse_barrier *barrier)
@@ -290,7 +330,7 @@ int outcome_finish(struct cli_outcome *outcome, const struct lapse_barrier *barr
     const int code = !outcome->is_required || has_no_outcome ? CLI_OK : outcome_exit_code(barrier, CLI_UNAVAILABLE);
     if (outcome->view.barrier.id != 0)
         outcome_print_exposures(outcome->cli, &outcome->view);
-    print_remaining(outcome, barrier);
+    print_details(outcome, barrier);
     lapse_barrier_view_free(&outcome->view);
     if (code == CLI_OK)
         return code;

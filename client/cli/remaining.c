@@ -1,19 +1,17 @@
 #include "client/cli/remaining.h"
 
 #include "base/check.h"
-#include "base/minmax.h"
 #include "client/cli/output.h"
-
-/* The list is only advice, so it must not hold up the command's result for long. */
-#define QUERY_TIMEOUT_MS 2000
 
 static json_t *describe_unknown(const char *reason)
 {
     return json_pack("{s:[], s:b, s:s}", "grants", "complete", false, "incompleteReason", reason);
 }
 
-static json_t *describe_remaining(const struct lapse_remaining_access *remaining)
+json_t *remaining_describe(const struct lapse_remaining_access *remaining)
 {
+    if (remaining == NULL)
+        return describe_unknown("the query for it failed; check with `lapse list`");
     if (!remaining->complete && *remaining->incomplete_reason == '\0')
         return describe_unknown("the node's version cannot list it");
     json_t *grants = json_array();
@@ -25,24 +23,6 @@ static json_t *describe_remaining(const struct lapse_remaining_access *remaining
     }
     return json_pack("{s:o, s:b, s:s*}", "grants", grants, "complete", remaining->complete, "incompleteReason",
                      remaining->complete ? NULL : remaining->incomplete_reason);
-}
-
-json_t *remaining_fetch(struct cli *cli, uint64_t barrier, const char *grant_id)
-{
-    const uint32_t timeout_ms = (uint32_t)min_i64(cli->timeout_ms, QUERY_TIMEOUT_MS);
-    struct lapse_get_barrier_args args = {.barrier = barrier, .with_remaining = true};
-    struct lapse_barrier_view view;
-    struct lapse_error error;
-    lapse_result result = lapse_get_barrier(cli->client, &args, timeout_ms, &view, &error);
-    if (result.code == LAPSE_NOT_FOUND && grant_id != NULL) {
-        args = (struct lapse_get_barrier_args){.grant_id = grant_id, .with_remaining = true};
-        result = lapse_get_barrier(cli->client, &args, timeout_ms, &view, &error);
-    }
-    if (!lapse_is_ok(result))
-        return describe_unknown("the query for it failed; check with `lapse list`");
-    json_t *remaining = describe_remaining(&view.remaining);
-    lapse_barrier_view_free(&view);
-    return remaining;
 }
 
 static const char *get_string(const json_t *object, const char *key)

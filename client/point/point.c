@@ -81,8 +81,8 @@ struct lapse_client_options point_client_options(const struct point_config *conf
                                          .membership_file = path_or_null(config->client_membership_file)};
 }
 
-static lapse_result open_guard(struct enforcement_point *point, struct lapse_guard_options options, bool is_confined,
-                               struct lapse_error *error)
+static lapse_result open_guard(struct enforcement_point *point, struct lapse_guard_options options,
+                               struct guard_traits traits, struct lapse_error *error)
 {
     const struct point_config *config = point->config;
     struct lapse_guard_callbacks callbacks = point->callbacks.guard;
@@ -102,7 +102,7 @@ static lapse_result open_guard(struct enforcement_point *point, struct lapse_gua
     options.grants_max = config->grants_max;
     options.head = history_file_head(point->history);
     options.history = history_file_known(point->history);
-    return (is_confined ? guard_open_confined : lapse_guard_open)(&options, &callbacks, point, &point->guard, error);
+    return guard_open_with_traits(&options, traits, &callbacks, point, &point->guard, error);
 }
 
 /* ---- The loop */
@@ -274,7 +274,8 @@ lapse_result point_begin(struct enforcement_point *point, const struct point_opt
     if (lapse_is_ok(result))
         result = renew_identity(point, error);
     if (lapse_is_ok(result))
-        result = open_guard(point, options->guard, options->is_confined, error);
+        result = open_guard(point, options->guard,
+                            (struct guard_traits){options->is_confined, options->supervised_unit}, error);
     if (lapse_is_ok(result)) {
         record_progress(point);
         result = point_metrics_start(point, error);

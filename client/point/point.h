@@ -19,6 +19,7 @@
 #include "client/point/history_file.h"
 #include "client/point/metrics_port.h"
 #include "client/point/problems.h"
+#include "client/rpc.h"
 #include "net/tls/tls_watch.h"
 
 struct enforcement_point;
@@ -52,6 +53,7 @@ struct point_options {
     bool accept_new_history;
     bool serves_tls;  /* The program presents its certificate to clients, so a renewed one must be valid for servers. */
     bool is_confined; /* The point's work cannot outlive its container (lapse.v1.Registration.confined). */
+    enum lapse_supervised_unit supervised_unit; /* What the point terminates; 0 if it only checks access. */
     /* The guard's scope, address, locations and session options. Its `max_work_ms` applies if the configuration does
      * not set point.max-work-ms. The other options come from `config`. */
     struct lapse_guard_options guard;

@@ -152,6 +152,7 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
         subscription_state(subscription)->filter.states = 1u << GRANT_ACTIVE;
         stream->sync.state = registration->synchronize_first ? POINT_SYNC_LOADING : POINT_SYNC_COMPLETE;
         stream->is_confined = registration->confined;
+        stream->supervised_units = registration->supervised_units;
         subscription->has_events_in_snapshot = registration->synchronize_first;
         subscription->epoch = registration->epoch;
         subscription->revision = registration->revision;

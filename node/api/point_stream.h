@@ -80,7 +80,8 @@ struct point_stream {
     bool served;   /* The Registered message was sent to the point. */
     uint64_t registered_revision, admitted_revision;
     struct point_sync sync;
-    bool is_confined; /* Registration.confined. */
+    bool is_confined;          /* Registration.confined. */
+    uint32_t supervised_units; /* Registration.supervised_units. */
 
     /* The revisions that the point has received and enforced, as last forwarded to the core. */
     uint64_t received, enforced;

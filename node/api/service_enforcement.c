@@ -344,8 +344,9 @@ static void complete_registration(const struct point_stream *stream, struct poin
     struct buf parsed = registration->command;
     CHECK(lapse_is_ok(command_decode(buf_slice(&parsed), &command)));
     command.register_point.synchronizing = stream->sync.state == POINT_SYNC_LOADING;
-    command.register_point.confined =
-        stream->is_confined && subscription_state(&stream->subscription)->registration.feature_level >= LEVEL_SECOND;
+    const uint32_t level = subscription_state(&stream->subscription)->registration.feature_level;
+    command.register_point.confined = stream->is_confined && level >= LEVEL_SECOND;
+    command.register_point.supervised_units = level >= LEVEL_THIRD ? stream->supervised_units : 0;
     buf_init(&registration->command, parsed.max);
     CHECK(lapse_is_ok(command_encode(&command, &registration->command)));
     buf_free(&parsed);

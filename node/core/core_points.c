@@ -306,8 +306,12 @@ static lapse_result encode_barrier(struct core_call *call, const struct barrier 
                                .omitted = barrier->points > LIMIT_PAGE ? barrier->points - LIMIT_PAGE : 0);
     if (lapse_is_ok(page.result))
         store_barrier_exposures(core_call_store(call), barrier->id, add_summary, &page);
-    return lapse_is_ok(page.result) && call->state.barrier.with_remaining ? core_remaining_add(call, barrier)
-                                                                          : page.result;
+    if (lapse_is_ok(page.result) && call->state.barrier.with_remaining)
+        page.result = core_remaining_add(call, barrier);
+    if (!lapse_is_ok(page.result))
+        return page.result;
+    return PROTO_ENCODE(&call->response, get_barrier_response,
+                        .supervised_units = store_barrier_supervised_units(core_call_store(call), barrier->id));
 }
 
 static bool find_barrier(const struct core_call *call, struct barrier *barrier)

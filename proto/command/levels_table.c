@@ -28,6 +28,7 @@ const struct level_field level_fields[] = {
     {&layout_exposure_report, 7, LEVEL_SECOND},
     {&layout_disk_receipt, 6, LEVEL_SECOND},
     {&layout_disk_advance_command, 2, LEVEL_THIRD},
+    {&layout_disk_register_point_command, 16, LEVEL_THIRD},
     {&layout_issuer, 17, LEVEL_THIRD},
     {&layout_disk_set_webhook_cursor_command, 3, LEVEL_THIRD},
     {&layout_disk_command, COMMAND_RECORD_CLOCK_OFFSET, LEVEL_THIRD},

@@ -210,6 +210,7 @@ static void insert_point(struct apply *apply, const struct command *command)
         .max_work_ms = registration->max_work_ms,
         .max_stale_ms = registration->max_stale_ms,
         .confined = registration->confined,
+        .supervised_units = registration->supervised_units,
         .process = registration->process,
         .locations = strings_intern(&store->strings, registration->locations),
         .id = strings_intern(&store->strings, registration->point),

@@ -144,6 +144,16 @@ bool store_barrier_next_waiting(const struct store *store, uint64_t id, uint32_t
     return false;
 }
 
+uint32_t store_barrier_supervised_units(const struct store *store, uint64_t id)
+{
+    const uint32_t item = barriers_find(&store->barriers, id);
+    const struct receipt_block *block = item == 0 ? NULL : block_of(store, item);
+    uint32_t units = 0;
+    for (uint32_t i = 0; block != NULL && i < block->n; i++)
+        units |= points_at(&store->points, block->entries[i].point)->supervised_units;
+    return units;
+}
+
 bool store_barrier_receipts(const struct store *store, uint64_t id, store_receipt_cb visit, void *arg)
 {
     uint32_t item = barriers_find(&store->barriers, id);

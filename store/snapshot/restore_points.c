@@ -57,6 +57,7 @@ static void insert_point(struct store *store, const struct disk_point *point)
         .max_work_ms = point->max_work_ms,
         .max_stale_ms = point->max_stale_ms,
         .confined = point->confined,
+        .supervised_units = point->supervised_units,
         .process = point->process,
         .synchronizing = point->synchronizing,
         .activation_revision = u48_of(point->activation_revision),

@@ -158,6 +158,7 @@ void points_view_put_point(const struct points_view *view, uint32_t i, uint8_t *
                        .max_work_ms = point->max_work_ms,
                        .max_stale_ms = point->max_stale_ms,
                        .confined = point->confined,
+                       .supervised_units = point->supervised_units,
                        .address = string_at(chunks, point->address),
                        .level = point->level,
                        .use_sequence = point->use.sequence,

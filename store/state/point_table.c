@@ -312,6 +312,8 @@ struct store_digest point_digest(const struct point_item *item, uint8_t *const *
         digest_put(&message, &item->activation_revision, sizeof item->activation_revision);
     if (item->confined)
         digest_put(&message, &item->confined, sizeof item->confined);
+    if (item->supervised_units != 0)
+        digest_put(&message, &item->supervised_units, sizeof item->supervised_units);
     return digest_of_message(DIGEST_POINT, &message);
 }
 

@@ -53,6 +53,7 @@ struct point_item {
     bool synchronizing;
     bool confined;
     uint32_t lease_ms, grace_ms, max_work_ms, max_stale_ms;
+    uint32_t supervised_units; /* As in lapse.v1.Registration. */
     struct random_id process;
     uint64_t report_version; /* Version of its last committed ExposureReport, or 0. */
     uint32_t level;          /* The highest supported feature level; 0 in POINT_DEREGISTERED. */

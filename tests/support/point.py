@@ -46,11 +46,13 @@ class Point:
         max_work_ms=0,
         scans=True,
         confined=False,
+        supervised_units=0,
     ):
         """`locations` names the places, such as database servers, that the point scans for sessions. Each applies to
         the whole scope."""
         self.cluster, self.name, self.scope, self.user, self.lease_ms = cluster, name, list(scope), user, lease_ms
         self.ends, self.grace_ms, self.address, self.confined = ends, grace_ms, address, confined
+        self.supervised_units = supervised_units
         self.locations, self.process, self.max_work_ms, self.scans = list(locations), process, max_work_ms, scans
         self.node = node or cluster.nodes[0]
         self.instance = uuid.uuid4().bytes
@@ -80,6 +82,7 @@ class Point:
             process=self.process,
             max_work_ms=self.max_work_ms,
             confined=self.confined,
+            supervised_units=self.supervised_units,
         )
         self.send(registration=registration)
         self.stream = self.cluster.stub(self.user, "Enforcement", self.node).Subscribe(iter(self.to_send.get, None))

@@ -11,6 +11,7 @@
 #include "client/cli/known_name.h"
 #include "client/cli/lists.h"
 #include "client/cli/outcome.h"
+#include "client/cli/supervision.h"
 #include "client/lib/api.h"
 #include "client/lib/text/value.h"
 
@@ -96,6 +97,7 @@ static int cmd_barrier(struct cli *cli)
         if (view.omitted > 0)
             fprintf(cli->out, "and %" PRIu32 " more\n", view.omitted);
         outcome_print_exposures(cli, &view);
+        supervision_print(cli->out, view.supervised_units);
     }
     const int code = outcome_exit_code(&view.barrier, CLI_CONFLICT);
     lapse_barrier_view_free(&view);

@@ -174,7 +174,7 @@ static int cmd_offboard(struct cli *cli)
     if (code == CLI_OK) {
         FILE *out = evidence.cli->out;
         if (cli_output(evidence.cli) == CLI_JSON) {
-            output_json_response(out, &schema_change, &change, outcome.request_id);
+            outcome_print_json(&outcome, &schema_change, &change, &change.barrier);
         } else if (cli_output(evidence.cli) == CLI_TABLE) {
             fputc('\n', out);
             output_text(out, evidence.subject);

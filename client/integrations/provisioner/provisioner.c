@@ -189,6 +189,7 @@ static lapse_result start_point(struct provisioner *provisioner, bool accept_new
     const struct point_options options = {
         .config = &config->point,
         .accept_new_history = accept_new_history,
+        .supervised_unit = LAPSE_UNIT_DATABASE_ACCOUNT,
         .guard = {.scope = scope,
                   .n_scope = config->n_databases,
                   .locations = locations.items,

@@ -349,6 +349,7 @@ static lapse_result start_point(struct proxy *proxy, const struct proxy_config *
         .config = &config->point,
         .accept_new_history = accept_new_history,
         .serves_tls = true,
+        .supervised_unit = LAPSE_UNIT_DATABASE_BACKEND,
         .guard = {.scope = scope,
                   .n_scope = config->n_databases,
                   .address = config->address[0] == '\0' ? NULL : config->address,

@@ -737,11 +737,11 @@ static void guard_free(struct lapse_guard *guard)
     free(guard);
 }
 
-static lapse_result open_guard(struct client_thread *thread, bool is_confined,
+static lapse_result open_guard(struct client_thread *thread, struct guard_traits traits,
                                const struct lapse_guard_options *options, const struct lapse_guard_callbacks *callbacks,
                                void *arg, struct lapse_guard **out, struct lapse_error *error)
 {
-    struct guard_settings settings = {.is_confined = is_confined};
+    struct guard_settings settings = {.is_confined = traits.is_confined, .supervised_units = traits.supervised_units};
     struct guard_head head = {0};
     bool ends_sessions = callbacks != NULL && callbacks->on_terminate_session != NULL;
     lapse_result result = copy_options(&settings, options, ends_sessions, error);
@@ -796,21 +796,21 @@ static lapse_result open_guard(struct client_thread *thread, bool is_confined,
 lapse_result lapse_guard_open(const struct lapse_guard_options *options, const struct lapse_guard_callbacks *callbacks,
                               void *arg, struct lapse_guard **out, struct lapse_error *error)
 {
-    return open_guard(NULL, false, options, callbacks, arg, out, error);
+    return open_guard(NULL, (struct guard_traits){0}, options, callbacks, arg, out, error);
 }
 
 lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guard_options *options,
                            const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **out,
                            struct lapse_error *error)
 {
-    return open_guard(thread, false, options, callbacks, arg, out, error);
+    return open_guard(thread, (struct guard_traits){0}, options, callbacks, arg, out, error);
 }
 
-lapse_result guard_open_confined(const struct lapse_guard_options *options,
-                                 const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **out,
-                                 struct lapse_error *error)
+lapse_result guard_open_with_traits(const struct lapse_guard_options *options, struct guard_traits traits,
+                                    const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **out,
+                                    struct lapse_error *error)
 {
-    return open_guard(NULL, true, options, callbacks, arg, out, error);
+    return open_guard(NULL, traits, options, callbacks, arg, out, error);
 }
 
 /* --- Closing ------------------------------------------------------------------------------------------------------ */

@@ -99,6 +99,7 @@ struct guard_settings {
     uint32_t lease_ms, grants_max, use_share;
     enum lapse_termination_mode termination;
     bool incomplete_usage, is_confined;
+    uint32_t supervised_units;
     uint32_t terminate_timeout_ms, pause_ms, max_work_ms;
     /* How long sessions continue after the lease has expired, as sent in lapse.v1.Registration. */
     uint32_t max_stale_ms;

@@ -68,7 +68,8 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out)
         .max_work_ms = settings->max_work_ms,
         .max_stale_ms = settings->max_stale_ms,
         .synchronize_first = true,
-        .confined = settings->is_confined};
+        .confined = settings->is_confined,
+        .supervised_units = settings->supervised_units};
     if (state->known.epoch != 0)
         registration.known =
             (struct lapse_history){.epoch = state->known.epoch,

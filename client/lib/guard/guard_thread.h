@@ -5,10 +5,16 @@
 #include "client/lib/client_thread.h"
 #include "client/lib/include/lapse_guard.h"
 
-/* Like lapse_guard_open, for a point whose work cannot outlive its container (lapse.v1.Registration.confined). */
-lapse_result guard_open_confined(const struct lapse_guard_options *options,
-                                 const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **guard,
-                                 struct lapse_error *error) LAPSE_MUST_USE;
+/* Fields of lapse.v1.Registration that lapse_guard_options lacks. */
+struct guard_traits {
+    bool is_confined;          /* The point's work cannot outlive its container. */
+    uint32_t supervised_units; /* A set of enum lapse_supervised_unit. */
+};
+
+/* Like lapse_guard_open, but also registers `traits`. */
+lapse_result guard_open_with_traits(const struct lapse_guard_options *options, struct guard_traits traits,
+                                    const struct lapse_guard_callbacks *callbacks, void *arg,
+                                    struct lapse_guard **guard, struct lapse_error *error) LAPSE_MUST_USE;
 /* Schedules `deferred` on the guard's thread, like client_thread_schedule. `deferred` must stay valid until
  * lapse_guard_close has returned. Any thread may call this function. */
 void guard_defer(struct lapse_guard *guard, struct client_deferred *deferred);

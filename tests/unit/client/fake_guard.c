@@ -24,10 +24,11 @@ lapse_result lapse_guard_open(const struct lapse_guard_options *options, const s
     return lapse_ok();
 }
 
-lapse_result guard_open_confined(const struct lapse_guard_options *options,
-                                 const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **guard,
-                                 struct lapse_error *error)
+lapse_result guard_open_with_traits(const struct lapse_guard_options *options, struct guard_traits traits,
+                                    const struct lapse_guard_callbacks *callbacks, void *arg,
+                                    struct lapse_guard **guard, struct lapse_error *error)
 {
+    (void)traits;
     return lapse_guard_open(options, callbacks, arg, guard, error);
 }
 

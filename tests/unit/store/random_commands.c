@@ -257,6 +257,7 @@ static void about_point(struct random_commands *world, struct command *command)
         command->register_point.ends = (enum termination_mode)random_pick(world, TERMINATION_CANCEL_ONLY + 1);
         command->register_point.synchronizing = world->n_instances % 3 == 0;
         command->register_point.confined = world->n_instances % 6 == 0;
+        command->register_point.supervised_units = world->n_instances % 5;
         command->register_point.process = fixture_random_id(random_pick(world, 3));
         command->register_point.max_work_ms = random_chance(world, 30) ? LIMIT_MAX_WORK_MS_MIN : 0;
         command->register_point.max_stale_ms =

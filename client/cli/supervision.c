@@ -1,0 +1,60 @@
+#include "client/cli/supervision.h"
+
+#include "base/check.h"
+#include "client/rpc.h"
+
+struct description {
+    enum lapse_supervised_unit unit;
+    const char *supervised, *outside;
+};
+
+/* Keep this table consistent with the table of G5 in docs/guarantees.md. */
+static const struct description descriptions[] = {
+    {LAPSE_UNIT_CLIENT_CONNECTION, "each client's connection to the reverse proxy",
+     "requests that the application has already received"},
+    {LAPSE_UNIT_REGISTERED_SESSION, "each registered connection, with its handler and the work attached to it",
+     "work that a handler or its framework has detached"},
+    {LAPSE_UNIT_LOGIN_PROCESSES, "the processes of each ssh or sudo session",
+     "work handed to a daemon, such as a shared tmux server, cron or a container engine"},
+    {LAPSE_UNIT_DATABASE_BACKEND, "each connection through the PostgreSQL proxy, with its backend",
+     "work handed to another process, such as pg_cron or dblink"},
+    {LAPSE_UNIT_DATABASE_ACCOUNT, "each provisioned account's role memberships and sessions on the configured servers",
+     "access through objects that a role owns, and other servers"},
+    {LAPSE_UNIT_PROCESS_TREE, "the process tree of each MCP server that the gateway has started",
+     "work handed to a daemon, such as a shared tmux server, or behind an undeclared relay"},
+    {LAPSE_UNIT_TOOL_CALL, "each tool call to a remote MCP server, until its result arrives",
+     "jobs that continue after the result"},
+};
+
+static const struct description unknown = {.supervised = "a unit that this version of lapse cannot describe",
+                                           .outside = "see the documentation of the enforcement point"};
+
+/* Returns the description of the lowest bit of `units`, which must not be 0. */
+static const struct description *describe_lowest(uint32_t units)
+{
+    for (size_t i = 0; i < ARRAY_LEN(descriptions); i++)
+        if (descriptions[i].unit == (units & -units))
+            return &descriptions[i];
+    return &unknown;
+}
+
+json_t *supervision_describe(uint32_t units)
+{
+    json_t *list = json_array();
+    for (; units != 0; units &= units - 1) {
+        const struct description *description = describe_lowest(units);
+        const char *name = description == &unknown ? "UNKNOWN" : lapse_supervised_unit_name(description->unit);
+        json_array_append_new(list, json_pack("{s:s, s:s, s:s}", "unit", name, "supervised", description->supervised,
+                                              "outside", description->outside));
+    }
+    return list;
+}
+
+void supervision_print(FILE *out, uint32_t units)
+{
+    for (; units != 0; units &= units - 1) {
+        const struct description *description = describe_lowest(units);
+        fprintf(out, "\nSupervised: %s.\nNot supervised: %s.\n", description->supervised, description->outside);
+    }
+    fflush(out);
+}
