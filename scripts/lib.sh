@@ -46,7 +46,7 @@ core_test_packages=(abigail-tools nginx haproxy caddy sudo openssh-client etcd-s
   python3-requests python3-yaml shellcheck spin zsh fish)
 # The packages that scripts/test --full needs.
 test_packages=("${core_test_packages[@]}" default-jdk-headless libpostgresql-jdbc-java mariadb-server openssh-server pamtester pgbouncer
-  postgresql postgresql-client python3-psycopg python3-psycopg2)
+  postgresql postgresql-client python3-psycopg python3-psycopg2 socat tmux)
 # The packages that scripts/site needs.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)
 # The packages that only lapse-bench needs: the peer systems and gnuplot. Without hiredis, lapse-bench is built without Redis support.

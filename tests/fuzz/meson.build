@@ -20,7 +20,7 @@ fuzz_targets += {
   'json': [declare_dependency(dependencies: [node_dep, json_dep])],
   'issuer': [declare_dependency(dependencies: [json_dep, cjose_dep]), files('../../node/identity/login/token.c')],
 }
-fuzz_slow = ['mcp', 'mcp_http', 'scim', 'snapshot', 'log', 'peer_frame', 'h2_server', 'h2_client'] # These targets set up a store, a node or a connection.
+fuzz_slow = ['mcp', 'mcp_gateway', 'mcp_http', 'scim', 'snapshot', 'log', 'peer_frame', 'h2_server', 'h2_client'] # These targets set up a store, a node or a connection.
 fuzz_driver = get_option('fuzzer') ? [] : files('driver.c')
 fuzz_args = get_option('fuzzer') ? ['-fsanitize=fuzzer'] : []
 foreach name, what : fuzz_targets

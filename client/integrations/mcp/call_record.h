@@ -1,4 +1,4 @@
-/* A file in the state directory that shows whether a gateway may have calls at a server with a URL.
+/* A file in the state directory that shows whether a gateway may have calls at a server with a URL or behind a relay.
  *
  * Such a call outlives the gateway, and no scan can find it. A later gateway can therefore verify only that there was
  * none. The gateway keeps its record locked, and marks it before it sends a call. It clears the mark when all calls

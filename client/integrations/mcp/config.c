@@ -44,6 +44,9 @@ static lapse_result set_listen(const struct setting *setting, const char *value,
     return setting_text(setting, value, config, error);
 }
 
+static const char *const relay_words[] = {
+    [MCP_RELAY_AUTO] = "auto", [MCP_RELAY_YES] = "yes", [MCP_RELAY_NO] = "no", NULL};
+
 static const struct setting settings[] = {
 #define MEMBER(name) SETTING_MEMBER(struct mcp_config, name)
     {"server", "name", set_name, MEMBER(name), .fallback = "", .accepted = "letters, digits, - and _",
@@ -58,6 +61,8 @@ static const struct setting settings[] = {
      .accepted = "an HTTP header name", .help = "HTTP header that carries the secret"},
     {"server", "user", setting_text, MEMBER(user), .fallback = "",
      .help = "Operating system user that runs the MCP server's command; by default, the gateway's user"},
+    {"server", "relay", setting_word, MEMBER(relay), .fallback = "auto", .words = relay_words,
+     .help = "Whether the command only relays to a server outside its process tree: auto, yes or no"},
     {"server", "idle-ms", setting_number, MEMBER(idle_ms), .fallback = "300000", .min = 1000,
      .max = LIMIT_MCP_SESSION_IDLE_MS, .live = true,
      .help = "Time after which an idle server process without a connected client is stopped"},
@@ -120,6 +125,9 @@ lapse_result mcp_config_load(const struct mcp_source *source, struct mcp_config 
     if (config->url[0] != '\0' && config->user[0] != '\0')
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "server.user has no effect on a server with a URL; remove the setting");
+    if (config->url[0] != '\0' && config->relay != MCP_RELAY_AUTO)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "server.relay has no effect on a server with a URL; remove the setting");
     if (config->url[0] != '\0' && config->listen[0] == '\0')
         (void)snprintf(config->listen, sizeof config->listen, "http://127.0.0.1:7490");
     if (config->point.id[0] != '\0')

@@ -4,6 +4,8 @@
 
 #include "client/integrations/mcp/access.h"
 
+enum mcp_relay { MCP_RELAY_AUTO, MCP_RELAY_YES, MCP_RELAY_NO };
+
 /* A large struct of plain data. */
 struct mcp_config {
     struct point_config point;
@@ -17,6 +19,8 @@ struct mcp_config {
     char user[64 + 1]; /* The user of the servers that the gateway starts, or "" for the gateway's user. */
     uid_t uid;         /* The ID of that user, which the gateway looks up at startup. */
     uint32_t idle_ms;
+    enum mcp_relay relay;
+    bool is_relayed; /* The command is a relay (relay.h), which the gateway determines at startup. */
     /* [agents] */
     char listen[AGENT_PATH_SIZE]; /* "https://ADDRESS:PORT", "http://LOOPBACK:PORT", "unix:/PATH"; or "" */
     char origins[AGENT_PATH_SIZE];

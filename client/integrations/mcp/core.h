@@ -153,6 +153,7 @@ struct mcp_core_options {
     /* Points to a string that explains how any AI agent can currently bypass the gateway, or to NULL. */
     const char *const *advisory;
     struct call_record *call_record; /* Is marked before a call that needs a grant is sent. */
+    bool is_relayed;                 /* `kill` terminates only a relay, and the server's own processes may continue. */
     uint32_t calls_per_agent, sessions_per_agent;
 };
 struct mcp_core *mcp_core_new(const struct mcp_core_options *options);

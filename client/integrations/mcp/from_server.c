@@ -74,6 +74,7 @@ static void handle_response(struct mcp_call *call, json_t *response)
         fail_without_response(
             call, MCP_STOP_UNKNOWN,
             "the server converted the call into an asynchronous task, which the gateway cannot track");
+        call->has_run = call->has_run && !core->options.is_relayed;
         mcp_call_finish(call, call->has_run ? LAPSE_TOOL_CALL_COMPLETED : LAPSE_TOOL_CALL_CANCEL_REQUESTED);
         return;
     }

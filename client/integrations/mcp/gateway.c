@@ -21,6 +21,7 @@
 #include "client/integrations/mcp/http_listener.h"
 #include "client/integrations/mcp/http_upstream.h"
 #include "client/integrations/mcp/limits.h"
+#include "client/integrations/mcp/relay.h"
 #include "client/integrations/mcp/stdio_front.h"
 #include "client/integrations/mcp/stdio_server.h"
 #include "client/point/location.h"
@@ -51,7 +52,7 @@ struct gateway {
     struct advisory_probe *probe;   /* Set for a server with a URL. */
     const char *advisory;           /* The result of `probe`: how an AI agent can bypass the gateway, or NULL. */
     struct server_records records;  /* Records of the servers that the gateway starts. */
-    struct call_record call_record; /* Used for a server with a URL. */
+    struct call_record call_record; /* Used for a server with a URL or behind a relay. */
     char location[POINT_LOCATION_SIZE];
     struct server_user user; /* The operating system user of the servers that the gateway starts. */
     _Atomic(bool) is_scan_requested;
@@ -62,6 +63,12 @@ struct gateway {
 static struct gateway *gateway_of(void *point)
 {
     return CONTAINER_OF(point, struct gateway, point);
+}
+
+/* Returns true if calls run outside the gateway's process tree, so that only a result shows that a call has stopped. */
+static bool is_server_remote(const struct gateway *gateway)
+{
+    return gateway->source->command == NULL || gateway->config->is_relayed;
 }
 
 /* ---- On other threads */
@@ -136,8 +143,8 @@ static void continue_scan(struct gateway *gateway)
     if (!gateway->is_scan_requested)
         return;
     const bool is_verbose = ++gateway->scan_attempts == SCAN_WARNING_ATTEMPT;
-    const bool is_verified = gateway->source->command == NULL ? call_records_scan(&gateway->call_record, is_verbose)
-                                                              : server_records_scan(&gateway->records, is_verbose);
+    const bool is_verified = (gateway->source->command == NULL || server_records_scan(&gateway->records, is_verbose)) &&
+                             (!is_server_remote(gateway) || call_records_scan(&gateway->call_record, is_verbose));
     /* Another gateway may have discarded the location, and then removed records that it could not verify. */
     if (!is_verified || !point_directory_has_location(directory, gateway->location))
         return;
@@ -224,9 +231,20 @@ static lapse_result reserve_instance_number(struct point_config *config, struct 
         LIMIT_MCP_SERVERS);
 }
 
+static bool detect_relay(const struct mcp_config *config, char *const *command)
+{
+    const char *relay = config->relay == MCP_RELAY_AUTO ? relay_find(command) : NULL;
+    if (relay != NULL)
+        log_warn("the MCP server's command is a relay, so the gateway cannot verify that a running call has stopped",
+                 LOG_STR("relay", relay));
+    return relay != NULL || config->relay == MCP_RELAY_YES;
+}
+
 static lapse_result start_point(struct gateway *gateway, bool accept_new_history, struct lapse_error *error)
 {
     const bool has_url = gateway->source->command == NULL;
+    gateway->config->is_relayed = !has_url && detect_relay(gateway->config, gateway->source->command);
+    const bool is_remote = is_server_remote(gateway);
     lapse_result result = server_user_find(gateway->config->user, &gateway->user, error);
     gateway->config->uid = gateway->user.ids.uid;
     if (gateway->config->listen[0] == '\0' && lapse_is_ok(result))
@@ -236,10 +254,14 @@ static lapse_result start_point(struct gateway *gateway, bool accept_new_history
     /* A later gateway can scan only the records in the state directory. */
     const char *directory = gateway->config->point.state_directory;
     const bool can_scan = directory[0] != '\0';
-    if (can_scan && has_url && lapse_is_ok(result))
+    if (can_scan && is_remote && lapse_is_ok(result))
         result = call_record_open(&gateway->call_record, directory, error);
     if (can_scan && lapse_is_ok(result))
-        result = point_directory_location(directory, has_url ? "mcp-url" : "mcp", gateway->location, error);
+        result = point_directory_location(directory,
+                                          has_url     ? "mcp-url"
+                                          : is_remote ? "mcp-relay"
+                                                      : "mcp",
+                                          gateway->location, error);
     if (!lapse_is_ok(result))
         return result;
     server_records_init(&gateway->records, has_url ? "" : directory);
@@ -255,13 +277,14 @@ static lapse_result start_point(struct gateway *gateway, bool accept_new_history
         .config = &gateway->config->point,
         .accept_new_history = accept_new_history,
         .serves_tls = strncmp(gateway->config->listen, "https:", 6) == 0,
-        .is_confined = !has_url,
+        .is_confined = !is_remote,
+        .supervised_unit = is_remote ? LAPSE_UNIT_TOOL_CALL : LAPSE_UNIT_PROCESS_TREE,
         .guard = {.scope = (const char *const[]){below},
                   .n_scope = 1,
-                  .termination = has_url ? LAPSE_TERMINATION_CANCEL_ONLY : LAPSE_TERMINATION_WHILE_RUNNING,
+                  .termination = is_remote ? LAPSE_TERMINATION_CANCEL_ONLY : LAPSE_TERMINATION_WHILE_RUNNING,
                   .locations = &(struct lapse_guard_location){below, gateway->location},
                   .n_locations = can_scan,
-                  .max_work_ms = has_url ? LIMIT_MCP_URL_WORK_MS : 0,
+                  .max_work_ms = is_remote ? LIMIT_MCP_URL_WORK_MS : 0,
                   .advisory = advisory,
                   .terminate_timeout_ms = has_url ? SESSION_END_HTTP_MS : SESSION_END_MS},
         .callbacks = {.guard = {.on_terminate_session = on_terminate_session, .on_scan = can_scan ? on_scan : NULL},
@@ -296,6 +319,7 @@ static lapse_result serve_agents(struct gateway *gateway, struct lapse_error *er
                                    .server = has_url ? (void *)gateway->http_upstream : gateway->stdio_server,
                                    .advisory = &gateway->advisory,
                                    .call_record = &gateway->call_record,
+                                   .is_relayed = config->is_relayed,
                                    .calls_per_agent = config->calls_max,
                                    .sessions_per_agent = config->sessions_max});
     if (config->listen[0] != '\0') {

@@ -142,6 +142,9 @@ static void leave_process(struct link *link, enum mcp_stop_outcome stop_outcome,
     link->is_overdue = false;
     if (link->session != NULL)
         mcp_server_exited(link->session, stop_outcome, reason);
+    /* The exit of a relay covers local jobs, but it is no evidence about a call that has not returned. */
+    if (link->server->config->is_relayed)
+        stop_outcome = MCP_STOP_UNKNOWN;
     for (struct request *next, *request = TAILQ_FIRST(&link->requests); request != NULL; request = next) {
         next = TAILQ_NEXT(request, entry);
         if (request->waiting == NULL && request->unsent == NULL)

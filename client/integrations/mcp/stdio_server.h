@@ -3,6 +3,7 @@
  * Servers do not confirm cancellations, so a call that has lost access is terminated by killing all processes of its
  * server. That also terminates the session's other calls. The session continues: its next request restarts COMMAND, and
  * the gateway replays the AI agent's `initialize`. See client/integrations/mcp/README.md#stopping-a-call.
+ * If COMMAND is a relay (relay.h), it is killed in the same way, but its running calls then count as possibly running.
  *
  * A process is stopped in the same way when a completed call loses access (retained.c). An idle process is also stopped
  * after a timeout, or when another session needs its capacity. */

@@ -32,6 +32,7 @@ from tests.support.harness import (
     refused,
     run,
 )
+from tests.support.steady import steady_requests
 
 SECRET = "only-the-gateway-knows"
 NO_REQUESTS = "[access]\nrequests = no\n"
@@ -65,6 +66,24 @@ def revoke(grant, code):
 
 def call_of(raw, tool, **arguments):
     return raw.message("tools/call", name=tool, arguments=arguments)
+
+
+@contextlib.contextmanager
+def bystander_at(gateway):
+    """A second user has a session, a running call and steady requests, and is revoked after the block."""
+    grant, token = gateway.token(subject="user:dev2", user="dev2")
+    raw, tag = Raw(gateway, token).initialize(), f"bystander-{grant}"
+
+    def echo():
+        assert text_of(raw.post(call_of(raw, "echo", tag="steady")).result) == "steady"
+
+    with contextlib.closing(raw.begin(call_of(raw, "slow", tag=tag))) as running:
+        server.wait("began", tag=tag)
+        with steady_requests(echo):
+            yield
+        server.release(tag)
+        assert text_of(Raw.finish(running).result) == f"done {tag}"
+    cluster.lapse("operator", "revoke", grant, "--reason", "enough")
 
 
 class Passing(unittest.TestCase):
@@ -143,7 +162,7 @@ class Ending(unittest.TestCase):
 
     def test_G5_revocation_cancels_each_call_as_its_protocol_version_specifies(self):
         for kind, version in self.PAIRS:
-            with self.subTest(server=kind, client=version):
+            with self.subTest(server=kind, client=version), bystander_at(gateways[kind]):
                 gateway, tag = gateways[kind], f"revoked-{kind}-{version}"
                 grant, token = gateway.token()
                 agent = agents.connect(version, url=gateway.url, token=token)
@@ -194,18 +213,20 @@ class Ending(unittest.TestCase):
                 call.close()
 
     def test_a_revocation_without_running_calls_is_enforced(self):
+        self.enterContext(bystander_at(gateways["old"]))
         grant, token = gateways["old"].token()
         raw = Raw(gateways["old"], token).initialize()
         self.assertEqual(text_of(raw.post(call_of(raw, "echo", tag="x")).result), "x")
         stream = raw.begin(method="GET")
         server.wait("http", method="GET")
         deleted = len(server.events("http", method="DELETE"))
-        revoke(grant, code=0)
+        self.assertIn("Supervised: each tool call to a remote MCP server", revoke(grant, code=0).stdout)
         self.assertEqual(Raw.finish(stream).status, 200)  # The stream closes, and the server's session ends too.
         server.wait("http", count=deleted + 1, method="DELETE")
 
     def test_the_deadline_of_its_grant_ends_a_call(self):
         gateway = gateways["new"]
+        self.enterContext(bystander_at(gateway))
 
         def expires_while_it_runs(duration_ms):
             grant = cluster.request_active(resource="mcp/new/*", actions=["call"], duration_ms=duration_ms)
@@ -220,7 +241,7 @@ class Ending(unittest.TestCase):
 
     def test_an_agent_cancels_its_call_and_a_later_revocation_still_names_it(self):
         for kind, version in self.PAIRS:
-            with self.subTest(server=kind, client=version):
+            with self.subTest(server=kind, client=version), bystander_at(gateways[kind]):
                 tag = f"cancelled-{kind}-{version}"
                 grant, token = gateways[kind].token()
                 agent = agents.connect(version, url=gateways[kind].url, token=token)
@@ -233,6 +254,7 @@ class Ending(unittest.TestCase):
                 agent.close()
 
     def test_disconnect_cancels_the_call_and_prevents_resumption(self):
+        self.enterContext(bystander_at(gateways["old"]))
         raw = Raw(gateways["old"], gateways["old"].token()[1]).initialize()
         connection = raw.begin(
             raw.message("tools/call", name="slow", arguments={"tag": "hung-up"}, _meta={"progressToken": "mine"})

@@ -7,7 +7,10 @@ import itertools
 import json
 import os
 import pathlib
+import shlex
+import shutil
 import signal
+import socket
 import ssl
 import subprocess
 import sys
@@ -21,6 +24,7 @@ from tests.integrations.mcp.gateway import Gateway, Raw
 from tests.integrations.mcp.peers import HERE, Server, is_alive, text_of
 from tests.support import harness
 from tests.support.harness import DOMAIN, LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, kill_at_once
+from tests.support.steady import steady_requests
 
 AGENTS = f"spiffe://{DOMAIN}/agent/*"
 RULE = {"requesters": [AGENTS], "approval": {"automatic": True}}
@@ -108,10 +112,23 @@ class WithServer(unittest.TestCase):
         (self.directory / f"{agent.user}.done").touch()
         self.assertEqual(text_of(Raw.finish(connection).result), '"done"')
 
+    @contextlib.contextmanager
+    def bystander_at(self, gateway):
+        """A second AI agent has a server, a running call and steady requests, and is revoked after the block."""
+        agent = Agent(gateway)
+        server, waiting = agent.call("pid"), self.begin_waiting(agent)
+        with steady_requests(lambda: self.assertEqual(agent.call("pid"), server)):
+            yield
+        self.finish_waiting(agent, waiting)
+        stop_access("revoke", agent.task)
+
 
 class Jobs(WithServer):
-    def start(self, name, **options):
-        return self.enterContext(Gateway(cluster, name, self.command, **options))
+    def start(self, name, has_bystander=True, **options):
+        gateway = self.enterContext(Gateway(cluster, name, self.command, **options))
+        if has_bystander:
+            self.enterContext(self.bystander_at(gateway))
+        return gateway
 
     def test_G5_a_detached_job_has_exited_when_a_revocation_a_lock_or_an_offboarding_returns(self):
         commands = {
@@ -130,7 +147,7 @@ class Jobs(WithServer):
                     agent = Agent(gateway)
                     job, own_server = agent.start_job(), agent.call("pid")
                     self.assertTrue(is_alive(job))
-                    stop_access(*command(agent))
+                    self.assertIn("Supervised: the process tree", stop_access(*command(agent)).stdout)
                     self.assertEqual([is_alive(job), is_alive(own_server)], [False, False])
             self.finish_waiting(bystander, waiting)
             self.assertEqual(bystander.call("pid"), server)
@@ -185,7 +202,7 @@ class Jobs(WithServer):
         self.assertEqual((is_alive(int(server)), cluster.exposures("mcp-many")), (False, []))
 
     def test_G3_a_job_does_not_outlive_its_grant_even_if_the_gateway_is_frozen(self):
-        agent = Agent(self.start("frozen", more="[access]\nrequests = no\n"))
+        agent = Agent(self.start("frozen", has_bystander=False, more="[access]\nrequests = no\n"))
         durations_ms = itertools.chain((3000, 10_000), itertools.repeat(30_000))
 
         def start_job():  # On a busy machine, the grant can expire before the call.
@@ -215,6 +232,78 @@ class Jobs(WithServer):
         agent, job = eventually("a job survives", orphan_job)
         self.assertIn("mcp-orphan", stop_access("revoke", agent.task, code=5).stderr)
         self.assertTrue(is_alive(job))
+
+
+class Relays(WithServer):
+    """The gateway's command is socat. It connects to a daemon that starts a server for each connection, as a container
+    engine does."""
+
+    def setUp(self):
+        super().setUp()
+        (self.port,) = harness.free_ports(1)
+        # The sleep keeps the server's input open, so the server survives the relay.
+        script = self.directory / "server.sh"
+        script.write_text(f"(cat; sleep 1000) | {shlex.join(map(str, self.command))}")
+        listen = f"TCP-LISTEN:{self.port},bind=127.0.0.1,reuseaddr,fork"
+        daemon = subprocess.Popen(["socat", listen, f"EXEC:sh {script},nofork"], start_new_session=True)
+        self.addCleanup(daemon.wait)
+        self.addCleanup(os.killpg, daemon.pid, signal.SIGKILL)
+
+        def listens():
+            with socket.socket() as probe:
+                return probe.connect_ex(("127.0.0.1", self.port)) == 0
+
+        eventually("the daemon listens", listens)
+        self.relay = ["socat", "-", f"TCP:127.0.0.1:{self.port}"]
+
+    def disguise_relay(self):
+        (self.directory / "unknown").symlink_to(shutil.which("socat"))
+        return [self.directory / "unknown", *self.relay[1:]]
+
+    def revoke_running_call(self, gateway, code):
+        agent = Agent(gateway)
+        server = agent.call("pid")
+        self.begin_waiting(agent)
+        done = stop_access("revoke", agent.task, code=code)
+        self.assertTrue(is_alive(server))
+        return done
+
+    def test_G5_a_running_call_behind_a_known_or_declared_relay_is_an_exposure(self):
+        for name, command, more in ("known", self.relay, ""), ("declared", self.disguise_relay(), "relay = yes"):
+            with self.subTest(name), Gateway(cluster, name, command, more=f"[server]\n{more}\n") as gateway:
+                with self.bystander_at(gateway):
+                    done = self.revoke_running_call(gateway, code=7)
+                self.assertIn(f"NOT ENDED: mcp-{name}", done.stderr)
+                self.assertIn("Supervised: each tool call to a remote MCP server", done.stdout)
+                self.assertNotIn("have exited", done.stdout)
+                self.assertEqual("command is a relay" in gateway.log(), name == "known")
+
+    def test_without_the_detection_a_revocation_names_relays_as_not_supervised(self):
+        with Gateway(cluster, "denied", self.relay, more="[server]\nrelay = no\n") as gateway:
+            self.assertRegex(self.revoke_running_call(gateway, code=0).stdout, "Not supervised: .* undeclared relay")
+
+    def test_G5_a_successor_does_not_resolve_the_running_call_of_a_killed_gateway(self):
+        for name, is_running in ("idle", False), ("busy", True):
+            with self.subTest(name):
+                state = f"[point]\nstate-directory = {self.directory / name}\n"
+                gateway = Gateway(cluster, name, self.relay, more=state, lease_ms=3000).__enter__()
+                self.addCleanup(gateway.process.kill)
+                agent = Agent(gateway)
+
+                def start_call():  # On a busy machine, the short lease may expire, and the call is then rejected.
+                    self.enterContext(contextlib.closing(agent.begin("wait", tag=name)))
+                    return (self.directory / f"{name}.running").exists()
+
+                if is_running:
+                    eventually("the tool runs", start_call, pause_s=0.5)
+                gateway.process.kill()
+                gateway.process.wait()
+                gateway.log_path.unlink()
+                with Gateway(cluster, name, self.relay, more=state):
+                    cluster.wait_replaced(f"mcp-{name}")
+                    if not is_running:
+                        eventually("the exposure is resolved", lambda: not cluster.exposures("mcp-idle"))
+                    stop_access("revoke", agent.task, code=7 if is_running else 0)
 
 
 @unittest.skipUnless(os.geteuid() == 0, "only root can create namespaces")

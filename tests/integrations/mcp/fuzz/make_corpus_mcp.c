@@ -1,4 +1,7 @@
-/* Seeds of fuzz_mcp: a message of each kind, and a stream. Seeds of fuzz_mcp_http: valid and invalid HTTP. */
+/* Seeds of fuzz_mcp: a message of each kind, and a stream. Seeds of fuzz_mcp_http: valid and invalid HTTP.
+ * Seeds of fuzz_mcp_gateway: conversations, for each kind of server. */
+#include <stdio.h>
+
 #include "base/check.h"
 #include "tests/fuzz/seeds/seed_writer.h"
 
@@ -45,6 +48,44 @@ static void seed_mcp_http(void)
         seed_write("mcp_http", seeds[i][0], 0, slice_str(seeds[i][1]));
 }
 
+/* Events of fuzz_mcp_gateway. */
+#define EVENT(event, members) event "{\"jsonrpc\":\"2.0\"," members "}\n"
+#define RESULT(id, members) EVENT("S00", "\"id\":" id ",\"result\":{" members "}")
+#define VERSION "\"protocolVersion\":\"2025-11-25\""
+#define HANDSHAKE "P00" REQUEST("initialize", VERSION) "\n" RESULT("1", VERSION ",\"capabilities\":{}")
+#define META "\"_meta\":{\"io.modelcontextprotocol/protocolVersion\":\"2026-07-28\",\"progressToken\":1}"
+#define CALL "P10" REQUEST("tools/call", "\"name\":\"a\",\"_meta\":{\"progressToken\":\"t\"}") "\n"
+#define NEW_CALL "P18" REQUEST("tools/call", "\"name\":\"a\",\"arguments\":{\"b\":1.5}," META) "\n"
+#define CANCEL(event, id) EVENT(event, "\"method\":\"notifications/cancelled\",\"params\":{\"requestId\":" id "}")
+
+static void seed_mcp_gateway(void)
+{
+    static const char *const servers[] = {"url", "command", "relay"};
+    /* clang-format off */
+    static const char *const seeds[][2] = {
+        {"call", HANDSHAKE EVENT("P00", "\"method\":\"notifications/initialized\"") "G20\n" CALL "A00\n"
+                 EVENT("S00", "\"method\":\"notifications/progress\",\"params\":{\"progressToken\":2}")
+                 EVENT("S00", "\"id\":\"q\",\"method\":\"elicitation/create\"") EVENT("P00", "\"id\":3,\"result\":{}")
+                 RESULT("2", "\"content\":[]") "A00\nT07\nE01\nD00\n"},
+        {"revoked", HANDSHAKE CALL "A00\nA00\n" EVENT("S00", "\"id\":2,\"error\":{\"code\":-32800}") "W00\nE00\n"
+                    CALL "A00\nX10\nT07\nU01\n"},
+        {"lookup", HANDSHAKE CALL "A02\n" RESULT("2", "\"tools\":[{\"name\":\"b\"}],\"nextCursor\":\"c\"")
+                   RESULT("3", "\"tools\":[]") "A01\n" CALL "A02\nT05\nU00\n"},
+        {"rounds", NEW_CALL "A00\n" RESULT("1", "\"resultType\":\"input_required\"") NEW_CALL
+                   RESULT("2", "\"task\":{},\"ttlMs\":1")
+                   "P28" REQUEST("subscriptions/listen", META ",\"notifications\":{}") "\nL01\nT01\n"},
+        {"cancelled", HANDSHAKE "P10" REQUEST("tools/list", "") "\n" RESULT("2", "\"tools\":[]") "A00\n" CALL "A00\n"
+                      EVENT("S00", "\"id\":7,\"method\":\"ping\"") CANCEL("S00", "7") CANCEL("P00", "1") "A00\nD00\n"},
+    };
+    /* clang-format on */
+    for (size_t i = 0; i < ARRAY_LEN(seeds); i++)
+        for (size_t server = 0; server < ARRAY_LEN(servers); server++) {
+            char name[32];
+            (void)snprintf(name, sizeof name, "%s-%s", seeds[i][0], servers[server]);
+            seed_write("mcp_gateway", name, (int)server, slice_str(seeds[i][1]));
+        }
+}
+
 void seed_all(void)
 {
     static const char *const seeds[][2] = {
@@ -61,4 +102,5 @@ void seed_all(void)
     for (size_t i = 0; i < ARRAY_LEN(seeds); i++)
         seed_write("mcp", seeds[i][0], SEED_NO_PREFIX, slice_str(seeds[i][1]));
     seed_mcp_http();
+    seed_mcp_gateway();
 }
