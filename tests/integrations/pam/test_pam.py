@@ -4,6 +4,7 @@ The test runs in its own mount namespace with a private /etc/pam.d and /etc/sudo
 configuration even if it crashes. This requires root."""
 
 import contextlib
+import functools
 import http.client
 import json
 import os
@@ -26,12 +27,13 @@ from tests.support import documents, harness
 from tests.support.harness import BUILD, LAPSE, Cluster, eventually, free_ports
 from tests.integrations.common.mariadb import Mariadb, is_installed
 from tests.integrations.probe.prober import FAULT, RIGHT, Prober
+from tests.support.steady import steady_requests
 
 
 @contextlib.contextmanager
 def private_mounts():
     """A mount namespace with a private /etc/pam.d and /etc/sudoers."""
-    for program in ("pamtester", "sudo", "/usr/sbin/sshd", "unshare", "setpriv"):
+    for program in ("pamtester", "sudo", "/usr/sbin/sshd", "unshare", "setpriv", "tmux"):
         if shutil.which(program) is None:
             raise unittest.SkipTest(f"{program} is not installed")
     if os.geteuid() != 0 or subprocess.run(["unshare", "--mount", "true"], stderr=subprocess.DEVNULL).returncode != 0:
@@ -50,6 +52,7 @@ RECEIVED_WAIT, ENFORCED_WAIT = 1, 2
 ENFORCED, FAILED, LEASE_EXPIRED = 1, 2, 3
 TOOL, TOOL_RUNS_ON = "lapse-test-tool", "lapse-test-runs-on"
 USER = "nobody"  # The user that invokes sudo. It exists on every system.
+BYSTANDER = "lp"  # A second user of sudo, whom the revocations of other users must not affect.
 
 # A command prefix that denies the agent write access to cgroups, as in most containers.
 WITHOUT_CGROUPS = (
@@ -215,6 +218,17 @@ class Session:
         self.process.wait(harness.WAIT_TIMEOUT_S)
 
 
+def with_bystander(test):
+    """Runs a test that does not restart the agent within PamTest.bystander."""
+
+    @functools.wraps(test)
+    def run(self):
+        with self.bystander():
+            test(self)
+
+    return run
+
+
 class PamTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -244,6 +258,7 @@ class PamTest(unittest.TestCase):
         service(TOOL_RUNS_ON, "%i", "host/runs-on", "sudo", "terminate_sessions=no")
         service("lapse-test-sudo", "%i", "host/web1", "sudo")
         service("lapse-test-counted", "%i", "host/counted", "sudo")
+        service("lapse-test-bystander", "%i", "host/web1", "sudo")
         service("lapse-test-wrong", "%u", "host/%h", "login", "end_session=yes")
         service("sshd", "%u", "host/ssh", "ssh")
         pathlib.Path("/etc/pam.d/lapse-test-account").write_text(
@@ -260,6 +275,8 @@ bin ALL=(ALL:ALL) NOPASSWD: ALL
 daemon ALL=(ALL:ALL) NOPASSWD: ALL
 games ALL=(ALL:ALL) NOPASSWD: ALL
 sys ALL=(ALL:ALL) NOPASSWD: ALL
+{BYSTANDER} ALL=(ALL:ALL) NOPASSWD: ALL
+Defaults:{BYSTANDER} pam_service=lapse-test-bystander
 Defaults:{USER} pam_service=lapse-test-sudo
 Defaults:daemon pam_service=lapse-test-counted
 Defaults:games pam_service={TOOL_RUNS_ON}
@@ -344,6 +361,25 @@ Defaults:sys pam_service=lapse-test-account
         return Session(
             self, name, "sudo", "-n", "-u", target, "sh", "-c", user=user, group="nogroup", extra_groups=[], cwd="/"
         )
+
+    @contextlib.contextmanager
+    def bystander(self):
+        """A second user has a session and steady logins on the same resource, and is revoked after the block."""
+        grant = self.grant(BYSTANDER, "host/web1", "sudo")
+        user = {"user": BYSTANDER, "group": "nogroup", "extra_groups": [], "cwd": "/"}
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}
+        with subprocess.Popen(["sudo", "-n", "cat"], **user, **pipes) as session:
+
+            def work():
+                session.stdin.write(b".")
+                self.assertEqual(session.stdout.read(1), b".")
+                self.assertEqual(self.sudo("id", "-u", user=BYSTANDER), (0, "0\n"))
+
+            with steady_requests(work, pause_s=0.2):
+                yield
+            done = self.cluster.lapse("oncall", "revoke", grant.id, "--reason", "no longer needed")
+            self.assertIn("Supervised: the processes of each ssh or sudo session", done.stdout)
+            self.assertFalse(is_alive(session.pid))
 
     @contextlib.contextmanager
     def agent_of(self, *prefix):
@@ -638,6 +674,7 @@ Defaults:sys pam_service=lapse-test-account
 
     # --- Termination
 
+    @with_bystander
     def test_an_enforced_revocation_leaves_no_process_of_the_session(self):
         grant = self.grant(USER, "host/web1", "sudo")
         session = self.sudo_session("revoked")
@@ -652,6 +689,7 @@ Defaults:sys pam_service=lapse-test-account
         self.assertNotEqual(self.sudo("id", "-u")[0], 0)
         print(f"revoked; a session with a process that ignores signals was gone after {took:.2f} s", flush=True)
 
+    @with_bystander
     def test_a_session_ends_fast_when_its_processes_obey_signals(self):
         grant = self.grant(USER, "host/web1", "sudo")
         ready, writer = os.pipe()
@@ -723,6 +761,7 @@ Defaults:sys pam_service=lapse-test-account
         self.assertEqual(process.stdout.readline(), "True\n")
         return process
 
+    @with_bystander
     def test_a_client_that_has_started_nothing_yet_is_terminated(self):
         """If the PAM client were left running, it could start its shell after the revocation had been enforced."""
         grant = self.grant("dev1", "host/early", "login")
@@ -745,11 +784,13 @@ Defaults:sys pam_service=lapse-test-account
         self.assertIn("ended", process.stdout.readline())
         return self.revoke(grant).failed, is_alive(process.pid)
 
+    @with_bystander
     def test_a_client_that_has_closed_its_session_is_terminated(self):
         """sudoedit closes its session before it writes the edited files, and a user can delay that by making them
         large."""
         self.assertEqual(self.revoked_after_closing(), (0, False))
 
+    @with_bystander
     def test_a_client_that_starts_a_child_during_termination_is_terminated_with_it(self):
         grant = self.grant("dev1", "host/late", "login")
         process = self.client(
@@ -765,6 +806,7 @@ Defaults:sys pam_service=lapse-test-account
         )
         self.assertFalse(is_alive(process.pid))
 
+    @with_bystander
     def test_a_session_that_starts_processes_continuously_is_terminated(self):
         grant = self.grant("dev1", "host/busy", "login")
         marker = f"{1000 + os.getpid()}.5"
@@ -816,11 +858,13 @@ Defaults:sys pam_service=lapse-test-account
             self.assertTrue(is_alive(child))
             self.assertIn("hidepid", self.receipts(grant)["host1", FAILED])
 
+    @with_bystander
     def test_a_session_ends_at_the_grants_deadline(self):
         self.grant(USER, "host/web1", "sudo", duration_ms=5000)
         session = self.sudo_session("expired")
         eventually("the session is gone", lambda: not session.alive())
 
+    @with_bystander
     def test_other_processes_are_not_terminated(self):
         grant = self.grant(USER, "host/web1", "sudo")
         bystander = subprocess.Popen(["sleep", "1000"], user=USER)
@@ -911,8 +955,9 @@ Defaults:sys pam_service=lapse-test-account
             self.assertEqual(self.running(word), 1)
             return self.receipts(grant)["host1", FAILED]
 
-        self.assertRegex(check("cgroup"), "kept running after the session was closed, including .*(sh|sleep)")
-        with self.agent_of(*WITHOUT_CGROUPS):
+        with self.bystander():
+            self.assertRegex(check("cgroup"), "kept running after the session was closed, including .*(sh|sleep)")
+        with self.agent_of(*WITHOUT_CGROUPS), self.bystander():
             self.assertIn("left running, because it had no cgroup of its own", check("reaper"))
 
     def test_when_the_users_systemd_has_started_processes_they_are_reported(self):
@@ -1039,6 +1084,44 @@ time.sleep(1000)
             eventually("no session is known", lambda: not list(self.agent.state.glob("*.json")))
             self.assertEqual(self.revoke(inner_grant).failed, 0)
 
+    def test_a_nested_session_that_is_revoked_during_the_termination_of_its_outer_session_is_verified(self):
+        """Without cgroups, the outer termination kills the inner sudo, and the outer sudo adopts its orphans. The same
+        order can occur within one revocation, because the guard reports the sessions one by one."""
+        with self.agent_of(*WITHOUT_CGROUPS):
+            outer, inner = self.grant(USER, "host/web1", "sudo"), self.grant("daemon", "host/counted", "sudo")
+            command = "sudo", "-n", "-u", "daemon", "sudo", "-n", "sh", "-c"
+            session = Session(self, "nested", *command, user=USER, group="nogroup", extra_groups=[], cwd="/")
+            shell = session.pids()[0]
+            inner_sudo = pathlib.Path(f"/proc/{shell}/stat").read_text().rpartition(")")[2].split()[1]
+            self.cluster.grants("oncall", "Revoke", grant_id=outer.id, reason="no longer needed", wait=RECEIVED_WAIT)
+            eventually("the inner sudo has exited", lambda: not is_alive(inner_sudo))
+            self.assertEqual((self.revoke(inner).failed, session.alive()), (0, []))
+
+    @with_bystander
+    def test_a_shared_tmux_server_belongs_to_the_session_that_started_it(self):
+        """This is a stated limit of G5, in both directions."""
+        first, second = self.grant(USER, "host/web1", "sudo"), self.grant("daemon", "host/counted", "sudo")
+        tmux = ["tmux", "-f", "/dev/null", "-S", str(self.cluster.dir / "tmux.socket")]
+        self.addCleanup(harness.run, *tmux, "kill-server", check=False)
+        start_job = [*tmux, "new-session", "-d", "-P", "-F", "#{pane_pid}", "sleep", "1000"]
+        owner = subprocess.Popen(
+            ["sudo", "-n", "sh", "-c", f"{shlex.join(start_job)}; exec sleep 1000"],
+            user=USER,
+            group="nogroup",
+            extra_groups=[],
+            cwd="/",
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+        )
+        for cleanup in owner.stdout.close, owner.wait, owner.terminate:
+            self.addCleanup(cleanup)
+        jobs = int(owner.stdout.readline()), int(self.sudo(*start_job, user="daemon")[1])
+        done = self.cluster.lapse("oncall", "revoke", second.id, "--reason", "no longer needed")
+        self.assertRegex(done.stdout, "Not supervised: .* shared tmux server")
+        self.assertEqual([is_alive(job) for job in jobs], [True, True])
+        self.assertEqual(self.revoke(first).failed, 0)
+        self.assertEqual([is_alive(job) for job in jobs], [False, False])
+
     def test_when_background_processes_exit_they_leave_no_zombies(self):
         """sshd does not reap orphans, so any that it adopted would count towards ulimit -u. The test logs in as a user
         other than root, for whom sshd runs a separate process."""
@@ -1063,6 +1146,7 @@ time.sleep(1000)
         children = pathlib.Path(f"/proc/{monitor}/task/{monitor}/children").read_text().split()
         self.assertEqual(children, [str(users)])
 
+    @with_bystander
     def test_a_session_that_is_left_running_is_reported_as_failed(self):
         grant = self.grant("games", "host/runs-on", "sudo")
         session = self.sudo_session("left", user="games")
@@ -1224,6 +1308,7 @@ UseDNS no
         eventually("sshd listens", listens)
         return ssh
 
+    @with_bystander
     def test_ssh_admits_a_user_with_a_grant_and_is_terminated_by_the_revocation(self):
         ssh = self.sshd()
         done = harness.run(*ssh, "id -u", check=False)
