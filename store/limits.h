@@ -72,6 +72,8 @@
 #define LIMIT_REVIEWS 4096u
 /* Maximum number of targets of `lapse probe` that have been reported within LIMIT_REPORTED_TARGET_RETENTION_MS. */
 #define LIMIT_REPORTED_TARGETS 1024u
+/* How long the cluster keeps the results for a target of `lapse probe` after the target's last report. */
+#define LIMIT_REPORTED_TARGET_RETENTION_MS (24LL * 3600 * 1000)
 /* Maximum number of databases that are scanned for standing access (docs/design/enforcement.md#standing-access). */
 #define LIMIT_STANDING_SCANS 1024u
 /* Maximum number of standing access findings in the cluster. */

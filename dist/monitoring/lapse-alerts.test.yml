@@ -579,6 +579,16 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'lapse_point_invalid_cursors_total{instance="node1"}', values: 0x9 1x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseHistoryLost",alertstate="firing"})'
+        eval_time: 10m
+        exp_samples: [{labels: '{}', value: 1}]
+      - expr: 'count(ALERTS{alertname="LapseHistoryLost",alertstate="firing"})'
+        eval_time: 25m
+
+  - interval: 1m
+    input_series:
       - {series: 'lapse_no_policy{instance="node1"}', values: 0x9 1x60}
     promql_expr_test:
       - expr: 'count(ALERTS{alertname="LapseNoPolicy",alertstate="firing"})'

@@ -538,7 +538,7 @@ groups:
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseauditdisputed'
 
       - alert: LapseHistoryLost
-        expr: lapse_audit_rollbacks_total > 0
+        expr: lapse_audit_rollbacks_total > 0 or increase(lapse_point_invalid_cursors_total[10m]) > 0
         labels: {severity: critical}
         annotations:
           summary: The cluster was rolled back to an older state.

@@ -10,9 +10,11 @@
 #include "node/core/core_internal.h"
 #include "node/core/core_lease.h"
 #include "proto/command/levels.h"
+#include "proto/grant/probe_report.h"
 #include "proto/policy/admin_roles.h"
 #include "store/exposures.h"
 #include "store/limit_usage.h"
+#include "store/limits.h"
 
 #define HOUR_MS (INT64_C(3600) * 1000)
 #define DAY_MS (24 * HOUR_MS)
@@ -24,6 +26,8 @@
 #define BACKUP_OLD_MS (25 * HOUR_MS)
 #define REVOCATION_PENDING_MS 30000
 #define CLOCK_OFFSET_S 5
+/* A prober reports every hour. */
+#define PROBE_STALE_MS (2 * HOUR_MS)
 
 #define POINT_CULPRIT_SIZE (sizeof "point " + LIMIT_POINT_ID)
 
@@ -124,6 +128,9 @@ static void check_node(struct collector *collector, const struct diagnosis_membe
         findings_add_node(&collector->restricted, FINDING_CERTIFICATE_REJECTED, FINDING_WARNING, id,
                           "node %" PRIu64 " has rejected its certificate files%s%s", id, rejection != NULL ? ": " : "",
                           rejection != NULL ? rejection : "");
+    if ((faults & PEER_FAULT_AUDIT_CORRUPT) != 0)
+        findings_add_node(&collector->restricted, FINDING_AUDIT_CORRUPT, FINDING_WARNING, id,
+                          "audit records on the disk of node %" PRIu64 " were modified or damaged", id);
     if ((faults & PEER_FAULT_AUDIT_DISPUTED) != 0)
         findings_add_node(&collector->restricted, FINDING_AUDIT_DISPUTED, FINDING_CRITICAL, id,
                           "the audit records of node %" PRIu64 " differ from those that another node has signed", id);
@@ -367,6 +374,39 @@ static void check_revocations(struct collector *collector)
                  format_duration(collector->time_ms - oldest.time_ms).text, culprit[0] == '\0' ? "" : " at ", culprit);
 }
 
+/* --- Probes ------------------------------------------------------------------------------------------------------- */
+
+/* Evaluates the last report of one prober about one target, so that another prober cannot hide a failure. */
+static void check_probe(struct collector *collector, const struct object *object)
+{
+    struct findings *findings = &collector->restricted;
+    struct probe_report report;
+    char culprit[FINDING_CULPRIT_SIZE];
+    CHECK(lapse_is_ok(probe_report_decode(object->value, &report, NULL)));
+    (void)snprintf(culprit, sizeof culprit, "target %.*s", (int)report.target.len, (const char *)report.target.data);
+    const int64_t age_ms = collector->time_ms - (object->due_ms - LIMIT_REPORTED_TARGET_RETENTION_MS);
+    const char *failure = report.violations > 0  ? "access after a revocation or expiry"
+                          : report.bypasses > 0  ? "access without a grant"
+                          : report.leftovers > 0 ? "a running statement after a revocation or expiry"
+                                                 : NULL;
+    if (failure != NULL)
+        findings_add(findings, FINDING_PROBE_FAILED, FINDING_CRITICAL, culprit, "a probe has found %s at %s", failure,
+                     culprit);
+    else if (age_ms > PROBE_STALE_MS)
+        findings_add(findings, FINDING_PROBE_INCONCLUSIVE, FINDING_WARNING, culprit,
+                     "the prober of %s has not reported for %s", culprit, format_duration(age_ms).text);
+    else if (report.unknown > 0)
+        findings_add(findings, FINDING_PROBE_INCONCLUSIVE, FINDING_WARNING, culprit,
+                     "the last report about %s has inconclusive tests (%u)", culprit, report.unknown);
+}
+
+static void check_probes(struct collector *collector)
+{
+    const struct object *object;
+    for (uint32_t i = 0; (object = store_object_at(collector->store, OBJECT_PROBE_REPORT, i)) != NULL; i++)
+        check_probe(collector, object);
+}
+
 /* --- Roles -------------------------------------------------------------------------------------------------------- */
 
 static void add_role(void *arg, const struct role_expiry *expiry, enum store_role_problem problem)
@@ -412,6 +452,7 @@ void core_findings_collect(struct core_call *call, const struct diagnosis *diagn
     check_exposures(&collector);
     check_revocations(&collector);
     check_points(&collector);
+    check_probes(&collector);
     check_lifecycle(&collector);
     check_offline_certificates(&collector);
     store_visit_role_problems(collector.store, collector.time_ms, EXPIRY_WARNING_MS, add_role, &collector);

@@ -106,6 +106,7 @@ static void measure_faults(struct core *core)
                   (memory == REPLICA_MEMORY_TIGHT ? PEER_FAULT_MEMORY_TIGHT : 0) |
                   (memory == REPLICA_MEMORY_SHORT ? PEER_FAULT_MEMORY_SHORT : 0) |
                   (core_reload_error(core) != NULL ? PEER_FAULT_CERTIFICATE_REJECTED : 0) |
+                  (metric_get(METRIC_AUDIT_CORRUPT) > 0 ? PEER_FAULT_AUDIT_CORRUPT : 0) |
                   (metric_get(METRIC_AUDIT_DISPUTES) > 0 ? PEER_FAULT_AUDIT_DISPUTED : 0) |
                   (has_recent_rollback(&core->health) ? PEER_FAULT_HISTORY_LOST : 0);
     own->clock_offset_s = clamp_u32(llabs(metric_get(METRIC_TIME_AHEAD_MS)) / 1000);

@@ -65,8 +65,6 @@
 #define LIMIT_BULK_REVOCATION_SCAN 25000u
 /* Maximum number of probe targets that one principal reports, so that it cannot exhaust LIMIT_REPORTED_TARGETS. */
 #define LIMIT_REPORTED_TARGETS_PER_PROBER 128u
-/* How long the cluster keeps the results for a target of `lapse probe` after the target's last report. */
-#define LIMIT_REPORTED_TARGET_RETENTION_MS (24LL * 3600 * 1000)
 /* Maximum number of standing access findings that one principal reports, so that it cannot exhaust
  * LIMIT_STANDING_FINDINGS. */
 #define LIMIT_STANDING_FINDINGS_PER_PRINCIPAL 32768u

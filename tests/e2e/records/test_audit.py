@@ -216,6 +216,11 @@ class Audit(unittest.TestCase):
             node.start()
             eventually("the node is ready", node.is_ready)
             eventually("the corruption is detected", lambda: node.metric("lapse_audit_corrupt_total") == 1)
+            eventually(
+                "the status names the node",
+                lambda: ("audit_corrupt", f"node {node.id}")
+                in {(each.name, each.culprit) for each in cluster.call("operator", "Cluster", "Status").findings},
+            )
             self.assert_equal_databases(cluster)
             self.assertIn("record 8", node.log())
             self.assertEqual(len(list(node.dir.glob("audit/000000000001.db.bad-*[0-9]"))), 1)

@@ -53,6 +53,25 @@ class ProbeResults(unittest.TestCase):
         page = self.cluster.lapse("auditor", "report", "--format", "html", code=7).stdout
         self.assertIn("Probe results", page)
 
+    def test_a_failed_or_inconclusive_probe_is_a_finding_for_operators(self):
+        def findings(user):
+            found = cluster.call(user, "Cluster", "Status").findings
+            return {(each.name, each.culprit) for each in found if each.severity != "notice"}
+
+        with Cluster(nodes=1) as cluster:
+            cluster.output("operator", "cluster", "roles", "set", principal("dev2"), "prober")
+            cluster.call("dev2", "Cluster", "ReportProbe", report=report())
+            self.assertEqual([name for name, _ in findings("operator") if "probe" in name], [])
+            for target, result in {"a": "violations", "b": "bypasses", "c": "leftovers", "d": "unknown"}.items():
+                cluster.call("dev2", "Cluster", "ReportProbe", report=report(target, **{result: 1}))
+            self.assertEqual(
+                {finding for finding in findings("operator") if "probe" in finding[0]},
+                {("probe_failed", f"target {target}") for target in "abc"} | {("probe_inconclusive", "target d")},
+            )
+            self.assertIn("degraded: ", cluster.output("operator", "cluster", "status"))
+            self.assertIn(("restricted", ""), findings("dev1"))
+            self.assertNotIn("target", str(findings("dev1")))
+
     def test_results_are_found_by_resource_and_verified_offline(self):
         found = self.cluster.output("auditor", "audit", "query", "--resource", "db/prod/*", "--type", "PROBE_RESULT")
         self.assertIn("a page was still shown", found)

@@ -3,7 +3,6 @@
 import { html, useEffect, useState } from './preact.js';
 import { callNode, outage } from './api.js';
 import { useQuery } from './data.js';
-import { probeAlarms, useProbeResults } from './probes.js';
 import { useValue } from './observable.js';
 import { endpoints } from './outage.js';
 import { AdminRoles, useRoleExpiries } from './admin_roles.js';
@@ -34,7 +33,6 @@ export function Cluster() {
     { list: 'points', after: POINTS, eachMs: STATUS_EACH_MS },
   );
   const each = useEachNode();
-  const probes = useProbeResults();
   const expiries = useRoleExpiries(),
     out = useValue(outage);
   if (!status)
@@ -42,13 +40,12 @@ export function Cluster() {
   const points = response?.points ?? [];
   const warnings = [
     ...(error ? [`The cluster status could not be read: ${plain(error.message)}`] : []),
-    ...probeAlarms(probes),
     ...unreadNodeAlarms(status, each),
   ];
   const findings = out ? [asWarning(OUT)] : [...findingsOf(status), ...warnings.map(asWarning)];
   return html`
     <${PageHead} title="Cluster" lead=${plain(status.cluster)} />
-    <${Findings} of=${findings} isComplete=${Boolean(probes.response)} />
+    <${Findings} of=${findings} />
     <${Figures} status=${status} points=${points} />
     <${Nodes} status=${status} each=${out ? {} : each} out=${out} />
     ${response && html`<${Points} points=${points} isStale=${Boolean(out || pointsError)} />`}
@@ -107,17 +104,14 @@ function unreadNodeAlarms({ nodes }, each) {
     .map(node => `The disk usage of node ${node.id} is unknown. List all nodes in the profile's endpoints.`);
 }
 
-/** `isComplete`: the probe results have arrived. Until then, a list without warnings proves nothing. */
-function Findings({ of: findings, isComplete }) {
+function Findings({ of: findings }) {
   const problems = findings.filter(finding => finding.severity !== 'notice'),
     notices = findings.filter(finding => finding.severity === 'notice');
   return html`
     <div role="status">
       ${
         problems.length === 0 &&
-        (isComplete
-          ? html`<p class="well"><${Icon} name="check" />All is well${notices.length > 0 && `, with ${count(notices.length, 'notice')}`}</p>`
-          : html`<p class="soft">Checking the probes …</p>`)
+        html`<p class="well"><${Icon} name="check" />All is well${notices.length > 0 && `, with ${count(notices.length, 'notice')}`}</p>`
       }
       ${findings.length > 0 && html`<ul class="alarms">${[...problems, ...notices].map(finding => html`<${Finding} ...${finding} />`)}</ul>`}
     </div>`;

@@ -44,24 +44,12 @@ function verdictOf(reports) {
   return [5, 'good', 'All tests passed'];
 }
 
-/** Returns {response, error} for the probe results of the last day. */
-export const useProbeResults = () =>
-  useQuery('Audit/Query', LAST_DAY, { list: 'records', after: ['EVENT_PROBE_RESULT'], eachMs: HOUR / 12 });
-
-/** Returns the warnings for the result of useProbeResults. An inconclusive test counts only until the next report. */
-export function probeAlarms({ response, error }) {
-  if (error) return [`Probe results could not be read, so a probe may be failing: ${plain(error.message)}`];
-  if (response?.next_page_token) return ['There are too many probe results to read here, so a probe may be failing.'];
-  const isFailing = ({ reports }) =>
-    reports.some(isOpen) || reports[0].unknown > 0 || now() - reports[0].time_ms > STALE_MS;
-  const n = groupByTarget(response?.records ?? []).filter(isFailing).length;
-  return n === 0
-    ? []
-    : [`${count(n, 'probe has', 'probes have')} failed, been inconclusive or stopped reporting. See the Probes page.`];
-}
-
 export function Probes() {
-  const { response, error } = useProbeResults();
+  const { response, error } = useQuery('Audit/Query', LAST_DAY, {
+    list: 'records',
+    after: ['EVENT_PROBE_RESULT'],
+    eachMs: HOUR / 12,
+  });
   const probes = groupByTarget(response?.records ?? []).map(probeTarget => ({
     ...probeTarget,
     verdict: verdictOf(probeTarget.reports),

@@ -97,7 +97,7 @@ class Exposures(Pages):
         oncall.sees("only operators and auditors may read")
         self.assertNotIn("edge-1", oncall.text())
 
-    def test_all_is_well_requires_both_results_and_no_failing_probe(self):
+    def test_all_is_well_requires_a_status_and_no_failing_probe(self):
         cluster = self.cluster_of(1, starter=True)
         operator = self.visitor(cluster, "operator")
 
@@ -107,10 +107,6 @@ class Exposures(Pages):
             operator.browser.execute_script(BREAK_METHOD, method, fails)
             operator.go("cluster")
 
-        for fails, text in (True, "Probe results could not be read"), (False, "Checking the probes"):
-            reopen("Audit/Query", fails)
-            operator.sees(text, "B free")
-            self.assertNotIn("All is well", operator.text())
         reopen("no method", False)
         operator.sees("All is well")
         operator.browser.execute_script(BREAK_METHOD, "Cluster/Status", True)
@@ -126,7 +122,7 @@ class Exposures(Pages):
             "ReportProbe",
             report={"target": "web", "kind": "http", "resource": "web/shop", "rounds": 60, "violations": 1},
         )
-        operator.sees("1 probe has failed")
+        operator.sees("A probe has found access after a revocation or expiry at target web")
         self.assertNotIn("All is well", operator.text())
 
         oncall = self.visitor(cluster, "oncall")
