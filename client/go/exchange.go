@@ -112,7 +112,7 @@ func countWritten(socket net.Conn) (written uint64, isKnown bool) {
 	var info tcpInfo
 	size := uint32(unsafe.Sizeof(info))
 	control(socket, func(fd uintptr) {
-		_, _, errno := syscall.Syscall6(syscall.SYS_GETSOCKOPT, fd, syscall.IPPROTO_TCP, syscall.TCP_INFO,
+		_, _, errno := syscall.Syscall6(sysGetsockopt, fd, syscall.IPPROTO_TCP, syscall.TCP_INFO,
 			uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0)
 		isKnown = errno == 0 && size == uint32(unsafe.Sizeof(info))
 	})

@@ -1,0 +1,7 @@
+//go:build !386
+
+package lapse
+
+import "syscall"
+
+const sysGetsockopt = syscall.SYS_GETSOCKOPT
