@@ -1,7 +1,8 @@
-/* Seeds of fuzz_postgres: first packets, and short conversations. */
+/* Seeds of fuzz_postgres and fuzz_proxy_startup: first packets, logins, and short conversations. */
 #include "base/check.h"
 #include "client/lib/postgres/pg_message.h"
 #include "tests/fuzz/seeds/seed_writer.h"
+#include "tests/integrations/proxy/fuzz/fuzz_proxy_startup.h"
 
 /* One message: its sender ('c' or 's'), its type, and its body with "|" for NUL. */
 struct line {
@@ -45,7 +46,37 @@ static void seed_openings(void)
     buf_clear(&out);
     CHECK(lapse_is_ok(pg_write_cancel(&out, 4711, 42)));
     seed_write("postgres", "opening-cancel", SEED_NO_PREFIX, buf_slice(&out));
+    seed_write("proxy_startup", "cancel", FLAG_STARTS_IN_CLEAR, buf_slice(&out));
     buf_free(&out);
+}
+
+/* Writes a login with one further startup parameter. */
+static void seed_login(const char *name, int flags, struct pg_parameter parameter)
+{
+    static const char gss_and_tls_requests[] = "\0\0\0\10\4\322\26\60\0\0\0\10\4\322\26\57", token[] = "lps_token";
+    const struct pg_parameter parameters[] = {{"user", "read"}, {"database", "orders"}, parameter};
+    struct buf out;
+    buf_init(&out, SEED_BYTES_MAX);
+    if ((flags & FLAG_STARTS_IN_CLEAR) != 0)
+        CHECK(lapse_is_ok(buf_append(&out, gss_and_tls_requests, sizeof gss_and_tls_requests - 1)));
+    CHECK(lapse_is_ok(pg_write_startup(&out, parameters, ARRAY_LEN(parameters))));
+    if ((flags & FLAG_HAS_CERTIFICATE) == 0)
+        CHECK(lapse_is_ok(pg_write(&out, 'p', slice_of(token, sizeof token))));
+    seed_write("proxy_startup", name, flags, buf_slice(&out));
+    buf_free(&out);
+}
+
+static void seed_logins(void)
+{
+    char long_value[1010] = ""; /* With its name, it nearly fills a session's startup settings. */
+    memset(long_value, 'a', sizeof long_value - 1);
+    seed_login("token", 0, (struct pg_parameter){"application_name", "psql"});
+    seed_login("cleartext", FLAG_STARTS_IN_CLEAR, (struct pg_parameter){"replication", ""});
+    seed_login("options", FLAG_HAS_CERTIFICATE, (struct pg_parameter){"options", "-c a.b=c\\ d --work-mem=1 -cx=y"});
+    seed_login("refused-setting", FLAG_HAS_CERTIFICATE, (struct pg_parameter){"options", "--post-auth-delay=9"});
+    seed_login("long-setting", FLAG_HAS_CERTIFICATE, (struct pg_parameter){"search_path", long_value});
+    seed_login("extension", 0, (struct pg_parameter){"_pq_.x", "y"});
+    seed_login("other-resource", 0, (struct pg_parameter){PG_ONLY_RESOURCE, "db/prod/stock"});
 }
 
 void seed_all(void)
@@ -89,6 +120,7 @@ void seed_all(void)
                                        {'c', 'F', "abcd"},
                                        {'\0', '\0', NULL}};
     seed_openings();
+    seed_logins();
     seed_lines("query", query);
     seed_lines("prepared", prepared);
     seed_lines("copy", copy);
