@@ -17,6 +17,7 @@ import pytest
 
 from tests.integrations.proxy.database_proxy import Proxy, ProxyCase
 from tests.support.harness import DOMAIN, LAPSE, assert_conventional, eventually, principal, run
+from tests.integrations.common.bystander import Bystander
 from tests.integrations.common.postgres import TRUST, Session
 from tests.support.proxies import fetch
 
@@ -48,6 +49,33 @@ class ProxyTest(ProxyCase):
         ):
             self.assertRegex(page, rf"\nlapse_guard_{re.escape(counted)} [1-9]")
         assert_conventional(self, page)
+
+    def test_G11_a_second_user_of_the_same_role_and_another_tenant_have_no_errors(self):
+        self.server.sql("create database billing")
+        self.addCleanup(self.server.sql, "drop database billing with (force)")
+        tenant = self.enterContext(self.server.session("other", "billing"))
+        own = self.grant(subject=principal("dev2"))
+        eventually("dev2 is admitted", lambda: self.proxy.psql("read", "select 1", person="dev2").returncode == 0)
+        as_dev2 = types.SimpleNamespace(conninfo=functools.partial(self.proxy.conninfo, person="dev2"))
+        second = self.enterContext(Session(as_dev2, "read", "orders"))
+        ends = {
+            "revocation": lambda grant: self.cluster.lapse("oncall", "revoke", grant, "--reason", "over"),
+            "completion": lambda grant: self.cluster.grants("dev1", "Complete", grant_id=grant),
+            "lock": lambda _: self.cluster.lapse("operator", "lock", "subject", "user:dev1", "--reason", "stolen"),
+        }
+        self.addCleanup(self.cluster.lapse, "operator", "unlock", "subject:user:dev1", code=None)
+        with Bystander(lambda: tenant.ask("select 1"), "1"):
+            with Bystander(lambda: second.ask("select count(*) from orders"), "100") as bystander:
+                for end in ends.values():
+                    grant, session = self.grant(), self.session()
+                    session.ask("create temp table scratch (); begin; select count(*) from orders")
+                    session.send("select pg_sleep(600)")
+                    end(grant)
+                    self.ended(session)
+                    bystander.assert_served()
+                    self.assertEqual(self.proxy.psql("read", "select 1", person="dev2").stderr, "")
+            self.cluster.lapse("oncall", "revoke", own, "--reason", "over")
+            self.assertEqual(self.backends(), [])
 
     def test_each_connection_is_one_use_of_its_grant(self):
         grant = self.grant()
