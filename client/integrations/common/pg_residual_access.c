@@ -1,14 +1,22 @@
 #include "client/integrations/common/pg_residual_access.h"
 
-/* The query excludes three kinds of replication clients that are not standbys. A logical subscriber is a separate
+#define STANDBY_DESCRIPTION                                                                                            \
+    "regexp_replace(concat(coalesce(nullif(r.application_name, ''), 'standby'),"                                       \
+    " ' (' || host(r.client_addr) || ')'), '[[:cntrl:]]', '?', 'g')"
+/* The condition excludes three kinds of replication clients that are not standbys. A logical subscriber is a separate
  * database with its own roles. A base backup serves no queries. Neither does pg_receivewal, whose replies never contain
  * a replay position. A client that has not replied yet may be a standby. */
-const char pg_other_standbys[] =
-    "select regexp_replace(concat(coalesce(nullif(r.application_name, ''), 'standby'),"
-    " ' (' || host(r.client_addr) || ')'), '[[:cntrl:]]', '?', 'g') from pg_catalog.pg_stat_replication r"
-    " where (r.state = 'backup' or r.state = 'streaming' and r.reply_time is not null and r.replay_lsn is null)"
-    " is not true and not exists"
+#define FROM_STANDBYS                                                                                                  \
+    " from pg_catalog.pg_stat_replication r"                                                                           \
+    " where (r.state = 'backup' or r.state = 'streaming' and r.reply_time is not null and r.replay_lsn is null)"       \
+    " is not true and not exists"                                                                                      \
     " (select from pg_catalog.pg_replication_slots s where s.active_pid = r.pid and s.slot_type = 'logical')"
+
+const char pg_standbys[] =
+    "select " STANDBY_DESCRIPTION ", r.application_name, host(r.client_addr)" FROM_STANDBYS " order by 1";
+
+const char pg_other_standbys[] =
+    "select " STANDBY_DESCRIPTION FROM_STANDBYS
     " and (r.application_name = any($1::text[]) or host(r.client_addr) = any($1::text[])) is not true order by 1";
 
 const char pg_prepared_transactions[] =

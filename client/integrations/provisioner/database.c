@@ -184,14 +184,32 @@ static void note_server(struct database *database, const struct lapse_error *err
     database->is_unavailable = error != NULL;
 }
 
-bool database_has_role(const struct database *database, const char *account, const char *role)
+/* Returns an access for which database_has_role is true, or NULL. */
+static const struct provisioned_access *find_given(const struct database *database, const char *account,
+                                                   const char *role)
 {
     const struct provisioned_access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (access->at.is_ours && access->phase != RETAINED && strcmp(access->at.account, account) == 0 &&
             (role == NULL || strcmp(access->at.role, role) == 0))
-            return true;
-    return false;
+            return access;
+    return NULL;
+}
+
+bool database_has_role(const struct database *database, const char *account, const char *role)
+{
+    return find_given(database, account, role) != NULL;
+}
+
+/* Checks that the account may get the role, and starts its history. */
+static lapse_result admit_access(struct provisioned_access *access, struct lapse_error *error)
+{
+    const struct servers *servers = &access->database->servers;
+    const lapse_result result = servers->kind->admit(servers_primary(servers), &access->at, error);
+    if (!lapse_is_ok(result) || servers->kind->start_history == NULL)
+        return result;
+    access->start_generation = servers->generation;
+    return servers->kind->start_history(servers_primary(servers), access->at.account, &access->start, error);
 }
 
 /* Gives the role on the server. If the server refuses, nothing has changed. If it does not respond, the outcome is
@@ -208,7 +226,7 @@ static bool give_role(struct provisioned_access *access)
             access->at.deadline_ms = database->grants[i].deadline_ms;
     access->at.is_known = database_has_role(database, access->at.account, NULL);
     const bool may_exist = access->at.is_ours;
-    lapse_result result = may_exist ? lapse_ok() : servers->kind->admit(servers_primary(servers), &access->at, &error);
+    lapse_result result = may_exist ? lapse_ok() : admit_access(access, &error);
     access->at.is_ours = lapse_is_ok(result);
     if (lapse_is_ok(result))
         result = servers->kind->begin(servers_primary(servers), true, &access->at, &error);
@@ -319,7 +337,12 @@ void access_begin_if_allowed(struct database *database, const char *subject, con
     if (access->session == NULL || !has_account)
         refuse_access(access, access->session == NULL ? error.message : no_account.message);
     /* The account may already have the role from another grant. */
-    access->at.is_ours = database_has_role(database, access->at.account, access->at.role);
+    const struct provisioned_access *given = find_given(database, access->at.account, access->at.role);
+    if (given == NULL)
+        return;
+    access->at.is_ours = true;
+    access->start = given->start;
+    access->start_generation = given->start_generation;
 }
 
 static void begin_all(struct database *database)
@@ -636,6 +659,13 @@ static void advance_scan(struct database *database)
     database->scan = incomplete != 0 ? SCAN_BLOCKED : SCAN_REMOVING;
 }
 
+static void log_owner(void *arg, const char *warning)
+{
+    const struct database *database = arg;
+    log_warn("a managed role owns database objects", LOG_STR("database", database->config->name),
+             LOG_STR("detail", warning));
+}
+
 static bool reconcile_server(struct database *database)
 {
     struct provisioned_access *access;
@@ -666,6 +696,9 @@ static bool reconcile_server(struct database *database)
     }
     /* Ignore an error here, because each termination repeats this check and handles its errors. */
     (void)servers_find_remaining_access(&database->servers, &error);
+    if (!database->has_warned && database->servers.kind->owners != NULL)
+        database->has_warned = lapse_is_ok(
+            database->servers.kind->owners(servers_primary(&database->servers), log_owner, database, &error));
     note_server(database, NULL);
     TAILQ_FOREACH (access, &database->accesses, entry)
         if (access->phase == OPEN && access->is_given && !access->is_seen) {

@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "client/limits.h"
 #include "client/integrations/provisioner/database_internal.h"
 
@@ -222,6 +223,28 @@ static bool count_connections(struct database *database)
     return true;
 }
 
+/* Sets the history of the access from all accesses of its account, because the user may have left an object with any of
+ * them. A restart or a failover can lose transactions and reuse their IDs. */
+static void update_history(struct provisioned_access *access)
+{
+    const struct database *database = access->database;
+    const struct provisioned_access *other;
+    struct server_history *history = &access->at.history;
+    *history = access->start;
+    TAILQ_FOREACH (other, &database->accesses, entry) {
+        const bool was_given = other->phase != REFUSED && (other->phase != OPEN || other->at.is_ours);
+        if (!was_given || strcmp(other->at.account, access->at.account) != 0)
+            continue;
+        for (uint32_t i = 0; i < database->config->n_roles; i++)
+            if (strcmp(database->config->roles[i].name, other->at.role) == 0)
+                history->roles |= 1u << i;
+        if (other->start.account_id != history->account_id)
+            history->account_id = 0;
+        const bool is_current = other->start_generation == database->servers.generation;
+        history->transaction = is_current ? min_i64(history->transaction, other->start.transaction) : 0;
+    }
+}
+
 struct holders {
     const struct provisioned_access *gone;
     char *found; /* The buffer that servers_append writes to. */
@@ -245,6 +268,7 @@ static lapse_result find_remnants(struct provisioned_access *access, char found[
     const struct servers *servers = &access->database->servers;
     struct holders holders = {access, found};
     lapse_result result = lapse_ok();
+    update_history(access);
     for (uint32_t i = 0; i < servers->n && lapse_is_ok(result); i++) {
         if (!servers_is_writable(servers, i))
             continue;
@@ -275,6 +299,7 @@ static lapse_result search_batch(struct provisioned_access *first)
     for (struct provisioned_access *access = first; access != NULL && n < SERVER_ENDS_MAX;
          access = TAILQ_NEXT(access, entry))
         if (needs_batch(access)) {
+            update_history(access);
             roles[n] = &access->at;
             batch[n++] = access;
         }

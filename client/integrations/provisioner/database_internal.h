@@ -31,6 +31,10 @@ struct provisioned_access {
     /* The revision of the event that caused the termination, or 0 if no event in the cluster caused it. */
     uint64_t revision;
     int64_t added_us, ending_us;
+    /* The start of the account's history, from just before the role was given, and the generation of the servers at
+     * that time. `start` is zero if an earlier process may have given the role. */
+    struct server_history start;
+    uint64_t start_generation;
     int64_t moments[SERVERS_MAX]; /* When each server ran the termination, by its own clock; 0: not yet. */
     /* The position in the primary's log that follows the REVOKE, or "" if the followers need not replay anything. */
     char position[SERVER_POSITION_SIZE];
@@ -89,6 +93,7 @@ struct database {
     /* A Lapse lock blocks a grant. The thread polls while this is set, because no event reports that a lock was
      * lifted. */
     bool sees_lock;
+    bool has_warned;     /* The roles that own objects have been logged. */
     bool is_unavailable; /* The server has been logged as unavailable. */
     bool is_unsure;      /* The cluster or the server did not report whether Lapse gave a role. */
 };

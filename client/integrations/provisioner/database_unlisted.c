@@ -102,6 +102,15 @@ static bool has_open_access(const struct provisioned_access *unlisted, bool is_o
     return false;
 }
 
+/* Clears the start of the account's history, because an earlier process may have given it a role before that. */
+static void clear_history(const struct provisioned_access *unlisted)
+{
+    struct provisioned_access *access;
+    TAILQ_FOREACH (access, &unlisted->database->accesses, entry)
+        if (server_access_is_same(&access->at, &unlisted->at))
+            access->start = (struct server_history){0};
+}
+
 static void start_termination(struct provisioned_access *access)
 {
     if (access->session != NULL && access->reason == NULL) /* The access's grant is still active. */
@@ -119,7 +128,9 @@ static bool step_access(struct provisioned_access *access, int64_t since_us)
 {
     const struct servers *servers = &access->database->servers;
     char found[REMAINING_ACCESS_SIZE] = "";
-    if (!has_open_access(access, true)) {
+    if (has_open_access(access, true)) {
+        clear_history(access);
+    } else {
         if (has_open_access(access, false)) /* A later round gives the role or refuses it. */
             return true;
         access->at.is_known = database_has_role(access->database, access->at.account, NULL);

@@ -48,6 +48,7 @@ struct server {
     struct prepared prepared[PREPARED_MAX]; /* Prepared transactions at the last poll. */
     uint32_t n_prepared;
     int64_t checked_us;
+    MYSQL_RES *leftovers; /* The rows of the last successful read_leftovers, or NULL. */
 };
 
 static struct server *open_server(const struct provisioner_database *database, const char *address)
@@ -71,6 +72,7 @@ static void close_server(struct server *server)
     if (server == NULL)
         return;
     disconnect_server(server);
+    mysql_free_result(server->leftovers);
     free(server->certain);
     free(server);
 }
@@ -372,14 +374,18 @@ static lapse_result find_accounts(struct server *server, const struct server_acc
 
 #define NAMES_SIZE (LIMIT_DATABASE_ROLES * (QUOTED_SIZE + 3))
 
-/* Writes the managed roles as 'orders_read','orders_write'. */
-static void quote_roles(struct server *server, char out[NAMES_SIZE])
+#define ALL_ROLES UINT32_MAX
+
+/* Writes managed roles as 'orders_read','orders_write'. Bit i of `roles` selects role i of the configuration. */
+static void quote_roles(struct server *server, uint32_t roles, char out[NAMES_SIZE])
 {
     char quoted[QUOTED_SIZE];
     out[0] = '\0';
     for (uint32_t i = 0; i < server->database->n_roles; i++) {
+        if ((roles >> i & 1) == 0)
+            continue;
         quote_text(server->connection, server->database->roles[i].name, quoted);
-        CHECK(cstr_append(out, NAMES_SIZE, "%s%s", i == 0 ? "" : ",", quoted));
+        CHECK(cstr_append(out, NAMES_SIZE, "%s%s", out[0] == '\0' ? "" : ",", quoted));
     }
 }
 
@@ -389,7 +395,7 @@ static lapse_result find_other_way(struct server *server, const struct quoted *q
 {
     char roles[NAMES_SIZE];
     MYSQL_RES *rows = NULL;
-    quote_roles(server, roles);
+    quote_roles(server, ALL_ROLES, roles);
     lapse_result result = execute_format(
         server, &rows, error,
         "WITH RECURSIVE has AS (SELECT Role FROM mysql.roles_mapping WHERE User = %s AND Host <> '' AND Role NOT IN "
@@ -574,35 +580,41 @@ static lapse_result list_connections(struct server *server, server_connection_cb
 
 /* --- Access that continues without a connection to this server ---------------------------------------------------- */
 
-/* Writes the names of the configured servers, including those that accept no logins, as 'db2,10.0.0.7'. */
-static void quote_servers(struct server *server, char out[STATEMENT_SIZE / 2])
+/* Reports unconfigured nodes of a Galera cluster. */
+static lapse_result find_galera_nodes(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
-    char names[STATEMENT_SIZE / 4 - 2] = "";
-    for (uint32_t i = 0; i < server->database->n_servers; i++)
-        CHECK(cstr_append(names, sizeof names, "%s%s", i == 0 ? "" : ",", server->database->servers[i].name));
-    quote_text(server->connection, names, out);
+    MYSQL_RES *rows = NULL;
+    lapse_result result = connect_with_current_privileges(server, error);
+    if (lapse_is_ok(result))
+        result =
+            execute_format(server, &rows, error,
+                           "SELECT CONCAT('the provisioner does not manage all Galera nodes; add server.NAME = ADDRESS "
+                           "for each to its "
+                           "configuration (', a.VARIABLE_VALUE, ')') FROM information_schema.GLOBAL_STATUS n JOIN "
+                           "information_schema.GLOBAL_STATUS a ON a.VARIABLE_NAME = 'WSREP_INCOMING_ADDRESSES' WHERE "
+                           "n.VARIABLE_NAME = 'WSREP_CLUSTER_SIZE' AND n.VARIABLE_VALUE > %u",
+                           1 + server->database->n_servers);
+    return report_rows(rows, result, each, arg);
 }
 
-/* Reports unconfigured readers of the binary log and nodes of a Galera cluster. */
-static lapse_result find_other_servers(struct server *server, server_fault_cb each, void *arg,
-                                       struct lapse_error *error)
+/* Lists the readers of the binary log. The server shows only their hosts. */
+static lapse_result list_replicas(struct server *server, server_follower_cb each, void *arg, struct lapse_error *error)
 {
-    char names[STATEMENT_SIZE / 2];
+    char description[LAPSE_ERROR_MESSAGE_SIZE];
     MYSQL_RES *rows = NULL;
-    quote_servers(server, names);
-    lapse_result result = execute_format(
-        server, &rows, error,
-        "SELECT CONCAT('the replica ', SUBSTRING_INDEX(host, ':', 1), ' is not managed by the provisioner; add "
-        "server.NAME = ADDRESS to its configuration') FROM information_schema.processlist WHERE command LIKE 'Binlog "
-        "Dump%%' AND NOT "
-        "FIND_IN_SET(SUBSTRING_INDEX(host, ':', 1), %s) UNION ALL "
-        "SELECT CONCAT('the provisioner does not manage all Galera nodes; add server.NAME = ADDRESS for each to its "
-        "configuration (', "
-        "a.VARIABLE_VALUE, ')') FROM information_schema.GLOBAL_STATUS n JOIN information_schema.GLOBAL_STATUS a "
-        "ON a.VARIABLE_NAME = 'WSREP_INCOMING_ADDRESSES' WHERE n.VARIABLE_NAME = 'WSREP_CLUSTER_SIZE' AND "
-        "n.VARIABLE_VALUE > %u",
-        names, 1 + server->database->n_servers);
-    return report_rows(rows, result, each, arg);
+    MYSQL_ROW row;
+    lapse_result result = connect_server(server, error);
+    if (lapse_is_ok(result))
+        result =
+            execute_format(server, &rows, error,
+                           "SELECT COALESCE(SUBSTRING_INDEX(host, ':', 1), '') FROM information_schema.processlist "
+                           "WHERE command LIKE 'Binlog Dump%%'");
+    while (lapse_is_ok(result) && (row = mysql_fetch_row(rows)) != NULL) {
+        (void)snprintf(description, sizeof description, "the replica %s", row[0]);
+        each(arg, description, "", row[0]);
+    }
+    mysql_free_result(rows);
+    return result;
 }
 
 /* Returns when the prepared transaction was first seen, counting only consecutive polls that all listed it. */
@@ -654,31 +666,124 @@ static lapse_result find_prepared(struct server *server, server_fault_cb each, v
     "SELECT CONCAT('the provisioner " reason ": GRANT " privilege " ON *.* TO ', " SELF                                \
     ") FROM DUAL WHERE NOT EXISTS (SELECT * FROM " OWN_PRIVILEGES " AND PRIVILEGE_TYPE = '" privilege "')"
 
-/* Reports objects that keep running with a role's privileges. A user can leave them wherever their own account may
- * create objects. A role cannot log in, so a connection under its name is a running event. */
-static lapse_result find_leftovers(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+/* The columns of `server.leftovers`. */
+enum { LEFTOVER_MESSAGE, LEFTOVER_ROLE, LEFTOVER_IS_ROUTINE };
+
+/* Reads the objects that keep running with a role's privileges. A user can leave them wherever their own account may
+ * create objects. A role cannot log in, so a connection under its name is a running event. Reports only a lack of
+ * privileges, which concerns all accounts. */
+static lapse_result read_leftovers(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
     char roles[NAMES_SIZE];
     MYSQL_RES *rows = NULL;
-    quote_roles(server, roles);
+    quote_roles(server, ALL_ROLES, roles);
     lapse_result result = execute_format(
         server, &rows, error,
         REQUIRE_PROCESS
         "SELECT CONCAT('the ', what, ' still runs with the privileges of the role ', TRIM(TRAILING '@' FROM definer), "
-        "': ', "
-        "cure) FROM (SELECT CONCAT('view ', TABLE_SCHEMA, '.', TABLE_NAME) what, definer, 'DROP it' cure FROM "
-        "information_schema.VIEWS WHERE SECURITY_TYPE = 'DEFINER' UNION ALL SELECT CONCAT('event ', db, '.', name), "
-        "definer, 'DROP it' FROM mysql.event UNION ALL SELECT CONCAT(LOWER(type), ' ', db, '.', name), definer, "
-        "'DROP it' FROM mysql.proc WHERE security_type = 'DEFINER' UNION ALL SELECT CONCAT('connection ', id), user, "
-        "'KILL it' FROM information_schema.processlist) found WHERE TRIM(TRAILING '@' FROM definer) IN (%s) UNION ALL "
-        "%s",
-        roles, MISSING_PRIVILEGE("SHOW VIEW", "cannot see which views run with a role''s privileges"));
+        "': ', cure), TRIM(TRAILING '@' FROM definer), is_routine FROM (SELECT CONCAT('view ', TABLE_SCHEMA, '.', "
+        "TABLE_NAME) what, definer, 'DROP it' cure, 0 is_routine FROM information_schema.VIEWS WHERE SECURITY_TYPE = "
+        "'DEFINER' UNION ALL SELECT CONCAT('event ', db, '.', name), definer, 'DROP it', 0 FROM mysql.event UNION ALL "
+        "SELECT CONCAT(LOWER(type), ' ', db, '.', name), definer, 'DROP it', 1 FROM mysql.proc WHERE security_type = "
+        "'DEFINER' UNION ALL SELECT CONCAT('connection ', id), user, 'KILL it', 0 FROM information_schema.processlist) "
+        "found WHERE TRIM(TRAILING '@' FROM definer) IN (%s)",
+        roles);
     if (result.code == LAPSE_FAILED_PRECONDITION) {
         each(arg, "cannot list the objects that run with the privileges of the managed roles; run `lapse provisioner "
                   "--check` for details");
         return lapse_ok();
     }
+    if (!lapse_is_ok(result))
+        return result;
+    mysql_free_result(server->leftovers);
+    server->leftovers = rows;
+    rows = NULL;
+    /* The list of views is complete only if the connection had the privilege at its login. */
+    result = execute_format(server, &rows, error, "%s",
+                            MISSING_PRIVILEGE("SHOW VIEW", "cannot see which views run with a role''s privileges"));
     return report_rows(rows, result, each, arg);
+}
+
+/* Selects the roles in the list %s, and all roles that they include. */
+#define HELD_ROLES                                                                                                     \
+    "WITH RECURSIVE held AS (SELECT User FROM mysql.user WHERE is_role = 'Y' AND User IN (%s) UNION SELECT m.Role "    \
+    "FROM mysql.roles_mapping m JOIN held ON m.User = held.User AND m.Host = '') SELECT User FROM held"
+
+/* Returns a row if the account %s has a privilege with which it might reach a leftover. The server does not show which
+ * views, routines and triggers use each other, so a privilege counts unless it is for an empty database. The
+ * privileges of the account's roles, of anonymous users and of PUBLIC count too. */
+#define HAS_PRIVILEGE                                                                                                  \
+    "WITH RECURSIVE names AS (SELECT User FROM mysql.user WHERE User IN (%s, '', 'PUBLIC') UNION SELECT m.Role FROM "  \
+    "mysql.roles_mapping m JOIN names USING (User)), grantees AS (SELECT User FROM names UNION SELECT '') "            \
+    "SELECT 1 FROM grantees JOIN mysql.user USING (User) WHERE 'Y' IN (Select_priv, Insert_priv%s) UNION ALL "         \
+    "SELECT 1 FROM grantees JOIN mysql.tables_priv USING (User) UNION ALL "                                            \
+    "SELECT 1 FROM grantees JOIN mysql.procs_priv USING (User) UNION ALL "                                             \
+    "SELECT 1 FROM grantees JOIN mysql.db d USING (User) WHERE EXISTS (SELECT 1 FROM mysql.proc p WHERE p.db LIKE "    \
+    "d.Db) OR EXISTS (SELECT 1 FROM mysql.event e WHERE e.db LIKE d.Db) OR EXISTS (SELECT 1 FROM "                     \
+    "information_schema.TABLES WHERE TABLE_SCHEMA LIKE d.Db)"
+
+/* The leftovers that concern one account. */
+struct concern {
+    bool has_privilege; /* The account might reach any leftover. */
+    bool may_execute;   /* The account might have the global privilege EXECUTE. */
+    MYSQL_RES *held;    /* The roles with which the account can have created objects. */
+};
+
+/* Fills a zeroed `concern`. The caller frees `held`. A privilege that the provisioner may not read counts as given. */
+static lapse_result read_concern(struct server *server, const struct server_access *access, const struct quoted *q,
+                                 struct concern *concern, struct lapse_error *error)
+{
+    char roles[NAMES_SIZE];
+    MYSQL_RES *rows = NULL;
+    quote_roles(server, access->history.roles == 0 ? ALL_ROLES : access->history.roles, roles);
+    lapse_result result = execute_format(server, &rows, error, HAS_PRIVILEGE, q->account, ", Execute_priv");
+    concern->may_execute = result.code == LAPSE_FAILED_PRECONDITION;
+    if (concern->may_execute)
+        result = execute_format(server, &rows, error, HAS_PRIVILEGE, q->account, "");
+    concern->has_privilege = !lapse_is_ok(result) || mysql_num_rows(rows) > 0;
+    mysql_free_result(rows);
+    if (result.code == LAPSE_UNAVAILABLE)
+        return result;
+    return execute_format(server, &concern->held, error, HELD_ROLES, roles);
+}
+
+static bool is_concerned(const struct concern *concern, MYSQL_ROW leftover)
+{
+    MYSQL_ROW held;
+    if (concern->has_privilege || (concern->may_execute && *leftover[LEFTOVER_IS_ROUTINE] == '1'))
+        return true;
+    mysql_data_seek(concern->held, 0);
+    while ((held = mysql_fetch_row(concern->held)) != NULL)
+        if (strcmp(held[0], leftover[LEFTOVER_ROLE]) == 0)
+            return true;
+    return false;
+}
+
+/* Reports the leftovers of the last read_leftovers that concern an account, or all of them if `concern` is NULL. */
+static void report_leftovers(struct server *server, const struct concern *concern, server_fault_cb each, void *arg)
+{
+    MYSQL_ROW row;
+    if (server->leftovers == NULL)
+        return;
+    mysql_data_seek(server->leftovers, 0);
+    while ((row = mysql_fetch_row(server->leftovers)) != NULL)
+        if (concern == NULL || is_concerned(concern, row))
+            server_report_fault(each, arg, row[LEFTOVER_MESSAGE]);
+}
+
+/* Reports the leftovers that the account may have left, or that may give it access. The server does not record when an
+ * object was changed, so an object of one of the account's roles always counts. */
+static lapse_result find_leftovers(struct server *server, const struct server_access *access, const struct quoted *q,
+                                   server_fault_cb each, void *arg, struct lapse_error *error)
+{
+    struct concern concern = {.held = NULL};
+    if (server->leftovers == NULL || mysql_num_rows(server->leftovers) == 0)
+        return lapse_ok();
+    const lapse_result result = read_concern(server, access, q, &concern, error);
+    if (lapse_is_ok(result))
+        report_leftovers(server, &concern, each, arg);
+    mysql_free_result(concern.held);
+    return result;
 }
 
 /* Finds remnants of one access. The role may have been granted in another way during the grant, and the account may
@@ -693,6 +798,8 @@ static lapse_result find_remnants(struct server *server, const struct server_acc
     lapse_result result = find_prepared(server, each, arg, error);
     if (lapse_is_ok(result))
         result = quote_names(server, access, &q, error);
+    if (lapse_is_ok(result))
+        result = find_leftovers(server, access, &q, each, arg, error);
     if (lapse_is_ok(result))
         result = find_other_way(server, &q, &has_it, error);
     if (has_it && !lapse_is_ok(server_refuse_role(access, &cause)))
@@ -710,16 +817,7 @@ static lapse_result find_remaining_access(struct server *server, const struct se
         return find_remnants(server, access, each, arg, error);
     lapse_result result =
         connect_with_current_privileges(server, error); /* SHOW VIEW decides which views are listed. */
-    return lapse_is_ok(result) ? find_leftovers(server, each, arg, error) : result;
-}
-
-/* The server lists replicas only by their host, so `managed` is always "". */
-static lapse_result other_servers(struct server *server, const char *managed, server_fault_cb each, void *arg,
-                                  struct lapse_error *error)
-{
-    (void)managed;
-    lapse_result result = connect_with_current_privileges(server, error);
-    return lapse_is_ok(result) ? find_other_servers(server, each, arg, error) : result;
+    return lapse_is_ok(result) ? read_leftovers(server, each, arg, error) : result;
 }
 
 /* --- Replication -------------------------------------------------------------------------------------------------- */
@@ -954,11 +1052,12 @@ static lapse_result check_setup(struct server *server, server_fault_cb each, voi
     if (lapse_is_ok(result))
         result = check_self(server, each, arg, error);
     if (lapse_is_ok(result))
-        result = other_servers(server, "", each, arg, error);
+        result = find_galera_nodes(server, each, arg, error);
     if (server->follows != NULL)
         return result;
     if (lapse_is_ok(result))
         result = find_remaining_access(server, NULL, each, arg, error);
+    report_leftovers(server, NULL, each, arg);
     if (lapse_is_ok(result))
         result = check_read_access(server, each, arg, error);
     for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++)
@@ -973,7 +1072,7 @@ static lapse_result list_privileged_accounts(struct server *server, server_fault
 {
     MYSQL_RES *rows = NULL;
     char roles[NAMES_SIZE];
-    quote_roles(server, roles);
+    quote_roles(server, ALL_ROLES, roles);
     lapse_result result = execute_format(
         server, &rows, error,
         "SELECT DISTINCT u.User FROM mysql.user u WHERE u.is_role = 'N' AND u.User NOT IN ('', 'root', 'mysql', "
@@ -999,7 +1098,8 @@ const struct server_kind server_mariadb = {
     .probe_role = probe_role,
     .others = list_privileged_accounts,
     .close = close_server,
-    .other_servers = other_servers,
+    .other_servers = find_galera_nodes,
+    .followers = list_replicas,
     .identify = identify_server,
     .log_position = read_log_position,
     .has_replayed = has_replayed,

@@ -15,6 +15,7 @@
 #include "client/integrations/common/pg_receive.h"
 #include "client/integrations/provisioner/connect.h"
 #include "client/integrations/provisioner/limits.h"
+#include "client/integrations/provisioner/pg_leftovers.h"
 #include "client/integrations/provisioner/server.h"
 
 #define STATEMENT_SIZE 4096 /* Enough for quoted names of the maximum length. */
@@ -132,10 +133,11 @@ static bool is_connected(const struct server *server)
 }
 
 /* Sets search_path to pg_catalog, so that no user's schema can shadow the names in these statements. Disables
- * asynchronous commits, so that a crash of the server cannot undo a REVOKE, and the flushed log includes it. */
+ * asynchronous commits, so that a crash of the server cannot undo a REVOKE, and the flushed log includes it. Disables
+ * JIT compilation, which would take longer than the searches of the catalogs. */
 static lapse_result connect_server(struct server *server, struct lapse_error *error)
 {
-    char sql[256];
+    char sql[320];
     if (is_connected(server))
         return lapse_ok();
     disconnect_server(server);
@@ -144,7 +146,8 @@ static lapse_result connect_server(struct server *server, struct lapse_error *er
     if (!lapse_is_ok(result))
         return result;
     (void)snprintf(sql, sizeof sql,
-                   "SET statement_timeout = %u; SET lock_timeout = %u; SET search_path = pg_catalog; SELECT "
+                   "SET statement_timeout = %u; SET lock_timeout = %u; SET search_path = pg_catalog; SET jit = off; "
+                   "SELECT "
                    "set_config('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'local'), "
                    "false)",
                    LIMIT_PROVISIONER_STATEMENT_MS, LOCK_MS);
@@ -266,7 +269,8 @@ static uint32_t stand_by(struct server *server, bool is_needed)
         return PG_LOCKS_YIELD_MS;
     struct server *reserve = server->reserve;
     const bool has_locks = PQtransactionStatus(reserve->connection) == PQTRANS_INTRANS &&
-                           lapse_is_ok(execute_format(reserve, &rows, &ignored, "%s", pg_locks_find_waiter)) &&
+                           lapse_is_ok(execute_format(reserve, &rows, &ignored, "SELECT pg_stat_clear_snapshot(); %s",
+                                                      pg_locks_find_waiter)) &&
                            PQntuples(rows) == 0;
     PQclear(rows);
     server->reserve_due_ms = clock_boot_ms() + PG_LOCKS_YIELD_MS / 2;
@@ -369,6 +373,21 @@ static lapse_result admit_account(struct server *server, const struct server_acc
 {
     lapse_result result = check_is_free(server, access, error);
     return lapse_is_ok(result) ? check_is_personal(server, access, error) : result;
+}
+
+static lapse_result start_history(struct server *server, const char *account, struct server_history *history,
+                                  struct lapse_error *error)
+{
+    static const char sql[] =
+        "SELECT oid, txid_snapshot_xmin(txid_current_snapshot()) FROM pg_roles WHERE rolname = $1";
+    PGresult *rows = NULL;
+    const lapse_result result = run_query(server, sql, account, NULL, &rows, error);
+    if (PQntuples(rows) == 1) {
+        history->account_id = (uint32_t)strtoul(PQgetvalue(rows, 0, 0), NULL, 10);
+        history->transaction = strtoll(PQgetvalue(rows, 0, 1), NULL, 10);
+    }
+    PQclear(rows);
+    return result;
 }
 
 static lapse_result give_role(struct server *server, bool is_primary, const struct server_access *access,
@@ -658,6 +677,7 @@ static lapse_result identify_server(struct server *server, struct server_identit
     if (lapse_is_ok(result)) {
         (void)snprintf(identity->standby_name, sizeof identity->standby_name, "%s", PQgetvalue(rows, 0, 1));
         identity->is_primary = server_fingerprint_has_timeline(&identity->fingerprint);
+        identity->is_detached = !identity->is_primary && identity->standby_name[0] == '\0';
     }
     PQclear(rows);
     return result;
@@ -705,40 +725,27 @@ static lapse_result report_each(struct server *server, const char *sql, const ch
     return result;
 }
 
-#define STANDBY_PREFIX "the standby "
-
-struct standby_filter {
-    struct faults faults;
-    const char *managed; /* The name of one standby to omit, or "". */
-};
-
-static void report_unless_managed(void *arg, const char *fault)
+static lapse_result find_pooler(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
 {
-    struct standby_filter *filter = arg;
-    const size_t len = strlen(filter->managed);
-    const char *name = fault + strlen(STANDBY_PREFIX);
-    if (len > 0 && strncmp(name, filter->managed, len) == 0 && name[len] == ' ')
-        filter->managed = "";
-    else
-        filter->faults.each(filter->faults.arg, fault);
+    char process[16];
+    const lapse_result result = connect_server(server, error);
+    if (!lapse_is_ok(result))
+        return result;
+    (void)snprintf(process, sizeof process, "%d", PQbackendPID(server->connection));
+    return report_each(server, pg_pooler, process, "", "", &(struct faults){each, arg}, error);
 }
 
-static lapse_result other_servers(struct server *server, const char *managed, server_fault_cb each, void *arg,
-                                  struct lapse_error *error)
+static lapse_result list_standbys(struct server *server, server_follower_cb each, void *arg, struct lapse_error *error)
 {
-    struct standby_filter filter = {{each, arg}, managed};
-    struct buf names;
-    char process[16];
-    buf_init(&names, STATEMENTS_MAX);
-    for (uint32_t i = 0; i < server->database->n_servers; i++)
-        append_name(&names, server->database->servers[i].name);
-    lapse_result result =
-        report_each(server, pg_other_standbys, end_array(&names), STANDBY_PREFIX,
-                    " is not managed by the provisioner; add server.NAME = ADDRESS to its configuration",
-                    &(struct faults){report_unless_managed, &filter}, error);
-    buf_free(&names);
-    (void)snprintf(process, sizeof process, "%d", PQbackendPID(server->connection));
-    return lapse_is_ok(result) ? report_each(server, pg_pooler, process, "", "", &filter.faults, error) : result;
+    char description[LAPSE_ERROR_MESSAGE_SIZE];
+    PGresult *rows = NULL;
+    const lapse_result result = run_query(server, pg_standbys, NULL, NULL, &rows, error);
+    for (int i = 0; i < PQntuples(rows); i++) {
+        (void)snprintf(description, sizeof description, "the standby %s", PQgetvalue(rows, i, 0));
+        each(arg, description, PQgetvalue(rows, i, 1), PQgetvalue(rows, i, 2));
+    }
+    PQclear(rows);
+    return result;
 }
 
 /* A user who works as a role can give it a password, and then log in as the role itself. */
@@ -749,32 +756,22 @@ static const char open_roles[] =
     "SELECT format('process %s has logged in as the role %I: SELECT pg_terminate_backend(%s)', pid, usename, pid) FROM "
     "pg_stat_activity a JOIN pg_roles r ON r.oid = a.usesysid WHERE usename = ANY ($1::text[]) AND NOT r.rolcanlogin";
 
-/* Runs `sql` with an array of all managed roles as $1. */
-static lapse_result find_in_roles(struct server *server, const char *sql, struct faults *faults,
+/* Reports the rows of `sql`. $1 is an array of all managed roles, and $2 is `histories`, unless that is NULL. */
+static lapse_result find_in_roles(struct server *server, const char *sql, const char *histories, struct faults *faults,
                                   struct lapse_error *error)
 {
     struct buf roles;
+    PGresult *rows = NULL;
     buf_init(&roles, STATEMENTS_MAX);
     for (uint32_t i = 0; i < server->database->n_roles; i++)
         append_name(&roles, server->database->roles[i].name);
-    lapse_result result = report_each(server, sql, end_array(&roles), "", "", faults, error);
+    const lapse_result result = run_query(server, sql, end_array(&roles), histories, &rows, error);
+    for (int i = 0; i < PQntuples(rows); i++)
+        server_report_fault(faults->each, faults->arg, PQgetvalue(rows, i, 0));
+    PQclear(rows);
     buf_free(&roles);
     return result;
 }
-
-/* Finds objects that keep running with the privileges of the role that owns them. A user can leave them wherever their
- * own account may create objects. A rule has the same effect as a view. Also finds memberships that a managed role has
- * granted. */
-static const char left_behind[] =
-    "SELECT format('%s still runs with the privileges of %I: DROP it, or change its owner', d.what, r.rolname) FROM "
-    "pg_roles r, LATERAL (SELECT pg_describe_object('pg_proc'::regclass, p.oid, 0) FROM pg_proc p WHERE p.proowner = "
-    "r.oid AND p.prosecdef AND NOT pg_is_other_temp_schema(p.pronamespace) UNION ALL SELECT "
-    "pg_describe_object('pg_class'::regclass, c.oid, 0) FROM pg_class c WHERE c.relowner = r.oid AND c.relhasrules AND "
-    "c.relpersistence <> 't') d(what) WHERE r.rolname = ANY ($1::text[]) UNION ALL "
-    "SELECT format('a user acting as %I has granted %I to %I: REVOKE %I FROM %I GRANTED BY %I', r.rolname, g.rolname, "
-    "a.rolname, g.rolname, a.rolname, r.rolname) FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.grantor JOIN "
-    "pg_roles g ON g.oid = "
-    "m.roleid JOIN pg_roles a ON a.oid = m.member WHERE r.rolname = ANY ($1::text[])";
 
 /* Finds privileges that a user has granted on a table while working as its owner, because these privileges outlast the
  * user's access. A GRANT to PUBLIC counts while the account can connect. */
@@ -785,18 +782,17 @@ static const char given_away[] =
     "WHERE attacl IS NOT NULL) t(id, acl), LATERAL aclexplode(t.acl) x WHERE x.grantor = r.oid AND x.grantee IN (0, "
     "a.oid) AND has_database_privilege(a.oid, current_database(), 'CONNECT')";
 
-/* A trigger runs its owner's code as the user that changes the table, such as an application. */
-static const char triggers[] =
-    "SELECT format('the trigger %I of %s runs %s, which is owned by %I: DROP it', t.tgname, c.oid::regclass, "
-    "p.oid::regprocedure, o.rolname) FROM pg_trigger t JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_proc p ON p.oid = "
-    "t.tgfoid JOIN pg_roles o ON o.oid = p.proowner WHERE NOT t.tgisinternal AND o.rolname = ANY ($1::text[]) AND "
-    "c.relowner <> o.oid";
-
-/* A session survives DROP ROLE, and keeps the role that it has set. The server no longer shows its account's name,
- * and the name may exist again, so the session counts for every account. */
-static const char orphaned_sessions[] = "SELECT format('process %s of a dropped account may still use the role: SELECT "
-                                        "pg_terminate_backend(%s)', pid, pid) "
-                                        "FROM pg_stat_activity WHERE usesysid IS NOT NULL AND usename IS NULL";
+/* Writes the parameter $2 of pg_leftovers_of_accounts. */
+static const char *write_histories(struct buf *array, const struct server_access *const *accesses, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        const struct server_history *history = &accesses[i]->history;
+        append_name(array, accesses[i]->account);
+        CHECK(lapse_is_ok(
+            buf_printf(array, ",%u,%u,%lld", history->roles, history->account_id, (long long)history->transaction)));
+    }
+    return end_array(array);
+}
 
 /* Finds remnants of the accesses. A role may have been granted in another way during the grant. */
 static lapse_result find_remnants(struct server *server, const struct server_access *const *accesses, uint32_t n,
@@ -804,22 +800,24 @@ static lapse_result find_remnants(struct server *server, const struct server_acc
 {
     bool has_it = false;
     struct lapse_error cause;
-    struct buf array;
+    struct buf array, histories;
     buf_init(&array, STATEMENTS_MAX);
-    const char *pairs = write_pairs(&array, accesses, n);
-    lapse_result result = report_each(server, pg_prepared_transactions, pairs, "the prepared transaction ",
-                                      " is still open", faults, error);
+    buf_init(&histories, STATEMENTS_MAX);
+    const char *pairs = write_pairs(&array, accesses, n), *accounts = write_histories(&histories, accesses, n);
+    lapse_result result = lapse_ok();
+    for (size_t i = 0; i < ARRAY_LEN(pg_leftovers_of_accounts) && lapse_is_ok(result); i++)
+        result = find_in_roles(server, pg_leftovers_of_accounts[i], accounts, faults, error);
+    if (lapse_is_ok(result))
+        result = report_each(server, pg_prepared_transactions, pairs, "the prepared transaction ", " is still open",
+                             faults, error);
     if (lapse_is_ok(result))
         result = report_each(server, given_away, pairs, "", "", faults, error);
-    if (lapse_is_ok(result))
-        result = report_each(server, triggers, pairs, "", "", faults, error);
-    if (lapse_is_ok(result))
-        result = report_each(server, orphaned_sessions, NULL, "", "", faults, error);
     if (lapse_is_ok(result))
         result = find_other_way(server, accesses, n, &has_it, error);
     if (has_it && !lapse_is_ok(server_refuse_role(accesses[0], &cause)))
         faults->each(faults->arg, cause.message);
     buf_free(&array);
+    buf_free(&histories);
     return result;
 }
 
@@ -842,10 +840,13 @@ static lapse_result find_remaining_access(struct server *server, const struct se
                                           server_fault_cb each, void *arg, struct lapse_error *error)
 {
     struct faults faults = {each, arg};
-    if (access != NULL)
-        return find_remnants(server, &access, 1, &faults, error);
-    lapse_result result = find_in_roles(server, open_roles, &faults, error);
-    return lapse_is_ok(result) ? find_in_roles(server, left_behind, &faults, error) : result;
+    return access != NULL ? find_remnants(server, &access, 1, &faults, error)
+                          : find_in_roles(server, open_roles, NULL, &faults, error);
+}
+
+static lapse_result list_owners(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+{
+    return find_in_roles(server, pg_owner_roles, NULL, &(struct faults){each, arg}, error);
 }
 
 /* ---- Its location */
@@ -980,10 +981,12 @@ static lapse_result check_setup(struct server *server, server_fault_cb each, voi
 {
     lapse_result result = report_rows(server, check_self, NULL, each, arg, error);
     if (lapse_is_ok(result))
-        result = other_servers(server, "", each, arg, error);
+        result = find_pooler(server, each, arg, error);
     if (!lapse_is_ok(result) || server->follows != NULL)
         return result;
     result = find_remaining_access(server, NULL, each, arg, error);
+    if (lapse_is_ok(result))
+        result = find_in_roles(server, pg_leftovers, NULL, &(struct faults){each, arg}, error);
     if (lapse_is_ok(result) && server->database->login)
         result = report_rows(server, check_login, NULL, each, arg, error);
     for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++) {
@@ -1005,6 +1008,7 @@ static lapse_result list_privileged_accounts(struct server *server, server_fault
 const struct server_kind server_postgresql = {
     .open = open_server,
     .admit = admit_account,
+    .start_history = start_history,
     .fence = fence_connections,
     .begin = give_role,
     .end = terminate_accesses,
@@ -1016,9 +1020,11 @@ const struct server_kind server_postgresql = {
     .check = check_setup,
     .probe_role = probe_role,
     .others = list_privileged_accounts,
+    .owners = list_owners,
     .close = close_server,
     .stand_by = stand_by,
-    .other_servers = other_servers,
+    .other_servers = find_pooler,
+    .followers = list_standbys,
     .identify = identify_server,
     .log_position = read_log_position,
     .has_replayed = has_replayed,

@@ -15,6 +15,7 @@
 #include "client/limits.h"
 #include "client/point/point.h"
 #include "client/integrations/provisioner/database.h"
+#include "client/integrations/provisioner/followers.h"
 #include "client/integrations/provisioner/origin.h"
 #include "client/integrations/provisioner/servers.h"
 
@@ -350,21 +351,48 @@ static lapse_result report_excluded_accounts(struct checking *checking, struct s
     return result;
 }
 
-/* Checks the replica `follower`, or the database's first server if `follower` is NULL. */
-static void check_server(struct checking *checking, const struct provisioner_server *follower)
+/* Reports a limit of the setup. It is not a fault, so it does not change the exit code. */
+static void on_warning(void *arg, const char *warning)
+{
+    const struct checking *checking = arg;
+    char message[LAPSE_ERROR_MESSAGE_SIZE + 32];
+    (void)snprintf(message, sizeof message, "warning: %s", warning);
+    checking->each(checking->arg, checking->database->name, message);
+}
+
+/* Checks server `i` of the database, and identifies it. Returns false if that failed. */
+static bool check_server(struct checking *checking, struct servers *servers, uint32_t i)
 {
     struct lapse_error error;
-    const struct server_kind *kind = server_kind_of(checking->database);
-    struct server *server = kind->open(checking->database, follower == NULL ? NULL : follower->address);
-    checking->follower = follower == NULL ? NULL : follower->name;
+    const struct server_kind *kind = servers->kind;
+    struct server *server = servers->all[i].server;
+    checking->follower = i == 0 ? NULL : servers->all[i].name;
     lapse_result result = kind->check(server, on_fault, checking, &error);
-    if (lapse_is_ok(result) && follower == NULL)
+    if (lapse_is_ok(result) && i == 0)
         result = kind->list(server, on_access, checking, &error);
-    if (lapse_is_ok(result) && follower == NULL)
+    if (lapse_is_ok(result) && i == 0)
         result = report_excluded_accounts(checking, server, &error);
+    if (lapse_is_ok(result) && i == 0 && kind->owners != NULL)
+        result = kind->owners(server, on_warning, checking, &error);
+    if (lapse_is_ok(result) && kind->identify != NULL)
+        result = kind->identify(server, &servers->all[i].identity, &error);
     if (!lapse_is_ok(result))
         on_fault(checking, error.message);
-    kind->close(server);
+    checking->follower = NULL;
+    return lapse_is_ok(result);
+}
+
+static void check_servers(struct checking *checking)
+{
+    struct servers servers;
+    struct lapse_error error;
+    bool is_reachable[SERVERS_MAX] = {false}, is_certain;
+    servers_open(&servers, checking->database, NULL);
+    for (uint32_t i = 0; i < servers.n; i++)
+        is_reachable[i] = check_server(checking, &servers, i);
+    if (!lapse_is_ok(followers_find_unmanaged(&servers, is_reachable, on_fault, checking, &is_certain, &error)))
+        on_fault(checking, error.message);
+    servers_close(&servers);
 }
 
 uint32_t provisioner_check(const struct provisioner_config *config, provisioner_fault_cb each, void *arg)
@@ -372,10 +400,7 @@ uint32_t provisioner_check(const struct provisioner_config *config, provisioner_
     struct checking checking = {.each = each, .arg = arg, .origin = {.point = &config->point}};
     for (uint32_t i = 0; i < config->n_databases; i++) {
         const struct provisioner_database *database = checking.database = &config->databases[i];
-        check_server(&checking, NULL);
-        for (uint32_t j = 0; j < database->n_servers; j++)
-            if (*database->servers[j].address != '\0')
-                check_server(&checking, &database->servers[j]);
+        check_servers(&checking);
         if (database->kind != PROVISIONER_EXEC)
             standing_check(provisioner_standing_target(config, i), each, arg);
     }

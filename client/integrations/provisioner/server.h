@@ -13,6 +13,15 @@
 
 struct server;
 
+/* What an account can have done with its roles, since the start of its oldest access whose termination is not verified.
+ * It proves that another user has left an object behind. A member that is 0 is unknown, and proves nothing. */
+struct server_history {
+    uint32_t roles;      /* Bit i is set if the account has had role i of the configuration. */
+    uint32_t account_id; /* The server's ID of the account that received the roles. */
+    int64_t transaction; /* All transactions with a lower ID had finished before the account received a role. */
+};
+_Static_assert(LIMIT_DATABASE_ROLES < 32, "server_history.roles must have a bit for each role");
+
 /* One account's role. The members that describe the grant are used only by external programs and in records. They are
  * empty if the role is known only from the server. */
 struct server_access {
@@ -27,6 +36,7 @@ struct server_access {
     /* A listed role without `is_ours` can come from Lapse only if its grant was activated before this time, in
      * milliseconds since 1970. */
     int64_t began_before_ms;
+    struct server_history history; /* Valid only during `elsewhere` and `are_gone`. */
 };
 
 /* What an account keeps when one of its accesses is terminated. */
@@ -54,6 +64,7 @@ struct server_identity {
     struct server_fingerprint fingerprint;
     bool is_primary;                               /* The server accepts writes, and replicates from no other server. */
     char standby_name[LIMIT_PROVISIONER_NAME + 1]; /* The name under which a standby streams the log, or "". */
+    bool is_detached;                              /* The server is a standby that does not stream the log. */
 };
 
 typedef void (*server_access_cb)(void *arg, const struct server_access *access);
@@ -62,6 +73,9 @@ typedef void (*server_access_cb)(void *arg, const struct server_access *access);
  * true if the connection may have escaped a termination and must be terminated now. */
 typedef bool (*server_connection_cb)(void *arg, const char *account, const char *listed_as, int64_t began);
 typedef void (*server_fault_cb)(void *arg, const char *fault);
+/* Called for each follower that is connected to a server. `description` is for messages, such as "the replica db2".
+ * `name` and `address` are the values by which a server.NAME setting can refer to the follower. Either may be "". */
+typedef void (*server_follower_cb)(void *arg, const char *description, const char *name, const char *address);
 
 /* Accounts and roles are changed on a database's primary, and replicate to the other servers, called followers. With
  * `is_primary` false, `begin` grants nothing, and `end` revokes nothing but fails while the account has the role. */
@@ -72,6 +86,10 @@ struct server_kind {
      * be a person's account, because a termination closes all of an account's connections. Called before the first
      * `begin`, and before a scan terminates a role that `list` omits. */
     lapse_result (*admit)(struct server *server, const struct server_access *access, struct lapse_error *error);
+    /* Sets the `account_id` and `transaction` of the history of an account that is about to receive its role. NULL if
+     * the server has neither. */
+    lapse_result (*start_history)(struct server *server, const char *account, struct server_history *history,
+                                  struct lapse_error *error);
     /* Makes this connection the only one that can still give a role for the database. It terminates the connections on
      * which this or an earlier process has called `fence`, because a GRANT may be in transit on them. Returns
      * FAILED_PRECONDITION while one of them is still open. NULL if the server has no connections. */
@@ -89,8 +107,10 @@ struct server_kind {
     uint32_t ends_max; /* Maximum batch size of `end`, at most SERVER_ENDS_MAX. */
     /* Lists the connections, including each one that may have a role but whose account the server does not show. */
     lapse_result (*connections)(struct server *server, server_connection_cb each, void *arg, struct lapse_error *error);
-    /* Reports the ways in which access remains usable without a connection, such as a second GRANT or a view. `access`
-     * NULL: the ways that concern all accounts. NOT_FOUND: the account was dropped or renamed. */
+    /* Reports the ways in which access remains usable without a connection, such as a second GRANT or a view. It omits
+     * an object only if the account's history proves that another user has left it, and the account cannot use it.
+     * `access` NULL: the ways that concern all accounts; call that first. NOT_FOUND: the account was dropped or
+     * renamed. */
     lapse_result (*elsewhere)(struct server *server, const struct server_access *access, server_fault_cb each,
                               void *arg, struct lapse_error *error);
     /* Sets `*are_gone` if `elsewhere` would succeed and report nothing for each of at most SERVER_ENDS_MAX accesses.
@@ -108,16 +128,18 @@ struct server_kind {
     /* Lists the accounts that have privileges from outside Lapse, which `admit` refuses unless the configuration
      * assigns them to a subject. NULL if `admit` never refuses for that reason. */
     lapse_result (*others)(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error);
+    /* Reports the managed roles that own objects, whose users can keep access in ways that `elsewhere` does not find.
+     * NULL if objects have no owner. */
+    lapse_result (*owners)(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error);
     void (*close)(struct server *server); /* accepts NULL */
     /* Reserves the server resources that a termination needs while `is_needed` is true, and releases them afterwards.
      * Returns the milliseconds within which it must be called again, or 0 for no limit. NULL if no resources are
      * needed. */
     uint32_t (*stand_by)(struct server *server, bool is_needed);
-    /* The next four functions are NULL if a database has only one server. This one reports the servers on which the
-     * provisioner cannot terminate sessions, such as a standby that is not configured. It omits one standby with the
-     * name `managed`, which may be "". */
-    lapse_result (*other_servers)(struct server *server, const char *managed, server_fault_cb each, void *arg,
-                                  struct lapse_error *error);
+    /* The next five functions are NULL if a database has only one server. This one reports the signs of unconfigured
+     * servers that `followers` does not list, such as a pooler or a Galera cluster. */
+    lapse_result (*other_servers)(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error);
+    lapse_result (*followers)(struct server *server, server_follower_cb each, void *arg, struct lapse_error *error);
     lapse_result (*identify)(struct server *server, struct server_identity *identity, struct lapse_error *error);
     /* Writes a position in the primary's log that follows all committed changes of roles. */
     lapse_result (*log_position)(struct server *server, char position[SERVER_POSITION_SIZE], struct lapse_error *error);

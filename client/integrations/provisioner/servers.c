@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/minmax.h"
+#include "client/integrations/provisioner/followers.h"
 
 #define BACKOFF_MS 5000
 /* At its start, the provisioner waits this long for servers that it has no record of, as they may be starting too. */
@@ -301,13 +302,6 @@ lapse_result servers_require_replayed(struct servers *servers, uint32_t i, const
 
 /* --- Access that continues without a visible connection ----------------------------------------------------------- */
 
-/* Returns the name under which the first server streams the log after a switchover, if no server.NAME setting has that
- * server. Otherwise returns "". */
-static const char *first_standby_name(const struct servers *servers)
-{
-    return is_listed_twice(servers, 0) ? "" : servers->all[0].identity.standby_name;
-}
-
 static lapse_result search_server(struct servers *servers, uint32_t i, char remaining[REMAINING_ACCESS_SIZE],
                                   char unmanaged[REMAINING_ACCESS_SIZE], struct lapse_error *error)
 {
@@ -316,7 +310,7 @@ static lapse_result search_server(struct servers *servers, uint32_t i, char rema
     if (!lapse_is_ok(result))
         return result;
     if (servers->kind->other_servers != NULL)
-        result = servers->kind->other_servers(server, first_standby_name(servers), servers_append, unmanaged, error);
+        result = servers->kind->other_servers(server, servers_append, unmanaged, error);
     if (lapse_is_ok(result) && servers_is_writable(servers, i))
         result = servers->kind->elsewhere(server, NULL, servers_append, remaining, error);
     servers_note(servers, i, result, error);
@@ -335,18 +329,25 @@ lapse_result servers_find_remaining_access(struct servers *servers, struct lapse
 {
     char remaining[REMAINING_ACCESS_SIZE] = "", unmanaged[REMAINING_ACCESS_SIZE] = "";
     int64_t now_us = clock_boot_us();
-    bool is_first_reachable = true;
+    bool is_reachable[SERVERS_MAX] = {false}, is_certain;
+    struct lapse_error cause;
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < servers->n; i++) {
-        struct lapse_error cause;
         const lapse_result searched = search_server(servers, i, remaining, unmanaged, &cause);
-        if (!lapse_is_ok(searched)) {
+        is_reachable[i] = lapse_is_ok(searched);
+        if (!is_reachable[i]) {
             *error = cause;
             result = searched;
-            is_first_reachable = is_first_reachable && i != 0;
         }
     }
-    if (unmanaged[0] != '\0' && !may_be_first_server(servers, is_first_reachable))
+    const bool has_other_servers = unmanaged[0] != '\0';
+    const lapse_result counted =
+        followers_find_unmanaged(servers, is_reachable, servers_append, unmanaged, &is_certain, &cause);
+    if (!lapse_is_ok(counted)) {
+        *error = cause;
+        result = counted;
+    }
+    if ((has_other_servers || is_certain) && !may_be_first_server(servers, is_reachable[0]))
         note_unmanaged(servers, unmanaged);
     else if (unmanaged[0] != '\0' && lapse_is_ok(result))
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s", unmanaged);

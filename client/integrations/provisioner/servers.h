@@ -45,7 +45,8 @@ struct servers {
 /* Identifies the servers and fills `records`. Blocks for some seconds if a server is unreachable. */
 void servers_choose_labels(const struct provisioner_database *config, const char *state_directory,
                            struct server_record_list *records);
-/* Initializes the servers without connecting. Borrows `records`. */
+/* Initializes the servers without connecting. Borrows `records`, which may be NULL for a caller that uses only
+ * `kind` and `all`. */
 void servers_open(struct servers *servers, const struct provisioner_database *config,
                   struct server_record_list *records);
 void servers_close(struct servers *servers);

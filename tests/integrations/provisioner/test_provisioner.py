@@ -28,6 +28,7 @@ from tests.integrations.provisioner.provisioner_checks import (
 )
 from tests.support import documents
 from tests.support.harness import LONG_LEASES, Cluster, eventually, postgres_programs, principal
+from tests.integrations.common.bystander import Bystander
 from tests.integrations.common.postgres import TRUST, Postgres, Standby, major_version, private_directory, unprivileged
 from tests.integrations.provisioner.provisioner import GrantDelay, Provisioner, Relay
 
@@ -1039,6 +1040,142 @@ role.write = orders_write
                 self.server.sql(undo, "orders")
                 wait_enforced(self.cluster, grant)
         self.server.sql("DROP SCHEMA dev1 CASCADE; REVOKE CONNECT ON DATABASE orders FROM dev1", "orders")
+
+    def start_with_two_users(self, name):
+        """Replaces the class's server with one on which dev1 and dev2 are people, and orders_write owns a table."""
+        self.server = self.enterContext(Postgres())
+        self.server.sql("CREATE DATABASE orders")
+        self.server.sql(
+            ACCOUNTS
+            + documents.block("docs/guides/databases.md", "CREATE ROLE lapse_provisioner")
+            + "CREATE ROLE dev2 LOGIN; CREATE ROLE people; GRANT people TO dev1, dev2;"
+            "CREATE TABLE items AS SELECT 1 id; GRANT SELECT ON items TO orders_read;"
+            "ALTER TABLE items OWNER TO orders_write; GRANT CREATE ON SCHEMA public TO orders_write",
+            "orders",
+        )
+        self.provisioner = self.start_provisioner(name, "people-role = people").wait_settled()
+
+    def grant_to_dev2(self, action="read"):
+        self.grants.append(self.cluster.request_active(resource=self.resource, actions=[action], subject="user:dev2"))
+        eventually("dev2 has the role", lambda: self.has_role("dev2", f"orders_{action}"))
+        return self.grants[-1]
+
+    def run_as(self, user, sql):
+        self.assertEqual(self.server.psql(user, sql, "orders").stderr, "")
+
+    @starts_own_provisioner
+    def test_G11_a_second_user_has_no_errors_and_is_revoked_despite_the_leftovers_of_others(self):
+        self.start_with_two_users("bystander")
+        self.server.sql("CREATE DATABASE billing")
+        self.server.sql("CREATE ROLE billing_job LOGIN")
+        tenant = self.enterContext(self.server.session("billing_job", "billing"))
+        own = self.grant_to_dev2()
+        second = self.enterContext(self.server.session("dev2", "orders"))
+        with Bystander(lambda: tenant.ask("SELECT 1"), "1"):
+            with Bystander(lambda: second.ask("TABLE items"), "1") as bystander:
+                self.server.sql("DROP ROLE billing_job")
+                grant = self.grant()
+                with self.server.session("dev1", "orders") as busy:
+                    busy.send("SELECT pg_sleep(600)")
+                    self.revoke(grant)
+                bystander.assert_served()
+                grant = self.grant("write")
+                self.run_as(
+                    "dev1",
+                    "SET ROLE orders_write; CREATE VIEW spy AS TABLE items;"
+                    "CREATE FUNCTION spy() RETURNS INT SECURITY DEFINER RETURN 1",
+                )
+                self.assertIn("public.spy() still runs", self.revoke(grant, code=CONFLICT).stderr)
+                self.grant()
+                left = self.enterContext(self.server.session("dev1", "orders"))
+                temporary_trigger = (
+                    "SET ROLE orders_read; CREATE FUNCTION pg_temp.f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN END';"
+                    "RESET ROLE; CREATE TEMP TABLE t ();"
+                    "CREATE TRIGGER g BEFORE INSERT ON t EXECUTE FUNCTION pg_temp.f()"
+                )
+                self.assertEqual(left.ask(temporary_trigger), "")
+            self.revoke(own)
+            self.assertEqual((self.server.backends("dev2"), self.can_connect("dev2")), ([], False))
+            self.revoke(self.grant_to_dev2("write"))  # The objects of that role are older than the grant.
+        output = self.provisioner.check()[0]
+        for finding in "view public.spy", "function public.spy()", "the trigger g of", "of a dropped account":
+            self.assertIn(finding, output)
+        self.server.sql("DROP VIEW spy; DROP FUNCTION spy", "orders")
+        wait_enforced(self.cluster, grant)
+
+    @starts_own_provisioner
+    def test_G5_an_object_fails_the_revocation_if_the_user_may_have_left_it_or_can_use_it(self):
+        self.start_with_two_users("attribution")
+        view = "SET ROLE orders_write; CREATE VIEW spy AS TABLE items; RESET ROLE;"
+        connects = "GRANT CONNECT ON DATABASE orders TO people;"
+        trigger = (
+            "CREATE FUNCTION spy() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN END'; CREATE TABLE notes ();"
+            "ALTER FUNCTION spy OWNER TO orders_write;"
+            "CREATE TRIGGER spy BEFORE INSERT ON notes EXECUTE FUNCTION spy();"
+        )
+        definer = "SET ROLE orders_write; CREATE FUNCTION spy() RETURNS INT SECURITY DEFINER RETURN 1;"
+        # Each case has the SQL that runs before dev2's grant, and the SQL that dev2 runs as orders_write.
+        for before, during, code in [
+            (view + connects, "", 0),
+            (trigger, "", 0),
+            (definer + "REVOKE ALL ON FUNCTION spy FROM PUBLIC; RESET ROLE;" + connects, "", 0),
+            (view, "CREATE OR REPLACE VIEW spy AS SELECT id + 1 id FROM items", CONFLICT),
+            (view, "GRANT SELECT ON spy TO app", CONFLICT),
+            (view, "GRANT SELECT (id) ON spy TO app", CONFLICT),
+            (trigger, "CREATE OR REPLACE FUNCTION spy() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN END;'", CONFLICT),
+            (view + connects + "GRANT SELECT (id) ON spy TO people", "", CONFLICT),
+            (view + connects + "CREATE VIEW outer_spy AS TABLE spy; GRANT SELECT ON outer_spy TO people", "", CONFLICT),
+            (connects + definer, "", CONFLICT),
+            (connects + trigger, "", CONFLICT),
+        ]:
+            with self.subTest(before + during):
+                self.server.sql(before, "orders")
+                grant = self.grant_to_dev2("write")
+                self.run_as("dev2", "SET ROLE orders_write;" + during)
+                done = self.revoke(grant, code=None)
+                self.server.sql(
+                    "DROP VIEW IF EXISTS spy CASCADE; DROP TABLE IF EXISTS notes; DROP FUNCTION IF EXISTS spy;"
+                    "REVOKE CONNECT ON DATABASE orders FROM people",
+                    "orders",
+                )
+                wait_enforced(self.cluster, grant)
+                self.assertEqual((done.returncode, "spy" in done.stderr), (code, code != 0), done.stderr)
+
+        # An object from an earlier grant is still the user's, also after a restart and for another role.
+        first = self.grant_to_dev2("write")
+        self.run_as("dev2", view)
+        self.revoke(first, code=CONFLICT)
+        self.assertIn("view public.spy", self.revoke(self.grant_to_dev2(), code=CONFLICT).stderr)
+        last = self.grant_to_dev2("write")
+        self.provisioner.stop()
+        self.provisioner.start().wait_settled(2)
+        self.assertIn("view public.spy", self.revoke(last, code=CONFLICT).stderr)
+        self.server.sql("DROP VIEW spy", "orders")
+        wait_enforced(self.cluster, last)
+
+    @starts_own_provisioner
+    def test_role_that_owns_objects_causes_a_warning_in_the_check_and_at_the_start(self):
+        self.start_with_two_users("owners")
+        self.grant()
+        with self.server.session("dev1", "orders") as session:
+            session.ask("SET ROLE orders_read; CREATE TEMP TABLE scratch (note text)")
+            output, code = self.provisioner.check()
+        self.assertEqual((re.findall(r"warning: the role (\w+) owns", output), code), (["orders_write"], 0))
+        self.assertEqual(re.findall(r"the role (\w+) owns", self.provisioner.log()), ["orders_write"])
+
+    @starts_own_provisioner
+    def test_G5_standbys_that_share_a_name_are_counted(self):
+        listed = self.start_with_standby("namesakes")
+        reason = "the standby second (127.0.0.1) is not managed by the provisioner, but shares the name"
+        self.revoke(self.grant())
+        for upstream in listed, self.server:
+            namesake = Standby(self.server, settings={"cluster_name": "second"})
+            (namesake.data / "postgresql.auto.conf").write_text(
+                f"primary_conninfo = '{upstream.conninfo(host='127.0.0.1')}'"
+            )
+            with namesake:
+                self.assertIn(reason, self.provisioner.check()[0])
+                self.assert_conflict(self.grant(), reason)
 
     def test_application_account_is_never_modified(self):
         with self.server.session("app", "orders") as application:

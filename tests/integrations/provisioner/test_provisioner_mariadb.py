@@ -16,6 +16,7 @@ from tests.integrations.provisioner.provisioner_checks import (
     wait_scanned,
 )
 from tests.support.harness import eventually, free_ports
+from tests.integrations.common.bystander import Bystander
 from tests.integrations.common.mariadb import Mariadb
 from tests.integrations.provisioner.provisioner import GrantDelay
 
@@ -195,6 +196,52 @@ class MariadbWithPerformanceSchema(OnMariadb):
                 wait_enforced(self.cluster, grant)
         self.server.sql("DROP DATABASE scratch; REVOKE ALL ON scratch.* FROM dev1")
 
+    def test_G11_a_second_user_has_no_errors_and_is_revoked_despite_objects_that_it_cannot_use(self):
+        self.server.sql("CREATE USER dev2; CREATE DATABASE scratch; CREATE DATABASE empty; CREATE ROLE team")
+        self.addCleanup(
+            self.server.sql, "DROP USER dev2; DROP DATABASE IF EXISTS scratch; DROP DATABASE empty; DROP ROLE team"
+        )
+
+        def grant_to_dev2():
+            grant = self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:dev2")
+            eventually("dev2 may read", lambda: self.server.query("dev2", READ).returncode == 0)
+            return grant
+
+        own, query = grant_to_dev2(), f"\x03DO ({READ})".encode()
+        second, tenant = (self.enterContext(RawConnection(self.server)) for _ in range(2))
+        self.assertEqual((second.log_in(b"dev2"), tenant.log_in(b"app")), (second.OK, tenant.OK))
+        with Bystander(lambda: tenant.exchange(0, query), tenant.OK):
+            with Bystander(lambda: second.exchange(0, query), second.OK):
+                grant = self.grant()
+                self.begin("dev1", READ + "; SELECT SLEEP(607)", "SLEEP(607)")
+                self.revoke(grant)
+                grant = self.cluster.request_active(resource=self.resource, actions=["write"])
+                eventually("dev1 may write", lambda: self.server.query("dev1", READ).returncode == 0)
+                self.server.sql(
+                    f"CREATE DEFINER=orders_write VIEW scratch.spy AS {READ};"
+                    f"CREATE DEFINER=orders_write PROCEDURE scratch.p() {READ}; GRANT ALL ON empty.* TO dev2"
+                )
+                self.assertIn("the view scratch.spy still runs", self.revoke(grant, CONFLICT))
+            self.revoke(own)
+            self.assertFalse(self.is_running(second.id))
+        self.assertIn("the view scratch.spy still runs", self.provisioner.check()[0])
+        self.server.sql("REVOKE ALL ON empty.* FROM dev2")
+        for privilege, undo in [
+            ("GRANT SELECT ON scratch.spy TO dev2", "REVOKE ALL ON scratch.spy FROM dev2"),
+            ("GRANT SELECT ON `scr%`.* TO team; GRANT team TO dev2", "REVOKE team FROM dev2"),
+            ("GRANT EXECUTE ON PROCEDURE scratch.p TO PUBLIC", "REVOKE EXECUTE ON PROCEDURE scratch.p FROM PUBLIC"),
+            ("GRANT EXECUTE ON *.* TO dev2", "REVOKE EXECUTE ON *.* FROM dev2"),
+            ("GRANT orders_write TO orders_read", "REVOKE orders_write FROM orders_read"),
+        ]:
+            with self.subTest(privilege):
+                own = grant_to_dev2()
+                self.server.sql(privilege)
+                self.assertIn("still runs with the privileges of the role orders_write", self.revoke(own, CONFLICT))
+                self.server.sql(undo)
+                wait_enforced(self.cluster, own)
+        self.server.sql("DROP DATABASE scratch")
+        wait_enforced(self.cluster, grant)
+
     def test_login_hook_locks_no_user_out(self):
         self.server.sql("SET GLOBAL init_connect = 'SET @company = 1'")
         grant = self.grant()
@@ -235,15 +282,8 @@ class MariadbWithPerformanceSchema(OnMariadb):
         )
         self.assertTrue(self.is_running(app))
 
-    def test_unconfigured_replica_and_prepared_transaction_are_reported(self):
-        grant = self.grant()
-        self.server.query(
-            "dev1",
-            "XA START 'order 4711'; INSERT INTO orders.lines VALUES (1); XA END 'order 4711'; XA PREPARE 'order 4711'",
-        )
-        self.assertIn("the prepared transaction 'order 4711' may belong to this account", self.revoke(grant, CONFLICT))
-        self.server.sql("XA ROLLBACK 'order 4711'")
-        wait_enforced(self.cluster, grant)
+    def start_log_reader(self):
+        """Starts a client that the server lists like a replica."""
         reader = subprocess.Popen(
             [
                 "mariadb-binlog",
@@ -258,6 +298,18 @@ class MariadbWithPerformanceSchema(OnMariadb):
         )
         self.addCleanup(reader.wait)
         self.addCleanup(reader.kill)
+        self.addCleanup(self.server.sql, "KILL USER copier")
+
+    def test_unconfigured_replica_and_prepared_transaction_are_reported(self):
+        grant = self.grant()
+        self.server.query(
+            "dev1",
+            "XA START 'order 4711'; INSERT INTO orders.lines VALUES (1); XA END 'order 4711'; XA PREPARE 'order 4711'",
+        )
+        self.assertIn("the prepared transaction 'order 4711' may belong to this account", self.revoke(grant, CONFLICT))
+        self.server.sql("XA ROLLBACK 'order 4711'")
+        wait_enforced(self.cluster, grant)
+        self.start_log_reader()
         eventually(
             "the check reports the replica",
             lambda: "the replica localhost is not managed by the provisioner" in self.provisioner.check()[0],
@@ -360,6 +412,13 @@ class MariadbWithPerformanceSchema(OnMariadb):
         # performance_schema is disabled on the replica.
         self.assertIn("may belong to dev1", self.revoke(grant, CONFLICT))
         self.assertIn("account is locked", replica.query("dev1", READ).stderr)
+        self.assertNotIn("the replica localhost", self.provisioner.check()[0])
+        self.start_log_reader()
+        eventually(
+            "the check reports a second replica on the same host",
+            lambda: "the replica localhost is not managed by the provisioner, but shares"
+            in self.provisioner.check()[0],
+        )
 
 
 class MariadbWithDefaults(OnMariadb):
