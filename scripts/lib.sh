@@ -47,6 +47,9 @@ core_test_packages=(abigail-tools nginx haproxy caddy sudo openssh-client etcd-s
 # The packages that scripts/test --full needs.
 test_packages=("${core_test_packages[@]}" default-jdk-headless libpostgresql-jdbc-java mariadb-server openssh-server pamtester pgbouncer
   postgresql postgresql-client python3-psycopg python3-psycopg2 socat tmux)
+# The package of a PostgreSQL extension has the server's version in its name.
+if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then test_packages+=(postgresql-15-repack); fi
+if grep -qsx VERSION_CODENAME=trixie /etc/os-release; then test_packages+=(postgresql-17-repack); fi
 # The packages that scripts/site needs.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)
 # The packages that only lapse-bench needs: the peer systems and gnuplot. Without hiredis, lapse-bench is built without Redis support.

@@ -6,6 +6,13 @@ const char pg_locks_no_timeout[] =
 
 const char pg_locks_acquire[] = "select from pg_roles, pg_auth_members, pg_database limit 0";
 
+/* pg_repack polls pg_locks until the transactions that were open at its start have finished, so the server does not
+ * list it as a waiter. Any user can choose that application_name, and could then try to fill the lock table between two
+ * transactions. The name therefore counts only for an administrator, and only while the lock table has free space. */
 const char pg_locks_find_waiter[] =
     "select pid from pg_locks where not granted and (database = 0 or locktype = 'virtualxid')"
-    " and pg_backend_pid() = any(pg_blocking_pids(pid)) limit 1";
+    " and pg_backend_pid() = any(pg_blocking_pids(pid)) union all"
+    " select a.pid from pg_stat_activity a join pg_roles r on r.oid = a.usesysid"
+    " where a.application_name = 'pg_repack' and a.datname = current_database() and (r.rolsuper or r.rolcreaterole)"
+    " and a.query ~ 'virtualxid|^<insufficient privilege>$' and (select count(*) from pg_locks where not fastpath) <"
+    " current_setting('max_locks_per_transaction')::bigint * current_setting('max_connections')::bigint / 2 limit 1";

@@ -11,7 +11,8 @@ extern const char pg_locks_no_timeout[];
 extern const char pg_locks_acquire[];
 /* Returns a row if another session waits for the transaction. VACUUM FULL and REINDEX need exclusive locks on these
  * catalogs, and logins would queue behind them. CREATE INDEX CONCURRENTLY waits for every transaction that it has seen
- * running a statement. Run this every PG_LOCKS_YIELD_MS, and start a new transaction if it returns a row. */
+ * running a statement, and pg_repack for every transaction. Run this every PG_LOCKS_YIELD_MS, after
+ * pg_stat_clear_snapshot(), and start a new transaction if it returns a row. */
 extern const char pg_locks_find_waiter[];
 #define PG_LOCKS_YIELD_MS 1000
 
