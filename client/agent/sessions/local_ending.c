@@ -336,9 +336,7 @@ void local_session_leave_running(struct local_session *session)
     }
 }
 
-/* Returns true if the session is nested in a session that is still terminating. That session may have killed this
- * session's client, but it has adopted the client's orphans, and finish_session then covers both sessions. */
-static bool is_outer_session_ending(const struct local_session *session)
+bool local_session_is_within_ending(const struct local_session *session)
 {
     const struct local_session *outer;
     TAILQ_FOREACH (outer, &session->owner->all, entry)
@@ -363,7 +361,7 @@ static void check_processes(struct local_session *session, int64_t now_us)
     if (!has_cgroup(session) && !session->closed)
         step_reaper(session, now_us);
     if (session->n_targets > 0 || session->has_more || !session->client_left ||
-        (session->unseen && is_outer_session_ending(session)))
+        (session->unseen && local_session_is_within_ending(session)))
         return;
     if (session->unseen)
         abandon_session(session);

@@ -354,7 +354,7 @@ static void begin_ending(struct local_session *session, int64_t now_us)
         return;
     }
     session->ending_us = now_us;
-    if (session->record.left) {
+    if (session->record.left && !local_session_is_within_ending(session)) {
         local_session_leave_running(session);
     } else if (!session->record.end_processes) {
         local_session_leave(session, "not terminated, because the PAM service sets terminate_sessions=no");

@@ -164,6 +164,9 @@ void local_session_leave(struct local_session *session, const char *failure);
 /* Like local_session_leave, for processes that remained after the session was closed. If none of these processes is
  * visible yet, a later step retries. */
 void local_session_leave_running(struct local_session *session);
+/* Returns true if the session has no cgroup, and is nested in a session that is terminating. The outer session may have
+ * terminated this session's client, but it has adopted the client's orphans, so its verification covers both. */
+bool local_session_is_within_ending(const struct local_session *session);
 /* Returns true if the login user's service manager runs a process that it started after the login. */
 bool local_session_has_services(struct local_session *session);
 /* Marks the session's processes, including its client. */

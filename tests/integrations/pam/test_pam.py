@@ -1085,17 +1085,27 @@ time.sleep(1000)
             self.assertEqual(self.revoke(inner_grant).failed, 0)
 
     def test_a_nested_session_that_is_revoked_during_the_termination_of_its_outer_session_is_verified(self):
-        """Without cgroups, the outer termination kills the inner sudo, and the outer sudo adopts its orphans. The same
-        order can occur within one revocation, because the guard reports the sessions one by one."""
+        """Without cgroups, the outer termination makes the inner client exit, and the outer sudo adopts its orphans.
+        The same order can occur within one revocation, because the guard reports the sessions one by one."""
+        code = """
+import signal, subprocess
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGHUP, signal.SIGTERM])  # The orphan inherits the mask.
+print(os.getpid(), subprocess.Popen(["sleep", "1000"], stdout=subprocess.DEVNULL).pid, flush=True)
+signal.sigwait([signal.SIGTERM])
+if {closes}:
+    s.send(json.dumps(dict(op="session_end", session=answer["session"], left=True)).encode())
+    s.recv(4096)
+"""
+        sudo = "setpriv", "--reuid", USER, "--clear-groups", "sudo", "-n"
         with self.agent_of(*WITHOUT_CGROUPS):
-            outer, inner = self.grant(USER, "host/web1", "sudo"), self.grant("daemon", "host/counted", "sudo")
-            command = "sudo", "-n", "-u", "daemon", "sudo", "-n", "sh", "-c"
-            session = Session(self, "nested", *command, user=USER, group="nogroup", extra_groups=[], cwd="/")
-            shell = session.pids()[0]
-            inner_sudo = pathlib.Path(f"/proc/{shell}/stat").read_text().rpartition(")")[2].split()[1]
-            self.cluster.grants("oncall", "Revoke", grant_id=outer.id, reason="no longer needed", wait=RECEIVED_WAIT)
-            eventually("the inner sudo has exited", lambda: not is_alive(inner_sudo))
-            self.assertEqual((self.revoke(inner).failed, session.alive()), (0, []))
+            for closes in False, True:
+                with self.subTest(closes=closes):
+                    outer, inner = self.grant(USER, "host/web1", "sudo"), self.grant("dev1", "host/nested", "login")
+                    process = self.client("dev1", "host/nested", f"exec({code.format(closes=closes)!r})", sudo)
+                    client, orphan = process.stdout.readline().split()
+                    self.cluster.grants("oncall", "Revoke", grant_id=outer.id, reason="done", wait=RECEIVED_WAIT)
+                    eventually("the inner client has exited", lambda: not is_alive(client))
+                    self.assertEqual((self.revoke(inner).failed, is_alive(orphan)), (0, False))
 
     @with_bystander
     def test_a_shared_tmux_server_belongs_to_the_session_that_started_it(self):
