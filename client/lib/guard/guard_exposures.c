@@ -4,6 +4,8 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
+#include "client/lib/guard/limits.h"
+#include "proto/grant/grant.h"
 #include "proto/model.h"
 
 /* Number of recent entries that are searched for a duplicate when a session is closed without a verified termination. A
@@ -18,8 +20,20 @@ void guard_exposures_init(struct guard_exposures *exposures)
     guard_exposures_reset(exposures);
 }
 
+/* Prevents further sessions from joining an aggregate. Does nothing for other entries. */
+static void seal_aggregate(struct guard_exposures *exposures, struct unverified_entry *entry)
+{
+    if (entry->key.len == 0)
+        return;
+    HASH_DEL(exposures->aggregates, entry);
+    buf_free(&entry->key);
+    entry->key = (struct buf){0};
+}
+
 static void free_entry(struct guard_exposures *exposures, struct unverified_entry *entry)
 {
+    seal_aggregate(exposures, entry);
+    exposures->n_bytes -= entry->encoded.len;
     TAILQ_REMOVE(&exposures->entries, entry, in_set);
     buf_free(&entry->encoded);
     free(entry);
@@ -76,29 +90,103 @@ static bool is_duplicate(const struct guard_exposures *exposures, const struct u
     return false;
 }
 
+static void encode_session(struct buf *out, const struct unverified_session *session)
+{
+    struct wire_writer writer = wire_writer(out);
+    buf_clear(out);
+    unverified_session_put(&writer, FIELD_EXPOSURE_REPORT_SESSIONS, session);
+    CHECK(!writer.failed);
+}
+
+static struct unverified_entry *add_entry(struct guard_exposures *exposures, uint64_t after_revision)
+{
+    struct unverified_entry *entry = mem_calloc(1, sizeof *entry);
+    buf_init(&entry->encoded, LIMIT_EXPOSURE_REPORT_BYTES);
+    TAILQ_INSERT_TAIL(&exposures->entries, entry, in_set);
+    exposures->after_revision = min_u64(exposures->after_revision, after_revision);
+    return entry;
+}
+
 struct unverified_entry *guard_exposures_put(struct guard_exposures *exposures, struct unverified_entry *entry,
                                              const struct unverified_session *session, uint64_t after_revision)
 {
     if (entry == NULL && session->abandoned && is_duplicate(exposures, session))
         return NULL;
-    if (entry == NULL) {
-        entry = mem_calloc(1, sizeof *entry);
-        buf_init(&entry->encoded, LIMIT_EXPOSURE_REPORT_BYTES);
-        TAILQ_INSERT_TAIL(&exposures->entries, entry, in_set);
-        exposures->after_revision = min_u64(exposures->after_revision, after_revision);
-    }
-    struct wire_writer writer = wire_writer(&entry->encoded);
-    buf_clear(&entry->encoded);
-    unverified_session_put(&writer, FIELD_EXPOSURE_REPORT_SESSIONS, session);
-    CHECK(!writer.failed);
+    if (entry == NULL)
+        entry = add_entry(exposures, after_revision);
+    CHECK(entry->n_members == 0);
+    exposures->n_bytes -= entry->encoded.len;
+    encode_session(&entry->encoded, session);
+    exposures->n_bytes += entry->encoded.len;
     entry->is_abandoned = session->abandoned;
     entry->is_in_flight = false;
     exposures->version++;
     return session->abandoned ? NULL : entry;
 }
 
+bool guard_exposures_must_aggregate(const struct guard_exposures *exposures)
+{
+    return exposures->n_bytes >= LIMIT_GUARD_INDIVIDUAL_EXPOSURE_BYTES;
+}
+
+/* Initializes `key` with the fields that all members of an aggregate share, which are all fields except the resource
+ * that the cluster compares with a revocation or lock. Returns the newest aggregate with that key, or NULL. */
+static struct unverified_entry *find_aggregate(const struct guard_exposures *exposures,
+                                               const struct unverified_session *session, struct buf *key)
+{
+    struct unverified_entry *entry;
+    buf_init(key, LIMIT_EXPOSURE_REPORT_BYTES);
+    encode_session(key, &(struct unverified_session){.grants = session->grants,
+                                                     .subject = session->subject,
+                                                     .presenter = session->presenter,
+                                                     .requester = session->requester,
+                                                     .login_key = session->login_key,
+                                                     .token_login_key = session->token_login_key,
+                                                     .abandoned = session->abandoned});
+    CHECK(key->len > 0);
+    HASH_FIND(hh, exposures->aggregates, key->data, key->len, entry);
+    return entry;
+}
+
+struct unverified_entry *guard_exposures_put_aggregate(struct guard_exposures *exposures,
+                                                       const struct unverified_session *aggregate,
+                                                       int64_t last_ending_us, uint64_t after_revision)
+{
+    struct unverified_entry *entry = add_entry(exposures, after_revision);
+    struct unverified_entry *older = find_aggregate(exposures, aggregate, &entry->key);
+    if (older != NULL)
+        seal_aggregate(exposures, older);
+    HASH_ADD_KEYPTR(hh, exposures->aggregates, entry->key.data, entry->key.len, entry);
+    struct unverified_entry *result = guard_exposures_put(exposures, entry, aggregate, after_revision);
+    entry->n_members = 1;
+    entry->last_ending_us = last_ending_us;
+    return result;
+}
+
+bool guard_exposures_join(struct guard_exposures *exposures, const struct unverified_session *session,
+                          int64_t ending_us, struct unverified_entry **entry)
+{
+    struct buf key;
+    struct unverified_session aggregate;
+    struct unverified_entry *found = find_aggregate(exposures, session, &key);
+    buf_free(&key);
+    if (found == NULL || ending_us > found->last_ending_us)
+        return false;
+    struct slice encoded = buf_slice(&found->encoded);
+    CHECK(unverified_session_next(&encoded, &aggregate));
+    if (aggregate.resource.len > 0 && !resource_covers(aggregate.resource, session->resource))
+        return false;
+    found->n_members++;
+    *entry = session->abandoned ? NULL : found;
+    return true;
+}
+
 void guard_exposures_remove(struct guard_exposures *exposures, struct unverified_entry *entry)
 {
+    if (entry->n_members > 1) {
+        entry->n_members--;
+        return;
+    }
     free_entry(exposures, entry);
     exposures->version++;
 }

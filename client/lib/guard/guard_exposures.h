@@ -1,12 +1,17 @@
 /* The set of unverified sessions that a guard reports to the cluster, and the evidence that it sends with the set
  * (docs/design/exposures.md, rules E1, E2 and E4). Pure: no I/O and no clock. Use it under the guard's lock.
  *
- * A revision is *settled* when every session that was closing at its arrival is terminated or in the set. */
+ * A revision is *settled* when every session that was closing at its arrival is terminated or in the set.
+ *
+ * An *aggregate* is one entry for several sessions with the same grants and credentials (E6). The cluster treats it as
+ * a session with an ID of its own. It never changes, and admits only sessions that were closing when it was created,
+ * because an operator may have attested it since. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_EXPOSURES_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_EXPOSURES_H
 
 #include <sys/queue.h>
 
+#include "base/hash_table.h"
 #include "proto/command/exposure.h"
 
 struct unverified_entry {
@@ -16,12 +21,19 @@ struct unverified_entry {
      * has committed a report with it. */
     bool is_abandoned;
     bool is_in_flight; /* The report in flight contains this version of the entry. */
+    /* The remaining members are used only by an aggregate. */
+    uint32_t n_members;     /* The number of sessions that have joined and are not yet removed. */
+    int64_t last_ending_us; /* A session can join only if its termination started by this time. */
+    struct buf key;         /* The key in `aggregates`. It is empty once a newer aggregate has the same key. */
+    UT_hash_handle hh;
 };
 
 enum guard_scan_phase { SCAN_IDLE, SCAN_RUNNING, SCAN_COMPLETE };
 
 struct guard_exposures {
     TAILQ_HEAD(unverified_entries, unverified_entry) entries; /* Oldest first. */
+    size_t n_bytes;                                           /* The encoded size of all entries. */
+    struct unverified_entry *aggregates;                      /* A hash table of the newest aggregate for each key. */
     uint64_t version;
     /* The report that awaits its result, and the last committed report, both without `sessions`. A version of 0 means
      * that there is no such report. */
@@ -56,7 +68,18 @@ void guard_exposures_reset(struct guard_exposures *exposures);
  * ExposureReport.after_revision for this session. */
 struct unverified_entry *guard_exposures_put(struct guard_exposures *exposures, struct unverified_entry *entry,
                                              const struct unverified_session *session, uint64_t after_revision);
-/* Removes and frees the entry of a session whose termination is verified. */
+/* Returns true if the set is so large that further sessions must be aggregated where possible. */
+bool guard_exposures_must_aggregate(const struct guard_exposures *exposures);
+/* Adds an aggregate with one member, and returns it as guard_exposures_put does. `aggregate` and `after_revision` must
+ * cover every session with the same grants and credentials that may join, which started closing by `last_ending_us`. */
+struct unverified_entry *guard_exposures_put_aggregate(struct guard_exposures *exposures,
+                                                       const struct unverified_session *aggregate,
+                                                       int64_t last_ending_us, uint64_t after_revision);
+/* Adds a session that started closing at `ending_us` to an existing aggregate, which needs no new report. Returns false
+ * if no aggregate covers the session. Otherwise sets `*entry` to the result that guard_exposures_put would have. */
+bool guard_exposures_join(struct guard_exposures *exposures, const struct unverified_session *session,
+                          int64_t ending_us, struct unverified_entry **entry);
+/* Removes a session from the set, and frees its entry unless that is an aggregate with further members. */
 void guard_exposures_remove(struct guard_exposures *exposures, struct unverified_entry *entry);
 /* Adds the grants of all remaining sessions to the next reports. `grants` is encoded, and is copied. */
 void guard_exposures_list_grants(struct guard_exposures *exposures, struct slice grants);

@@ -2,6 +2,7 @@
 #include "client/lib/guard/guard_sessions.h"
 
 #include <openssl/rand.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -174,6 +175,103 @@ static uint64_t find_after_revision(const struct lapse_guard_session *session)
     return max_u64(session->settled, 1);
 }
 
+/* Returns a pattern in `buf` for the deepest subtree that contains `resource` and is named by at most `len` of its
+ * bytes. `resource` must be longer than `len`, and may be stored in `buf`. */
+static struct slice find_subtree(struct slice resource, size_t len, char buf[LIMIT_RESOURCE])
+{
+    while (len > 0 && (len >= LIMIT_RESOURCE || resource.data[len - 1] != '/'))
+        len--;
+    memmove(buf, resource.data, len);
+    buf[len] = '*';
+    return slice_of(buf, len + 1);
+}
+
+/* Returns the resource to report for a session, which may be stored in `buf`. An empty result means any resource. */
+static struct slice get_reported_resource(const struct lapse_guard_session *session, char buf[LIMIT_RESOURCE])
+{
+    const struct slice resource = session->query.resource;
+    /* The resource of an identity-only query was never validated. Omit an invalid resource, so that the cluster does
+     * not reject the report. */
+    if (!lapse_is_ok(printable_validate(resource, LIMIT_PATH, "resource", NULL)))
+        return (struct slice){0};
+    /* The user chooses the path, and a few long paths would fill a report. */
+    return resource.len > LIMIT_RESOURCE ? find_subtree(resource, LIMIT_RESOURCE, buf) : resource;
+}
+
+/* Returns a resource that covers two results of get_reported_resource. The result and `a` may be stored in `buf`. */
+static struct slice merge_resources(struct slice a, struct slice b, char buf[LIMIT_RESOURCE])
+{
+    size_t len = 0;
+    if (a.len == 0 || b.len == 0)
+        return (struct slice){0};
+    if (resource_covers(a, b))
+        return a;
+    while (len + 1 < a.len && len + 1 < b.len && a.data[len] == b.data[len])
+        len++;
+    return find_subtree(a, len, buf);
+}
+
+/* Returns true if the two queries have the same values in all fields to which a subject lock or a logout applies. */
+static bool has_same_credentials(const struct grant_query *a, const struct grant_query *b)
+{
+    return slice_equal(a->subject, b->subject) && slice_equal(a->key, b->key) &&
+           slice_equal(a->spiffe_id, b->spiffe_id) && slice_equal(a->requester, b->requester) &&
+           slice_equal(a->token_login_key, b->token_login_key);
+}
+
+/* Adds a session that has no entry to the set, as an aggregate that the grant's other closing sessions can join. A
+ * session without such others gets its own entry. Returns the result of guard_exposures_put. */
+static struct unverified_entry *aggregate_session(struct guard_sessions *sessions,
+                                                  const struct lapse_guard_session *session,
+                                                  const struct unverified_session *unverified)
+{
+    char resource[LIMIT_RESOURCE], other_resource[LIMIT_RESOURCE], description[2 * LIMIT_SESSION_DESCRIPTION];
+    struct unverified_session aggregate = *unverified;
+    uint64_t after_revision = find_after_revision(session);
+    int64_t last_ending_us = session->ending_us;
+    const struct lapse_guard_session *other;
+    uint32_t n = 1;
+    TAILQ_FOREACH (other, &session->group->sessions, in_group) {
+        const bool may_join = session->is_abandoned ? other->phase != SESSION_OPEN : other->phase == SESSION_ENDING;
+        if (other == session || !may_join || !has_same_credentials(&other->query, &session->query))
+            continue;
+        n++;
+        aggregate.resource =
+            merge_resources(aggregate.resource, get_reported_resource(other, other_resource), resource);
+        aggregate.since_ms = min_i64(aggregate.since_ms, other->ending_ms);
+        after_revision = min_u64(after_revision, find_after_revision(other));
+        last_ending_us = max_i64(last_ending_us, other->ending_us);
+    }
+    if (n == 1)
+        return guard_exposures_put(&sessions->exposures, NULL, unverified, after_revision);
+    CHECK(RAND_bytes(aggregate.id.bytes, sizeof aggregate.id.bytes) == 1);
+    (void)snprintf(description, sizeof description, "up to %u sessions%s%s", n,
+                   session->description[0] == '\0' ? "" : ", such as ", session->description);
+    aggregate.description = session_text(description, LIMIT_SESSION_DESCRIPTION, false);
+    return guard_exposures_put_aggregate(&sessions->exposures, &aggregate, last_ending_us, after_revision);
+}
+
+/* Records `unverified`, the current description of the session, in the set. */
+static void put_unverified(struct guard_sessions *sessions, struct lapse_guard_session *session,
+                           const struct unverified_session *unverified)
+{
+    struct guard_exposures *exposures = &sessions->exposures;
+    if (session->unverified != NULL && session->unverified->n_members > 0) {
+        if (!session->is_abandoned)
+            return;
+        /* The aggregate is resolved when its last member has left, so it cannot represent an abandoned session. */
+        guard_exposures_remove(exposures, session->unverified);
+        session->unverified = NULL;
+    }
+    const bool may_share = session->unverified == NULL && unverified->grants.len > 0;
+    if (may_share && guard_exposures_join(exposures, unverified, session->ending_us, &session->unverified))
+        return;
+    session->unverified =
+        may_share && guard_exposures_must_aggregate(exposures)
+            ? aggregate_session(sessions, session, unverified)
+            : guard_exposures_put(exposures, session->unverified, unverified, find_after_revision(session));
+}
+
 /* Adds a session that is not OPEN to the set of unverified sessions, or updates its entry there. */
 static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_session *session)
 {
@@ -192,14 +290,12 @@ static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_
     for (uint32_t n = 2; link != NULL && n < LIMIT_EXPOSURE_SESSION_GRANTS; n++, link = SLIST_NEXT(link, in_session))
         exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){link->group->grant});
     const struct grant_query *query = &session->query;
-    /* The resource of an identity-only query was never validated. Omit an invalid resource, so that the cluster does
-     * not reject the report. */
-    const bool has_resource = lapse_is_ok(printable_validate(query->resource, LIMIT_PATH, "resource", NULL));
+    char resource[LIMIT_RESOURCE];
     struct unverified_session unverified = {
         /* If the session has more grants than the report can list, send an empty list, which means "unknown". */
         .grants = link == NULL ? buf_slice(&grants) : (struct slice){0},
         .subject = query->subject,
-        .resource = has_resource ? query->resource : (struct slice){0},
+        .resource = get_reported_resource(session, resource),
         .presenter = query->spiffe_id,
         .requester = query->requester,
         .login_key = query->key.len == LOGIN_KEY_BYTES ? query->key : (struct slice){0},
@@ -210,8 +306,7 @@ static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_
         .abandoned = session->is_abandoned,
     };
     memcpy(unverified.id.bytes, session->id, sizeof session->id);
-    session->unverified =
-        guard_exposures_put(&sessions->exposures, session->unverified, &unverified, find_after_revision(session));
+    put_unverified(sessions, session, &unverified);
     buf_free(&grants);
 }
 
@@ -482,9 +577,7 @@ static bool is_represented(struct lapse_guard_session *session)
     uint32_t n = 0;
     TAILQ_FOREACH (other, &session->group->sessions, in_group) {
         const struct grant_query *query = &other->query;
-        if (other == session || !other->is_abandoned || !slice_equal(query->key, own->key) ||
-            !slice_equal(query->spiffe_id, own->spiffe_id) || !slice_equal(query->requester, own->requester) ||
-            !slice_equal(query->token_login_key, own->token_login_key))
+        if (other == session || !other->is_abandoned || !has_same_credentials(query, own))
             continue;
         /* A session may have no resource, which resource_covers() never matches. */
         const bool is_covered = slice_equal(query->resource, own->resource) ||

@@ -7,6 +7,9 @@
 /* Maximum number of resources for which a guard separately records, under one active grant, sessions whose termination
  * the application cannot verify (abandoned sessions). One additional record covers all further resources. */
 #define LIMIT_GUARD_ABANDONED_PER_GRANT 16u
+/* Encoded size of a guard's unverified sessions from which further sessions are aggregated by grant. It is a quarter of
+ * LIMIT_EXPOSURE_REPORT_BYTES, so that the sessions of one grant cannot fill a report. */
+#define LIMIT_GUARD_INDIVIDUAL_EXPOSURE_BYTES (4u * 1024)
 /* Maximum number of session reports that a guard has sent and for which the node has not returned a result. It is below
  * LIMIT_POINT_WRITES_WAITING, the number that a node queues. */
 #define LIMIT_GUARD_REPORTS_IN_FLIGHT 256u

@@ -3,16 +3,22 @@
 When access ends, the agent notifies the program on its stream. The program closes the connection and confirms, and the
 revocation waits for that. If a program does not respond, its connections are treated as still open."""
 
+import http.client
+import json
 import unittest
 
 import pytest
 
 from tests.e2e.agent.programs import Programs, ProgramsCase
-from tests.support.harness import ROOT, eventually
+from tests.support import harness
+from tests.support.agent import Agent
+from tests.support.harness import ROOT, Cluster, eventually, principal
+from tests.support.proxies import fetch
 
 pytestmark = pytest.mark.no_sanitizer
 
 EXAMPLES = ROOT / "docs/examples"
+EXIT_FAILED = 5
 
 
 @pytest.mark.quick
@@ -34,6 +40,46 @@ class Python(Programs, unittest.TestCase):
 
 class Node(Programs, unittest.TestCase):
     command = ["node", ROOT / "client/nodejs/examples/tcp-proxy.js"]
+
+
+class Unconfirmed(unittest.TestCase):
+    """The test is the program, and confirms only what it chooses."""
+
+    def start_run(self, agent):
+        """Opens the event stream, and returns the run's ID."""
+        connection = http.client.HTTPConnection("127.0.0.1", agent.port, harness.WAIT_TIMEOUT_S)
+        self.addCleanup(connection.close)
+        connection.request("GET", "/v1/connections?program=reports")
+        self.stream = connection.getresponse()
+        return json.loads(next(line for line in self.stream if line.startswith(b"data:"))[5:])["program"]
+
+    def test_G11_many_unconfirmed_connections_of_one_user_do_not_fail_the_revocation_of_another(self):
+        cluster = self.enterContext(Cluster(nodes=1, settings=harness.LONG_LEASES))
+        settings = "lease-ms = 60000\ntermination = sessions"
+        agent = Agent(cluster, "web", cluster.nodes, stores_state=True, point=settings).start()
+        self.addCleanup(agent.stop)
+        other = cluster.request_active(resource="db/prod/*", subject=principal("dev2"))
+        grant = cluster.request_active(resource="db/prod/*")
+        agent.wait_for("NO_GRANT", resource="db/test/x", revision=grant.revision)
+        run, names = self.start_run(agent), [f"c{number}" for number in range(300)]
+        for name in names:
+            self.assertEqual(agent.verdict(f"db/prod/{name}", program=run, connection=name), "ALLOWS")
+
+        def confirm(ended):
+            message = json.dumps({"program": run, "ended": ended})
+            status, _, body = fetch(
+                agent.port, "/v1/connections", {"Content-Type": "application/json"}, "POST", message
+            )
+            self.assertEqual(status, 200, body)
+
+        cluster.lapse("oncall", "revoke", grant.id, "--reason", "done", "--timeout", "120s", code=EXIT_FAILED)
+        cluster.lapse("oncall", "revoke", other.id, "--reason", "done", "--wait")
+        confirm(names[:-1])
+        eventually("only the aggregate remains", lambda: len(cluster.exposures("web")) == 1)
+        lock = "lock", "resource", f"db/prod/{names[-1]}", "--reason", "leak", "--timeout", "120s"
+        cluster.lapse("operator", *lock, code=EXIT_FAILED)
+        confirm(names[-1:])
+        eventually("the aggregate is resolved", lambda: not cluster.exposures("web"))
 
 
 class Outage(ProgramsCase, unittest.TestCase):

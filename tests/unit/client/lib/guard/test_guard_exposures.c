@@ -64,6 +64,23 @@ static struct lapse_guard_session *enter_table(struct fixture *f, uint32_t numbe
     return enter_at(f, resource);
 }
 
+/* Starts a session of grant 1 with its own presenter, so that it cannot be aggregated with another session. */
+static struct lapse_guard_session *enter_as(struct fixture *f, uint32_t number)
+{
+    char presenter[48];
+    struct lapse_guard_decision decision;
+    struct lapse_guard_session *session;
+    (void)snprintf(presenter, sizeof presenter, "spiffe://example.org/client%u", number);
+    const struct lapse_guard_session_options options = {.query = {.subject = "user:dev1@example.com",
+                                                                  .resource = "db/prod/orders",
+                                                                  .action = "read",
+                                                                  .spiffe_id = presenter},
+                                                        .data = &f->seen};
+    expect(lapse_is_ok(lapse_guard_session_begin(f->guard, &options, &decision, &session, NULL)));
+    expect_not_null(session, "%s", decision.verdict);
+    return session;
+}
+
 static const uint8_t token[32] = {1};
 
 static void add_token_grant(struct fixture *f)
@@ -253,8 +270,8 @@ Test(guard_exposures, G8_a_set_that_is_too_large_is_truncated_until_it_fits)
     struct fixture f;
     struct lapse_guard_session *sessions[SESSIONS];
     begin_point(&f, 50);
-    for (size_t i = 0; i < SESSIONS; i++)
-        sessions[i] = start_session(&f);
+    for (uint32_t i = 0; i < SESSIONS; i++)
+        sessions[i] = enter_as(&f, i);
     wait_confirmed(&f, revoke_grant(&f, 1));
     expect(f.edge->messages.report.truncated);
     for (size_t i = 1; i < SESSIONS; i++)
@@ -274,6 +291,131 @@ Test(guard_exposures, G5_a_session_with_a_malformed_resource_does_not_invalidate
     wait_confirmed(&f, revoke_grant(&f, 2));
     expect_str_eq(f.edge->messages.report.grant, fake_edge_id(2));
     expect_str_eq(f.edge->messages.report.resource, "");
+    end(&f);
+}
+
+/* ---- Aggregates (E6) */
+
+enum { MANY = 300 };
+
+/* Starts MANY sessions of grant 2, each with its own resource below db/test/DIRECTORY. */
+static void enter_directory(struct fixture *f, const char *directory, struct lapse_guard_session *sessions[MANY])
+{
+    char resource[LIMIT_PATH];
+    for (uint32_t i = 0; i < MANY; i++) {
+        (void)snprintf(resource, sizeof resource, "db/test/%s/t%u", directory, i);
+        sessions[i] = enter_at(f, resource);
+    }
+}
+
+/* Reports a failure for each session, and returns the committed report that accounts for `revision`. */
+static struct fake_report fail_sessions(struct fixture *f, struct lapse_guard_session *sessions[MANY],
+                                        uint64_t revision)
+{
+    WAIT_FOR(f->edge, f->edge->messages.received >= revision);
+    for (uint32_t i = 0; i < MANY; i++)
+        lapse_guard_session_failed(sessions[i], "timeout");
+    wait_confirmed(f, revision);
+    return wait_until_synchronized(f).report;
+}
+
+Test(guard_exposures, G5_many_sessions_of_one_grant_share_an_entry_until_the_last_is_terminated)
+{
+    struct fixture f;
+    struct lapse_guard_session *sessions[MANY];
+    begin_point(&f, 60000);
+    add_grant(&f);
+    enter_directory(&f, "a", sessions);
+    (void)enter_at(&f, "db/test/b/still-allowed");
+    const struct fake_report report = fail_sessions(&f, sessions, fake_edge_lock(f.edge, LOCK_RESOURCE, "db/test/a/*"));
+    expect(!report.truncated && report.n_sessions < MANY / 4);
+    expect_str_eq(report.grant, fake_edge_id(2));
+    expect_str_eq(report.resource, "db/test/a/*");
+    char description[64];
+    (void)snprintf(description, sizeof description, "up to %u sessions, such as sshd pts/3",
+                   MANY - report.n_sessions + 1);
+    expect_str_eq(report.description, description);
+    for (uint32_t i = 0; i < MANY - 1; i++)
+        lapse_guard_session_close(sessions[i], NULL);
+    WAIT_FOR(f.edge, f.edge->messages.report.n_sessions == 1);
+    expect_str_eq(wait_until_synchronized(&f).report.resource, "db/test/a/*");
+    lapse_guard_session_close(sessions[MANY - 1], NULL);
+    WAIT_FOR(f.edge, f.edge->messages.report.n_sessions == 0);
+    end(&f);
+}
+
+/* An operator may have attested the first aggregate, and the cluster would then ignore its further members. */
+Test(guard_exposures, G5_a_session_that_loses_access_later_does_not_join_an_earlier_aggregate)
+{
+    struct fixture f;
+    struct lapse_guard_session *sessions[MANY];
+    begin_point(&f, 60000);
+    add_grant(&f);
+    enter_directory(&f, "a/b", sessions);
+    struct lapse_guard_session *first = enter_at(&f, "db/test/a/first"), *later = enter_at(&f, "db/test/a/later");
+    (void)fake_edge_lock(f.edge, LOCK_RESOURCE, "db/test/a/first");
+    const uint64_t locked = fake_edge_lock(f.edge, LOCK_RESOURCE, "db/test/a/b/*");
+    WAIT_FOR(f.edge, f.edge->messages.received >= locked);
+    for (uint32_t i = 0; i < MANY; i++)
+        lapse_guard_session_failed(sessions[i], "timeout");
+    lapse_guard_session_failed(first, "timeout");
+    wait_confirmed(&f, locked);
+    const struct fake_report before = wait_until_synchronized(&f).report;
+    expect_str_eq(before.resource, "db/test/a/*");
+    const uint64_t revoked = revoke_grant(&f, 2);
+    lapse_guard_session_failed(later, "timeout");
+    wait_confirmed(&f, revoked);
+    const struct fake_report after = wait_until_synchronized(&f).report;
+    expect_eq(after.n_sessions, before.n_sessions + 1);
+    expect_str_eq(after.resource, "db/test/a/later");
+    end(&f);
+}
+
+Test(guard_exposures, G5_an_abandoned_member_of_an_aggregate_is_reported_as_abandoned)
+{
+    struct fixture f;
+    struct lapse_guard_session *sessions[MANY];
+    begin_point(&f, 60000);
+    add_grant(&f);
+    enter_directory(&f, "a", sessions);
+    (void)fail_sessions(&f, sessions, revoke_grant(&f, 2));
+    lapse_guard_session_close(sessions[MANY - 1], &failed);
+    WAIT_FOR(f.edge, f.edge->messages.n_abandoned == 1);
+    end(&f);
+}
+
+Test(guard_exposures, G8_abandoned_sessions_of_one_grant_do_not_fill_a_report)
+{
+    struct fixture f;
+    struct lapse_guard_session *sessions[MANY];
+    begin_point(&f, 60000);
+    add_grant(&f);
+    enter_directory(&f, "a", sessions);
+    SET(f.edge, holds_reports, true);
+    const uint64_t revision = revoke_grant(&f, 2);
+    lapse_guard_session_close(sessions[0], &failed);
+    WAIT_FOR(f.edge, f.edge->messages.n_abandoned == 1);
+    for (uint32_t i = 1; i < MANY; i++)
+        lapse_guard_session_close(sessions[i], &failed);
+    SET(f.edge, holds_reports, false);
+    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK);
+    wait_confirmed(&f, revision);
+    const struct fake_messages messages = wait_until_synchronized(&f);
+    expect(!messages.report.truncated && messages.n_abandoned < MANY / 4);
+    expect_str_eq(messages.report.resource, "db/test/a/*");
+    end(&f);
+}
+
+Test(guard_exposures, G8_a_long_path_is_reported_as_a_subtree)
+{
+    struct fixture f;
+    char resource[LIMIT_PATH];
+    begin_point(&f, 50);
+    add_grant(&f);
+    (void)snprintf(resource, sizeof resource, "db/test/a/%01000d/b", 0);
+    (void)enter_at(&f, resource);
+    wait_confirmed(&f, revoke_grant(&f, 2));
+    expect_str_eq(f.edge->messages.report.resource, "db/test/a/*");
     end(&f);
 }
 
@@ -347,12 +489,11 @@ Test(guard_exposures, G5_abandoned_sessions_beyond_one_report_follow_in_later_re
     enum { SESSIONS = 400 };
     struct fixture f;
     begin_point(&f, 60000);
-    add_grant(&f);
     SET(&f.seen, failure, failed.failure);
     SET(&f.seen, ends_at_once, true);
     for (uint32_t i = 0; i < SESSIONS; i++)
-        (void)enter_table(&f, i);
-    wait_confirmed(&f, revoke_grant(&f, 2));
+        (void)enter_as(&f, i);
+    wait_confirmed(&f, revoke_grant(&f, 1));
     WAIT_FOR(f.edge, !f.edge->messages.report.truncated);
     expect_gt(f.edge->messages.n_reports, 2);
     expect_eq(f.edge->messages.n_abandoned, SESSIONS);
