@@ -13,6 +13,7 @@
 
 #include "base/check.h"
 #include "base/log_queue.h"
+#include "client/agent/connections/stop_proof.h"
 #include "client/agent/http/ext_authz.h"
 #include "client/agent/http/http.h"
 #include "client/agent/limits.h"
@@ -42,6 +43,10 @@ struct agent {
     char directory[AGENT_PATH_SIZE + sizeof "/connections"];
     /* The lock on `directory`, or -1. An agent that closes connections holds the lock until its process exits. */
     int directory_lock;
+    /* The network namespace and the ports, which are a part of the location of connections. */
+    char ports_detail[sizeof "net:18446744073709551615" + LIMIT_AGENT_PORTS * sizeof ",65535"];
+    /* No connection that this agent or a predecessor has admitted is open. It is valid at the start and at the exit. */
+    bool are_connections_closed;
     bool stopping;
     bool helper_died; /* The agent can no longer close connections, although it registered as able to. */
 };
@@ -73,8 +78,8 @@ static void start_scan(struct agent *agent)
     } else if (agent->local != NULL) {
         agent_local_scan(agent->local);
     } else {
-        /* Every earlier connection on the ports is closed. No other instance at this location has admitted one
-         * since, because this process has held `directory_lock` throughout. */
+        /* This agent or its predecessor has closed every connection that an earlier instance admitted. No other
+         * instance at this location has admitted one since, because this process has held `directory_lock`. */
         lapse_guard_scan_complete(agent->point.guard);
     }
 }
@@ -167,7 +172,7 @@ static void name_directory(struct agent *agent, const char *kind)
 static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCATION_SIZE], struct lapse_error *error)
 {
     const struct helper_ports *ports = &agent->config->connections.ports;
-    char detail[sizeof "net:18446744073709551615" + LIMIT_AGENT_PORTS * sizeof ",65535"];
+    char *detail = agent->ports_detail;
     if (agent->config->point.state_directory[0] == '\0') {
         log_warn("point.state-directory is not set, so after a restart the agent cannot verify that its earlier "
                  "connections are closed");
@@ -180,9 +185,10 @@ static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCA
         return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot lock %s: %s", agent->directory,
                           errno == EWOULDBLOCK ? "another agent is using it. Stop that agent, or use another directory"
                                                : strerror(errno));
-    (void)snprintf(detail, sizeof detail, "net:%" PRIu64, point_namespace("net"));
+    (void)snprintf(detail, sizeof agent->ports_detail, "net:%" PRIu64, point_namespace("net"));
     for (uint32_t i = 0; i < ports->n; i++)
-        cstr_append(detail, sizeof detail, ",%u", ports->ports[i]);
+        cstr_append(detail, sizeof agent->ports_detail, ",%u", ports->ports[i]);
+    agent->are_connections_closed = stop_proof_consume(agent->directory, detail);
     return point_location(agent->directory, detail, name, error);
 }
 
@@ -269,8 +275,8 @@ static lapse_result open_connections(struct agent *agent, struct lapse_error *er
     if (helper == NULL)
         return lapse_ok();
     struct connections *connections = NULL;
-    lapse_result result = connections_open(helper, &agent->config->connections, agent->directory, agent->point.guard,
-                                           &connections, error);
+    lapse_result result = connections_open(helper, &agent->config->connections, agent->directory,
+                                           agent->are_connections_closed, agent->point.guard, &connections, error);
     agent->connections = connections;
     agent_decider_set_connections(agent->decider, connections);
     return result;
@@ -321,6 +327,14 @@ static lapse_result start_listeners(struct agent *agent, struct lapse_error *err
 
 /* --- Running and stopping ----------------------------------------------------------------------------------------- */
 
+/* Leaves a proof for the next agent if no admitted connection is open. A failed start also passes on the proof that it
+ * has found. */
+static void write_stop_proof(const struct agent *agent)
+{
+    if (agent->directory_lock >= 0 && agent->are_connections_closed)
+        stop_proof_write(agent->directory, agent->ports_detail);
+}
+
 /* Stops the listeners, then waiting checks, then connections. The point stops last, so that its deregistration covers
  * all of them. */
 static void stop_agent(struct agent *agent)
@@ -334,7 +348,8 @@ static void stop_agent(struct agent *agent)
     programs_stop(agent->programs);
     agent_http_stop(agent->http);
     agent_local_stop(agent->local);
-    connections_stop(agent->connections);
+    if (agent->connections != NULL)
+        agent->are_connections_closed = connections_stop(agent->connections);
     ext_authz_free(agent->ext_authz);
     point_end(&agent->point);
     worker_pool_free(agent->pool);
@@ -410,6 +425,7 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
         result = start_point(&agent, accept_new_history, error);
     if (!lapse_is_ok(result)) {
         helper_stop(agent.helper);
+        write_stop_proof(&agent);
         return result;
     }
     agent.decider = agent_decider_new(agent.point.guard, &agent.point.counters, &config->maps);
@@ -420,10 +436,12 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
     if (lapse_is_ok(result))
         result = start_listeners(&agent, error);
     if (lapse_is_ok(result)) {
+        connections_start(agent.connections);
         start_scan(&agent);
         result = point_serve(&agent.point, error);
     }
     stop_agent(&agent);
+    write_stop_proof(&agent);
     if (agent.helper_died)
         return lapse_fail(error, LAPSE_INTERNAL,
                           "the helper process that closes connections has exited; restart the agent");

@@ -7,7 +7,8 @@ agent_lib = static_library('lapse-agent',
     'map/certificate.c', 'map/connection.c', 'map/map.c', 'map/map_config.c', 'map/request.c',
     'map/request_attributes.c', 'map/target.c', 'map/template.c'),
   files(
-    'connections/privileged_helper.c', 'connections/connections.c', 'connections/sockets.c'),
+    'connections/privileged_helper.c', 'connections/connections.c', 'connections/sockets.c',
+    'connections/stop_proof.c'),
   files(
     'programs/program_files.c', 'programs/programs.c'),
   files(

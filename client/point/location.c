@@ -14,7 +14,6 @@
 #include "base/sha256.h"
 #include "client/point/private_directory.h"
 
-#define ID_FILE "location-id"
 #define ID_BYTES 16
 /* Holds a struct stored_location, as four words. */
 #define NAME_FILE "location"
@@ -50,7 +49,7 @@ static lapse_result read_directory_id(const char *directory, char id[LINE_SIZE],
 {
     char path[PATH_MAX];
     lapse_result result = lapse_ok();
-    (void)snprintf(path, sizeof path, "%s/" ID_FILE, directory);
+    (void)snprintf(path, sizeof path, "%s/" POINT_LOCATION_ID_FILE, directory);
     const int lock = private_directory_create(directory) ? file_lock(path, true) : -1;
     if (lock < 0 || !read_line(path, id))
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s: %s", path, strerror(errno));
@@ -107,7 +106,7 @@ lapse_result point_location(const char *directory, const char *detail, char name
 bool point_location_discard(const char *directory)
 {
     char path[PATH_MAX];
-    (void)snprintf(path, sizeof path, "%s/" ID_FILE, directory);
+    (void)snprintf(path, sizeof path, "%s/" POINT_LOCATION_ID_FILE, directory);
     if (unlink(path) != 0 && errno != ENOENT)
         return false;
     (void)snprintf(path, sizeof path, "%s/" NAME_FILE, directory);
@@ -116,7 +115,7 @@ bool point_location_discard(const char *directory)
 
 struct stored_location {
     char name[POINT_LOCATION_SIZE];
-    char id_file[LINE_SIZE];        /* The inode of ID_FILE, which differs in a copy of the directory. */
+    char id_file[LINE_SIZE];        /* The inode of POINT_LOCATION_ID_FILE, which differs in a copy of the directory. */
     char kernel[2 * LINE_SIZE];     /* The boot ID, device and detail of the last process that used the directory. */
     char host[POINT_LOCATION_SIZE]; /* The result of point_location in that process. */
 };
@@ -140,7 +139,7 @@ static lapse_result describe_directory(const char *directory, const char *detail
     char path[PATH_MAX], boot[CLOCK_BOOT_ID_SIZE];
     struct stat file;
     lapse_result result = point_location(directory, detail, own->host, error);
-    (void)snprintf(path, sizeof path, "%s/" ID_FILE, directory);
+    (void)snprintf(path, sizeof path, "%s/" POINT_LOCATION_ID_FILE, directory);
     if (!lapse_is_ok(result))
         return result;
     if (stat(path, &file) != 0)

@@ -11,6 +11,8 @@
 #include "proto/command/exposure.h"
 
 #define POINT_LOCATION_SIZE (LIMIT_LOCATION_NAME + 1)
+/* The file with a directory's random ID. point_location replaces the file if it is empty. */
+#define POINT_LOCATION_ID_FILE "location-id"
 
 /* The parts of a location's name that identify a host. */
 struct point_host {

@@ -92,8 +92,10 @@ struct connections {
     struct binding_queue ending, retrying;
     int64_t retry_ms; /* The time at which the bindings in `retrying` move to `ending` for another attempt. */
     bool stopping;
+    bool has_thread;
     pthread_t thread;
-    /* Multipath TCP connections of a previous agent that are not gone yet. Only `thread` changes them. */
+    /* Connections that a previous agent may have admitted, and that are not gone yet. Once `thread` runs, no other
+     * thread changes them. */
     struct closing_connection *leftovers;
     _Atomic(size_t) n_leftovers;
 };
@@ -531,13 +533,13 @@ static void close_target(struct connections *connections, const struct closing_c
     pthread_mutex_unlock(&connections->lock);
 }
 
-static void close_leftovers(struct connections *connections)
+/* Tries to close each leftover. If some remain, `error` has the cause of the last failure. */
+static void close_leftovers(struct connections *connections, struct lapse_error *error)
 {
-    struct lapse_error error;
     size_t n = 0;
     for (size_t i = 0; i < connections->n_leftovers; i++) {
         const struct closing_connection target = connections->leftovers[i];
-        if (!lapse_is_ok(helper_close_connection(connections->helper, &target.where, target.cookie, &error)))
+        if (!lapse_is_ok(helper_close_connection(connections->helper, &target.where, target.cookie, error)))
             connections->leftovers[n++] = target;
     }
     connections->n_leftovers = n;
@@ -547,11 +549,12 @@ static void *run_closing_thread(void *arg)
 {
     struct connections *connections = arg;
     struct closing_connection target;
+    struct lapse_error ignored;
     bool is_retry;
     thread_set_name("connections");
     while (wait_for_ending(connections, &is_retry)) {
         if (is_retry)
-            close_leftovers(connections);
+            close_leftovers(connections, &ignored);
         pthread_mutex_lock(&connections->lock);
         /* The queue may be empty if the request has completed in the meantime. */
         pthread_mutex_lock(&connections->ending_lock);
@@ -587,30 +590,20 @@ static void on_left_behind(void *arg, const struct agent_connection *where, uint
     left->targets[left->n++] = (struct closing_connection){.where = *where, .cookie = cookie};
 }
 
-static lapse_result close_left_behind(struct connections *connections, struct lapse_error *error)
+static lapse_result list_leftovers(struct connections *connections, struct lapse_error *error)
 {
     struct left_behind left = {.ports = &connections->config.ports};
-    lapse_result result = lapse_ok();
-    int failed = sockets_each(&connections->sockets, on_left_behind, &left);
-    if (failed != 0)
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot list open connections: %s", strerror(failed));
-    /* A closed Multipath TCP connection can linger for a minute, so the agent starts without waiting for it. */
+    const int failed = sockets_each(&connections->sockets, on_left_behind, &left);
     connections->leftovers = left.targets;
-    for (size_t i = 0; i < left.n && lapse_is_ok(result); i++) {
-        const struct closing_connection target = left.targets[i];
-        if (target.where.mptcp_token != 0)
-            connections->leftovers[connections->n_leftovers++] = target;
-        else
-            result = helper_close_connection(connections->helper, &target.where, target.cookie, error);
-    }
-    if (left.n > 0 && lapse_is_ok(result))
-        log_info("closed client connections that were opened before the agent started", LOG_U64("connections", left.n));
-    return result;
+    connections->n_leftovers = left.n;
+    if (failed != 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot list open connections: %s", strerror(failed));
+    return lapse_ok();
 }
 
 lapse_result connections_open(struct privileged_helper *helper, const struct connections_config *config,
-                              const char *directory, struct lapse_guard *guard, struct connections **out,
-                              struct lapse_error *error)
+                              const char *directory, bool has_stop_proof, struct lapse_guard *guard,
+                              struct connections **out, struct lapse_error *error)
 {
     struct connections *connections = mem_calloc(1, sizeof *connections);
     connections->helper = helper;
@@ -624,15 +617,31 @@ lapse_result connections_open(struct privileged_helper *helper, const struct con
     TAILQ_INIT(&connections->ending);
     TAILQ_INIT(&connections->retrying);
     CHECK(sockets_open(&connections->sockets));
-    lapse_result result = close_left_behind(connections, error);
-    CHECK(pthread_create(&connections->thread, NULL, run_closing_thread, connections) == 0);
+    lapse_result result = has_stop_proof ? lapse_ok() : list_leftovers(connections, error);
     if (lapse_is_ok(result)) {
         *out = connections;
         return result;
     }
-    connections_stop(connections);
     connections_free(connections);
     return result;
+}
+
+void connections_start(struct connections *connections)
+{
+    struct lapse_error error;
+    if (connections == NULL)
+        return;
+    const size_t n = connections->n_leftovers;
+    close_leftovers(connections, &error);
+    if (connections->n_leftovers < n)
+        log_warn("reset all connections on connections.ports, because an earlier agent may have admitted them",
+                 LOG_U64("connections", n - connections->n_leftovers));
+    /* A closed Multipath TCP connection can linger for a minute, so the agent starts without waiting for it. */
+    if (connections->n_leftovers > 0)
+        log_warn("cannot yet close all connections that an earlier agent may have admitted",
+                 LOG_U64("connections", connections->n_leftovers), LOG_STR("reason", error.message));
+    CHECK(pthread_create(&connections->thread, NULL, run_closing_thread, connections) == 0);
+    connections->has_thread = true;
 }
 
 bool connections_has_leftovers(const struct connections *connections)
@@ -645,15 +654,15 @@ bool connections_can_close(const struct connections *connections)
     return helper_is_running(connections->helper);
 }
 
-void connections_stop(struct connections *connections)
+bool connections_stop(struct connections *connections)
 {
     if (connections == NULL)
-        return;
+        return true;
     pthread_mutex_lock(&connections->ending_lock);
     connections->stopping = true;
     pthread_cond_signal(&connections->wake);
     pthread_mutex_unlock(&connections->ending_lock);
-    CHECK(pthread_join(connections->thread, NULL) == 0);
+    CHECK(!connections->has_thread || pthread_join(connections->thread, NULL) == 0);
     /* A connection that stays open keeps its sessions, so the cluster opens an exposure that the next agent can
      * resolve. */
     for (struct connection *next, *connection = TAILQ_FIRST(&connections->by_age); connection != NULL;
@@ -664,6 +673,7 @@ void connections_stop(struct connections *connections)
                 helper_close_connection(connections->helper, &connection->where, connection->key.cookie, &error)))
             drop_all(connections, connection);
     }
+    return connections->by_key == NULL && connections->n_leftovers == 0;
 }
 
 void connections_free(struct connections *connections)

@@ -31,19 +31,22 @@ struct connections_config {
     bool allows_untracked;
 };
 
-/* Takes ownership of `helper`. First closes all existing connections on the ports, because a previous agent may have
- * admitted them under unknown grants. Borrows `directory`, which was passed to point_location, or is "". Fails with
- * UNAVAILABLE. */
+/* Takes ownership of `helper`, and closes no connection yet. Unless `has_stop_proof` is set (stop_proof.h), all
+ * existing connections on the ports become *leftovers*, because a previous agent may have admitted them under unknown
+ * grants. Borrows `directory`, which was passed to point_location, or is "". Fails with UNAVAILABLE. */
 lapse_result connections_open(struct privileged_helper *helper, const struct connections_config *config,
-                              const char *directory, struct lapse_guard *guard, struct connections **connections,
-                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Returns true while a Multipath TCP connection from before connections_open still exists. Accepts NULL. */
+                              const char *directory, bool has_stop_proof, struct lapse_guard *guard,
+                              struct connections **connections, struct lapse_error *error) LAPSE_MUST_USE;
+/* Closes the leftovers, and starts the thread that closes connections. That thread retries the leftovers that remain.
+ * Call it once, when no other step of the agent's start can fail. Accepts NULL. */
+void connections_start(struct connections *connections);
+/* Returns true while a leftover may still be open. Accepts NULL. */
 bool connections_has_leftovers(const struct connections *connections);
 /* Returns false if the privileged helper has died, so that connections can no longer be closed. */
 bool connections_can_close(const struct connections *connections);
-/* Closes all open connections, because nothing would supervise them afterwards. Admission must have stopped. Accepts
- * NULL. */
-void connections_stop(struct connections *connections);
+/* Closes all admitted connections, because nothing would supervise them afterwards. Admission must have stopped.
+ * Returns true if no admitted connection and no leftover remains, or if `connections` is NULL. */
+bool connections_stop(struct connections *connections);
 /* Call it after the guard has been closed. Accepts NULL. */
 void connections_free(struct connections *connections);
 

@@ -6,7 +6,9 @@ the test exits with 77."""
 import contextlib
 import itertools
 import json
+import shutil
 import signal
+import socket
 import subprocess
 import time
 import unittest
@@ -16,7 +18,7 @@ import pytest
 
 from tests.support import harness
 from tests.support.harness import LAPSE, ROOT, Cluster, eventually, free_ports, principal, refused
-from tests.support.proxies import Process, fetch, shipped, user, write_nginx
+from tests.support.proxies import Process, fetch, replace, shipped, user, write_nginx
 from tests.support.streams import Application, Client
 
 JSON = {"Content-Type": "application/json"}
@@ -386,6 +388,81 @@ action = read
         self.wait_deciding()
         self.assertFalse(any(client.echoes() for client in clients))
         eventually("the new agent resolves the exposure", lambda: not self.absences())
+
+    # --- Connections of other sites on the same port
+
+    def open_unknown_connection(self):
+        """Returns a client that nginx has accepted, and that the agent has never admitted."""
+        client = self.client(self.nginx_port)
+        self.assertTrue(self.is_open(client))
+        return client
+
+    @staticmethod
+    def is_open(client):
+        """Sends a request without credentials, which nginx rejects without the agent."""
+        with contextlib.suppress(ConnectionError):
+            client.socket.sendall(b"HEAD / HTTP/1.1\r\nHost: x\r\n\r\n")
+            return b" 401 " in Application.read_head(client.socket)
+        return False
+
+    def start_agent(self):
+        self.write_agent_config()
+        self.agent.start()
+        self.wait_deciding()
+
+    def fail_to_start(self):
+        with socket.create_server(("127.0.0.1", self.agent_port)):
+            self.assertIn("listen", harness.run(*self.agent.args, check=False).stderr.splitlines()[-1])
+
+    def test_a_restart_after_a_clean_stop_resets_no_other_connection(self):
+        before = self.open_unknown_connection()
+        self.agent.stop()
+        during = self.open_unknown_connection()
+        self.fail_to_start()
+        self.start_agent()
+        self.assertEqual([self.is_open(before), self.is_open(during)], [True, True])
+
+    def test_after_a_crash_only_a_successful_start_resets_connections(self):
+        self.restart_agent()  # The proof of this stop must not count for the next one.
+        client = self.open_unknown_connection()
+        self.agent.stop(signal.SIGKILL)
+        self.fail_to_start()
+        was_open = self.is_open(client)
+        self.start_agent()
+        self.assertEqual([was_open, self.is_open(client)], [True, False])
+        eventually("the new agent resolves the exposure", lambda: not self.absences())
+
+    def test_G5_the_proof_of_a_clean_stop_counts_only_for_the_next_agent_on_the_same_ports(self):
+        state, config = self.dir / "agent", self.dir / "agent.conf"
+
+        def run_other_agent(old, new):
+            """Its scope has no grants, so that a check-only agent affects no later revocation."""
+            config.write_text(replace(config.read_text(), {old: new, "web/": "other/"}))
+            self.agent.start()
+            eventually("the agent decides", lambda: fetch(self.agent_port, "/readyz")[0] == 200)
+            self.agent.stop()
+
+        def restore_backup():
+            harness.run("cp", "-a", state, self.dir / "backup")
+            self.start_agent()
+            self.agent.stop(signal.SIGKILL)
+            harness.run("cp", "-a", f"{self.dir}/backup/.", state)
+            shutil.rmtree(self.dir / "backup")
+
+        for name, interfere in (
+            ("a restored backup", restore_backup),
+            ("other ports", lambda: run_other_agent(f"ports = {self.nginx_port}, ", "ports = ")),
+            # Release 0.6.0 ignores the proof, and replaces an empty ID with a new one.
+            ("an earlier release", lambda: (state / "connections/location-id").write_text(32 * "a" + "\n")),
+            ("a check-only agent", lambda: run_other_agent("ports = ", "#ports = ")),
+        ):
+            with self.subTest(name):
+                self.agent.stop()
+                interfere()
+                client = self.open_unknown_connection()
+                self.start_agent()
+                self.assertFalse(self.is_open(client))
+                eventually("no exposure remains", lambda: not self.absences())
 
     def test_a_restart_does_not_resolve_the_exposure_of_an_allowed_untracked_request(self):
         self.restart_agent(settings="allow-untracked = yes")

@@ -89,7 +89,7 @@ static void open_diag(void)
 
 static void teardown(void)
 {
-    connections_stop(connections);
+    (void)connections_stop(connections);
     connections_free(connections);
     helper_stop(helper);
     sockets_close(&sockets);
@@ -238,8 +238,10 @@ static struct pair open_all(void)
     fake_guard_grant(&guard, "user:dev1", "web/b", "read")->id = "01M0000000000000000000000B";
     fake_guard_grant(&guard, "user:dev1", "web/b/2", "read")->id = "01M0000000000000000000000B";
     start(port);
-    expect(lapse_is_ok(connections_open(helper, &config, "", &guard, &connections, &error)), "%s", error.message);
+    expect(lapse_is_ok(connections_open(helper, &config, "", false, &guard, &connections, &error)), "%s",
+           error.message);
     helper = NULL;
+    connections_start(connections);
     return connect_pair(listener, "::1", port);
 }
 
