@@ -13,6 +13,7 @@ fuzz_targets += {
   'h2_server': [json_dep, files('../e2e/grpc_echo/echo_service.c') + stream_pair],
   'h2_client': [proto_dep, stream_pair],
   'agent': [agent_dep, files('../unit/client/fake_guard.c')],
+  'agent_messages': [agent_dep, files('../unit/client/fake_guard.c')],
   'policy_yaml': [cli_dep],
   'audit_line': [audit_dep],
   'scim': [node_dep],

@@ -1,9 +1,11 @@
-/* Seeds of fuzz_agent: a CheckRequest as Envoy sends it, request targets, and AuthZEN requests. */
+/* Seeds of fuzz_agent: a CheckRequest as Envoy sends it, request targets, and AuthZEN requests. Also the seeds of
+ * fuzz_agent_messages. */
 #include "base/check.h"
 #include "base/wire.h"
 #include "tests/fuzz/seeds/make_corpus.h"
 
 enum { CHECK_REQUEST, TARGET, CERTIFICATE, AUTHZEN };
+enum { HEADERS, CHECK_JSON, LOCAL_JSON, PAGE_PARAMETERS };
 
 static void put_text(struct wire_writer *writer, uint32_t field, const char *text)
 {
@@ -50,6 +52,34 @@ static void seed_check(const char *name, const char *method, const char *target)
     buf_free(&out);
 }
 
+static void seed_agent_messages(void)
+{
+    seed_write(
+        "agent_messages", "headers", HEADERS,
+        slice_str(
+            "X-Original-URI:/a%20b/"
+            "c?id=1&do=read\nX-Original-Method:GET\nX-Original-Host:a.example.org:443\nX-Real-IP:::1\nX-Forwarded-User:"
+            "dev1\nX-Tenant:t\nUpgrade:websocket\nX-Client-Connection:10.0.0.1 4711 10.0.0.2 443 HTTP/2.0\n"));
+    seed_write("agent_messages", "headers-token", HEADERS,
+               slice_str("X-Original-URI:/"
+                         "?id=1&do=read\nX-Original-Method:GET\nX-Original-Host:[::1]\nX-Tenant:t\nAuthorization:"
+                         "Bearer lps_AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8\n"));
+    seed_write(
+        "agent_messages", "check", CHECK_JSON,
+        slice_str(
+            "{\"subject\":\"user:dev1\",\"resource\":\"web/"
+            "a\",\"action\":\"read\",\"address\":\"::1\",\"revision\":1,\"connection\":\"::1 1 ::1 2 HTTP/1.1\"}"));
+    seed_write("agent_messages", "check-program", CHECK_JSON,
+               slice_str("{\"token\":\"lps_AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8\",\"resource\":\"web/"
+                         "a\",\"action\":\"read\",\"program\":\"p\",\"connection\":\"c\"}"));
+    seed_write("agent_messages", "session-begin", LOCAL_JSON,
+               slice_str("{\"op\":\"session_begin\",\"subject\":\"user:dev1\",\"resource\":\"ssh/"
+                         "a\",\"action\":\"login\",\"description\":\"d\",\"end_processes\":true}"));
+    seed_write("agent_messages", "session-end", LOCAL_JSON,
+               slice_str("{\"op\":\"session_end\",\"session\":\"000102030405060708090a0b0c0d0e0f\",\"left\":true}"));
+    seed_write("agent_messages", "page", PAGE_PARAMETERS, slice_str("NO_GRANT&user:dev1&web/<a>&read&01J"));
+}
+
 void seed_agent(void)
 {
     static const struct {
@@ -66,6 +96,7 @@ void seed_agent(void)
         {"target-absolute", "http://web.example.org/whole"},
         {"target-parameters", "/whole;v=1/x?id=1;id=2"},
     };
+    seed_agent_messages();
     seed_check("check-get", "GET", "/whole/reports/q3");
     seed_check("check-post", "POST", "/orders/7?id=4");
     for (size_t i = 0; i < ARRAY_LEN(targets); i++)
