@@ -27,7 +27,7 @@ pytestmark = pytest.mark.no_sanitizer
 COMMAND, RULES = ROOT / "scripts/conformance", "docs/reference/agent-protocol.md"
 HTTP = "127.0.0.1:{port}", "127.0.0.1:{upstream}"
 TCP = "{port}", "127.0.0.1", "{upstream}", "db/orders", "{certificate}", "{key}", "{ca}"
-PASSED = "The program passed all 18 scenarios."
+PASSED = "The program passed all 19 scenarios."
 EXIT_FAILED, EXIT_UNTESTED, EXIT_USAGE = 1, 2, 64
 
 TERMINATE = 'self._sessions[name]._terminate(event["reason"], event["detail"])'
@@ -55,6 +55,13 @@ DEFECTS = {
     ),
 }
 FURTHER_DEFECTS = {
+    "denies all users after a termination": (
+        "keep-other-connections-open",
+        {
+            TERMINATE: f"self._denies_all = True; {TERMINATE}",
+            'if response["permit"] is not True:': 'if response["permit"] is not True or hasattr(self, "_denies_all"):',
+        },
+    ),
     "ignores events": ("close-every-named-connection", {TERMINATE: "pass"}),
     "closes gracefully": ("discard-buffered-data", {'struct.pack("ii", 1, 0)': 'struct.pack("ii", 0, 0)'}),
     "reports only terminations": ("report-every-closed-connection", {REPORT: "if session._termination:"}),
