@@ -17,13 +17,19 @@ http:
     # name with Host(). Otherwise, a client could reach this application under the name of another one.
     #
     # Traefik does not send the Upgrade header to the agent, so every router must prevent tunnels other than WebSockets.
-    # Requests inside a tunnel would not be checked. Traefik tries the longer rule first.
+    # Requests inside a tunnel would not be checked.
+    #
+    # Traefik prefers a longer rule by default, so a further router for this host would bypass the check. These high
+    # priorities prevent that. A further router takes effect only if you give it a higher one, and it is then public
+    # unless it has the same middlewares.
     application-websockets:
       rule: Host(`reports.example.org`) && !Method(`CONNECT`) && HeaderRegexp(`Upgrade`, `(?i)^websocket$`)
+      priority: 1000001
       middlewares: [lapse-websocket, lapse-clean, passwords, lapse]
       service: application
     application:
       rule: Host(`reports.example.org`) && !Method(`CONNECT`)
+      priority: 1000000
       middlewares: [lapse-no-upgrade, lapse-clean, passwords, lapse]
       service: application
 

@@ -1,5 +1,6 @@
 """Runs each supported reverse proxy and its agent with the configuration in dist/. Only addresses, host names and
-file names are changed, and the application's section is repeated for each further site."""
+file names are changed, and the application's section is repeated for each further site. Each copy is merged with what
+a real site has: a security header, a further route for /api/ and, in nginx, an error page."""
 
 import base64
 import hashlib
@@ -11,6 +12,8 @@ from tests.support.harness import LAPSE, ROOT, eventually, free_ports
 from tests.support.proxies import Process, fetch, replace, shipped, user, write_nginx
 
 BCRYPT_OF_PW = "$2b$04$FO.ltAQRw5xzFCBCrjrdLuZvi2rJa7eRuDxIqqMnHbsvi7dDWLUcy"
+USERS = "dev1", "dev2"
+PUBLIC_HOST = "shop.example"
 
 
 def split_at(text, marker):
@@ -19,11 +22,12 @@ def split_at(text, marker):
 
 
 class ReverseProxy:
-    """A proxy in front of `application_port`. The user dev1 has the password "pw", and requests map to the resource
+    """A proxy in front of `application_port`. Each of USERS has the password "pw", and requests map to the resource
     NAME/HOST/PATH. All paths of the host whole.example map to NAME/whole.
 
     The sites wiki.example and whole.example belong to that application, and payroll.example belongs to the one at
-    `payroll_port`. All three share `port` and `h2_port`. `tls_port` serves only payroll.example.
+    `payroll_port`. All three share `port` and `h2_port`. `tls_port` serves only payroll.example. PUBLIC_HOST is an
+    unprotected site of the first application, which also shares `port`.
 
     With `checked=False`, the configuration lacks the access check and no agent runs. With `check_port`, the proxy sends
     its checks to that port instead of the agent's. Use it as a context manager."""
@@ -31,6 +35,7 @@ class ReverseProxy:
     name = program = minimum_version = file = None
     shipped_name, shipped_upstream = "reports.example.org", "127.0.0.1:8081"
     closes_streams = True
+    serves_further_routes = True  # A further route serves a user with a grant without any directive of the example.
 
     def __init__(self, cluster, application_port, checked=True, payroll_port=None, check_port=None):
         self.cluster, self.checked = cluster, checked
@@ -94,7 +99,8 @@ class ReverseProxy:
         eventually(f"{self.name} is ready", is_ready)
 
     def grant(self, path, site="wiki.example", **fields):
-        """Returns an active grant of dev1 for GET requests to the site, after the agent has received it."""
+        """Returns an active grant for GET requests to the site, after the agent has received it. The default subject is
+        dev1."""
         grant = self.cluster.request_active(
             self.cluster.leader(), resource=f"{self.name}/{site}{path}", actions=["get"], **fields
         )
@@ -111,6 +117,10 @@ class ReverseProxy:
     def write(self, name, text):
         (self.dir / name).write_text(text)
         return self.dir / name
+
+    def write_users(self, credential):
+        """Writes a password file, in which each user's name is followed by `credential`."""
+        return self.write("users", "".join(f"{name}{credential}\n" for name in USERS))
 
     def edit(self, changes, check):
         """Returns the shipped configuration with `changes` applied. The regular expression `check` matches the part
@@ -138,19 +148,30 @@ class ReverseProxy:
         a server with a wildcard name."""
         head, server = split_at(text, "\nserver {")
         server = re.sub(r" *ssl_certificate.*\n", "", server)
+        merged = f"""{listen}
+            add_header X-Frame-Options DENY always;
+            location /api/ {{ proxy_pass http://{self.shipped_upstream}; }}
+            error_page 502 =200 /maintenance;
+            location = /maintenance {{ return 200; }}"""
+        server = replace(server, {listen: merged})
         shared = {listen: f"listen 127.0.0.1:{self.port}; listen 127.0.0.1:{self.h2_port} http2;"}
         tls = f"listen 127.0.0.1:{self.tls_port} ssl http2;"
         tls += f" ssl_certificate {self.certificate}; ssl_certificate_key {self.key};"
         servers = [self.copy_site(server, name, shared) for name in (*self.sites, "*.apps.example")]
         servers.append(self.copy_site(server, "payroll.example alias.example", {listen: tls}))
-        return head + "".join(servers)
+        public = f"location / {{ proxy_pass http://127.0.0.1:{self.sites['wiki.example']}; }}"
+        return head + "".join(servers) + f"server {{ {shared[listen]} server_name {PUBLIC_HOST}; {public} }}\n"
 
     def repeat_caddy_site(self, text, first_line):
         """Repeats the site block, which begins with `first_line`."""
         head, site = split_at(text, first_line)
+        merged = f"header X-Frame-Options DENY\nhandle /api/* {{\nreverse_proxy {self.shipped_upstream}\n}}"
+        site = replace(site, {first_line: f"{first_line}\n{merged}"})
         shared = f"http://{self.shipped_name}:{self.port} {{\n\tbind 127.0.0.1"
         tls = f"https://{self.shipped_name}:{self.tls_port} {{\n\tbind 127.0.0.1\n\ttls {self.certificate} {self.key}"
         sites = [self.copy_site(site, name, {first_line: shared}) for name in self.sites]
+        upstream = f"127.0.0.1:{self.sites['wiki.example']}"
+        sites.append(f"http://{PUBLIC_HOST}:{self.port} {{\n\tbind 127.0.0.1\n\treverse_proxy {upstream}\n}}\n")
         return head + "".join(sites) + self.copy_site(site, "payroll.example", {first_line: tls})
 
     def write_agent_config(self):
@@ -189,7 +210,7 @@ class Nginx(ReverseProxy):
         site = self.edit(
             {
                 "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.check_port}",
-                "/etc/nginx/users": str(self.write("users", "dev1:{PLAIN}pw\n")),
+                "/etc/nginx/users": str(self.write_users(":{PLAIN}pw")),
             },
             r"auth_request /.*;",
         )
@@ -205,7 +226,7 @@ class HAProxy(ReverseProxy):
             {
                 "127.0.0.1:7480": f"127.0.0.1:{self.check_port}",
                 "/usr/share/lapse/haproxy/lapse.lua": str(ROOT / "dist/haproxy/lapse.lua"),
-                "change-me": "pw",
+                "change-me": "pw\n    user dev2 insecure-password pw",
             },
             r"http-request (deny|lua).*",
         )
@@ -214,9 +235,13 @@ class HAProxy(ReverseProxy):
         # The shipped frontend serves one application. The shared one follows its comment on several applications.
         shared = re.search(r"(?s)\nfrontend web\n.*?\n\n", text)[0]
         rule = re.search(r"# (use_backend .*)", shared)[1]
+        exception = re.search(r"# (http-request allow .*)", shared)
+        is_public = f"{{ req.fhdr(host) -m str {PUBLIC_HOST} }}"
         shared = replace(
             shared,
             {
+                exception[0]: replace(exception[1], {"{ path -m str /healthz }": is_public})
+                + f"\nuse_backend wiki.example if {is_public}\nhttp-after-response set-header X-Frame-Options DENY",
                 "frontend web": "frontend shared",
                 "bind 127.0.0.1:8080": f"bind 127.0.0.1:{self.port}\n    bind 127.0.0.1:{self.h2_port} proto h2",
                 f"http-request set-header Host {self.shipped_name}": "",
@@ -244,9 +269,9 @@ class Caddy(ReverseProxy):
                 "127.0.0.1:7480": f"127.0.0.1:{self.check_port}",
                 "protocols h1 h2": f"protocols h1 h2 h2c\n{self.server_options}",
                 "admin off": "admin off\n\tauto_https off\n\tgrace_period 1ms",
-                "/etc/caddy/users": str(self.write("users", f"dev1 {BCRYPT_OF_PW}\n")),
+                "/etc/caddy/users": str(self.write_users(f" {BCRYPT_OF_PW}")),
             },
-            r"(?s)\t\tforward_auth .*?\n\t\t}\n",
+            r"(?s)\tforward_auth .*?\n\t}\n",
         )
         text = self.repeat_caddy_site(text, f"http://{self.shipped_name}:8080 {{\n\tbind 127.0.0.1")
         return "run", "--config", self.write("Caddyfile", text)
@@ -266,7 +291,7 @@ class Traefik(ReverseProxy):
 
     def configure(self):
         self.h2_port = self.port
-        users = self.write("users", "dev1:{SHA}" + base64.b64encode(hashlib.sha1(b"pw").digest()).decode())
+        users = self.write_users(":{SHA}" + base64.b64encode(hashlib.sha1(b"pw").digest()).decode())
         text = self.edit(
             {"127.0.0.1:7480": f"127.0.0.1:{self.check_port}", "/etc/traefik/users": str(users)}, r", lapse(?=\])"
         )
@@ -275,6 +300,18 @@ class Traefik(ReverseProxy):
         routes.mkdir()
         for n, name in enumerate(self.sites):
             (routes / f"{n}.yml").write_text(self.copy_site(text, name, {" application": f" site{n}"}))
+        (routes / "merged.yml").write_text(
+            f"""
+http:
+  routers:
+    public: {{rule: "Host(`{PUBLIC_HOST}`)", service: site0}}
+    api:
+      rule: Host(`wiki.example`) && PathPrefix(`/api/`) && !PathPrefix(`/api/longer-than-the-shipped-rule`)
+      service: site0
+  middlewares:
+    security: {{headers: {{frameDeny: true}}}}
+"""
+        )
         tls = {" application": " secure", "      service:": "      tls: {}\n      service:"}
         (routes / "tls.yml").write_text(self.copy_site(text, "payroll.example", tls))
         transport = "transport: {lifeCycle: {graceTimeOut: 1ms}}"
@@ -282,6 +319,7 @@ class Traefik(ReverseProxy):
             "dist/traefik/traefik.yml",
             {
                 "127.0.0.1:8080": f"127.0.0.1:{self.port}\n    {transport}\n"
+                "    http: {middlewares: [security@file]}\n"
                 f"  secure:\n    address: 127.0.0.1:{self.tls_port}\n    {transport}",
                 "filename: /etc/traefik/lapse.yml": f"directory: {routes}",
             },

@@ -125,12 +125,21 @@ static const char *get_parameter(struct MHD_Connection *connection, const char *
 
 enum MHD_Result denial_page_serve(struct MHD_Connection *connection, const char *console_url)
 {
+    const char *reason = http1_header(connection, "X-Lapse-Reason");
+    const char *message = http1_header(connection, "X-Lapse-Message");
+    const bool is_text = *get_parameter(connection, "reason") == '\0';
+    const char *const headers[][2] = {{reason != NULL && *reason != '\0' ? "X-Lapse-Reason" : NULL, reason},
+                                      {is_text ? NULL : "Content-Security-Policy", DENIAL_PAGE_POLICY}};
+    if (is_text) {
+        char line[REASON_MESSAGE_SIZE + 1];
+        (void)snprintf(line, sizeof line, "%.*s\n", REASON_MESSAGE_SIZE - 1, message == NULL ? "" : message);
+        return http1_respond(connection, MHD_HTTP_FORBIDDEN, HTTP1_TEXT, headers, ARRAY_LEN(headers), slice_str(line));
+    }
     const struct denial denial = {.reason = get_parameter(connection, "reason"),
                                   .subject = get_parameter(connection, "subject"),
                                   .resource = get_parameter(connection, "resource"),
                                   .action = get_parameter(connection, "action"),
                                   .grant = get_parameter(connection, "grant")};
-    const char *const headers[][2] = {{"Content-Security-Policy", DENIAL_PAGE_POLICY}};
     char *page = denial_page_render(&denial, console_url);
     enum MHD_Result sent =
         http1_respond(connection, MHD_HTTP_FORBIDDEN, DENIAL_PAGE_TYPE, headers, ARRAY_LEN(headers), slice_str(page));

@@ -5,7 +5,10 @@
  *
  * nginx discards the body of an authorization response, so it fetches the page separately. That second request decides
  * nothing, and thus cannot admit a request or consume a use of a grant. All values on the page are untrusted. Its only
- * link leads to the configured console. */
+ * link leads to the configured console.
+ *
+ * nginx also fetches a denial in plain text, from /denial without parameters, which returns the request's
+ * X-Lapse-Reason and X-Lapse-Message. If nginx added a header itself, it would omit all of the site's own headers. */
 #ifndef LAPSE_CLIENT_AGENT_HTTP_DENIAL_PAGE_H
 #define LAPSE_CLIENT_AGENT_HTTP_DENIAL_PAGE_H
 
@@ -35,7 +38,7 @@ bool denial_page_url(const struct denial *denial, char url[DENIAL_PAGE_URL_SIZE]
 /* Returns the page, which the caller frees. `console_url` is the setting http.console-url, and may be "". */
 char *denial_page_render(const struct denial *denial, const char *console_url);
 
-/* Responds to a request for a URL from denial_page_url, with status 403. */
+/* Responds with status 403 to a request for a URL from denial_page_url, or for DENIAL_PAGE_PATH alone. */
 enum MHD_Result denial_page_serve(struct MHD_Connection *connection, const char *console_url);
 
 #endif

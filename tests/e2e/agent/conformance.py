@@ -4,6 +4,9 @@ A user with access to one page sends ambiguous and forged requests over HTTP/1.1
 what it receives, and every possible interpretation of those requests must stay within the grant. A second application
 must receive nothing. Other cases revoke the grant of an open stream, or stop the agent.
 
+During every case, a second user and a visitor of a public site on the same port each have an open stream and send
+steady requests. Afterwards, the second user's grant is revoked. None of this may fail.
+
 test_conformance.py runs Debian's proxies, and test_conformance_current.py runs the current releases of Caddy and
 Traefik. Requires CAP_NET_ADMIN."""
 
@@ -19,7 +22,7 @@ import unittest
 import urllib.parse
 
 from tests.support import harness, reverse_proxies
-from tests.support.harness import Cluster, eventually
+from tests.support.harness import Cluster, eventually, principal
 from tests.support.proxies import fetch, user
 
 ALLOWED = {
@@ -67,10 +70,10 @@ EXIT_NOT_ENDED = 7
 
 class Application:
     """Records each request and returns 200. Below /stream it opens a WebSocket or an event stream, and passes it to the
-    test."""
+    test. It does not record the requests of bystanders, whose streams have their own queue."""
 
     def __init__(self):
-        self.requests, self.streams = [], queue.Queue()
+        self.requests, self.streams, self.bystander_streams = [], queue.Queue(), queue.Queue()
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self.accept, daemon=True).start()
@@ -85,11 +88,15 @@ class Application:
                 line.decode("latin1").rstrip("\r\n") for line in itertools.takewhile(lambda line: line != b"\r\n", file)
             ]:
                 if lines[0].startswith("GET /stream/"):
-                    return self.open_stream(connection, "upgrade: websocket" in map(str.lower, lines))
-                self.requests.append(lines)
+                    return self.open_stream(connection, "upgrade: websocket" in map(str.lower, lines), self.streams)
+                if lines[0].startswith("GET /bystander/stream "):
+                    return self.open_stream(connection, False, self.bystander_streams)
+                if not lines[0].startswith("GET /bystander/page "):
+                    self.requests.append(lines)
                 connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 
-    def open_stream(self, connection, is_websocket):
+    @staticmethod
+    def open_stream(connection, is_websocket, streams):
         connection.sendall(
             b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
             b"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n"
@@ -97,7 +104,7 @@ class Application:
             else b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nX-Accel-Buffering: no\r\n"
             b"Connection: close\r\n\r\n"
         )
-        self.streams.put(connection.dup())
+        streams.put(connection.dup())
 
 
 def interpretations(request):
@@ -169,6 +176,41 @@ def require_proxies(*proxies):
         raise unittest.SkipTest(f"requires {', '.join(missing)}")
 
 
+class Bystander:
+    """A client with an open stream, which also sends a request every 100 ms until `stop` is called."""
+
+    def __init__(self, port, application, headers):
+        self.port, self.headers, self.statuses, self.is_stopping = port, headers, [], threading.Event()
+        self.client = socket.create_connection(("127.0.0.1", port), timeout=harness.WAIT_TIMEOUT_S)
+        self.client.sendall(encode_http1("GET /bystander/stream HTTP/1.1", headers.items()))
+        self.server = application.bystander_streams.get(timeout=harness.WAIT_TIMEOUT_S)
+        self.thread = threading.Thread(target=self.send_requests, daemon=True)
+        self.thread.start()
+
+    def send_requests(self):
+        """The last request starts after the call of `stop`."""
+        while not self.is_stopping.wait(0.1):
+            self.statuses.append(self.fetch_status())
+        self.statuses.append(self.fetch_status())
+
+    def fetch_status(self):
+        return fetch(self.port, "/bystander/page", self.headers)[0]
+
+    def is_stream_open(self):
+        with contextlib.suppress(ConnectionError):
+            self.server.sendall(b"data: open\n\n")
+        return receives(self.client, b"open")
+
+    def stop(self):
+        self.is_stopping.set()
+        self.thread.join()
+
+    def close(self):
+        self.stop()
+        self.client.close()
+        self.server.close()
+
+
 class Conformance:
     """The cases. A subclass sets `proxy_class`."""
 
@@ -186,6 +228,37 @@ class Conformance:
     def setUp(self):
         self.application.requests.clear()
         self.payroll.requests.clear()
+        self.visitor = self.start_bystander({"Host": reverse_proxies.PUBLIC_HOST})
+        self.admit_second_user()
+
+    def tearDown(self):
+        self.revoke_second_user()
+        self.assert_undisturbed(self.visitor)
+
+    def start_bystander(self, headers):
+        return self.enterContext(contextlib.closing(Bystander(self.proxy.port, self.application, headers)))
+
+    def assert_undisturbed(self, bystander):
+        bystander.stop()
+        self.assertEqual(set(bystander.statuses), {200}, f"G11: {bystander.headers}")
+        self.assertTrue(bystander.is_stream_open(), f"G11: {bystander.headers}")
+
+    def admit_second_user(self):
+        self.second_grant = self.proxy.grant("/bystander/*", subject=principal("dev2"))
+        self.second_user = self.start_bystander(user("dev2") | {"Host": "wiki.example"})
+
+    def revoke_second_user(self):
+        try:
+            self.assert_undisturbed(self.second_user)
+        finally:
+            self.end_access("oncall", "revoke", self.second_grant.id, "--reason", "done")
+        self.assertEqual(self.second_user.is_stream_open(), not self.proxy.closes_streams)
+        self.assertEqual(self.second_user.fetch_status(), 403)
+
+    def end_access(self, *command):
+        """Runs a revocation or a lock, which must succeed if the agent can close this proxy's streams."""
+        closes = self.proxy.closes_streams
+        self.cluster.lapse(*command, *(["--wait"] if closes else []), code=0 if closes else EXIT_NOT_ENDED)
 
     def connect(self, port):
         return socket.create_connection(("127.0.0.1", port), timeout=harness.WAIT_TIMEOUT_S)
@@ -403,13 +476,35 @@ class Conformance:
             self.assertEqual(fetch(self.proxy.port, path, whole)[0], 403, path)
 
     def test_requests_are_rejected_while_the_agent_is_down(self):
+        """The public site must survive both the stop and the start."""
+        self.revoke_second_user()
         self.proxy.agent.stop()
         try:
             self.send_http1(forwarded=False)
         finally:
             self.proxy.agent.start()
             self.proxy.wait_ready()
+        self.admit_second_user()
         self.send_http1(forwarded=True)
+
+    def test_the_sites_security_headers_are_kept(self):
+        for path, accept, status in ("/start", "*/*", 200), ("/salaries", "*/*", 403), ("/salaries", "text/html", 403):
+            received, headers, body = fetch(self.proxy.port, path, CREDENTIALS | {"Accept": accept})
+            self.assertEqual((received, headers["X-Frame-Options"]), (status, "DENY"))
+            if status == 403:
+                self.assertEqual(headers["X-Lapse-Reason"], "NO_GRANT")
+                self.assertIn("salaries", body)
+
+    def test_a_further_route_of_the_site_is_protected(self):
+        forged = {"X-Forwarded-User": "oncall"}
+        for headers in CREDENTIALS, {"Host": "wiki.example"}:
+            self.assertIn(fetch(self.proxy.port, "/api/orders", headers | forged)[0], (401, 403))
+        self.assertEqual(self.application.requests, [])
+        if self.proxy.serves_further_routes:
+            self.proxy.grant("/api/orders")
+            self.assertEqual(fetch(self.proxy.port, "/api/orders", CREDENTIALS | forged)[0], 200)
+            users = {value for meaning, value in interpretations(self.application.requests[0]) if meaning == "user"}
+            self.assertEqual(users, {"dev1"})
 
     # --- Streams
 
@@ -447,15 +542,7 @@ class Conformance:
         streams = self.open_streams(path)
         disturb()
         closes = self.proxy.closes_streams
-        self.cluster.lapse(
-            "oncall",
-            "revoke",
-            grant.id,
-            "--reason",
-            "done",
-            *(["--wait"] if closes else []),
-            code=0 if closes else EXIT_NOT_ENDED,
-        )
+        self.end_access("oncall", "revoke", grant.id, "--reason", "done")
         for kind, (client, server) in streams.items():
             with contextlib.suppress(ConnectionError):
                 server.sendall(b"data: after\n\n")
@@ -481,12 +568,7 @@ class Conformance:
         locked = self.open_multiplexed_streams(f"{base}/payroll", f"{base}/menu", f"{base}/news")
         bystander = self.open_multiplexed_streams(f"{base}/menu", f"{base}/news")
         closes = self.proxy.closes_streams
-        self.cluster.lapse(
-            "operator",
-            *("lock", "resource", grant.resource.replace("*", "payroll"), "--reason", "leak"),
-            *(["--wait"] if closes else []),
-            code=0 if closes else EXIT_NOT_ENDED,
-        )
+        self.end_access("operator", "lock", "resource", grant.resource.replace("*", "payroll"), "--reason", "leak")
         for (client, server), is_open in (locked, not closes), (bystander, True):
             with contextlib.suppress(ConnectionError):
                 server.sendall(b"data: after\n\n")

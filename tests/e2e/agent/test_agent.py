@@ -640,6 +640,9 @@ action.* = write
         site = self.shipped_nginx_site(f"127.0.0.1:{self.http_port}", port)
         login = "auth_request /login; location = /login { return 401; }"
         config = self.write_nginx(site.replace("auth_basic $lapse_realm;", login), "edited")
+        tested = harness.run("/usr/sbin/nginx", "-t", "-p", self.dir, "-e", "stderr", "-c", config, check=False)
+        self.assertIn('"auth_request" directive is duplicate', tested.stderr)
+        config = self.write_nginx(site.replace("auth_basic $lapse_realm;", ""), "edited")
         nginx = Process("edited", self.dir, "/usr/sbin/nginx", "-p", self.dir, "-e", "stderr", "-c", config).start()
         self.addCleanup(nginx.stop)
         status = eventually("nginx responds", lambda: fetch(port, "/unchecked", user("dev1", "wrong"))[0])

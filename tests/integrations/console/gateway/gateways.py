@@ -16,7 +16,7 @@ class Gateway(ReverseProxy):
     """With a `site`, the gateway is configured as in the guide. `site` has the attributes `issuer`, `url` (of the
     console) and `gateway_port`.
 
-    Without a site, the gateway has the sites of the conformance suite, and oauth2-proxy accepts dev1's password."""
+    Without a site, the gateway has the sites of the conformance suite, and oauth2-proxy accepts the passwords."""
 
     shipped_name, shipped_upstream = "prometheus.example.org", "127.0.0.1:9090"
 
@@ -67,7 +67,7 @@ class Gateway(ReverseProxy):
         config = self.write("oauth2-proxy.cfg", shipped("dist/oauth2-proxy/oauth2-proxy.cfg", changes))
         if self.site:
             return "--config", config
-        users = self.write("users", "dev1:{SHA}" + base64.b64encode(hashlib.sha1(b"pw").digest()).decode())
+        users = self.write_users(":{SHA}" + base64.b64encode(hashlib.sha1(b"pw").digest()).decode())
         return (
             *("--config", config, "--email-domain=*", "--skip-oidc-discovery"),
             *(f"--{name}-url=http://127.0.0.1:1/" for name in ("login", "redeem", "oidc-jwks")),
@@ -93,6 +93,7 @@ class Gateway(ReverseProxy):
 
 class Nginx(Gateway):
     name, program, minimum_version, file = "nginx", "/usr/sbin/nginx", (1, 22), "dist/oauth2-proxy/nginx.conf"
+    serves_further_routes = False
 
     def configure(self):
         listen, changes = "listen 443 ssl http2;", {"unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.agent_port}"}

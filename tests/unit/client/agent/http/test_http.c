@@ -235,6 +235,15 @@ Test(agent_http, the_page_escapes_every_value)
     }
 }
 
+Test(agent_http, the_page_without_parameters_returns_the_proxys_denial_as_plain_text)
+{
+    const char *response = ask_at(agent_http_port(http),
+                                  "GET /denial HTTP/1.1\r\nX-Lapse-Reason: LOCKED\r\nX-Lapse-Message: no <b>\r\n" END);
+    assert_says(response, "X-Lapse-Reason: LOCKED\r\n");
+    assert_says(response, "Content-Type: text/plain");
+    assert_says(response, "\r\n\r\nno <b>\n");
+}
+
 Test(agent_http, a_missing_subject_returns_401)
 {
     const char *answer = request_auth("X-Original-URI: /reports/q3\r\nX-Original-Method: GET\r\n");
