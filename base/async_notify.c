@@ -16,8 +16,9 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     CHECK(status == 0);
     ssize_t n = read(notify->fd, &count, sizeof count);
     CHECK(n == (ssize_t)sizeof count || errno == EAGAIN);
-    /* Clear the flag before calling `woken`, so that any later send causes another wake-up. */
-    atomic_store(&notify->pending, 0);
+    /* Clear the flag before calling `woken`, so that any later send causes another wake-up. The exchange also makes
+     * the data of every earlier send visible, which a store would not do on arm64. */
+    (void)atomic_exchange(&notify->pending, 0);
     notify->woken(notify);
 }
 
