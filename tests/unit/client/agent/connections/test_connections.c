@@ -3,7 +3,9 @@
 #include <errno.h>
 #include <linux/netlink.h>
 #include <netinet/in.h>
+#include <seccomp.h>
 #include <stdio.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -220,6 +222,22 @@ Test(agent_connections, reports_missing_prerequisites)
     expect(lapse_is_ok(helper_drop_capability(&error)), "%s", error.message);
     expect_not(lapse_is_ok(helper_start(&ports, &helper, &error)));
     expect_str_eq(error.message, "the capability CAP_NET_ADMIN is missing");
+}
+
+Test(agent_connections, the_helper_exits_if_it_cannot_install_its_seccomp_filter)
+{
+    const struct helper_ports ports = {.n = 0};
+    start(1); /* Skips the test unless the other prerequisites are met. */
+    helper_stop(helper);
+    helper = NULL;
+    scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
+    CHECK(seccomp_rule_add(filter, SCMP_ACT_ERRNO(EINVAL), SCMP_SYS(seccomp), 0) == 0);
+    CHECK(seccomp_rule_add(filter, SCMP_ACT_ERRNO(EINVAL), SCMP_SYS(prctl), 1, SCMP_A0(SCMP_CMP_EQ, PR_SET_SECCOMP)) ==
+          0);
+    CHECK(seccomp_load(filter) == 0);
+    seccomp_release(filter);
+    expect_not(lapse_is_ok(helper_start(&ports, &helper, &error)));
+    expect_str_eq(error.message, "the helper process cannot install its seccomp filter");
 }
 
 /* ---- Admitted connections */
