@@ -309,7 +309,9 @@ static void flip_disk_bit(struct sim *sim)
 static void step_wall(struct sim *sim)
 {
     int64_t max_ms = sim->profile->wall_step_ms;
-    node_step_wall(draw_victim(sim), sim_between(sim, -max_ms, max_ms) >> sim_below(sim, 16));
+    int64_t step_ms = sim_between(sim, -max_ms, max_ms);
+    step_ms >>= sim_below(sim, 16);
+    node_step_wall(draw_victim(sim), step_ms);
 }
 
 static void transfer_leadership(struct sim *sim)
@@ -418,9 +420,11 @@ static void inject_network_fault(struct sim *sim, enum fault fault)
     case FAULT_SPLIT:
         split_cluster(sim, leader == NULL ? draw_node(sim) : leader);
         break;
-    case FAULT_REGION:
-        regions_cut(sim->regions, region_of(draw_victim(sim)->place), draw_length(sim));
+    case FAULT_REGION: {
+        const int64_t length_us = draw_length(sim);
+        regions_cut(sim->regions, region_of(draw_victim(sim)->place), length_us);
         break;
+    }
     case FAULT_ONE_WAY:
         isolate_node(sim, draw_victim(sim), way, !way);
         break;
@@ -462,7 +466,8 @@ static void inject_fault(struct sim *sim, enum fault fault)
         /* Between regions, the first leader needs seconds to query the wall clocks, and a pause would make the
          * responses stale. */
         if (sim->distance_us == 0 || has_begun(sim)) {
-            pause_one(draw_victim(sim), draw_length(sim));
+            const int64_t length_us = draw_length(sim);
+            pause_one(draw_victim(sim), length_us);
         }
         break;
     case FAULT_PAUSE_ALL:

@@ -1,5 +1,8 @@
 /* The simulator's random number generator (splitmix64). The test seeds it, so a failure can be replayed from the
- * printed seed. */
+ * printed seed.
+ *
+ * Do not draw in two arguments of one call, because their order of evaluation depends on the compiler and the
+ * architecture. */
 #ifndef LAPSE_TESTS_SIM_PRNG_H
 #define LAPSE_TESTS_SIM_PRNG_H
 

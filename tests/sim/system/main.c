@@ -38,7 +38,7 @@ static struct {
     feature_set with, without;
     uint32_t lease_ms;
     enum planted_break planted;
-    bool traces, runs_twice, expects_caught;
+    bool traces, is_verbose, runs_twice, expects_caught;
     const char *program;
 } settings = {.first = 1, .count = 100, .planted = BREAK_NOTHING};
 
@@ -71,6 +71,7 @@ static void print_usage(void)
          "  --first N                begin with this seed (default 1)\n"
          "  --seed N                 run only this seed\n"
          "  --trace                  print the timeline and the product's log\n"
+         "  --verbose                print a hash of the bytes on the network for each seed\n"
          "  --twice                  run each seed twice, and require the same bytes on the network\n"
          "  --with FEATURE,...       enable these features in every seed\n"
          "  --without FEATURE,...    disable these features in every seed; \"faults\" stands for all faults\n"
@@ -128,13 +129,19 @@ static enum planted_break parse_break(const char *name)
 
 static void parse_options(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"seeds", required_argument, NULL, 'n'},   {"first", required_argument, NULL, 'f'},
-        {"seed", required_argument, NULL, 's'},    {"with", required_argument, NULL, 'w'},
-        {"without", required_argument, NULL, 'o'}, {"lease-ms", required_argument, NULL, 'l'},
-        {"break", required_argument, NULL, 'b'},   {"trace", no_argument, NULL, 't'},
-        {"twice", no_argument, NULL, '2'},         {"expect-caught", no_argument, NULL, 'c'},
-        {"help", no_argument, NULL, 'h'},          {NULL, 0, NULL, 0}};
+    static const struct option options[] = {{"seeds", required_argument, NULL, 'n'},
+                                            {"first", required_argument, NULL, 'f'},
+                                            {"seed", required_argument, NULL, 's'},
+                                            {"with", required_argument, NULL, 'w'},
+                                            {"without", required_argument, NULL, 'o'},
+                                            {"lease-ms", required_argument, NULL, 'l'},
+                                            {"break", required_argument, NULL, 'b'},
+                                            {"trace", no_argument, NULL, 't'},
+                                            {"twice", no_argument, NULL, '2'},
+                                            {"expect-caught", no_argument, NULL, 'c'},
+                                            {"verbose", no_argument, NULL, 'v'},
+                                            {"help", no_argument, NULL, 'h'},
+                                            {NULL, 0, NULL, 0}};
     settings.program = argv[0];
     for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         switch (option) {
@@ -164,6 +171,9 @@ static void parse_options(int argc, char **argv)
             break;
         case 't':
             settings.traces = true;
+            break;
+        case 'v':
+            settings.is_verbose = true;
             break;
         case '2':
             settings.runs_twice = true;
@@ -328,6 +338,8 @@ static bool test_seed(uint64_t seed)
     if (settings.runs_twice && has_finished && (!run_seed(seed, &again) || memcmp(&result, &again, sizeof again) != 0))
         strcpy(result.findings.failure, "two runs of the seed differ");
     add_to_totals(&result);
+    if (settings.is_verbose)
+        printf("seed %" PRIu64 ": hash %016" PRIx64 "\n", seed, result.fingerprint);
     if (result.findings.failure[0] == '\0')
         return false;
     print_replay(settings.expects_caught && has_finished ? "caught by" : "FAILED", seed, result.findings.failure);

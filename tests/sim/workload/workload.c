@@ -161,7 +161,8 @@ static void draw_request(struct workload *workload, struct workload_op *op)
         op->command.request.terms.parent = parent->id;
         name_target(op, parent->subject, parent->resource, "/x");
     } else {
-        name_target(op, (uint32_t)sim_below(sim, SUBJECTS), (uint32_t)sim_below(sim, RESOURCES), "/*");
+        const uint32_t resource = (uint32_t)sim_below(sim, RESOURCES);
+        name_target(op, (uint32_t)sim_below(sim, SUBJECTS), resource, "/*");
     }
 }
 
@@ -196,7 +197,8 @@ static void draw_approver(struct workload *workload, struct workload_op *op, con
     } else {
         static const char *const forms[] = {"spiffe://sim.test/user/req", "spiffe://sim.test/user/app",
                                             "spiffe://sim.test/user/sub"};
-        act_as(op, forms[sim_below(sim, 3)], sim_below(sim, 2));
+        const uint64_t number = sim_below(sim, 2);
+        act_as(op, forms[sim_below(sim, 3)], number);
     }
 }
 

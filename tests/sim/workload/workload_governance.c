@@ -92,7 +92,8 @@ static struct slice draw_person(struct sim *sim, struct workload_op *op)
 {
     static const char *const forms[] = {"user:sub", "user:sub", "user:sub",
                                         "user:req", "user:app", "spiffe://sim.test/user/sub"};
-    snprintf(op->member, sizeof(op->member), "%s%" PRIu64, PICK(sim, forms), sim_below(sim, 4));
+    const uint64_t number = sim_below(sim, 4);
+    snprintf(op->member, sizeof(op->member), "%s%" PRIu64, PICK(sim, forms), number);
     return slice_str(op->member);
 }
 
@@ -183,10 +184,12 @@ static void draw_target(struct governance *governance, struct workload_op *op)
          * workload. */
         command->set_lifecycle.settings = slice_str("\x08\x01");
         break;
-    case COMMAND_PREFER_LEADER: /* Up to three consecutive nodes of the sequence 3, 1, 2, 3, 1. */
+    case COMMAND_PREFER_LEADER: { /* Up to three consecutive nodes of the sequence 3, 1, 2, 3, 1. */
+        const uint64_t n_nodes = sim_below(sim, 4);
         command->prefer_leader.preference =
-            slice_of(&"\n\2\10\3\n\2\10\1\n\2\10\2\n\2\10\3\n\2\10\1"[4 * sim_below(sim, 3)], 4 * sim_below(sim, 4));
+            slice_of(&"\n\2\10\3\n\2\10\1\n\2\10\2\n\2\10\3\n\2\10\1"[4 * sim_below(sim, 3)], 4 * n_nodes);
         break;
+    }
     case COMMAND_CONFIRM_HOLD:
     case COMMAND_DISMISS_HOLD:
         command_set_name(command, sim_chance(sim, 600000)
