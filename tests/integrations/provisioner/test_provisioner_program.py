@@ -57,6 +57,11 @@ list) ls members ;;
 esac
 """
 
+BREAK_GLASS_POLICY = """policy: emergency
+rules:
+  - {name: break-glass, break_glass: true, requesters: ["*"], resources: ["*"], approval: {automatic: true}}
+"""
+
 
 class ScanByAProgram(unittest.TestCase):
     resource = "db/prod/orders"
@@ -86,6 +91,27 @@ class ScanByAProgram(unittest.TestCase):
         self.provisioner.start()
         wait_enforced(self.cluster, grant)
         self.assertEqual(list(self.sessions.iterdir()), [])
+
+    def test_lapse_run_fails_before_it_requests_a_grant_that_the_provisioner_would_ignore(self):
+        started = self.cluster.dir / "started"
+        flags = "--action", "read", "--duration", "1m", "--reason", "migration"
+        for more in (), ("--yes",), ("--break-glass",):
+            done = self.cluster.lapse(
+                "dev1", "run", "--resource", self.resource, *flags, *more, "--", "touch", started, code=CONFLICT
+            )
+            self.assertIn("a provisioner enforces the resource, and ignores bound grants", done.stderr)
+        self.assertEqual((started.exists(), list(self.cluster.grants("operator", "List").grants)), (False, []))
+
+        policy = self.cluster.dir / "policy.yaml"
+        policy.write_text(BREAK_GLASS_POLICY)
+        self.cluster.lapse("operator", "policy", "apply", policy)
+        done = self.cluster.lapse(
+            "dev1", "run", "--resource", self.resource, *flags, "--break-glass", "--", "touch", started, code=CONFLICT
+        )
+        self.assertIn("a provisioner enforces the resource, and ignores bound grants", done.stderr)
+        self.assertFalse(started.exists())
+        (grant,) = self.cluster.grants("operator", "List").grants
+        self.assertIn("COMPLETED", self.cluster.output("operator", "get", grant.id))
 
     def test_G5_a_process_of_an_earlier_begin_cannot_add_the_member_after_the_revocation(self):
         def is_running(account):
