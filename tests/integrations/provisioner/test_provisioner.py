@@ -28,9 +28,9 @@ from tests.integrations.provisioner.provisioner_checks import (
 )
 from tests.support import documents
 from tests.support.harness import LONG_LEASES, Cluster, eventually, postgres_programs, principal
-from tests.integrations.common.bystander import Bystander
 from tests.integrations.common.postgres import TRUST, Postgres, Standby, major_version, private_directory, unprivileged
 from tests.integrations.provisioner.provisioner import GrantDelay, Provisioner, Relay
+from tests.support.steady import steady_requests
 
 pytestmark = pytest.mark.slow
 
@@ -1071,14 +1071,13 @@ role.write = orders_write
         tenant = self.enterContext(self.server.session("billing_job", "billing"))
         own = self.grant_to_dev2()
         second = self.enterContext(self.server.session("dev2", "orders"))
-        with Bystander(lambda: tenant.ask("SELECT 1"), "1"):
-            with Bystander(lambda: second.ask("TABLE items"), "1") as bystander:
+        with steady_requests(lambda: self.assertEqual(tenant.ask("SELECT 1"), "1"), pause_s=0.02):
+            with steady_requests(lambda: self.assertEqual(second.ask("TABLE items"), "1"), pause_s=0.02):
                 self.server.sql("DROP ROLE billing_job")
                 grant = self.grant()
                 with self.server.session("dev1", "orders") as busy:
                     busy.send("SELECT pg_sleep(600)")
                     self.revoke(grant)
-                bystander.assert_served()
                 grant = self.grant("write")
                 self.run_as(
                     "dev1",

@@ -16,9 +16,9 @@ from tests.integrations.provisioner.provisioner_checks import (
     wait_scanned,
 )
 from tests.support.harness import eventually, free_ports
-from tests.integrations.common.bystander import Bystander
 from tests.integrations.common.mariadb import Mariadb
 from tests.integrations.provisioner.provisioner import GrantDelay
+from tests.support.steady import steady_requests
 
 pytestmark = pytest.mark.slow
 
@@ -210,8 +210,8 @@ class MariadbWithPerformanceSchema(OnMariadb):
         own, query = grant_to_dev2(), f"\x03DO ({READ})".encode()
         second, tenant = (self.enterContext(RawConnection(self.server)) for _ in range(2))
         self.assertEqual((second.log_in(b"dev2"), tenant.log_in(b"app")), (second.OK, tenant.OK))
-        with Bystander(lambda: tenant.exchange(0, query), tenant.OK):
-            with Bystander(lambda: second.exchange(0, query), second.OK):
+        with steady_requests(lambda: self.assertEqual(tenant.exchange(0, query), tenant.OK), pause_s=0.02):
+            with steady_requests(lambda: self.assertEqual(second.exchange(0, query), second.OK), pause_s=0.02):
                 grant = self.grant()
                 self.begin("dev1", READ + "; SELECT SLEEP(607)", "SLEEP(607)")
                 self.revoke(grant)

@@ -17,9 +17,9 @@ import pytest
 
 from tests.integrations.proxy.database_proxy import Proxy, ProxyCase
 from tests.support.harness import DOMAIN, LAPSE, assert_conventional, eventually, principal, run
-from tests.integrations.common.bystander import Bystander
 from tests.integrations.common.postgres import TRUST, Session
 from tests.support.proxies import fetch
+from tests.support.steady import steady_requests
 
 pytestmark = pytest.mark.slow
 
@@ -58,21 +58,22 @@ class ProxyTest(ProxyCase):
         eventually("dev2 is admitted", lambda: self.proxy.psql("read", "select 1", person="dev2").returncode == 0)
         as_dev2 = types.SimpleNamespace(conninfo=functools.partial(self.proxy.conninfo, person="dev2"))
         second = self.enterContext(Session(as_dev2, "read", "orders"))
-        ends = {
-            "revocation": lambda grant: self.cluster.lapse("oncall", "revoke", grant, "--reason", "over"),
-            "completion": lambda grant: self.cluster.grants("dev1", "Complete", grant_id=grant),
-            "lock": lambda _: self.cluster.lapse("operator", "lock", "subject", "user:dev1", "--reason", "stolen"),
-        }
+        ends = [
+            lambda grant: self.cluster.lapse("oncall", "revoke", grant, "--reason", "over"),
+            lambda grant: self.cluster.grants("dev1", "Complete", grant_id=grant),
+            lambda _: self.cluster.lapse("operator", "lock", "subject", "user:dev1", "--reason", "stolen"),
+        ]
         self.addCleanup(self.cluster.lapse, "operator", "unlock", "subject:user:dev1", code=None)
-        with Bystander(lambda: tenant.ask("select 1"), "1"):
-            with Bystander(lambda: second.ask("select count(*) from orders"), "100") as bystander:
-                for end in ends.values():
+        with steady_requests(lambda: self.assertEqual(tenant.ask("select 1"), "1"), pause_s=0.02):
+            with steady_requests(
+                lambda: self.assertEqual(second.ask("select count(*) from orders"), "100"), pause_s=0.02
+            ):
+                for end in ends:
                     grant, session = self.grant(), self.session()
                     session.ask("create temp table scratch (); begin; select count(*) from orders")
                     session.send("select pg_sleep(600)")
                     end(grant)
                     self.ended(session)
-                    bystander.assert_served()
                     self.assertEqual(self.proxy.psql("read", "select 1", person="dev2").stderr, "")
             self.cluster.lapse("oncall", "revoke", own, "--reason", "over")
             self.assertEqual(self.backends(), [])
