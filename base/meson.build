@@ -4,7 +4,7 @@ if cc.has_header_symbol('ini.h', 'ini_max_line', dependencies: inih_dep)
 endif
 
 base_lib = static_library('lapse-base', files(
-  'arena.c', 'async_notify.c', 'base64.c', 'bytes.c', 'check.c', 'cli_flags.c', 'clock.c', 'duration.c', 'exposition.c', 'fair_queue.c', 'hash_table.c', 'histogram.c', 'html.c', 'ini_file.c', 'liveness.c', 'log.c',
+  'arena.c', 'async_notify.c', 'base64.c', 'bytes.c', 'check.c', 'cli_flags.c', 'clock.c', 'descriptors.c', 'duration.c', 'exposition.c', 'fair_queue.c', 'hash_table.c', 'histogram.c', 'html.c', 'ini_file.c', 'liveness.c', 'log.c',
   'log_queue.c', 'pause.c', 'private_file.c', 'random.c', 'replace_file.c', 'result.c', 'rotated_file.c', 'settings.c', 'settings_file.c', 'sha256.c', 'suggest.c', 'text.c', 'thread.c', 'time_parse.c', 'url.c', 'wire.c', 'worker_pool.c'),
   c_args: inih_args, implicit_include_directories: false, # base/limits.h must not shadow <limits.h>.
   override_options: busy_options, dependencies: [uv_dep, ssl_dep, inih_dep, threads_dep, xxhash_dep])

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/descriptors.h"
 #include "base/limits.h"
 #include "base/log_queue.h"
 #include "base/notify.h"
@@ -23,7 +24,6 @@
  * clients must not be able to exhaust the descriptors for the log and the peers. */
 static void raise_descriptors(struct config *config)
 {
-    struct rlimit limit;
     /* Descriptors in addition to the client connections: unauthenticated connections on the peer and client ports,
      * HTTP, peers, log segments, and the loops themselves. */
     rlim_t spare = (rlim_t)(2 + config->edge_threads) * LIMIT_PENDING_CONNECTIONS + LIMIT_HTTP_CONNECTIONS +
@@ -31,21 +31,15 @@ static void raise_descriptors(struct config *config)
     if (config->scim.host[0] != '\0')
         spare += LIMIT_SCIM_CONNECTIONS + LIMIT_SCIM_CLIENTS * LIMIT_SCIM_REQUESTS;
     rlim_t wanted = config->connections_max + spare;
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= wanted)
+    const rlim_t limit = descriptors_raise_limit(wanted);
+    if (limit >= wanted)
         return;
-    rlim_t had = limit.rlim_cur;
-    limit.rlim_cur = limit.rlim_max < wanted ? limit.rlim_max : wanted;
-    if (setrlimit(RLIMIT_NOFILE, &limit) != 0)
-        limit.rlim_cur = had;
-    if (limit.rlim_cur >= wanted)
-        return;
-    rlim_t left = limit.rlim_cur > 2 * spare ? limit.rlim_cur - spare : limit.rlim_cur / 2;
+    rlim_t left = limit > 2 * spare ? limit - spare : limit / 2;
     if (left < config->connections_max)
         config->connections_max = left > 0 ? (uint32_t)left : 1;
     log_warn("fewer file descriptors are available than limits.connections-max requires, so the connection limit was "
              "reduced: raise LimitNOFILE",
-             LOG_U64("descriptors", limit.rlim_cur), LOG_U64("needed", wanted),
-             LOG_U64("connections", config->connections_max));
+             LOG_U64("descriptors", limit), LOG_U64("needed", wanted), LOG_U64("connections", config->connections_max));
 }
 
 /* Waits until the node stops. An error of `serving` takes precedence over any resulting error of the node. */

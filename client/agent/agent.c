@@ -7,11 +7,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
-#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/descriptors.h"
 #include "base/log_queue.h"
 #include "client/agent/connections/stop_proof.h"
 #include "client/agent/http/ext_authz.h"
@@ -387,17 +387,6 @@ static void log_fault(void *arg, const char *where, const char *fault)
     log_warn("the configuration has a fault", LOG_STR("section", where), LOG_STR("fault", fault));
 }
 
-/* Raises the descriptor limit, which is 1,024 in a shell. Every connection of a proxy, every local session and every
- * process that is being terminated needs a descriptor. */
-static void raise_descriptor_limit(void)
-{
-    struct rlimit limit;
-    CHECK(getrlimit(RLIMIT_NOFILE, &limit) == 0);
-    const rlim_t wanted = limit.rlim_max < LIMIT_AGENT_DESCRIPTORS ? limit.rlim_max : LIMIT_AGENT_DESCRIPTORS;
-    if (limit.rlim_cur < wanted)
-        (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){wanted, limit.rlim_max});
-}
-
 lapse_result agent_run(const char *file, struct agent_config *config, bool accept_new_history,
                        struct lapse_error *error)
 {
@@ -405,7 +394,8 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     (void)umask(0117); /* Sockets are accessible to their owner and group only. */
-    raise_descriptor_limit();
+    /* Each connection, local session and terminating process needs a descriptor, and a shell allows only 1,024. */
+    (void)descriptors_raise_limit(LIMIT_AGENT_DESCRIPTORS);
     /* Fork before any thread starts and before any external input is read. Without the capability the agent still runs,
      * and registers as a point that does not terminate sessions. */
     const struct helper_ports *ports = &config->connections.ports;

@@ -9,13 +9,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/descriptors.h"
 #include "base/log_queue.h"
 #include "client/integrations/mcp/advisory.h"
 #include "client/integrations/mcp/http_listener.h"
@@ -342,7 +342,6 @@ lapse_result mcp_gateway_run(const struct mcp_source *source, struct mcp_config 
                              struct lapse_error *error)
 {
     struct gateway gateway = {.source = source, .config = config};
-    struct rlimit files;
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
     log_queue_start();
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
@@ -350,8 +349,7 @@ lapse_result mcp_gateway_run(const struct mcp_source *source, struct mcp_config 
     if (source->command != NULL) /* The server may run as the same user, and must not modify the gateway's memory. */
         (void)prctl(PR_SET_DUMPABLE, 0);
     /* A call uses two connections, and the usual soft limit is 1024. */
-    CHECK(getrlimit(RLIMIT_NOFILE, &files) == 0);
-    (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
+    (void)descriptors_raise_limit(UINT64_MAX);
     lapse_result result = start_point(&gateway, accept_new_history, error);
     if (!lapse_is_ok(result)) {
         call_record_close(&gateway.call_record);
