@@ -192,9 +192,9 @@ static void report_problem(struct enforcement_point *point, const char *problem)
 {
     const bool has_problem = problem[0] != '\0';
     if (has_problem && !point->is_problem_reported)
-        log_warn("cannot serve at a resource", LOG_STR("error", problem));
+        log_warn("cannot serve users", LOG_STR("error", problem));
     else if (!has_problem && point->is_problem_reported)
-        log_info("serving at all resources again");
+        log_info("serving users again");
     if (has_problem || point->is_problem_reported)
         lapse_guard_set_problem(point->guard, problem);
     point->is_problem_reported = has_problem;

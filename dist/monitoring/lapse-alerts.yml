@@ -175,7 +175,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'The enforcement point {{ $labels.point }} cannot serve at a resource. `lapse cluster status` shows the reason.'
+          summary: 'The enforcement point {{ $labels.point }} cannot serve its users. `lapse cluster status` shows the reason.'
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsepointcannotserve'
 
       - alert: LapsePointDenyingAll
