@@ -1175,6 +1175,8 @@ role.write = orders_write
             with namesake:
                 self.assertIn(reason, self.provisioner.check()[0])
                 self.assert_conflict(self.grant(), reason)
+        # These exposures need an attestation, and would fail every later lock of dev1.
+        self.cluster.lapse("operator", "exposures", "resolve", "--point", "namesakes", "--reason", "both are stopped")
 
     def test_application_account_is_never_modified(self):
         with self.server.session("app", "orders") as application:
