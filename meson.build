@@ -14,6 +14,10 @@ add_project_arguments(
   cc.get_supported_arguments('-Wshadow', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wvla', '-Wpointer-arith',
     '-Wundef', '-fno-strict-aliasing', '-fstack-protector-strong', '-Wno-missing-field-initializers'),
   language: 'c')
+if host_machine.cpu_family() != 'x86_64'
+  # Use the signed char and the unfused floating-point operations of x86-64, so that all nodes of a cluster compute the same results.
+  add_project_arguments('-fsigned-char', '-ffp-contract=off', language: 'c')
+endif
 if get_option('buildtype') != 'debug' and get_option('b_sanitize') == 'none'
   add_project_arguments('-D_FORTIFY_SOURCE=2', language: 'c')
 endif
