@@ -250,9 +250,9 @@ class FullDisks(unittest.TestCase):
         run("bash", "-ec", confirm, env=cluster.environment("operator"), cwd=cluster.dir)
 
         for node in cluster.nodes:
+            eventually("the oldest records are deleted", lambda: read_oldest_revision(cluster, node) > first.revision)
             for metric in "lapse_disk_low", "lapse_audit_full", "lapse_disks_full":
                 eventually(f"{metric} is 0", lambda: node.metric(metric) == 0)
-            self.assertGreater(read_oldest_revision(cluster, node), first.revision)
         cluster.lapse("operator", *role)
         cluster.request_active()
         archive = cluster.dir / "audit-backup/epoch-1"
