@@ -245,6 +245,7 @@ lapse_result point_begin(struct enforcement_point *point, const struct point_opt
     static const int signals[] = {SIGTERM, SIGINT, SIGHUP};
     const struct point_config *config = options->config;
     const struct tls_files files = get_certificate_files(config);
+    const struct guard_traits traits = {options->is_confined, options->supervised_unit, options->lists_each_session};
     *point = (struct enforcement_point){.config = config,
                                         .callbacks = options->callbacks,
                                         .certificate_use = options->serves_tls ? TLS_USE_SERVER : TLS_USE_FIXED_CLIENT,
@@ -274,8 +275,7 @@ lapse_result point_begin(struct enforcement_point *point, const struct point_opt
     if (lapse_is_ok(result))
         result = renew_identity(point, error);
     if (lapse_is_ok(result))
-        result = open_guard(point, options->guard,
-                            (struct guard_traits){options->is_confined, options->supervised_unit}, error);
+        result = open_guard(point, options->guard, traits, error);
     if (lapse_is_ok(result)) {
         record_progress(point);
         result = point_metrics_start(point, error);

@@ -690,6 +690,7 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
         &(struct session_options){.awaited = guard->callbacks.on_terminate_session != NULL,
                                   .warned = guard->callbacks.on_warn_session != NULL,
                                   .reports_exposures = guard->settings.termination != LAPSE_TERMINATION_NONE,
+                                  .lists_each_session = guard->settings.lists_each_session,
                                   .advisory = guard->settings.advisory,
                                   .end_us = guard->settings.terminate_timeout_ms * 1000LL,
                                   .find = find_grant,
@@ -741,7 +742,9 @@ static lapse_result open_guard(struct client_thread *thread, struct guard_traits
                                const struct lapse_guard_options *options, const struct lapse_guard_callbacks *callbacks,
                                void *arg, struct lapse_guard **out, struct lapse_error *error)
 {
-    struct guard_settings settings = {.is_confined = traits.is_confined, .supervised_units = traits.supervised_units};
+    struct guard_settings settings = {.is_confined = traits.is_confined,
+                                      .lists_each_session = traits.lists_each_session,
+                                      .supervised_units = traits.supervised_units};
     struct guard_head head = {0};
     bool ends_sessions = callbacks != NULL && callbacks->on_terminate_session != NULL;
     lapse_result result = copy_options(&settings, options, ends_sessions, error);

@@ -98,7 +98,7 @@ struct guard_settings {
     size_t n_scope;
     uint32_t lease_ms, grants_max, use_share;
     enum lapse_termination_mode termination;
-    bool incomplete_usage, is_confined;
+    bool incomplete_usage, is_confined, lists_each_session;
     uint32_t supervised_units;
     uint32_t terminate_timeout_ms, pause_ms, max_work_ms;
     /* How long sessions continue after the lease has expired, as sent in lapse.v1.Registration. */

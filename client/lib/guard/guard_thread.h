@@ -5,13 +5,15 @@
 #include "client/lib/client_thread.h"
 #include "client/lib/include/lapse_guard.h"
 
-/* Fields of lapse.v1.Registration that lapse_guard_options lacks. */
+/* Options that lapse_guard_options lacks. */
 struct guard_traits {
     bool is_confined;          /* The point's work cannot outlive its container. */
     uint32_t supervised_units; /* A set of enum lapse_supervised_unit. */
+    /* Disables aggregates (guard_exposures.h), because a successor's scan reads the description of each exposure. */
+    bool lists_each_session;
 };
 
-/* Like lapse_guard_open, but also registers `traits`. */
+/* Like lapse_guard_open, but also applies `traits`. */
 lapse_result guard_open_with_traits(const struct lapse_guard_options *options, struct guard_traits traits,
                                     const struct lapse_guard_callbacks *callbacks, void *arg,
                                     struct lapse_guard **guard, struct lapse_error *error) LAPSE_MUST_USE;

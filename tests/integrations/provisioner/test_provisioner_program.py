@@ -129,7 +129,8 @@ class ScanByAProgram(unittest.TestCase):
         (self.cluster.dir / "slow").touch()
         for account in "dev1", "dev2":
             start_job(account)
-        self.cluster.lapse("operator", "revoke", grants["dev1"].id, "--reason", "over")
+        output = self.cluster.lapse("operator", "revoke", grants["dev1"].id, "--reason", "over").stdout
+        self.assertIn("Supervised: each provisioned account's role memberships", output)
         self.assertEqual((is_running("dev1"), is_running("dev2")), (False, True))
         self.provisioner.stop()
         self.cluster.lapse("operator", "revoke", grants["dev2"].id, "--reason", "over", "--until", "committed")
@@ -215,6 +216,26 @@ class ScanByAProgram(unittest.TestCase):
         (self.cluster.dir / "broken").unlink()
         self.provisioner.start()
         wait_enforced(self.cluster, grants[-1])
+        self.assertEqual(list(self.sessions.iterdir()), [])
+
+    def test_G5_a_scan_finds_each_role_of_many_failed_revocations_of_grants_with_two_roles(self):
+        """The scan reads the accounts and roles from the exposures, so the guard must not aggregate them."""
+        self.provisioner.stop()
+        self.provisioner.path.write_text(self.provisioner.path.read_text() + "role.write = writers\n")
+        self.provisioner.start().wait_settled(2)
+        grants = [self.cluster.request_active(subject=f"user:member{i}", actions=["read", "write"]) for i in range(12)]
+        eventually("every subject has both roles", lambda: len(list(self.members.iterdir())) == 2 * len(grants))
+        (self.cluster.dir / "broken").touch()
+        self.revoke_all(grants)
+        eventually(
+            "all have failed", lambda: all(outcome(self.cluster, each) == FAILED for each in grants), pause_s=0.2
+        )
+        self.provisioner.stop()
+        for path in *self.members.iterdir(), self.cluster.dir / "broken":
+            path.unlink()
+        self.provisioner.start()
+        for grant in grants:
+            wait_enforced(self.cluster, grant)
         self.assertEqual(list(self.sessions.iterdir()), [])
 
     def test_G5_a_failed_scan_names_each_grant_in_a_window_and_no_other_user(self):
