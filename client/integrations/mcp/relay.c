@@ -6,14 +6,16 @@
 #include "base/bytes.h"
 #include "base/check.h"
 
-/* The characters that separate words in a shell's script. */
-#define SEPARATORS " \t\n;&|()<>'\"`="
+/* The characters that separate words in a shell's script, or a package's name from its version or its extras. */
+#define SEPARATORS " \t\n;&|()<>'\"`=\\{}[]!"
+#define NODE_MODULES "node_modules/"
 
 /* lapse-mcp(5) lists the same names. */
 static const char *const relays[] = {
     /* Container clients */
-    "crictl", "ctr", "docker", "docker-compose", "finch", "incus", "kubectl", "lxc", "machinectl", "nerdctl", "oc",
-    "podman", "podman-compose", "podman-remote", "systemd-run",
+    "crictl", "ctr", "devcontainer", "distrobox", "docker", "docker-compose", "finch", "flatpak-spawn", "incus",
+    "kubectl", "limactl", "lxc", "machinectl", "microk8s.kubectl", "nerdctl", "oc", "podman", "podman-compose",
+    "podman-remote", "systemd-run", "wsl",
     /* Remote shells and sockets */
     "autossh", "gcloud", "nc", "ncat", "netcat", "socat", "ssh", "tsh", "websocat",
     /* Bridges to servers with a URL */
@@ -27,17 +29,40 @@ static bool is_directory(struct slice word)
            stat(path, &file) == 0 && S_ISDIR(file.st_mode);
 }
 
-/* Ignores the word's directory, and a package's version as in "mcp-remote@latest". */
+/* Returns the start of `name` before the first `end`. */
+static struct slice get_prefix(struct slice name, const char *end)
+{
+    const uint8_t *found = memmem(name.data, name.len, end, strlen(end));
+    return found == NULL ? name : slice_of(name.data, (size_t)(found - name.data));
+}
+
+/* Ignores a package's version as in "mcp-remote@latest", the suffix of a Windows program, and the operator in
+ * "${DOCKER:-docker}". */
+static const char *match_name(struct slice name)
+{
+    const uint8_t *fallback = memmem(name.data, name.len, ":-", 2);
+    if (fallback != NULL)
+        name = slice_of(fallback + 2, name.len - (size_t)(fallback + 2 - name.data));
+    name = get_prefix(get_prefix(get_prefix(name, "@"), "~"), ".exe");
+    for (size_t i = 0; i < ARRAY_LEN(relays); i++)
+        if (slice_equal(name, slice_str(relays[i])))
+            return relays[i];
+    return NULL;
+}
+
+/* Matches the last component of a path, and the package of a script below node_modules. */
 static const char *match_word(struct slice word)
 {
-    const uint8_t *slash = memrchr(word.data, '/', word.len), *name = slash == NULL ? word.data : slash + 1;
-    const size_t len = word.len - (size_t)(name - word.data);
-    const uint8_t *version = memchr(name, '@', len);
-    const struct slice program = slice_of(name, version == NULL ? len : (size_t)(version - name));
-    for (size_t i = 0; i < ARRAY_LEN(relays); i++)
-        if (slice_equal(program, slice_str(relays[i])))
-            return is_directory(word) ? NULL : relays[i];
-    return NULL;
+    const uint8_t *end = word.data + word.len, *slash = memrchr(word.data, '/', word.len);
+    const uint8_t *name = slash == NULL ? word.data : slash + 1;
+    const uint8_t *modules = memmem(word.data, word.len, NODE_MODULES, strlen(NODE_MODULES));
+    const char *relay = match_name(slice_of(name, (size_t)(end - name)));
+    if (relay != NULL && !is_directory(word))
+        return relay;
+    if (modules == NULL)
+        return NULL;
+    name = modules + strlen(NODE_MODULES);
+    return match_name(get_prefix(slice_of(name, (size_t)(end - name)), "/"));
 }
 
 /* The search includes all arguments, because a relay often follows a wrapper such as sudo, env, npx or `sh -c`. A wrong
