@@ -16,6 +16,12 @@ def identify(authorization):
     return {"token": authorization.removeprefix("Bearer ")}
 
 
+def encode_denial(error):
+    """A load balancer stops using a server that closes a connection without a response."""
+    status = b"503 Service Unavailable" if error.is_outage else b"403 Forbidden"
+    return b"HTTP/1.1 %b\r\nContent-Length: 0\r\nConnection: close\r\n\r\n" % status
+
+
 async def forward(agent, reader, writer):
     lines = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1").split("\r\n")[:-2]
     authorization = next((line[14:].strip() for line in lines if line.lower().startswith("authorization:")), "")
@@ -25,11 +31,10 @@ async def forward(agent, reader, writer):
     access = {"resource": "web/reports", "action": "read", "address": writer.get_extra_info("peername")[0]}
     try:
         async with agent.session(**access, **identify(authorization)) as session:
-            await session.relay(reader, writer, *target, preface=head)
-    except lapse_session.Denied:
-        writer.write(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
-    except lapse_session.Unavailable:
-        writer.write(b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+            await session.relay(reader, writer, *target, preface=head, denial=encode_denial)
+    except lapse_session.Error as error:
+        if not writer.is_closing():  # A termination has already closed the connection of a relay.
+            writer.write(encode_denial(error))
 
 
 asyncio.run(lapse_session.serve("http_proxy", forward, *listen))

@@ -49,6 +49,11 @@ class Error(Exception):
         super().__init__(f"{reason}: {detail}" if detail else reason)
         self.reason, self.detail = reason, detail
 
+    @property
+    def is_outage(self):
+        """True if the error describes the state of Lapse or of this program, and not the client's access."""
+        return isinstance(self, Unavailable) or self.reason in UNAVAILABLE_REASONS | {"AGENT_LOST", "SHUTDOWN"}
+
 
 class Denied(Error):
     """The client has no access. An HTTP server responds with 403."""
@@ -70,6 +75,7 @@ class Session:
         self._agent = agent
         self._task = asyncio.current_task()  # None after the session's block has exited.
         self._sockets = {}  # Maps each attached StreamWriter to its socket.
+        self._denials = {}  # Maps each client that has received no data yet to the `denial` of its relay.
         self._termination = None
 
     def attach(self, writer):
@@ -78,13 +84,19 @@ class Session:
         if self._termination:
             self._reset_sockets()
 
-    async def relay(self, reader, writer, host, port, preface=b""):
-        """Connects to an upstream server, sends `preface`, and copies data both ways until either side closes."""
+    async def relay(self, reader, writer, host, port, preface=b"", denial=None):
+        """Connects to an upstream server, sends `preface`, and copies data both ways until either side closes.
+
+        If the session is terminated before the server has sent data, the client receives the bytes of `denial(error)`
+        instead of a reset. Pass `denial` only if nothing has been written to the client yet.
+        """
+        if denial:
+            self._denials[writer] = denial
         self.attach(writer)
         upstream_reader, upstream = await asyncio.open_connection(host, port)
         self.attach(upstream)
         upstream.write(preface)
-        await asyncio.gather(_copy(reader, upstream), _copy(upstream_reader, writer), return_exceptions=True)
+        await asyncio.gather(self._copy(reader, upstream), self._copy(upstream_reader, writer), return_exceptions=True)
 
     async def record(self):
         """Records the session in the audit log, however short it is. Raises Unavailable."""
@@ -92,6 +104,15 @@ class Session:
             status, response = await self._agent._post("/v1/connections", {"record": self.name})
         if status != 200:
             raise Unavailable(response["code"], response["message"])
+
+    async def _copy(self, reader, writer):
+        try:
+            while data := await reader.read(65536):
+                self._denials.pop(writer, None)
+                writer.write(data)
+                await writer.drain()
+        finally:
+            _close(writer)
 
     def _terminate(self, reason, detail):
         if self._termination:
@@ -105,7 +126,10 @@ class Session:
     def _reset_sockets(self):
         for writer, sock in self._sockets.items():
             if sock is not None and sock.fileno() != -1:
-                sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                if writer in self._denials:  # The send buffer is empty, so the kernel accepts the denial at once.
+                    writer.write(self._denials[writer](self._termination))
+                else:
+                    sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                 writer.transport.abort()
 
     async def _close_sockets(self):
@@ -399,15 +423,6 @@ async def _read_body(reader, status, length):
     if status == 200 or body.startswith(b"{"):
         return json.loads(body)
     return {"code": "unknown", "message": body.decode().strip()}  # An agent of release 0.6.0 sends errors as text.
-
-
-async def _copy(reader, writer):
-    try:
-        while data := await reader.read(65536):
-            writer.write(data)
-            await writer.drain()
-    finally:
-        _close(writer)
 
 
 def _close(writer):

@@ -1,6 +1,7 @@
 """Runs the commands of docs/getting-started/revocation-stream.md, and the JWT recipe to which it refers."""
 
 import re
+import socket
 import time
 import unittest
 
@@ -89,6 +90,26 @@ class Commands(unittest.TestCase):
 
         reader.shell("operator", "scripts/dev-cluster stop run/quickstart")
         self.assertEqual(fetch(int(reader.values["LAPSE_AGENT"].rpartition(":")[2]), "/healthz")[0], 0)
+
+    def test_G11_a_request_without_a_response_receives_a_denial_instead_of_a_reset(self):
+        reader = self.reader
+        _, _, _, agent, _, proxy, _, revoke = reader.commands
+        self.start_agent(agent)
+        reader.commands = [proxy]
+        reader.start_command("docs/examples/http_proxy.py")
+        eventually("the proxy checks requests", lambda: fetch(self.proxy, "/")[0] == 403)
+        with socket.create_server(("127.0.0.1", self.service)) as listener:
+            listener.settimeout(harness.WAIT_TIMEOUT_S)
+            client = self.enterContext(socket.create_connection(("127.0.0.1", self.proxy), harness.WAIT_TIMEOUT_S))
+            client.sendall(f"GET / HTTP/1.1\r\nAuthorization: Bearer {reader.values['TOKEN']}\r\n\r\n".encode())
+            upstream = self.enterContext(listener.accept()[0])
+        self.assertTrue(upstream.recv(4096).startswith(b"GET / "))
+        self.assertIn("ENFORCED", reader.shell("operator", revoke))
+        with client.makefile("rb") as response:
+            self.assertEqual(
+                response.read(), b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+            )
+        self.assertEqual(self.count_connections(), 0)
 
     def start_jwt_gateway(self):
         """Starts http_proxy.py with the recipe. Returns the issuer's private key."""
