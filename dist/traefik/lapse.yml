@@ -55,7 +55,7 @@ http:
           {{- $removed := list "X-Forwarded-User" "X-Lapse-Subject" "X-Lapse-Grant" "X-Client-Certificate" "Forwarded"
                 "X-Original-URL" "X-Original-URI" "X-Rewrite-URL" "X-HTTP-Method" "X-HTTP-Method-Override" "X-Method-Override" }}
           {{- $setByTraefik := list "X-Forwarded-Host" "X-Forwarded-For" "X-Real-IP" "X-Forwarded-Uri"
-                "X-Forwarded-Prefix" "X-Forwarded-Method" }}
+                "X-Forwarded-Prefix" "X-Forwarded-Method" "X-Forwarded-Proto" "X-Forwarded-Port" }}
           {{- range concat $removed $setByTraefik }}
             {{- $words := splitList "-" . }}
             {{- $spellings := list (first $words) }}

@@ -258,7 +258,7 @@ class Conformance:
     def end_access(self, *command):
         """Runs a revocation or a lock, which must succeed if the agent can close this proxy's streams."""
         closes = self.proxy.closes_streams
-        self.cluster.lapse(*command, *(["--wait"] if closes else []), code=0 if closes else EXIT_NOT_ENDED)
+        return self.cluster.lapse(*command, *(["--wait"] if closes else []), code=0 if closes else EXIT_NOT_ENDED)
 
     def connect(self, port):
         return socket.create_connection(("127.0.0.1", port), timeout=harness.WAIT_TIMEOUT_S)
@@ -338,6 +338,12 @@ class Conformance:
                 name.title().replace("-", "_").replace("_", "-", 1),
             }:
                 self.send((spelling, "forged"), (spelling, "forged"), forwarded=True)
+
+    def test_a_forged_scheme_or_port_does_not_reach_the_application(self):
+        for name in "X-Forwarded-Proto", "X-Forwarded-Port", "X_Forwarded_Proto", "X-Forwarded_Port":
+            self.application.requests.clear()
+            self.assertEqual(fetch(self.proxy.port, "/start", CREDENTIALS | {name: "forged"})[0], 200)
+            self.assertNotIn("forged", "\n".join(self.application.requests[0]), name)
 
     def test_the_connection_header_does_not_remove_the_identity(self):
         for name in ("X-Forwarded-User", "X-Forwarded-Host", "X-Forwarded-Uri", "X-Forwarded-Method", "X-Lapse-Grant"):
@@ -568,7 +574,9 @@ class Conformance:
         locked = self.open_multiplexed_streams(f"{base}/payroll", f"{base}/menu", f"{base}/news")
         bystander = self.open_multiplexed_streams(f"{base}/menu", f"{base}/news")
         closes = self.proxy.closes_streams
-        self.end_access("operator", "lock", "resource", grant.resource.replace("*", "payroll"), "--reason", "leak")
+        resource = grant.resource.replace("*", "payroll")
+        output = self.end_access("operator", "lock", "resource", resource, "--reason", "leak").stdout
+        self.assertEqual("Supervised: each client's connection to the reverse proxy" in output, closes, output)
         for (client, server), is_open in (locked, not closes), (bystander, True):
             with contextlib.suppress(ConnectionError):
                 server.sendall(b"data: after\n\n")
