@@ -73,7 +73,8 @@ class Unconfirmed(unittest.TestCase):
             self.assertEqual(status, 200, body)
 
         cluster.lapse("oncall", "revoke", grant.id, "--reason", "done", "--timeout", "120s", code=EXIT_FAILED)
-        cluster.lapse("oncall", "revoke", other.id, "--reason", "done", "--wait")
+        output = cluster.lapse("oncall", "revoke", other.id, "--reason", "done", "--wait").stdout
+        self.assertIn("Supervised: each registered connection", output)
         confirm(names[:-1])
         eventually("only the aggregate remains", lambda: len(cluster.exposures("web")) == 1)
         lock = "lock", "resource", f"db/prod/{names[-1]}", "--reason", "leak", "--timeout", "120s"

@@ -75,7 +75,8 @@ class ProxyTest(ProxyCase):
                     end(grant)
                     self.ended(session)
                     self.assertEqual(self.proxy.psql("read", "select 1", person="dev2").stderr, "")
-            self.cluster.lapse("oncall", "revoke", own, "--reason", "over")
+            output = self.cluster.lapse("oncall", "revoke", own, "--reason", "over").stdout
+            self.assertIn("Supervised: each connection through the PostgreSQL proxy", output)
             self.assertEqual(self.backends(), [])
 
     def test_each_connection_is_one_use_of_its_grant(self):
