@@ -12,6 +12,7 @@
 #include "base/minmax.h"
 #include "client/lib/guard/deferred_sessions.h"
 #include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_thread.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/breaks.h"
 #include "tests/sim/system/cluster.h"
@@ -465,8 +466,11 @@ static void open_guard(struct instance *instance)
         callbacks.on_grant_removed = on_grant_removed;
     }
     struct lapse_error error;
-    if (!lapse_is_ok(lapse_guard_open(&options, &callbacks, instance, &instance->guard, &error)))
-        oracle_abort("lapse_guard_open", &error);
+    /* Without aggregates, a burst of stuck sessions truncates the exposure report, as at a guard of release 0.6.0. */
+    const struct guard_traits traits = {.lists_each_session =
+                                            point->kind == POINT_PROVISIONER || (point - world.points) % 2 == 0};
+    if (!lapse_is_ok(guard_open_with_traits(&options, traits, &callbacks, instance, &instance->guard, &error)))
+        oracle_abort("guard_open_with_traits", &error);
     memcpy(instance->process_id, instance->guard->process_id, sizeof instance->process_id);
 }
 
