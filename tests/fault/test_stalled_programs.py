@@ -4,6 +4,7 @@ import contextlib
 import ctypes
 import os
 import pathlib
+import re
 import signal
 import socket
 import subprocess
@@ -81,7 +82,8 @@ class StalledPrograms(unittest.TestCase):
         settings = f"[point]\nid = {kind}\nlease-ms = 60000\n" + POINTS[kind].format(port=port)
         path = self.write_config(cluster, kind, "proxy1", metrics_port, settings)
         process = self.start(output, LAPSE, kind, "--config", path)
-        eventually(f"the {kind} is ready", lambda: fetch(metrics_port, "/readyz")[0] == 200)
+        has_lease = re.compile(r"(?m)^lapse_guard_lease_remaining_seconds [1-9]").search
+        eventually(f"the {kind} has a lease", lambda: has_lease(fetch(metrics_port, "/metrics")[2]))
         return process, port, metrics_port
 
     def start_console(self, cluster, output):
