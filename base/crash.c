@@ -89,13 +89,18 @@ static _Unwind_Reason_Code print_frame(struct _Unwind_Context *context, void *ar
 /* Moves the context to the caller after a call through an invalid pointer, where the unwinder cannot start. */
 static void undo_invalid_call(ucontext_t *context)
 {
-#ifdef __x86_64__
+#if defined __x86_64__
     greg_t *registers = context->uc_mcontext.gregs;
     struct dl_find_object object;
     if (_dl_find_object((void *)registers[REG_RIP], &object) != 0) {
         registers[REG_RIP] = *(greg_t *)registers[REG_RSP] - 1;
         registers[REG_RSP] += sizeof(greg_t);
     }
+#elif defined __aarch64__
+    mcontext_t *registers = &context->uc_mcontext;
+    struct dl_find_object object;
+    if (_dl_find_object((void *)registers->pc, &object) != 0)
+        registers->pc = registers->regs[30] - 4; /* The link register points to the instruction after the call. */
 #else
     (void)context;
 #endif

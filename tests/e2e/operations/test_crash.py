@@ -79,7 +79,8 @@ class Reports(unittest.TestCase):
             ("null", SIGSEGV, "write_to_null"),
             ("overflow", SIGSEGV, "overflow_stack"),
             ("check", SIGABRT, "fatal_abort"),
-            *((call, SIGSEGV, "run_scenario") for call in ("null-call", "heap-call") if os.uname().machine == "x86_64"),
+            ("null-call", SIGSEGV, "run_scenario"),
+            ("heap-call", SIGSEGV, "run_scenario"),
         ]:
             for where in [], ["thread"], ["fork"]:
                 with self.subTest(scenario=scenario, where=where):
