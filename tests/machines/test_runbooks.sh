@@ -133,7 +133,8 @@ renew_without_lapse1() {
   before=$(keys_on lapse1 "${running[@]}"; sha256sum <"$work/admin/disk/root/prod/pki/operator.key" | cut -c -64)
   pid=$(on_machine lapse2 <<<'systemctl show -p MainPID lapsed')
   machine_kill lapse1
-  leaves node1 <<<"echo '# A change that requires a restart.' >>node2/lapsed.conf; ./run.sh renew"
+  # The backup job runs with its new certificate, and cannot confirm the audit backup to lapse1.
+  leaves backup node1 <<<"echo '# A change that requires a restart.' >>node2/lapsed.conf; ./run.sh renew"
   [ "$(on_machine lapse2 <<<'systemctl show -p MainPID lapsed')" = "$pid" ] || die "a restart has cost the quorum"
   ! keys_on "${running[@]}" | grep -Fx "$before" || die "a running machine has its old key"
   leaves node1 <<<'lapse pki issue user/stolen; lapse pki revoke pki/stolen.pem; ./run.sh revoke'
