@@ -197,7 +197,10 @@ void *audit_read_main(void *arg)
         if (work.job != NULL)
             complete_job(audit, &work);
     }
+    /* The writer also closes the reader's database, before it closes or removes a segment. */
+    CHECK(pthread_mutex_lock(&audit->file) == 0);
     audit_db_close(audit->reading);
     audit->reading = NULL;
+    CHECK(pthread_mutex_unlock(&audit->file) == 0);
     return NULL;
 }
