@@ -355,6 +355,15 @@ static void check_exposures(struct collector *collector)
                             add_stopped_point, &stopped);
 }
 
+/* After a restore, every revocation waits for the longest possible lease, which counts from the cluster's opening. */
+static bool awaits_earlier_leases(const struct collector *collector)
+{
+    struct epoch_start start;
+    return store_epoch_start(collector->store, &start) &&
+           (start.opened_ms == 0 ||
+            collector->time_ms - start.opened_ms <= LIMIT_LEASE_MS_MAX + LIMIT_GRACE_MS_MAX + REVOCATION_PENDING_MS);
+}
+
 static void check_revocations(struct collector *collector)
 {
     struct barrier oldest;
@@ -369,7 +378,8 @@ static void check_revocations(struct collector *collector)
         store_barrier_next_waiting(collector->store, oldest.id, &cursor, &instance) &&
         store_point_get(collector->store, instance, &point))
         (void)name_point(point.id, culprit);
-    findings_add(&collector->restricted, FINDING_REVOCATION_PENDING, FINDING_CRITICAL, culprit,
+    findings_add(&collector->restricted, FINDING_REVOCATION_PENDING,
+                 awaits_earlier_leases(collector) ? FINDING_WARNING : FINDING_CRITICAL, culprit,
                  "revocation %" PRIu64 " has been pending for %s%s%s", oldest.id,
                  format_duration(collector->time_ms - oldest.time_ms).text, culprit[0] == '\0' ? "" : " at ", culprit);
 }

@@ -11,6 +11,7 @@
 #include "node/core/core_lease.h"
 #include "node/shared/expiry.h"
 #include "node/shared/member_metrics.h"
+#include "proto/command/epoch.h"
 
 #define REPORT_INTERVAL_MS 1000
 /* An idle node's sync latency becomes unknown after this time, so that a past problem is not reported indefinitely. */
@@ -313,7 +314,8 @@ void core_health_event(struct core *core, const struct store_event *event)
     for (struct lost_point *lost = health->lost_points; lost < health->lost_points + FINDINGS_PER_KIND; lost++)
         if (slice_equal(slice_str(lost->id), point->id))
             lost->time_ms = 0;
-    if (event->type == STORE_EVENT_POINT_ENDED && point->ended == POINT_END_LEASE_EXPIRED && !point->fenced)
+    if (event->type == STORE_EVENT_POINT_ENDED && point->ended == POINT_END_LEASE_EXPIRED && !point->fenced &&
+        !slice_equal(point->principal, slice_str(RESTORE_PRINCIPAL)))
         record_lost_point(health, point, event->time_ms);
 }
 
