@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/wire.h"
 #include "node/core/point_states.h"
+#include "proto/command/epoch.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -120,6 +121,20 @@ Test(point_states, a_frozen_or_dead_point_is_silent_at_every_node_within_two_lea
         expect_everywhere(POINT_SILENT, 2);
         expect_str_eq(nodes[0].states.tally.with[POINT_IS_SILENT].named[0].id, "edge-1");
     }
+}
+
+Test(point_states, the_placeholder_of_a_restore_is_not_counted_as_silent)
+{
+    const struct command restore = {
+        .type = COMMAND_BEGIN_EPOCH,
+        .begin_epoch = {.epoch = epoch_after(store_epoch(store), 0, 1), .reason = slice_str("restored")}};
+    const struct point_culprits *silent = &nodes[0].states.tally.with[POINT_IS_SILENT];
+    fixture_must(store, restore, T0);
+    nodes[1].has_stream = nodes[1].receives_pings = false;
+    run_for(2 * LIMIT_LEASE_MS_MAX);
+    expect_eq(store_points(store), 2);
+    expect_eq(silent->n, 1);
+    expect_str_eq(silent->named[0].id, "edge-1");
 }
 
 Test(point_states, the_old_stream_of_a_point_that_has_moved_does_not_count)
