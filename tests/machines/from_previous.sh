@@ -173,4 +173,7 @@ END
     # The removed packages are purged, which must not affect the services of the old ones.
     on_old <<<"$roll_back; apt-get purge --yes '?config-files?name(^lapse)'; has_release 0.6.0; enforces"
   done
+
+  say "all services run after another upgrade, and at the new feature level"
+  on_old <<<"reset_apt; $documented -o Dir::Etc::SourceParts=/nonexistent; has_release $version; eventually lapse cluster upgrade; enforces"
 }
