@@ -1,22 +1,23 @@
 #!/usr/bin/env bash
-# Usage: tests/machines/test_runbooks.sh [DIR [OLD]]
+# Usage: tests/machines/test_runbooks.sh [DIR]
 #
 # Runs the commands of the runbooks in docs/operations/ unchanged on Debian machines (tests/machines/machines.sh).
 # Meanwhile, one user works in a database, five agents check that user's access to a web service, and other grants are
-# issued and revoked. DIR has the packages (default: build-packages, the output of scripts/package). OLD has the
-# packages of the previous release, which are upgraded (default: DIR). The script requires root, and takes about
-# twenty minutes.
+# issued and revoked. The cluster is installed from the packages of the previous release, which the script builds from
+# the Git history. It is then upgraded to the packages in DIR (default: build-packages, the output of scripts/package),
+# rolled back, and upgraded again. The script requires root, and takes about half an hour.
 
 # shellcheck disable=SC2016 # Other shells expand these variables.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
+. "$root/tests/releases/previous.sh"
 
 case ${1:-} in
 --help | -h) usage; exit 0 ;;
 esac
 webs=(web{1..5}) checking=()
-new=${1:-$root/build-packages} old=${2:-${1:-$root/build-packages}}
+new=${1:-$root/build-packages} old=$previous-packages
 
 # Runs a section of a runbook on the administration machine.
 follow() {
@@ -241,6 +242,38 @@ move_to_other_addresses() {
   done
 }
 
+# Checks that each node process runs the release of the packages in this directory.
+nodes_run() {
+  local node version
+  version=$(dpkg-deb -f "$1"/lapse-server_*.deb Version)
+  for node in lapse1 lapse2 lapse3; do
+    on_machine "$node" <<<'"/proc/$(systemctl show --value -p MainPID lapsed)/exe" --version' | grep -F " $version" ||
+      die "$node does not run $version"
+  done
+}
+
+# dev1's session is on a proxy of the previous release, and must survive everything but the upgrade of that proxy.
+upgrade_and_roll_back() {
+  local plan=$work/admin/disk/root/prod
+  mkdir "$plan/new" "$plan/old"
+  cp "$new"/*.deb "$plan/new"
+  cp "$old"/*.deb "$plan/old"
+  rm -f "$plan"/*/*-dbgsym_*
+  while_revoking follow upgrade.md "Upgrade the packages" 1
+  nodes_run "$new"
+  while_revoking follow upgrade.md "Roll back"
+  nodes_run "$old"
+  while_revoking follow upgrade.md "Upgrade the packages" 1
+  in_plan <<<'scp -r new backup:; ssh backup "apt-get install --yes --only-upgrade --no-remove ./new/*.deb"'
+  while_revoking follow upgrade.md "Upgrade the packages" 3
+  printed '^3 .* voter +(self|connected)'
+  nodes_run "$new"
+  follow upgrade.md "Upgrade the packages" 2
+  dev1_works
+  while_revoking follow upgrade.md "Raise the feature level"
+}
+
+package_previous_release
 machine_upgrades=("$new"/*.deb)
 machines_begin "$old"
 machines_start admin backup lapse1 lapse2 lapse3 db1
@@ -271,22 +304,7 @@ dev1_gets_access
 find_a_revocation
 dev1_gets_access
 
-say "upgrading to the next release"
-mkdir "$work/admin/disk/root/prod/new"
-for package in lapse lapse-{agent,client,console,mcp,probe,provisioner,proxy,server}; do
-  as_next_release "$new/$package"_[0-9]*.deb "$work/admin/disk/root/prod/new"
-done
-while_revoking follow upgrade.md "Upgrade the packages" 1
-in_plan <<<'scp -r new backup:; ssh backup "apt-get install --yes --only-upgrade --no-remove ./new/*.deb"'
-while_revoking follow upgrade.md "Upgrade the packages" 3
-printed '^3 .* voter +(self|connected)'
-for node in lapse1 lapse2 lapse3; do
-  on_machine "$node" <<<"dpkg-query -W lapse-server | grep next"
-done
-follow upgrade.md "Upgrade the packages" 2
-dev1_works
-follow upgrade.md "Raise the feature level"
-
+upgrade_and_roll_back
 while_revoking add_agents
 copy_backups
 while_revoking renew_without_lapse1
