@@ -765,7 +765,7 @@ tests:
           - exp_labels: {instance: node1, severity: warning}
             exp_annotations:
               summary: This node's disk is nearly full. If most nodes are affected, the cluster rejects new grants.
-              runbook_url: file:///usr/share/doc/lapse-doc/html/operations/alerts.html#lapsedisklow
+              runbook_url: file:///usr/share/doc/lapse-doc/html/docs/operations/alerts.html#lapsedisklow
 
   - interval: 1m
     external_labels: {lapse_docs_url: 'https://docs.example.org/lapse'}
@@ -778,4 +778,4 @@ tests:
           - exp_labels: {instance: node1, severity: warning}
             exp_annotations:
               summary: This node's disk is nearly full. If most nodes are affected, the cluster rejects new grants.
-              runbook_url: https://docs.example.org/lapse/operations/alerts.html#lapsedisklow
+              runbook_url: https://docs.example.org/lapse/docs/operations/alerts.html#lapsedisklow

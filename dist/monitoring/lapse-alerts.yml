@@ -16,7 +16,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No node has a quorum. Grants cannot be issued, and checks fail.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseclusterdown'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseclusterdown'
 
       # With service discovery, `up` is absent for a deleted or pending pod. A cluster is expected if it had a target
       # in the last day, or if cluster:lapse_expected:info names it, which the Helm chart records. At least one cluster
@@ -27,7 +27,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Prometheus has no target for any node of this cluster, so the cluster is down or is not monitored.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseclustermissing'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseclustermissing'
 
       - alert: LapseNodeDown
         expr: up{job="lapse-nodes"} < 1
@@ -35,7 +35,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Prometheus cannot scrape this node.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsenodedown'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsenodedown'
 
       # Fires for each member that exports no metrics, if there are fewer targets than members.
       - alert: LapseNodeMissing
@@ -44,7 +44,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Prometheus has no target for node {{ $labels.member }}. The node is down or is not monitored.'
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsenodemissing'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsenodemissing'
 
       - alert: LapseNodeNotReady
         expr: lapse_ready < 1
@@ -52,7 +52,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This node cannot reach a quorum.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsenodenotready'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsenodenotready'
 
       - alert: LapseNodeLeaseLost
         expr: lapse_ready == 1 and lapse_node_lease_held < 1
@@ -60,7 +60,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: This node cannot renew leases, so its enforcement points deny all access.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsenodeleaselost'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsenodeleaselost'
 
       # Each node should be connected to all other nodes that are up.
       - alert: LapsePeerUnreachable
@@ -69,7 +69,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This node has no connection to another node that is up.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsepeerunreachable'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsepeerunreachable'
 
       # max_over_time bridges the scrapes from which an intermittent fault is absent.
       - alert: LapseNodeDegraded
@@ -78,49 +78,49 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Node {{ $labels.member }} is degraded ({{ $labels.condition }}). The cluster may not tolerate a further failure.'
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsenodedegraded'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsenodedegraded'
 
       - alert: LapseFrequentElections
         expr: max by (cluster) (increase(lapse_raft_elections_total[1h])) >= 5
         labels: {severity: warning}
         annotations:
           summary: The cluster has held at least 5 elections in the last hour.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsefrequentelections'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsefrequentelections'
 
       - alert: LapsePeerConnectionsDropped
         expr: increase(lapse_raft_false_leader_suspicions_total[1h]) >= 1
         labels: {severity: warning}
         annotations:
           summary: This node suspected a leader that was still running. Peer connections may have been dropped.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsepeerconnectionsdropped'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsepeerconnectionsdropped'
 
       - alert: LapseCoreSlow
         expr: increase(lapse_core_loop_seconds_count[10m]) - ignoring (le) increase(lapse_core_loop_seconds_bucket{le="0.01"}[10m]) >= 50
         labels: {severity: warning}
         annotations:
           summary: The core loop of this node often takes longer than 10 ms.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsecoreslow'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsecoreslow'
 
       - alert: LapseConnectionsRefused
         expr: increase(lapse_connections_refused_total[10m]) >= 10
         labels: {severity: warning}
         annotations:
           summary: This node is rejecting client connections.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseconnectionsrefused'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseconnectionsrefused'
 
       - alert: LapseWatchersLagging
         expr: increase(lapse_watch_resyncs_total[1h]) >= 10
         labels: {severity: warning}
         annotations:
           summary: Watchers repeatedly fall behind and must resynchronize.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsewatcherslagging'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsewatcherslagging'
 
       - alert: LapseWebhookEventsDropped
         expr: increase(lapse_webhook_dropped_total[1h]) >= 1
         labels: {severity: warning}
         annotations:
           summary: A webhook event was dropped after all retries failed.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsewebhookeventsdropped'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsewebhookeventsdropped'
 
   # Enforcement of revocations
   - name: lapse-revocations
@@ -133,7 +133,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: An enforcement point has not confirmed a revocation for more than 30 seconds.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapserevocationopen'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapserevocationopen'
 
       # The `for` delay lets an enforcement point restart and resolve its own exposure. A node without a quorum is
       # excluded, because its count of exposures is stale.
@@ -143,14 +143,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Access may still be usable although no grant allows it.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseexposureopen'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseexposureopen'
 
       - alert: LapsePointLeaseExpired
         expr: sum by (cluster) (increase(lapse_receipts_lease_expired_total[15m])) >= 1
         labels: {severity: warning}
         annotations:
           summary: The lease of an enforcement point expired before the point confirmed a revocation.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsepointleaseexpired'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsepointleaseexpired'
 
       - alert: LapsePointDown
         expr: up{job="lapse-points"} < 1
@@ -158,7 +158,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Prometheus cannot scrape this enforcement point.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsepointdown'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsepointdown'
 
       # The nodes export the metrics of the next two alerts, which therefore also cover points that have no target.
       # A node without a quorum is excluded, because its states of the points are stale.
@@ -168,7 +168,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The enforcement point {{ $labels.point }} has stopped contacting the cluster without deregistering.'
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsepointsilent'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsepointsilent'
 
       - alert: LapsePointCannotServe
         expr: (max by (cluster, point) (lapse_point_unhealthy{condition="not_serving"} and on (cluster, instance) lapse_ready == 1) or 0 * max by (cluster) (lapse_points_not_serving)) >= 1
@@ -176,7 +176,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'The enforcement point {{ $labels.point }} cannot serve its users. `lapse cluster status` shows the reason.'
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsepointcannotserve'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsepointcannotserve'
 
       - alert: LapsePointDenyingAll
         expr: lapse_guard_ready < 1
@@ -184,14 +184,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: This enforcement point denies all access.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsepointdenyingall'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsepointdenyingall'
 
       - alert: LapsePointHistoryMismatch
         expr: lapse_guard_history_mismatch >= 1
         labels: {severity: critical}
         annotations:
           summary: This enforcement point denies all access because the cluster's history differs from the history that the point stored.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsepointhistorymismatch'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsepointhistorymismatch'
 
   # MCP gateways
   - name: lapse-mcp
@@ -201,14 +201,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: AI agents repeatedly call tools without a grant.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsetoolcallsrefused'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsetoolcallsrefused'
 
       - alert: LapseGatewayMessagesRefused
         expr: increase(lapse_mcp_messages_refused_total[10m]) >= 100
         labels: {severity: warning}
         annotations:
           summary: This MCP gateway is rejecting messages that are unknown or exceed a limit.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsegatewaymessagesrefused'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsegatewaymessagesrefused'
 
       # The threshold is 80% of either limit.
       - alert: LapseGatewayFull
@@ -217,7 +217,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This MCP gateway is close to its limit of sessions or tool calls.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsegatewayfull'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsegatewayfull'
 
   # Results of `lapse probe`
   - name: lapse-probes
@@ -227,28 +227,28 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: This probe target allowed access after the grant was revoked or had expired.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseaccessafterrevocation'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseaccessafterrevocation'
 
       - alert: LapseAccessWithoutGrant
         expr: increase(lapse_probe_bypasses_total[1h]) >= 1
         labels: {severity: critical}
         annotations:
           summary: This probe target allows access without a grant.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseaccesswithoutgrant'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseaccesswithoutgrant'
 
       - alert: LapseStatementNotTerminated
         expr: increase(lapse_probe_leftovers_total[1h]) >= 1
         labels: {severity: critical}
         annotations:
           summary: A statement was still running at this database after its grant was revoked or had expired.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsestatementnotterminated'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsestatementnotterminated'
 
       - alert: LapseProbeInconclusive
         expr: increase(lapse_probe_inconclusive_total[1h]) >= 10
         labels: {severity: warning}
         annotations:
           summary: The probe repeatedly failed to determine whether this target enforces revocations.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseprobeinconclusive'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseprobeinconclusive'
 
       # The second part of the expression fires when Prometheus can't scrape the prober.
       - alert: LapseProbeStale
@@ -257,7 +257,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: No probe of this target has completed for 15 minutes.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseprobestale'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseprobestale'
 
   # Standing access outside Lapse
   - name: lapse-standing
@@ -268,7 +268,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A user who is offboarded, locked or disabled in Lapse still has an account at this database.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseleaverhasaccount'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseleaverhasaccount'
 
       - alert: LapseStandingScanIncomplete
         expr: lapse_standing_scan_complete < 1
@@ -276,7 +276,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The scan for standing access at this database is incomplete or was not reported.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsestandingscanincomplete'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsestandingscanincomplete'
 
   # Disk, memory and clocks
   - name: lapse-machines
@@ -286,28 +286,28 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The disk of this proxy's statement log is low on space, so the users who write most are refused.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsestatementloglowspace'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsestatementloglowspace'
 
       - alert: LapseStatementLogUnavailable
         expr: lapse_statement_log_available < 1
         labels: {severity: critical}
         annotations:
           summary: This proxy refuses all statements, because its statement log has no space or cannot be written.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsestatementlogunavailable'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsestatementlogunavailable'
 
       - alert: LapseDiskStalled
         expr: lapse_disk_stalled >= 1
         labels: {severity: warning}
         annotations:
           summary: Log writes to this node's disk are not completing.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsediskstalled'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsediskstalled'
 
       - alert: LapseDiskSlow
         expr: increase(lapse_log_sync_seconds_count[10m]) - ignoring (le) increase(lapse_log_sync_seconds_bucket{le="0.1"}[10m]) >= 50
         labels: {severity: warning}
         annotations:
           summary: This node's disk is slow. Each write waits for the disks of a majority of nodes.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsediskslow'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsediskslow'
 
       - alert: LapseDiskFillingUp
         expr: lapse_disk_full_in_seconds < 604800
@@ -315,28 +315,28 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: At the current growth rate, this node's disk will be full within a week.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsediskfillingup'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsediskfillingup'
 
       - alert: LapseDiskLow
         expr: lapse_disk_low >= 1
         labels: {severity: warning}
         annotations:
           summary: This node's disk is nearly full. If most nodes are affected, the cluster rejects new grants.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsedisklow'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsedisklow'
 
       - alert: LapseDisksFull
         expr: max by (cluster) (lapse_disks_full) >= 1
         labels: {severity: critical}
         annotations:
           summary: The disks of most nodes are nearly full, so the cluster rejects new grants.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsedisksfull'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsedisksfull'
 
       - alert: LapseMemoryPressure
         expr: lapse_memory_pressure >= 1
         labels: {severity: critical}
         annotations:
           summary: This node is low on memory, so the cluster rejects some or all new grants.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsememorypressure'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsememorypressure'
 
       - alert: LapseTimeUnverified
         expr: max by (cluster) (lapse_cluster_time_unverified) >= 1
@@ -344,7 +344,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Cluster time is unverified. All access is denied until the clocks are corrected.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsetimeunverified'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsetimeunverified'
 
       - alert: LapseClusterTimeOffset
         expr: abs(lapse_cluster_time_ahead_seconds) > 5
@@ -352,21 +352,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Cluster time differs from this machine's clock by more than 5 seconds.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseclustertimeoffset'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseclustertimeoffset'
 
       - alert: LapseClockSkew
         expr: increase(lapse_clock_faults_total[1h]) >= 1
         labels: {severity: warning}
         annotations:
           summary: The wall clocks of the nodes differ by more than the limit.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseclockskew'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseclockskew'
 
       - alert: LapseMachinePaused
         expr: increase({__name__=~"lapse(_guard)?_machine_paused_seconds_total"}[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: A hypervisor paused this machine.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsemachinepaused'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsemachinepaused'
 
   # Certificates, backups and pending operator actions
   - name: lapse-upkeep
@@ -377,7 +377,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A node certificate expires in less than 30 days.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsecertificateexpiring'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsecertificateexpiring'
 
       - alert: LapsePointCertificateExpiring
         expr: lapse_guard_certificate_remaining_seconds < 2592000
@@ -385,7 +385,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This enforcement point's certificate expires in less than 30 days.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsepointcertificateexpiring'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsepointcertificateexpiring'
 
       - alert: LapseCertificateExpiryImminent
         expr: min by (cluster, instance) ({__name__=~"lapse_(ca_|guard_)?certificate_remaining_seconds"}) < 259200
@@ -393,7 +393,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A certificate or a CA certificate of this process expires in less than 3 days, or has expired.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsecertificateexpiryimminent'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsecertificateexpiryimminent'
 
       - alert: LapseCertificateRejected
         expr: lapse_certificate_rejected > 0
@@ -401,7 +401,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This process has rejected its new certificate files. It may not work after a restart.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsecertificaterejected'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsecertificaterejected'
 
       - alert: LapseLastOperatorDisabled
         expr: max by (cluster) (lapse_scim_last_operator_accounts) > 0
@@ -409,7 +409,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The identity provider has disabled the last operator, who still has access.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapselastoperatordisabled'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapselastoperatordisabled'
 
       - alert: LapseCACertificateExpiring
         expr: min by (cluster) (lapse_ca_certificate_remaining_seconds) < 2592000
@@ -417,7 +417,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A CA certificate expires in less than 30 days. All certificates that it signed then become invalid.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsecacertificateexpiring'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsecacertificateexpiring'
 
       - alert: LapseLimitNearlyReached
         expr: 100 * max by (cluster, limit) (lapse_limit_used / lapse_limit_max) >= 80
@@ -425,7 +425,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The cluster has used at least 80% of its limit of {{ $labels.limit }}.'
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapselimitnearlyreached'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapselimitnearlyreached'
 
       - alert: LapseLimitReached
         expr: 100 * max by (cluster, limit) (lapse_limit_used / lapse_limit_max) >= 100
@@ -433,7 +433,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'The cluster has reached its limit of {{ $labels.limit }}, and rejects further entries.'
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapselimitreached'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapselimitreached'
 
       - alert: LapseChangeHeld
         expr: max by (cluster) (lapse_holds) > 0
@@ -441,7 +441,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A change that would revoke the access of many users awaits an operator's confirmation. The users still have access.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsechangeheld'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsechangeheld'
 
       - alert: LapseBackupOld
         expr: time() - max by (cluster) (lapse_last_backup_timestamp_seconds) > 90000
@@ -449,7 +449,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: There is no confirmed backup from the last 25 hours.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsebackupold'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsebackupold'
 
       # The metric is 0 from a node's start until the next confirmation.
       - alert: LapseAuditBackupOld
@@ -458,7 +458,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: No copy of the audit backup was confirmed to this node recently, so the node keeps all audit records.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseauditbackupold'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseauditbackupold'
 
   # Policies and admin roles
   - name: lapse-admin-roles
@@ -469,7 +469,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: No policy is in force, so a single approver can grant any access for up to 30 days.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsenopolicy'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsenopolicy'
 
       - alert: LapseRolesExpiring
         expr: max by (cluster) (lapse_admin_roles_expiring) > 0
@@ -477,7 +477,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Approver, operator or auditor roles expire within 21 days unless they are certified.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapserolesexpiring'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapserolesexpiring'
 
       - alert: LapseRolesExpired
         expr: max by (cluster) (lapse_admin_roles_expired) > 0
@@ -485,7 +485,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Approver, operator or auditor roles have expired. `lapse cluster status` names the members.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapserolesexpired'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapserolesexpired'
 
       - alert: LapseLastOperatorExpired
         expr: max by (cluster) (lapse_admin_roles_overdue) > 0
@@ -493,7 +493,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: An operator's role has expired, and is retained only to prevent a lockout.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapselastoperatorexpired'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapselastoperatorexpired'
 
   # Completeness and integrity of the audit log
   - name: lapse-audit
@@ -504,14 +504,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This node's audit database is more than 5000 revisions behind.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseauditlagging'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseauditlagging'
 
       - alert: LapseAuditFull
         expr: lapse_audit_full >= 1
         labels: {severity: critical}
         annotations:
           summary: The disk of this node's audit database is full. If most nodes are affected, the cluster rejects new grants.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseauditfull'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseauditfull'
 
       # The next three alerts fire until the node is restarted. They do not use increase(), which would miss a fault
       # that the node finds in its audit database before the first scrape.
@@ -520,7 +520,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: This node's audit database was modified or damaged.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseauditcorrupt'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseauditcorrupt'
 
       - alert: LapseAuditLost
         expr: max by (cluster) (lapse_audit_lost_records) > 0
@@ -528,18 +528,18 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No node has some of the audit records, although they were not deleted on purpose.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseauditlost'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseauditlost'
 
       - alert: LapseAuditDisputed
         expr: lapse_audit_disputes_total > 0
         labels: {severity: critical}
         annotations:
           summary: Two nodes have signed different audit records. One of the databases was modified.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapseauditdisputed'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseauditdisputed'
 
       - alert: LapseHistoryLost
         expr: lapse_audit_rollbacks_total > 0 or increase(lapse_point_invalid_cursors_total[10m]) > 0
         labels: {severity: critical}
         annotations:
           summary: The cluster was rolled back to an older state.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/operations/alerts.html#lapsehistorylost'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsehistorylost'

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.skipif(shutil.which("promtool") is None, reason="there 
 
 THRESHOLD = re.compile(r"(expr: .+ (?:<|>|>=) )(-?\d+)$", re.M)
 WAIT = re.compile(r"(for: )(\d+)(?=m$)", re.M)
-RUNBOOK = re.compile(rf"runbook_url: '{re.escape(DOCS_URL)}/([^#\n]+)\.html#(.+)'")
+RUNBOOK = re.compile(rf"runbook_url: '{re.escape(DOCS_URL)}/docs/([^#\n]+)\.html#(.+)'")
 
 
 def promtool(*args, where=MONITORING):

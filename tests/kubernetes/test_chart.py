@@ -408,7 +408,7 @@ class Rendering(unittest.TestCase):
             for rule in group["rules"]:
                 self.assertEqual(
                     rule["annotations"]["runbook_url"],
-                    f"https://docs.example.org/lapse/operations/alerts.html#{rule['alert'].lower()}",
+                    f"https://docs.example.org/lapse/docs/operations/alerts.html#{rule['alert'].lower()}",
                 )
 
     def test_a_release_without_alerts_still_declares_that_its_cluster_is_expected(self):

@@ -67,7 +67,7 @@ class Alerts(Prometheus):
         firing = [
             alert["labels"]
             for alert in self.list_firing()
-            if alert["annotations"].get("runbook_url", "").startswith(f"{DOCS}/operations/alerts.html#")
+            if alert["annotations"].get("runbook_url", "").startswith(f"{DOCS}/docs/operations/alerts.html#")
         ]
         wanted = [{"alertname": name, **(labels[0] if labels else {})} for name, *labels in expected]
         return [each for each in wanted if not any(each.items() <= labels.items() for labels in firing)]
