@@ -280,10 +280,10 @@ machines_start admin backup lapse1 lapse2 lapse3 db1
 
 machine_gets_database db1
 # The current `lapse` creates the plan, whichever release the machines install. The backup and database machines are added later.
-mkdir "$work/admin/disk/root/today"
-cp "$new"/lapse-client_*.deb "$work/admin/disk/root/today"
+# Its package must not be below /root, where the plan searches for the packages of the machines.
+cp "$new"/lapse-client_*.deb "$work/admin/disk/opt"
 say "install.md: Install the nodes"
-runbook docs/operations/install.md "Install the nodes" | sed 's,\./lapse-client_,./today/lapse-client_,; s/--backup .* --packages/--packages/' | in_plan
+runbook docs/operations/install.md "Install the nodes" | sed 's,\./lapse-client_,/opt/lapse-client_,; s/--backup .* --packages/--packages/' | in_plan
 follow users.md "Add a user"
 printed '^user:oncall +approver,operator'
 follow backup.md "Schedule nightly backups"
