@@ -28,7 +28,7 @@ main_pid() { systemctl show --value -p MainPID "$@"; }
 # Prints the packages and the processes of Lapse.
 describe() { dpkg-query -W -f '${db:Status-Abbrev}${Package} ${Version}\n' '*lapse*' | grep -v '^.n'; pgrep -a ^lapse; }
 autoremove() { apt-get autoremove --yes --purge -o APT::AutoRemove::SuggestsImportant=false; }
-install_old() { apt-get install --yes --allow-downgrades ./lapse_*.deb "$@"; }
+install_old() { apt-get install --yes --allow-downgrades -o Dpkg::Options::=--force-confold ./lapse_*.deb "$@"; }
 # Restores the state after an installation from the old repository: apt has its default settings, and lapse is only a dependency.
 reset_apt() { rm -f /etc/apt/apt.conf.d/*lapse; dpkg --install ./lapse_*.deb; apt-mark auto lapse; }
 responds() { [ "$(curl --silent --output /dev/null --write-out '%{http_code}' "${@:2}")" = "$1" ]; }
@@ -134,6 +134,7 @@ documented_upgrade() {
 # test_upgrade_from_previous DIR
 test_upgrade_from_previous() {
   local command documented version roll_back='install_old ./lapse-{agent,server}_*.deb ./libpam-lapse_*.deb'
+  local answers='--yes -o Dpkg::Options::=--force-confold' # dpkg prompts for a modified lapsed.conf, because the example has changed.
   version=$(dpkg-deb -f "$1"/lapse-client_*.deb Version)
   documented=$(documented_upgrade)
   say "an upgrade from 0.6.0 keeps the console on a machine that has only a node"
@@ -166,8 +167,8 @@ apt-get upgrade --yes
 describe | diff before -
 END
 
-  for command in "$documented -o Dir::Etc::SourceParts=/nonexistent" 'apt upgrade --yes' \
-    'apt full-upgrade --yes --autoremove --no-install-recommends' 'apt-get install --yes lapse-server'; do
+  for command in "$documented -o Dir::Etc::SourceParts=/nonexistent" "apt upgrade $answers" \
+    "apt full-upgrade $answers --autoremove --no-install-recommends" "apt-get install $answers lapse-server"; do
     say "all services run after \"$command\", and after a rollback"
     on_old <<<"reset_apt; : >/var/log/dpkg.log; $command; autoremove; ! grep ' remove .*lapse' /var/log/dpkg.log || exit 1; has_release $version; enforces"
     # The removed packages are purged, which must not affect the services of the old ones.
