@@ -176,5 +176,15 @@ END
   done
 
   say "all services run after another upgrade, and at the new feature level"
-  on_old <<<"reset_apt; $documented -o Dir::Etc::SourceParts=/nonexistent; has_release $version; eventually lapse cluster upgrade; enforces"
+  on_old <<END
+reset_apt
+$documented -o Dir::Etc::SourceParts=/nonexistent
+has_release $version
+! lapse cluster upgrade >refused 2>&1 || exit 1
+grep 'point mcp-tickets' refused
+$(grep -oP '`\Ksystemctl try-restart[^`]*' "$root/docs/operations/upgrade.md")
+eventually lapse cluster upgrade
+eventually responds 401 --data {} http://127.0.0.1:7490/mcp
+enforces
+END
 }
