@@ -59,7 +59,7 @@ static void use_message(enum fuzz_message which, const void *message)
 static void round_trip(const struct decoder *decoder, const void *message)
 {
     struct buf once, twice;
-    void *again = mem_alloc(decoder->size);
+    void *again = mem_calloc(1, decoder->size);
     buf_init(&once, LIMIT_MESSAGE_OUT);
     buf_init(&twice, LIMIT_MESSAGE_OUT);
     CHECK(lapse_is_ok(proto_encode(decoder->type, message, &once)));
@@ -74,7 +74,7 @@ static void round_trip(const struct decoder *decoder, const void *message)
 static void try_decoder(enum fuzz_message which, struct slice bytes)
 {
     const struct decoder *decoder = &decoders[which];
-    void *message = mem_alloc(decoder->size);
+    void *message = mem_calloc(1, decoder->size); /* Decoding does not initialize callback fields. */
     struct lapse_error error = {0};
     if (lapse_is_ok(proto_decode(decoder->type, bytes, message, &error))) {
         round_trip(decoder, message);
