@@ -100,6 +100,7 @@ def test_directories_and_markers_determine_the_meson_tests(tmp_path):
         "e2e/api/test_new_call.py": "@pytest.mark.quick\ndef test_a(): pass\n\n@pytest.mark.long\ndef test_b(): pass\n",
         "e2e/api/test_other.py": "pytestmark = pytest.mark.external\n",
         "fault/test_soak.py": "pytestmark = [\n    pytest.mark.no_sanitizer,\n    pytest.mark.long,\n]\n",
+        "fault/test_load.py": "pytestmark = pytest.mark.alone\n",
         "releases/test_peer.py": 'pytestmark = [pytest.mark.suite("peers"), pytest.mark.slow]\n',
     }.items():
         (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
@@ -107,6 +108,7 @@ def test_directories_and_markers_determine_the_meson_tests(tmp_path):
     assert [":".join(fields) for fields in list_meson_tests(tmp_path)] == [
         "e2e/api/test_new_call.py:e2e::normal",
         "e2e/api/test_new_call.py:quick:quick:slow",
+        "fault/test_load.py:fault::alone",
         "fault/test_soak.py:fault,no-sanitizer,long:long:normal",
         "releases/test_peer.py:peers::slow",
     ]
