@@ -286,7 +286,8 @@ void availability_run(void *unused)
     if (feature_is_enabled(WITH_SUSTAINED_LOAD)) {
         thread_sleep(sim_chance(50) ? 0 : 3 * SECOND); /* The load begins before or after the points are ready. */
         /* A large batch scales the event buffer down (cluster.c). At half of the maximum load, that buffer holds about
-         * two seconds of events, which is less than a snapshot takes on a slow link, but more than one slice does. */
+         * two seconds of events. That is less than a snapshot takes on a slow link, but more than the one second for
+         * which HTTP/2 flow control pauses the stream there. */
         const uint32_t n_max = REQUESTERS * CALLS_PER_REQUESTER;
         run_requesters(revoke_steadily,
                        feature_is_enabled(WITH_LARGE_BATCH) ? n_max / 2 : (uint32_t)sim_spread(16, n_max));

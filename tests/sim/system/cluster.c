@@ -140,7 +140,7 @@ static void draw_config(void)
     /* The batch is far below a million grants, so the event buffer is scaled down to overflow during a snapshot.
      * Without the load, it holds the whole batch, so that a point cannot skip the batch by loading a new snapshot. */
     if (feature_is_enabled(WITH_LARGE_BATCH) && feature_is_enabled(WITH_SUSTAINED_LOAD))
-        config->ring_events = 4096;
+        config->ring_events = 6144;
     if (feature_is_enabled(WITH_SNAPSHOTS)) {
         config->snapshot_bytes = (uint64_t)sim_spread(1000, 16000);
         config->ring_events = (uint32_t)sim_spread(16, 256);
