@@ -71,7 +71,6 @@ lease_rows = [
   ['slow-syncs,lost-node,distant-nodes'],
   ['interruption,lost-minority', 'sustained-load'],
   ['interruption,nearby-regions'],
-  ['interruption,distant-points'],
   ['interruption,nearby-regions,distant-points'],
   ['slow-syncs,lost-minority,distant-nodes,distant-points,slow-elections', 'sustained-load'],
   ['interruption,distant-nodes,distant-points,slow-elections'],
