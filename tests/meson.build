@@ -47,10 +47,10 @@ foreach line : run_command(python, files('support/discover.py'), check: true).st
   path = fields[0]
   suites = fields[1].split(',')
   selection = fields[2] == '' ? [] : ['-m', fields[2]]
-  schedule = fields[3]
+  is_slow = fields[3] == 'slow'
   if path.split('/')[0] in ['integrations', 'chaos'] ? has_all_features : has_core_features or suites == ['quick']
     test(path, python, args: [pytest, selection, files(path)], suite: suites,
-      timeout: schedule == 'normal' ? 1800 : 3600, priority: schedule == 'slow' ? 1 : 0, is_parallel: schedule != 'alone',
+      timeout: is_slow ? 3600 : 1800, priority: is_slow ? 1 : 0, is_parallel: 'alone' not in suites,
       env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: programs_of_suite.get(suites[0], []))
   endif
 endforeach

@@ -5,5 +5,5 @@ test('chaos campaign', python, args: ['-m', 'tests.chaos.main'], suite: 'chaos',
   env: chaos_env, depends: [lapsed, lapse_exe])
 
 # G11 assumes spare CPU, so this campaign runs alone.
-test('chaos campaign of G11', python, args: ['-m', 'tests.chaos.main', '--bystanders'], suite: ['chaos', 'long'], timeout: 0,
+test('chaos campaign of G11', python, args: ['-m', 'tests.chaos.main', '--bystanders'], suite: ['chaos', 'long', 'alone'], timeout: 0,
   is_parallel: false, env: chaos_env, depends: [lapsed, lapse_exe])

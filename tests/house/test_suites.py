@@ -191,7 +191,8 @@ class MesonSuites(Project):
             endforeach
             foreach name, suites : {'unit': ['unit', 'quick'], 'sim G1': 'sim', 'e2e': 'e2e',
                                     'plain': ['e2e', 'no-sanitizer'],
-                                    'long': ['e2e', 'no-sanitizer', 'long']}
+                                    'long': ['e2e', 'no-sanitizer', 'long'],
+                                    'alone': ['e2e', 'no-sanitizer', 'long', 'alone']}
               test(name, find_program('./records'), args: [meson.project_build_root(), name], suite: suites)
             endforeach
             """
@@ -199,7 +200,7 @@ class MesonSuites(Project):
         log = self.root / "recorded"
         quick, optimized = ["build unit"], ["build sim G1", "build e2e", "build plain"]
         rest = [*optimized, "build-sanitize unit", "build-sanitize sim G1 --seeds 5"]
-        release = [*optimized, "build unit", "build sim G1 --seeds 400", "build long"]
+        release = [*optimized, "build unit", "build sim G1 --seeds 400", "build long", "build alone"]
         release += [f"build-sanitize-clang {name}" for name in ("unit", "sim G1 --seeds 5", "e2e")]
         for command, expected in {
             "scripts/test": quick,

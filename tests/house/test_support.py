@@ -108,7 +108,7 @@ def test_directories_and_markers_determine_the_meson_tests(tmp_path):
     assert [":".join(fields) for fields in list_meson_tests(tmp_path)] == [
         "e2e/api/test_new_call.py:e2e::normal",
         "e2e/api/test_new_call.py:quick:quick:slow",
-        "fault/test_load.py:fault::alone",
+        "fault/test_load.py:fault,alone::normal",
         "fault/test_soak.py:fault,no-sanitizer,long:long:normal",
         "releases/test_peer.py:peers::slow",
     ]

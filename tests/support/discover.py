@@ -1,4 +1,4 @@
-"""Prints one line for each Meson test that consists of a Python test file: PATH:SUITES:MARKER:alone|slow|normal.
+"""Prints one line for each Meson test that consists of a Python test file: PATH:SUITES:MARKER:slow|normal.
 
 MARKER selects a part of the file's cases, and may be empty. This program reads the markers from the source text,
 because it runs whenever Meson configures a build, possibly without the packages that the tests import."""
@@ -25,9 +25,9 @@ def list_meson_tests(tests):
         if "external" in markers:
             continue
         suite = markers.get("suite") or SUITE_OF_DIRECTORY.get(path.parts[0], path.parts[0])
-        labels = [marker.replace("_", "-") for marker in ("no_sanitizer", "long") if marker in markers]
-        schedule = next((marker for marker in ("alone", "slow") if marker in markers), "normal")
-        yield str(path), ",".join([suite, *labels]), "long" if "long" in markers else "", schedule
+        labels = [marker.replace("_", "-") for marker in ("no_sanitizer", "long", "alone") if marker in markers]
+        speed = "slow" if "slow" in markers else "normal"
+        yield str(path), ",".join([suite, *labels]), "long" if "long" in markers else "", speed
         if "quick" in markers or re.search(r"^ *@pytest\.mark\.quick$", source, re.M):
             yield str(path), "quick", "quick", "slow"
 

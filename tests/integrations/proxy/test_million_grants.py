@@ -23,6 +23,7 @@ TRAILING_ENTRIES = 8192  # DEFAULT_TRAILING_ENTRIES in raft/replica/replica.c
 pytestmark = [
     pytest.mark.long,
     pytest.mark.no_sanitizer,
+    pytest.mark.slow,
     pytest.mark.alone,
     pytest.mark.usefixtures("default_timing"),
     pytest.mark.users(REQUESTERS, roles=dict.fromkeys(REQUESTERS, ["requester"])),
