@@ -35,7 +35,7 @@ suite analyzer   --all   'build'       'The Clang Static Analyzer on the product
 suite peers      --all   'bench build' 'The benchmark against NATS'
 suite proxies    --all   'root build'  'Conformance of the current Caddy and Traefik on PATH' tests/e2e/agent/test_conformance_current.py
 suite upgrade    --all   'root build npm' 'A rolling upgrade from the previous release, and a rollback' tests/releases/upgrade.sh
-suite arm64      --all   'root build'  'Simulators, clusters and some unit tests on arm64, under qemu-user' tests/arm64/run.sh
+suite arm64      --all   'root build'  'Unit tests, simulators and clusters on arm64, under qemu-user' tests/arm64/run.sh
 suite threads    --all   'build'       'Real nodes under ThreadSanitizer' tests/e2e/cluster/test_threads.sh
 suite monitoring --all   'build'       'Alerts and dashboard queries in a real Prometheus' tests/integrations/common/test_monitoring.py
 suite health     --all   'root build'  'What the status displays and alerts report for each injected fault' tests/integrations/common/health/run.sh

@@ -14,19 +14,23 @@ pytestmark = [pytest.mark.external]
 
 ARM64 = ROOT / "build-arm64"
 TIMEOUT_S = 3600
-# The Criterion programs that run, each with its filter. The others are omitted, because emulation is slow.
-UNIT_TESTS = {
+UNIT_PROGRAMS = sorted(path.name for path in ARM64.glob("tests/unit/test-*") if path.is_file())
+UNIT_PROGRAMS.remove("test-store-growth")  # It builds large stores to compare costs, which is too slow in the emulator.
+# The unit tests that cannot run in the emulator.
+OMITTED = (
+    # The emulator lacks the kernel's socket diagnostics (NETLINK_SOCK_DIAG) and seccomp.
+    "agent_connections/*",
+    "agent_http/*",
+    "agent_programs/*",
+    "ext_authz_call/*",
+    "peer_user/returns_the_user_who_connected",
+    # The emulator returns only the first four bytes of TCP_INFO.
+    "tls/a_new_handshake_precedes_those_that_will_soon_time_out",
+    "tls/the_time_in_the_listen_backlog_counts_against_the_handshake_timeout",
     # The emulator reports no resident memory in /proc/self/stat, and /proc/PID/exe is the emulator itself.
-    "base": "!(exposition/process_metrics_are_exported|hash_table/the_hash_differs_between_executions)",
-    "client": "guard*/*",
-    "core-barrier": "*",
-    "core-point": "*",
-    "libraft": "*",
-    "point-stream": "*",
-    "proto": "*",
-    "store-next": "*",
-    "visibility": "*",
-}
+    "exposition/process_metrics_are_exported",
+    "hash_table/the_hash_differs_between_executions",
+)
 
 
 def run_until_done(*command, **variables):
@@ -38,10 +42,10 @@ def assert_success(done):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("name", UNIT_TESTS)
+@pytest.mark.parametrize("name", UNIT_PROGRAMS)
 def test_unit_tests_pass(name):
-    program = ARM64 / f"tests/unit/test-{name}"
-    done = run_until_done(program, "--filter", UNIT_TESTS[name], SOURCE_ROOT=str(ROOT), LAPSE_FEW="1")
+    program = ARM64 / "tests/unit" / name
+    done = run_until_done(program, "--filter", f"!({'|'.join(OMITTED)})", SOURCE_ROOT=str(ROOT), LAPSE_FEW="1")
     print(done.stderr)
     assert_success(done)
 
