@@ -17,8 +17,8 @@ threads=$root/build-threads
 configure "$threads" gcc -Dtests=disabled "${all_features[@]}" -Db_sanitize=thread -Db_lundef=false -Doptimization=0 -Dc_args=-g1
 ninja -C "$threads" node/lapsed
 rm -f "$threads"/race.*
-# ThreadSanitizer intercepts neither libuv's close nor Lapse's openat, so it mistakes a reused descriptor number for the same file.
-printf 'race:%s\n' posix_close posix_size >"$threads/not-races"
+# ThreadSanitizer does not track libuv's close, Lapse's openat or opendir, so it mistakes a reused descriptor number for the same file.
+printf '%s\n' race:posix_close race:posix_size race_top:closedir >"$threads/not-races"
 # ThreadSanitizer needs fixed address ranges, so disable address space randomisation.
 TSAN_OPTIONS=log_path=$threads/race:suppressions=$threads/not-races setarch -R "$root/build/bench/lapse-bench" points --program "$threads/node/lapsed" \
   --points 60 --lease 6s --writes 30 --duration 5s --node-flag=--limits-edge-threads=2
