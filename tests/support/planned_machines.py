@@ -165,8 +165,8 @@ class PlannedCase(unittest.TestCase):
         if "FAKETIME_SHARED" not in self.env:
             # libfaketime needs a semaphore. Without an owner that outlives the test, a subshell would delete it.
             # The owner fails if a killed process with the same PID has left its semaphore behind.
-            owner = 'rm -f /dev/shm/sem.faketime_sem_$$ /dev/shm/faketime_shm_$$; exec faketime -m -f +0 "$@"'
-            command = "sh", "-c", owner, "sh", "sh", "-c", "echo $FAKETIME_SHARED; exec cat"
+            remove_stale = "rm -f /dev/shm/sem.faketime_sem_$$ /dev/shm/faketime_shm_$$"
+            command = "sh", "-c", f"{remove_stale}; exec faketime -m -f +0 sh -c 'echo $FAKETIME_SHARED; exec cat'"
             owner = self.enterContext(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
             self.env["FAKETIME_SHARED"] = owner.stdout.readline().decode().strip()
         self.env |= {"LD_PRELOAD": FAKETIME, "FAKETIME": f"+{day}d", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
