@@ -6,18 +6,24 @@
 
 #include "base/check.h"
 #include "base/histogram.h"
+#include "bench/harness/loop.h"
 #include "bench/lapse/cluster_internal.h"
 #include "client/lib/guard/ending_times.h"
 
 /* A node has restarted if its start time has advanced by more than this. The reported start time varies slightly with
  * the wall clock. */
 #define RESTARTED_S 1.0
+#define ROUND_TRIP_TIMEOUT_MS 2000
+#define POLL_MS 10
+
+/* The index of the round trip in `kinds`. */
+enum { NETWORK };
 
 static const struct {
     /* `metric` is NULL if this process measures the latency component, and not the nodes. */
     const char *name, *metric, *what;
 } kinds[] = {
-    {"network", "lapse_peer_round_trip_seconds", "network: round trip between two nodes"},
+    [NETWORK] = {"network", "lapse_peer_round_trip_seconds", "network: round trip between two nodes"},
     {"disk", "lapse_log_sync_seconds", "disk: sync of a node's log"},
     {"consensus", "lapse_commit_seconds", "consensus: from the call to its commit"},
     {"fan_out", "lapse_fanout_seconds", "fan-out: from a node to each subscriber"},
@@ -121,11 +127,34 @@ static void add_node(struct parts *parts, uint32_t node, struct reading *sum, st
     }
 }
 
+static bool has_new_round_trip(struct parts *parts, uint32_t node)
+{
+    const struct reading *before = &parts->nodes[node - 1];
+    struct reading after;
+    struct lapse_error ignored; /* add_node reports an unreadable node. */
+    return before->started_s != 0 && lapse_is_ok(read_node(parts->cluster, node, &after, &ignored)) &&
+           memcmp(after.buckets[NETWORK], before->buckets[NETWORK], sizeof after.buckets[NETWORK]) != 0;
+}
+
+/* Waits until a node has measured a round trip since parts_begin. The nodes measure round trips with heartbeats, and a
+ * leader sends none while it sends entries, so a run of continuous writes may contain no measurement. */
+static void await_round_trip(struct parts *parts, struct bench_report *report)
+{
+    const int64_t until_ns = bench_now_ns() + ROUND_TRIP_TIMEOUT_MS * BENCH_NS_PER_MS;
+    for (; bench_now_ns() < until_ns && !bench_interrupted(); bench_pause_ms(POLL_MS))
+        for (uint32_t node = 1; node <= parts->cluster->system.n_nodes; node++)
+            if (has_new_round_trip(parts, node))
+                return;
+    report_note(report, "the time breakdown may omit the network, because no node has reported a round trip");
+}
+
 void parts_end(struct parts *parts, struct bench_report *report)
 {
     struct reading sum = {0}, here = {0};
     if (parts == NULL)
         return;
+    if (cluster_has_metrics(parts->cluster) && parts->cluster->system.n_nodes > 1)
+        await_round_trip(parts, report);
     for (uint32_t i = 0; i < parts->cluster->system.n_nodes && cluster_has_metrics(parts->cluster); i++)
         add_node(parts, i + 1, &sum, report);
     read_local_histogram(&here);

@@ -13,7 +13,8 @@ struct parts;
 
 /* Takes the initial readings. Returns NULL for systems other than Lapse. */
 struct parts *parts_begin(struct system *system);
-/* Adds the counts since parts_begin to the report, and frees `parts`. Accepts NULL. */
+/* Adds the counts since parts_begin to the report, and frees `parts`. Accepts NULL. If no node has measured a round
+ * trip yet, waits up to 2 s for one. */
 void parts_end(struct parts *parts, struct bench_report *report);
 
 #endif

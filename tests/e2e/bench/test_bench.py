@@ -192,6 +192,10 @@ class BenchTest(unittest.TestCase):
         self.assertEqual(report["parts"]["consensus"]["n"], report["settings"]["writes"] + report["settings"]["warmup"])
         self.assertLess(report["parts"]["consensus"]["p50"], 3 * report["samples"]["ack"]["max"])
 
+    def test_a_run_without_a_heartbeat_reports_the_network_latency(self):
+        timers = "--node-flag=--raft-heartbeat-ms=200", "--node-flag=--raft-election-timeout-ms=1000"
+        self.check_latency_breakdown(self.measure("revocation", "--writes", 1, "--warmup", 0, *timers))
+
     def test_an_enforcement_points_share_of_the_latency_is_reported(self):
         report = self.measure("revocation", "--until", "enforced", "--writes", 21, "--warmup", 0)
         self.assertEqual(report["parts"]["point"]["n"], 3 * 21)
