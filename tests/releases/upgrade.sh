@@ -2,7 +2,8 @@
 # Usage: tests/releases/upgrade.sh [--keep DIRECTORY]
 #
 # Builds the previous release from the Git history in build-previous/, and tests the rolling upgrade from it to the
-# programs in build/ (tests/chaos/upgrade.py). The test requires root and spare CPU, and takes about six minutes.
+# programs in build/ (tests/chaos/upgrade.py), and the manual rollback of an agent (test_agent_rollback.py). The tests
+# require root and spare CPU, and take about six minutes.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/previous.sh"
@@ -14,4 +15,5 @@ esac
 unpack_previous_release
 root=$previous configure "$previous/build" gcc -Dtests=disabled -Dauto_features=enabled
 run_step "$previous/build.log" 'Building the previous release' ninja -C "$previous/build"
+LAPSE_PREVIOUS_BUILD=$previous/build run_pytest "$root/tests/releases/test_agent_rollback.py"
 PYTHONPATH=$root exec /usr/bin/python3 -m tests.chaos.upgrade "$previous/build" "$@"
