@@ -17,7 +17,7 @@
 #     root     root privileges; the chaos tests and some e2e, fault and unit tests also require them
 #
 # Three further Meson suites are labels. "no-sanitizer" excludes a cluster test from the run with sanitizers, "long" restricts a test
-# to --all, and "alone" runs a long test while no other test runs.
+# to --all, and "alone" runs a long test of e2e or chaos while no other test runs.
 # shellcheck shell=bash
 
 suite quick      default 'minimal'     'Criterion tests, a few simulator seeds, and the main job on three nodes'
