@@ -641,7 +641,7 @@ lapse_result audit_evidence_run(struct audit *audit, struct audit_db *db, const 
                                 struct audit_job *job)
 {
     struct finding finding = {.db = db, .job = job, .tracker = tracker};
-    lapse_result result = lapse_ok();
+    lapse_result result;
     if (job->evidence == NULL) {
         job->evidence = mem_calloc(1, sizeof *job->evidence);
         result = find_span(&finding);
