@@ -650,11 +650,11 @@ Test(grpc, input_postpones_the_keepalive_timer_only_after_half_of_its_interval)
     h2_timer_set(h2, late_ms);
     exchange_message(&chat);
     expect_eq(h2->timer_at_ms, late_ms);
-    const int64_t sent_ms = h2_now(h2);
-    h2_timer_set(h2, sent_ms + KEEPALIVE_MS / 4);
+    const int64_t earlier_input_ms = h2->last_input_ms;
+    h2_timer_set(h2, h2_now(h2) + KEEPALIVE_MS / 4);
     exchange_message(&chat);
-    /* The input may arrive in several reads, of which only the first postpones the timer. */
-    expect_geq(h2->timer_at_ms, sent_ms + KEEPALIVE_MS);
+    /* Only the first deferred step postpones the timer, and that step may run before the response arrives. */
+    expect_geq(h2->timer_at_ms, earlier_input_ms + KEEPALIVE_MS);
     expect_leq(h2->timer_at_ms, h2->last_input_ms + KEEPALIVE_MS);
     teardown();
 }
