@@ -18,6 +18,7 @@ struct cluster_node {
     struct node *node;       /* NULL unless the process has started and has not been asked to stop. */
     struct core *core;       /* Valid only while `node` is not NULL. */
     bool has_known_leader;   /* The latest process has learned of a leader since it started. */
+    int64_t quorum_seen_us;  /* Last time at which it had a path to a majority of the nodes. */
 };
 
 extern struct cluster {

@@ -231,35 +231,31 @@ static bool is_running(const struct cluster_node *node)
     return node->process->state == PROCESS_RUNNING;
 }
 
-/* Returns whether the host can receive from, or send to, a node that is connected to a majority, directly or through
- * other nodes. */
-static bool has_path_to_quorum(const struct host *host, bool sends)
+/* Returns whether a node is connected to a majority, directly or through other nodes. */
+static bool has_path_to_quorum(uint32_t first)
 {
-    for (uint32_t first = 0; first < cluster.n_nodes; first++) {
-        const struct host *node = cluster.nodes[first].host;
-        if (!is_running(&cluster.nodes[first]) || !(sends ? network_is_open(host, node) : network_is_open(node, host)))
-            continue;
-        uint32_t reached = 1u << first;
-        for (uint32_t step = 0; step < 2 * cluster.n_nodes * cluster.n_nodes; step++) {
-            const uint32_t from = step / cluster.n_nodes % cluster.n_nodes, to = step % cluster.n_nodes;
-            if ((reached & 1u << from) != 0 && is_running(&cluster.nodes[to]) &&
-                network_is_open(cluster.nodes[from].host, cluster.nodes[to].host))
-                reached |= 1u << to;
-        }
-        if ((uint32_t)__builtin_popcount(reached) >= cluster.quorum)
-            return true;
+    uint32_t reached = is_running(&cluster.nodes[first]) ? 1u << first : 0;
+    for (uint32_t step = 0; step < 2 * cluster.n_nodes * cluster.n_nodes; step++) {
+        const uint32_t from = step / cluster.n_nodes % cluster.n_nodes, to = step % cluster.n_nodes;
+        if ((reached & 1u << from) != 0 && is_running(&cluster.nodes[to]) &&
+            network_is_open(cluster.nodes[from].host, cluster.nodes[to].host))
+            reached |= 1u << to;
     }
-    return false;
+    return (uint32_t)__builtin_popcount(reached) >= cluster.quorum;
 }
 
-/* A node may respond to a ping while the route back is cut. The renewal then arrives when that route opens. */
+/* An instance is as recent as the most recent node that it can reach, because a node renews leases until its node lease
+ * expires (P4). A node may also respond to a ping while the route back is cut. The renewal then arrives when that route
+ * opens. */
 static void track_quorum(struct instance *instance)
 {
     const struct host *host = instance->point->host;
-    if (has_path_to_quorum(host, true))
-        instance->quorum_reached_us = sim_now_us();
-    if (has_path_to_quorum(host, false))
-        instance->quorum_seen_us = sim_now_us();
+    for (const struct cluster_node *node = cluster.nodes; node < cluster.nodes + cluster.n_nodes; node++) {
+        if (is_running(node) && network_is_open(host, node->host))
+            instance->quorum_reached_us = max_i64(instance->quorum_reached_us, node->quorum_seen_us);
+        if (is_running(node) && network_is_open(node->host, host))
+            instance->quorum_seen_us = max_i64(instance->quorum_seen_us, node->quorum_seen_us);
+    }
     for (uint32_t i = 0; i < cluster.n_nodes; i++)
         if (network_is_open(cluster.nodes[i].host, host))
             instance->quorum_seen_us = max_i64(instance->quorum_seen_us, instance->quorum_reached_us);
@@ -292,6 +288,9 @@ static void check_kept_sessions(const struct instance *instance)
 
 void oracle_check_leases(void)
 {
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        if (has_path_to_quorum(i))
+            cluster.nodes[i].quorum_seen_us = sim_now_us();
     for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++) {
         struct instance *instance = point->instance;
         track_quorum(instance);

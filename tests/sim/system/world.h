@@ -123,8 +123,8 @@ struct instance {
     struct lapse_guard_session *bystander; /* The bystander's session, or NULL. */
     int64_t started_us;
     int64_t ended_us;          /* FOREVER while it runs. */
-    int64_t quorum_seen_us;    /* Last time at which it had a path to a majority of the nodes. */
-    int64_t quorum_reached_us; /* Last time at which its pings could reach a majority. */
+    int64_t quorum_seen_us;    /* Latest quorum_seen_us of a node from which it could receive a renewal. */
+    int64_t quorum_reached_us; /* Latest quorum_seen_us of a node that its pings could reach. */
     int64_t lease_seen_us;     /* Last time at which it was seen to hold a lease. */
     /* Number of threads that are in a call to the guard. The guard must not be closed meanwhile. */
     uint32_t guard_calls;
