@@ -493,6 +493,8 @@ class Installation(unittest.TestCase):
             "two pods are unschedulable",
             lambda: kubectl("get", "pods", "--output=json").stdout.count("match pod anti-affinity rules") == 2,
         )
+        # If a pod is deleted during its binding, its anti-affinity can keep new pods unschedulable for five minutes.
+        eventually("one pod is scheduled", lambda: any("nodeName" in pod["spec"] for pod in get("pods")["items"]))
         run("helm", "uninstall", "lapse")
         kubectl("wait", "--for=delete", "pods", "--all", "--timeout=2m")
 
