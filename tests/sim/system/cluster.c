@@ -358,11 +358,23 @@ static void open_restored_cluster(struct lapse_client *operator, struct lapse_cl
     MUST_SUCCEED(lapse_open, operator, & open, &change);
 }
 
+static void add_node(struct lapse_client *operator, const struct cluster_node * node)
+{
+    const struct lapse_add_node_args add = {node->id, format("%s:%d", node->host->name, PEER_PORT)};
+    struct lapse_node_change change;
+    struct lapse_error error;
+    /* The leader rejects a change of members while the previous node is catching up. */
+    for (int attempts = 1; !lapse_is_ok(lapse_add_node(operator, & add, 10000, &change, &error));) {
+        if (attempts++ == 60)
+            oracle_abort("lapse_add_node", &error);
+        thread_sleep(SECOND);
+    }
+}
+
 void cluster_restore(struct lapse_client *operator)
 {
     struct cluster_node *first = cluster.nodes, *end = cluster.nodes + cluster.n_nodes;
     struct lapse_cluster_status status;
-    struct lapse_node_change change;
     sim_trace("restores the cluster");
     for (struct cluster_node *node = first; node < end; node++) {
         cluster_kill_node(node);
@@ -377,17 +389,21 @@ void cluster_restore(struct lapse_client *operator)
 
     strcpy(shared_config.join, format("1=node1:%d", PEER_PORT));
     for (struct cluster_node *node = first + 1; node < end; node++) {
-        const struct lapse_add_node_args add = {node->id, format("%s:%d", node->host->name, PEER_PORT)};
-        struct lapse_error error;
         run_subcommand(lapsed_join, format("--cluster %s --node-id %" PRIu64 " --data-dir %s", first->core->identity,
                                            node->id, node->data_dir));
         cluster_start_node(node);
-        /* The leader rejects a change of members while the previous node is catching up. */
-        for (int attempts = 1; !lapse_is_ok(lapse_add_node(operator, & add, 10000, &change, &error));) {
-            if (attempts++ == 60)
-                oracle_abort("lapse_add_node", &error);
-            thread_sleep(SECOND);
-        }
+        add_node(operator, node);
+    }
+}
+
+void cluster_repeat_lost_additions(struct lapse_client *operator)
+{
+    const struct cluster_node *first = cluster.nodes;
+    for (const struct cluster_node *node = first + 1; node < first + cluster.n_nodes && first->node != NULL; node++) {
+        const struct replica_member *members = NULL;
+        const uint32_t n = replica_members(first->core->replica, &members);
+        if (!core_is_among(members, n, node->id))
+            add_node(operator, node);
     }
 }
 
