@@ -29,7 +29,7 @@ core_packages=(
 # The packages that scripts/quickstart needs: it also builds the console and the PostgreSQL proxy.
 minimal_packages=("${core_packages[@]}" libpq-dev)
 # The packages that scripts/test needs without arguments.
-quick_test_packages=("${core_packages[@]}" bc libcriterion-dev python3-grpcio python3-grpc-tools python3-pytest
+quick_test_packages=("${core_packages[@]}" bc libcriterion-dev openssl python3-grpcio python3-grpc-tools python3-pytest
   python3-pytest-subtests sqlite3)
 # The packages that a build of the core with all its features needs.
 core_build_packages=("${quick_test_packages[@]}" libsystemd-dev clang libclang-rt-dev git)
