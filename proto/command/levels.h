@@ -19,6 +19,8 @@
 #define LEVEL_SECOND 2u
 /* The level of release 0.7.0. */
 #define LEVEL_THIRD 3u
+/* The level of release 1.0.0. */
+#define LEVEL_FOURTH 4u
 
 /* The error message of a node that is too old. The arguments are the cluster's level and the node's highest level. */
 #define LEVEL_TOO_OLD                                                                                                  \

@@ -7,7 +7,7 @@
 #include "proto/command/command.h"
 #include "proto/command/levels.h"
 
-#define LEVEL_NEWEST LEVEL_THIRD
+#define LEVEL_NEWEST LEVEL_FOURTH
 
 /* The number of fields, in all messages that a command can contain, that belong to the first level. It excludes
  * the attributes of a grant, which declare their levels in the schema (docs/internals/add-a-field.md). */

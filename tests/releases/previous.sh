@@ -1,7 +1,7 @@
 # Provides the sources of the previous release for upgrade tests. Source this file after scripts/lib.sh.
 # shellcheck shell=bash disable=SC2154
 
-previous_commit=534515aa0f1d07cc749b32610b3e93a923912081 # Release 0.6.0.
+previous_commit=7d5f142f45592cb1464834ab033cd4278baa280a # Release 0.7.0.
 previous=$root/build-previous/$previous_commit
 
 # Copies the sources from the Git history to $previous, unless they are there. Exits with 77 (skipped) if the history lacks them.
