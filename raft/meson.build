@@ -15,7 +15,8 @@ raft_lib = static_library('lapse-raft', peer_codecs, log_codecs,
     'time/cluster_clock.c', 'time/quorum_evidence.c', 'time/throttle.c'),
   files(
     'log/disk_posix.c', 'log/disk_thread.c', 'log/log.c', 'log/log_append.c', 'log/log_backup.c', 'log/log_duplicated_record.c',
-    'log/log_execute.c', 'log/log_format.c', 'log/log_frame.c', 'log/log_position.c', 'log/log_recovery.c', 'log/log_reserve.c', 'log/log_scan.c',
+    'log/log_execute.c', 'log/log_files.c', 'log/log_format.c', 'log/log_frame.c', 'log/log_position.c', 'log/log_recovery.c',
+    'log/log_reserve.c', 'log/log_scan.c',
     'log/log_snapshot.c', 'log/log_snapshot_file.c', 'log/log_truncate.c', 'log/log_watermark.c', 'log/small_file.c'),
   files(
     'peers/directory_ids.c', 'peers/message.c', 'peers/peer_frame.c', 'peers/peers.c', 'peers/peers_hello.c'),

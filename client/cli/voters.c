@@ -129,6 +129,17 @@ static lapse_result list_voters(struct cli *cli, const struct lapse_cluster_stat
     return lapse_ok();
 }
 
+/* Fails if a node replicates but does not store its data, so that a restart could lose that data. */
+static lapse_result check_storage(const struct lapse_cluster_status *status, struct lapse_error *error)
+{
+    for (size_t i = 0; i < status->n_findings; i++) {
+        const struct lapse_finding *finding = &status->findings[i];
+        if (strcmp(finding->name, "files_missing") == 0 || strcmp(finding->name, "audit_unwritable") == 0)
+            return lapse_fail(error, LAPSE_UNAVAILABLE, "%s. %s", finding->summary, finding->remedy);
+    }
+    return lapse_ok();
+}
+
 struct round {
     uint64_t index; /* The index that every voter must reach. */
     int64_t until_ms;
@@ -195,7 +206,8 @@ lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *la
         if (!lapse_is_ok(result))
             return result;
         *last_failure = (struct lapse_error){0};
-        const bool is_met = lapse_is_ok(list_voters(cli, &status, wanted, &voters, last_failure)) &&
+        const bool is_met = lapse_is_ok(check_storage(&status, last_failure)) &&
+                            lapse_is_ok(list_voters(cli, &status, wanted, &voters, last_failure)) &&
                             lapse_is_ok(check_round(&round, status.commit_index, &voters, last_failure)) &&
                             lapse_is_ok(check_audit(&audit_revision, status.revision, &voters, last_failure));
         lapse_cluster_status_free(&status);

@@ -210,6 +210,8 @@ void audit_get_status(const struct audit *audit, struct audit_status *status)
                                     .corrupt = atomic_load_explicit(&audit->corrupt, memory_order_relaxed),
                                     .iterations = atomic_load_explicit(&audit->iterations, memory_order_relaxed),
                                     .queued_bytes = atomic_load_explicit(&audit->queued_bytes, memory_order_relaxed),
+                                    .processed = atomic_load_explicit(&audit->processed, memory_order_relaxed),
+                                    .is_stuck = atomic_load_explicit(&audit->stuck, memory_order_relaxed),
                                     .full = atomic_load_explicit(&audit->full, memory_order_relaxed)};
 }
 

@@ -123,6 +123,8 @@ struct audit_status {
      * writer is closing a segment. */
     uint64_t iterations;
     uint64_t queued_bytes; /* Bytes that wait to be written. */
+    uint64_t processed;    /* Revision of the last event of this process that the writer has written or compared. */
+    bool is_stuck;         /* The writer has failed or stalled, and has not completed a transaction since. */
     bool full;             /* The disk is full, so only commands that revoke or deny access should run. */
 };
 void audit_get_status(const struct audit *audit, struct audit_status *status);

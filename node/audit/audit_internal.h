@@ -209,7 +209,7 @@ struct audit {
     struct audit_db *reading;
     _Atomic(bool) reader_stops; /* The writer is waiting for `file`. */
 
-    _Atomic(uint64_t) queued_bytes;
+    _Atomic(uint64_t) queued_bytes, processed;
     _Atomic(uint64_t) durable, durable_wanted;
     _Atomic(uint64_t) whole, newest, head_revision;
     _Atomic(uint64_t) gaps_total, corrupt, iterations;

@@ -270,6 +270,7 @@ static void drop_items(struct audit *audit, const struct audit_item *end)
             audit->writer.core_position = item->log_position;
     }
     atomic_fetch_sub_explicit(&audit->queued_bytes, bytes, memory_order_relaxed);
+    atomic_store_explicit(&audit->processed, audit->writer.core_position.revision, memory_order_relaxed);
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     STAILQ_CONCAT(&audit->written, &written);
     atomic_store_explicit(&audit->gives_back, true, memory_order_relaxed);

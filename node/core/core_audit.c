@@ -19,6 +19,7 @@ struct core_audit {
     struct audit *audit; /* NULL once closed. */
     struct audit_status seen;
     uint32_t stalled_checks; /* Consecutive checks at which the writer had made no progress. */
+    uint32_t backlog_checks; /* Consecutive checks at which events were queued, and none had been processed. */
     /* The results of the last comparison of the members. */
     struct audit_coverage coverage;
     struct audit_loss loss;
@@ -63,6 +64,8 @@ static struct audit_position position_of(const struct store *store)
 /* Number of checks without progress after which the audit's writer counts as stalled. There are ten checks per second,
  * and the writer needs at most a few seconds to close a segment. */
 #define STALLED_CHECKS_MAX 200u
+/* Number of checks after which a failure of the writer is reported. It covers a retry, so a single error is not. */
+#define UNWRITABLE_CHECKS 20u
 /* Time for which the confirmation of an audit backup permits deletion. It is short, so that deletion stops when the
  * backup is damaged or can no longer be copied. */
 #define BACKUP_VALID_US (INT64_C(3600) * 1000 * 1000)
@@ -287,10 +290,17 @@ bool core_audit_is_full(const struct core *core)
     return status.full;
 }
 
+bool core_audit_is_unwritable(const struct core *core)
+{
+    return core->audit->seen.is_stuck && core->audit->backlog_checks >= UNWRITABLE_CHECKS;
+}
+
 /* Logs a stalled writer. Nothing waits for the audit's disk, so a stall would otherwise go unnoticed. */
 static void check_writer(struct core *core, const struct audit_status *status)
 {
     struct core_audit *audit = core->audit;
+    const bool has_backlog = status->queued_bytes > 0 && status->processed == audit->seen.processed;
+    audit->backlog_checks = has_backlog ? audit->backlog_checks + 1 : 0;
     bool has_progressed = status->iterations != audit->seen.iterations;
     if (has_progressed && audit->stalled_checks >= STALLED_CHECKS_MAX)
         log_info("writes to the audit database have resumed");

@@ -35,6 +35,8 @@ bool core_audit_may_drop(void *core, uint64_t revision);
 void core_audit_flush(struct core *core);
 /* Returns whether the audit's disk is full. */
 bool core_audit_is_full(const struct core *core);
+/* Returns whether records have waited for several seconds because the writer fails or is stalled. */
+bool core_audit_is_unwritable(const struct core *core);
 void core_audit_set_gauges(struct core *core);
 
 #endif

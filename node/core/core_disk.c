@@ -1,14 +1,25 @@
-/* Reports stalled and full disks to operators. The log cannot report a stalled disk as an error, because the write
- * never returns. The replica detects and handles both conditions (raft/replica/replica_disk.c and
- * raft/replica/replica_space.c). */
+/* Reports missing files, stalled disks and full disks. The log cannot report a stalled disk as an error,
+ * because the write never returns. The replica detects and handles stalled and full disks (raft/replica/replica_disk.c
+ * and raft/replica/replica_space.c). */
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "node/core/core_internal.h"
 #include "node/shared/metrics.h"
 
+static void report_missing_files(struct core *core)
+{
+    const bool has_missing_files = log_has_missing_files(core->log);
+    if (has_missing_files && !core->has_missing_files)
+        log_error("files of the Raft log were deleted, so this node may not start again: keep it running, back up the "
+                  "cluster, and replace the node",
+                  LOG_STR("directory", core->config.data_dir));
+    core->has_missing_files = has_missing_files;
+}
+
 void core_disk_check(struct core *core)
 {
     struct replica_status status;
+    report_missing_files(core);
     replica_get_status(core->replica, &status);
     metric_set(METRIC_DISK_STALLED_MS, status.disk_stalled_ms);
     if (status.disk_hangs == core->disk_hangs)

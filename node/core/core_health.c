@@ -109,6 +109,8 @@ static void measure_faults(struct core *core)
                   (core_reload_error(core) != NULL ? PEER_FAULT_CERTIFICATE_REJECTED : 0) |
                   (metric_get(METRIC_AUDIT_CORRUPT) > 0 ? PEER_FAULT_AUDIT_CORRUPT : 0) |
                   (metric_get(METRIC_AUDIT_DISPUTES) > 0 ? PEER_FAULT_AUDIT_DISPUTED : 0) |
+                  (core->has_missing_files ? PEER_FAULT_FILES_MISSING : 0) |
+                  (core_audit_is_unwritable(core) ? PEER_FAULT_AUDIT_UNWRITABLE : 0) |
                   (has_recent_rollback(&core->health) ? PEER_FAULT_HISTORY_LOST : 0);
     own->clock_offset_s = clamp_u32(llabs(metric_get(METRIC_TIME_AHEAD_MS)) / 1000);
     own->certificate_expires_s = core_first_certificate_expiry_s(core);

@@ -28,6 +28,8 @@ const char *diagnosis_condition_name(enum member_condition condition)
         [MEMBER_PAUSED] = "paused",
         [MEMBER_BEHIND] = "behind",
         [MEMBER_NETWORK] = "network",
+        [MEMBER_FILES_MISSING] = "files_missing",
+        [MEMBER_AUDIT_UNWRITABLE] = "audit_unwritable",
         [MEMBER_AUDIT_INCOMPLETE] = "audit_incomplete",
     };
     return names[condition];
@@ -103,16 +105,35 @@ static bool attribute_bad_links(struct diagnosis *diagnosis)
     return most > 0;
 }
 
+static void evaluate_files(struct diagnosis_member *member)
+{
+    if ((member->health.faults & PEER_FAULT_FILES_MISSING) != 0)
+        set_condition(member, MEMBER_FILES_MISSING, "has lost files of its data directory, and may not start again");
+}
+
+static void evaluate_audit_writes(struct diagnosis_member *member)
+{
+    if ((member->health.faults & PEER_FAULT_AUDIT_UNWRITABLE) != 0)
+        set_condition(member, MEMBER_AUDIT_UNWRITABLE, "cannot write its audit records");
+}
+
 static void evaluate_audit(struct diagnosis_member *member)
 {
-    if (member->condition != MEMBER_HEALTHY)
-        return;
     if (member->is_audit_unknown)
         set_condition(member, MEMBER_AUDIT_INCOMPLETE, "has not opened and verified its audit database");
     else if (member->audit_missing_records > 0)
         set_condition(member, MEMBER_AUDIT_INCOMPLETE, "still has to fetch %" PRIu64 " audit record%s",
                       member->audit_missing_records, member->audit_missing_records == 1 ? "" : "s");
 }
+
+static const struct {
+    void (*evaluate)(struct diagnosis_member *member);
+    enum finding_kind kind;
+} data_checks[] = {
+    {evaluate_files, FINDING_FILES_MISSING},
+    {evaluate_audit_writes, FINDING_AUDIT_UNWRITABLE},
+    {evaluate_audit, FINDING_AUDIT_INCOMPLETE},
+};
 
 struct voter_counts {
     uint32_t all, responding, healthy;
@@ -161,14 +182,16 @@ static void add_member_findings(const struct diagnosis_member *member, struct fi
                           member->id, "%s", member->problem);
         return;
     }
-    if (member->condition != MEMBER_HEALTHY && member->condition != MEMBER_AUDIT_INCOMPLETE)
+    if (member->condition != MEMBER_HEALTHY && member->condition < MEMBER_FILES_MISSING)
         findings_add_node(findings, FINDING_NODE_DEGRADED, FINDING_WARNING, member->id, "%s", member->problem);
-    /* Missing audit records are reported in addition to another condition, because they forbid removing a node. */
-    struct diagnosis_member audit = *member;
-    audit.condition = MEMBER_HEALTHY;
-    evaluate_audit(&audit);
-    if (audit.condition != MEMBER_HEALTHY)
-        findings_add_node(findings, FINDING_AUDIT_INCOMPLETE, FINDING_CRITICAL, member->id, "%s", audit.problem);
+    /* Missing data is reported in addition to another condition, because it forbids stopping or removing a node. */
+    for (size_t i = 0; i < ARRAY_LEN(data_checks); i++) {
+        struct diagnosis_member copy = *member;
+        copy.condition = MEMBER_HEALTHY;
+        data_checks[i].evaluate(&copy);
+        if (copy.condition != MEMBER_HEALTHY)
+            findings_add_node(findings, data_checks[i].kind, FINDING_CRITICAL, member->id, "%s", copy.problem);
+    }
 }
 
 void diagnosis_add_findings(const struct diagnosis *diagnosis, struct findings *findings)
@@ -232,5 +255,6 @@ void diagnosis_evaluate(struct diagnosis *diagnosis)
     while (attribute_bad_links(diagnosis))
         continue;
     for (uint32_t i = 0; i < diagnosis->n_members; i++)
-        evaluate_audit(&diagnosis->members[i]);
+        for (size_t k = 0; k < ARRAY_LEN(data_checks) && diagnosis->members[i].condition == MEMBER_HEALTHY; k++)
+            data_checks[k].evaluate(&diagnosis->members[i]);
 }

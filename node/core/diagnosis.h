@@ -27,6 +27,9 @@ enum member_condition {
     MEMBER_PAUSED,
     MEMBER_BEHIND,
     MEMBER_NETWORK,
+    /* The remaining conditions concern the stored data. Each has its own critical finding. */
+    MEMBER_FILES_MISSING,
+    MEMBER_AUDIT_UNWRITABLE,
     MEMBER_AUDIT_INCOMPLETE,
     MEMBER_CONDITIONS
 };

@@ -16,7 +16,10 @@
 
 #include "base/async_notify.h"
 #include "base/check.h"
+#include "base/clock.h"
 #include "base/thread.h"
+
+#define FILE_CHECK_INTERVAL_MS 1000
 
 struct job_queue {
     struct storage_job *head;
@@ -28,6 +31,7 @@ struct disk_queue {
     pthread_t thread;
     bool started;
     bool joined;
+    int64_t check_due_ms; /* Boot time of the next log_check_files. Only the thread of the LOG queue uses it. */
     /* The following members are protected by owner->lock. */
     pthread_cond_t wake;
     struct job_queue waiting;
@@ -77,6 +81,29 @@ static struct storage_job *queue_pop_run(struct job_queue *queue, struct storage
     return first;
 }
 
+/* Waits until the queue has a job or must stop. The thread of the LOG queue also checks the log's files when that is
+ * due. The caller holds the lock. */
+static void disk_queue_wait(struct disk_queue *queue)
+{
+    struct disk_thread *owner = queue->owner;
+    const bool checks_files = queue == &owner->queues[STORAGE_QUEUE_LOG];
+    for (;;) {
+        if (checks_files && clock_boot_ms() >= queue->check_due_ms) {
+            pthread_mutex_unlock(&owner->lock);
+            log_check_files(owner->log);
+            queue->check_due_ms = clock_boot_ms() + FILE_CHECK_INTERVAL_MS;
+            pthread_mutex_lock(&owner->lock);
+        }
+        if (queue->waiting.head != NULL || owner->stopping)
+            return;
+        const struct timespec until = clock_moment_after(FILE_CHECK_INTERVAL_MS);
+        if (checks_files)
+            pthread_cond_timedwait(&queue->wake, &owner->lock, &until);
+        else
+            pthread_cond_wait(&queue->wake, &owner->lock);
+    }
+}
+
 static void *disk_queue_main(void *arg)
 {
     struct disk_queue *queue = arg;
@@ -91,8 +118,7 @@ static void *disk_queue_main(void *arg)
     }
     pthread_mutex_lock(&owner->lock);
     for (;;) {
-        while (queue->waiting.head == NULL && !owner->stopping)
-            pthread_cond_wait(&queue->wake, &owner->lock);
+        disk_queue_wait(queue);
         if (queue->waiting.head == NULL)
             break;
         struct storage_job *last;
@@ -201,8 +227,8 @@ static struct disk_thread *disk_thread_new(struct log *log, disk_thread_done_cb 
     for (int i = 0; i < 2; i++) {
         struct disk_queue *queue = &thread->queues[i];
         queue->owner = thread;
-        rc = pthread_cond_init(&queue->wake, NULL);
-        CHECK(rc == 0);
+        queue->check_due_ms = clock_boot_ms() + FILE_CHECK_INTERVAL_MS;
+        clock_condition_init(&queue->wake);
         queue_init(&queue->waiting);
         queue_init(&queue->finished);
     }

@@ -44,11 +44,8 @@ static lapse_result remove_temporaries(struct disk *disk, struct lapse_error *er
     static const char *const names[] = {NAME_IDENTITY_TMP, NAME_FORMAT_TMP,    NAME_NEXT_TMP,
                                         NAME_SAVING_TMP,   NAME_RECEIVING_TMP, NAME_RESERVE_TMP};
     lapse_result result = lapse_ok();
-    for (size_t i = 0; i < ARRAY_LEN(names) && lapse_is_ok(result); i++) {
-        result = disk->ops->unlink(disk, names[i], error);
-        if (result.code == LAPSE_NOT_FOUND)
-            result = lapse_ok();
-    }
+    for (size_t i = 0; i < ARRAY_LEN(names) && lapse_is_ok(result); i++)
+        result = file_remove(disk, names[i], error);
     return result;
 }
 

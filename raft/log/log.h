@@ -85,6 +85,13 @@ uint64_t log_free_bytes(const struct log *log);
  * function. */
 void log_check_free_space(struct log *log);
 
+/* Checks that the log's files still exist. The function blocks. Call it periodically, between the jobs of the LOG queue
+ * and on their thread. */
+void log_check_files(struct log *log);
+/* Returns true if the last check found that a file was deleted, or that an open file was replaced, so that the next
+ * log_open may fail. Any thread may call this function. */
+bool log_has_missing_files(const struct log *log);
+
 /* Returns FAILED_PRECONDITION if the directory was written by a release from 0.1 to 0.4. Reads only the identity, and
  * leaves all other faults to log_open. Call it before any other file of the directory is read or written. */
 lapse_result log_check_version(struct disk *disk, struct lapse_error *error) LAPSE_MUST_USE;

@@ -292,7 +292,7 @@ lapse_result log_drop_prefix(struct log *log, uint64_t keep_from, struct lapse_e
     while (log->n_segments > 1 && log->segments[1] <= keep_from && lapse_is_ok(result)) {
         char name[LOG_NAME_SIZE];
         segment_name(log->segments[0], name);
-        result = log->disk->ops->unlink(log->disk, name, error);
+        result = file_remove(log->disk, name, error);
         /* Remove segments durably one at a time, oldest first, so that a crash cannot leave a gap that would appear to
          * be a lost segment. */
         if (lapse_is_ok(result))
@@ -309,7 +309,7 @@ lapse_result log_restart_after(struct log *log, struct snapshot_id snapshot, str
     for (size_t i = 0; i < log->n_segments && lapse_is_ok(result); i++) {
         char name[LOG_NAME_SIZE];
         segment_name(log->segments[i], name);
-        result = log->disk->ops->unlink(log->disk, name, error);
+        result = file_remove(log->disk, name, error);
     }
     log->n_segments = 0;
     if (lapse_is_ok(result))

@@ -66,7 +66,7 @@ static lapse_result remove_snapshot(struct log *log, struct snapshot_id old, str
     if (old.index == 0)
         return lapse_ok();
     snapshot_name(old.index, old.term, name);
-    lapse_result result = log->disk->ops->unlink(log->disk, name, error);
+    lapse_result result = file_remove(log->disk, name, error);
     return lapse_is_ok(result) ? log->disk->ops->sync_directory(log->disk, error) : result;
 }
 

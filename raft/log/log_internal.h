@@ -5,6 +5,7 @@
  *   log_execute.c         jobs of the LOG queue
  *   log_append.c          records, segments, group commit
  *   log_truncate.c        removing a suffix that a new leader's entries replace
+ *   log_files.c           files that are deleted while the log is open
  *   log_watermark.c       the acknowledged index and intents
  *   log_snapshot.c        jobs of the SNAPSHOT queue
  *   log_snapshot_file.c   the snapshot file format
@@ -97,6 +98,7 @@ struct log {
     unsigned syncs;            /* Number of syncs since free space was last checked. */
     struct lapse_error poison; /* The first failure. Once it is set, all LOG jobs are aborted. */
 
+    _Atomic(bool) has_missing_files;
     _Atomic(bool) low_on_space;
     _Atomic(uint64_t) free_bytes; /* Free space at the last check. */
     struct log_shared shared;
@@ -109,6 +111,9 @@ void log_reserve_refill(struct log *log);
 /* Frees up to `bytes` of the reserved disk space. Returns false if none is reserved or the reserve file cannot be
  * resized. */
 bool log_reserve_release(struct log *log, uint64_t bytes);
+
+/* log_files.c: removes a file. It succeeds if the file is already missing. */
+lapse_result file_remove(struct disk *disk, const char *name, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* log_append.c */
 /* Creates a durable, empty segment that follows `after` and has space for at least `capacity` bytes of records. It

@@ -41,7 +41,7 @@ static lapse_result drop_later_segments(struct log *log, size_t keep, struct lap
     while (log->n_segments > keep && lapse_is_ok(result)) {
         char name[LOG_NAME_SIZE];
         segment_name(log->segments[--log->n_segments], name);
-        result = log->disk->ops->unlink(log->disk, name, error);
+        result = file_remove(log->disk, name, error);
     }
     if (lapse_is_ok(result))
         result = log->disk->ops->sync_directory(log->disk, error);

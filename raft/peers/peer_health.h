@@ -16,9 +16,11 @@ enum peer_fault {
     PEER_FAULT_MEMORY_TIGHT = 8,
     PEER_FAULT_MEMORY_SHORT = 16,
     PEER_FAULT_CERTIFICATE_REJECTED = 32,
-    PEER_FAULT_AUDIT_DISPUTED = 64, /* Another node has signed audit records that differ from this node's. */
-    PEER_FAULT_HISTORY_LOST = 128,  /* An enforcement point has recently presented a history that the node lacks. */
-    PEER_FAULT_AUDIT_CORRUPT = 256  /* The node has found modified or damaged audit records since its start. */
+    PEER_FAULT_AUDIT_DISPUTED = 64,     /* Another node has signed audit records that differ from this node's. */
+    PEER_FAULT_HISTORY_LOST = 128,      /* An enforcement point has recently presented a history that the node lacks. */
+    PEER_FAULT_AUDIT_CORRUPT = 256,     /* The node has found modified or damaged audit records since its start. */
+    PEER_FAULT_FILES_MISSING = 512,     /* Files of its Raft log were deleted while it was running. */
+    PEER_FAULT_AUDIT_UNWRITABLE = 1024, /* Audit records are waiting, because its writes fail or hang. */
 };
 
 struct peer_health {

@@ -1,7 +1,14 @@
 /* A library that tests preload into a node to simulate a faulty disk. While the file $HUNG_DISK exists, every sync call
- * blocks. While the file $SLOW_DISK exists, each sync call takes $SLOW_DISK_MS milliseconds, by default 300. */
+ * blocks. While the file $SLOW_DISK exists, each sync call takes $SLOW_DISK_MS milliseconds, by default 300.
+ *
+ * Two further switches affect only the thread that writes the audit database. While the file $FAILING_AUDIT exists,
+ * every write fails with EIO. While the file $HUNG_AUDIT exists, every write blocks. */
 #include <dlfcn.h>
+#include <errno.h>
+#include <stdbool.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -26,4 +33,23 @@ int fsync(int fd)
 int fdatasync(int fd)
 {
     return sync_when_it_works("fdatasync", fd);
+}
+
+static bool applies_to_audit(const char *variable)
+{
+    char thread[16];
+    const char *path = getenv(variable);
+    return path != NULL && prctl(PR_GET_NAME, thread) == 0 && strcmp(thread, "audit-write") == 0 &&
+           access(path, F_OK) == 0;
+}
+
+ssize_t pwrite64(int fd, const void *data, size_t len, off64_t offset)
+{
+    if (applies_to_audit("FAILING_AUDIT")) {
+        errno = EIO;
+        return -1;
+    }
+    while (applies_to_audit("HUNG_AUDIT"))
+        (void)usleep(10000);
+    return ((ssize_t(*)(int, const void *, size_t, off64_t))dlsym(RTLD_NEXT, "pwrite64"))(fd, data, len, offset);
 }

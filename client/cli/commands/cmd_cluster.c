@@ -359,8 +359,9 @@ const struct cli_command command_cluster_status = {
         "is healthy only if there is no warning and no critical finding. Findings do not affect the exit code; use "
         "`lapse cluster check` for that.\n\n"
         "With --voters, the exit code is 4 if, when the timeout expires, another number of voters is connected, a "
-        "voter has not caught up with the Raft log or the audit log, or there is no leader. Other findings, including "
-        "lost audit records, do not affect the exit code, so they cannot block a repair.",
+        "voter has not caught up with the Raft log or the audit log, a node has lost files or cannot write audit "
+        "records, or there is no leader. Other findings, including lost audit records, do not affect the exit code, so "
+        "they cannot block a repair.",
     .flags = status_flags,
     .examples = status_examples,
     .run = cmd_cluster_status,

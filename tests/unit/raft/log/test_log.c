@@ -242,6 +242,42 @@ Test(log, a_full_disk_has_a_distinct_error_and_loses_nothing)
     node_free(&node);
 }
 
+struct file_names {
+    char list[64][LOG_NAME_SIZE];
+    size_t n;
+};
+
+static void add_file_name(void *arg, const char *name)
+{
+    struct file_names *names = arg;
+    expect(names->n < ARRAY_LEN(names->list) && slice_to_cstr(slice_str(name), names->list[names->n++], LOG_NAME_SIZE));
+}
+
+Test(log, the_deletion_of_any_file_is_reported_and_stops_neither_appends_nor_compaction)
+{
+    for (size_t i = 0, n_files = 1; i < n_files; i++) {
+        struct node node = new_node(1024);
+        struct file_names names = {.n = 0};
+        expect(lapse_is_ok(node_append(&node, 2, 1, &nonces[2], 30)) && lapse_is_ok(node_snapshot(&node, 5, 1, 1)));
+        expect_gt(node.log->n_segments, 1);
+        expect(lapse_is_ok(node.disk->ops->list(node.disk, add_file_name, &names, NULL)));
+        n_files = names.n;
+        log_check_files(node.log);
+        expect_not(log_has_missing_files(node.log));
+        expect(lapse_is_ok(node.disk->ops->unlink(node.disk, names.list[i], NULL)));
+        log_check_files(node.log);
+        expect(log_has_missing_files(node.log), "%s", names.list[i]);
+        expect(lapse_is_ok(node_append(&node, 32, 1, &nonces[2], 30)) && lapse_is_ok(node_snapshot(&node, 61, 1, 62)),
+               "%s: %s", names.list[i], node.error.message);
+        /* The compaction has made the old segments and the old snapshot obsolete. */
+        log_check_files(node.log);
+        const bool has_missing_files = log_has_missing_files(node.log);
+        node_close(&node);
+        expect_eq(lapse_is_ok(node_open(&node)), !has_missing_files, "%s", names.list[i]);
+        node_free(&node);
+    }
+}
+
 Test(log, low_space_is_reported_before_the_disk_is_full)
 {
     struct node node = {.disk = virtual_disk_new(), .segment_bytes = 1024, .reserve_bytes = 10000};
