@@ -115,21 +115,24 @@ static lapse_result check_hello(const struct peer_link *link, const struct peer_
     return lapse_ok();
 }
 
-/* Allows only one live process per identity. If the same process reconnects, its old link is dead and is closed. */
-static lapse_result check_single_process(struct peer_link *link, const struct peer_hello *hello,
+/* Returns whether this link is incoming, and another process is already connected with the same identity. */
+static bool is_duplicate(const struct peer_link *link, const struct peer_hello *hello)
+{
+    const struct peer_link *first = peers_find_incoming(link->peers, link->id);
+    return !link->outgoing && first != NULL && first->instance != hello->instance;
+}
+
+/* Allows only one live process per identity. */
+static lapse_result check_single_process(const struct peer_link *link, const struct peer_hello *hello,
                                          struct lapse_error *error)
 {
-    struct peer_link *first = peers_find_incoming(link->peers, link->id);
     if (link->id == link->peers->node_id)
         return lapse_fail(error, LAPSE_ALREADY_EXISTS,
                           "the peer claims this node's id %llu: two processes have its identity; stop one of them",
                           (unsigned long long)link->id);
-    if (first == NULL)
-        return lapse_ok();
-    if (first->instance != hello->instance)
+    if (is_duplicate(link, hello))
         return lapse_fail(error, LAPSE_ALREADY_EXISTS, "another process is connected as node %llu; stop one of the two",
                           (unsigned long long)link->id);
-    peers_link_end(first, LAPSE_UNAVAILABLE, "the peer reconnected");
     return lapse_ok();
 }
 
@@ -167,7 +170,7 @@ static lapse_result check_directory(const struct peer_link *link, const struct p
 static void record_program(const struct peer_link *link, const struct peer_hello *hello)
 {
     struct transport_peer *peer = peers_find(link->peers, link->id);
-    if (peer == NULL || hello->node != link->id)
+    if (peer == NULL || hello->node != link->id || is_duplicate(link, hello))
         return;
     peer->level = (uint32_t)hello->level;
     peer->login_port = (uint16_t)hello->login_port;
@@ -226,10 +229,11 @@ static void handle_hello(struct peer_link *link, struct slice frame)
     record_program(link, &hello);
     if (lapse_is_ok(result))
         result = check_level(link, &hello, &error);
-    if (lapse_is_ok(result))
-        result = check_directory(link, &hello, &error);
     if (lapse_is_ok(result) && !link->outgoing)
         result = check_single_process(link, &hello, &error);
+    /* This check must be the last one, because it records the process as the owner of the data directory. */
+    if (lapse_is_ok(result))
+        result = check_directory(link, &hello, &error);
     if (!lapse_is_ok(result)) {
         if (link->outgoing)
             close_outgoing(link, &hello, &error);
@@ -237,6 +241,9 @@ static void handle_hello(struct peer_link *link, struct slice frame)
             reject_incoming(link, &error);
         return;
     }
+    struct peer_link *previous = link->outgoing ? NULL : peers_find_incoming(link->peers, link->id);
+    if (previous != NULL)
+        peers_link_end(previous, LAPSE_UNAVAILABLE, "the peer reconnected");
     link->instance = hello.instance;
     record_hello(link, &hello);
     CHECK(slice_to_cstr(hello.cluster, link->cluster, sizeof link->cluster));

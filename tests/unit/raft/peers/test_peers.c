@@ -24,8 +24,9 @@ struct node {
     bool closed;
     bool close_on_frame;
     struct log_position heard; /* Log position that another node reported. */
-    bool suspects;             /* If true, the node treats every peer's data directory as rolled back. */
-    char members[24];          /* Membership that another node reported. */
+    unsigned directory_checks;
+    bool suspects;    /* If true, the node treats every peer's data directory as rolled back. */
+    char members[24]; /* Membership that another node reported. */
     unsigned accused;
 };
 
@@ -81,6 +82,7 @@ static lapse_result on_directory(void *arg, uint64_t id, const struct directory_
     struct node *node = arg;
     (void)id;
     node->heard = claim->position;
+    node->directory_checks++;
     return node->suspects ? lapse_fail(error, LAPSE_DATA_LOSS, "it was put back") : lapse_ok();
 }
 
@@ -490,13 +492,16 @@ Test(peers, a_second_process_with_the_same_identity_is_refused_while_the_first_l
     start_node(1, "lab-1");
     start_node(2, "lab-1");
     set_peer(&nodes[2], &nodes[1], 1);
-    RUN_UNTIL(is_linked(2, 1));
+    set_peer(&nodes[1], &nodes[2], 2);
+    RUN_UNTIL(is_linked(2, 1) && is_linked(1, 2));
+    const unsigned checks = nodes[1].directory_checks;
     start_as(&nodes[3], 2, "n2", "lab-1", 0);
     set_peer(&nodes[3], &nodes[1], 1);
     RUN_UNTIL(nodes[3].downs > 0 && nodes[1].downs > 0);
     expect_not_null(strstr(nodes[3].last_error.message, "another process is connected as node 2"), "%s",
                     nodes[3].last_error.message);
     expect(is_linked(2, 1));
+    expect_eq(nodes[1].directory_checks, checks, "the refused process was recorded as the directory's owner");
     close_node(&nodes[2]);
     /* The second process is accepted once the first process has disconnected. */
     RUN_UNTIL(peers_is_up(nodes[3].peers, 1, true));
