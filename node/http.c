@@ -123,7 +123,8 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     return respond_to_request(connection, url, method);
 }
 
-lapse_result http_start(const char *host, uint16_t port, struct http_server **server, struct lapse_error *error)
+lapse_result http_start(const char *host, uint16_t port, uint32_t connections_max, struct http_server **server,
+                        struct lapse_error *error)
 {
     int fd = -1;
     lapse_result result = listen_open_host("listen.http", host, port, &fd, error);
@@ -133,7 +134,7 @@ lapse_result http_start(const char *host, uint16_t port, struct http_server **se
     const struct http1_options options = {.thread = "http",
                                           .on_request = on_request,
                                           .arg = created,
-                                          .connections = LIMIT_HTTP_CONNECTIONS,
+                                          .connections = connections_max,
                                           .idle_s = LIMIT_HTTP_TIMEOUT_S,
                                           .connection_bytes = LIMIT_HTTP_CONNECTION_BYTES};
     created->port = listen_port(fd);

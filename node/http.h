@@ -17,8 +17,9 @@
 struct http_server;
 
 /* Listens on `host` (a name or an address) and `port`. Port 0 selects a free one, which http_port returns. Returns
- * UNAVAILABLE, with the address and the cause, if the port cannot be bound. */
-lapse_result http_start(const char *host, uint16_t port, struct http_server **server,
+ * UNAVAILABLE, with the address and the cause, if the port cannot be bound. Beyond `connections_max`, which is at
+ * least 1, a new connection evicts an idle one. */
+lapse_result http_start(const char *host, uint16_t port, uint32_t connections_max, struct http_server **server,
                         struct lapse_error *error) LAPSE_MUST_USE;
 uint16_t http_port(const struct http_server *server);
 /* Closes all connections, joins the thread and frees the server. Accepts NULL. */

@@ -16,30 +16,60 @@
 #include "base/descriptors.h"
 #include "base/limits.h"
 #include "base/log_queue.h"
+#include "base/minmax.h"
 #include "base/notify.h"
+#include "net/connection_limiter.h"
+#include "net/limits.h"
 #include "net/resolver.h"
 #include "node/lapsed_signals.h"
 
-/* Raises the file descriptor limit to what the connections need. If that fails, lowers the connection limit, because
- * clients must not be able to exhaust the descriptors for the log and the peers. */
-static void raise_descriptors(struct config *config)
+/* File descriptors that clients can never use: for the Raft log, the audit database, the members and outgoing
+ * requests. At most a third of a low limit is reserved. */
+#define RESERVED_DESCRIPTORS 1024u
+/* File descriptors of an edge thread's event loop and listener. */
+#define EDGE_DESCRIPTORS 8u
+/* Each port keeps a few slots, so that simultaneous handshakes do not evict each other. */
+#define PORT_REDUCTION_PERCENT_MAX 97u
+
+/* Returns the number of file descriptors that the ports can use in addition to limits.connections-max. */
+static uint64_t count_port_descriptors(const struct config *config)
 {
-    /* Descriptors in addition to the client connections: unauthenticated connections on the peer and client ports,
-     * HTTP, peers, log segments, and the loops themselves. */
-    rlim_t spare = (rlim_t)(2 + config->edge_threads) * LIMIT_PENDING_CONNECTIONS + LIMIT_HTTP_CONNECTIONS +
-                   LIMIT_LOGIN_CONNECTIONS + LIMIT_LOGIN_VISITS + 192;
+    const uint64_t tls_listeners = 1 + max_u64(config->edge_threads, 1);
+    uint64_t n =
+        tls_listeners * config_port_limit(config, LIMIT_PENDING_CONNECTIONS) + config->edge_threads * EDGE_DESCRIPTORS;
+    if (config->http.host[0] != '\0')
+        n += config_port_limit(config, LIMIT_HTTP_CONNECTIONS) + CONNECTION_LIMITER_SLACK;
+    if (config->login.host[0] != '\0')
+        n += config_port_limit(config, LIMIT_LOGIN_CONNECTIONS) + config_port_limit(config, LIMIT_LOGIN_VISITS) +
+             CONNECTION_LIMITER_SLACK;
+    if (config->login_load_balancers[0] != '\0')
+        n += LIMIT_PROXY_PROTOCOL_PENDING;
     if (config->scim.host[0] != '\0')
-        spare += LIMIT_SCIM_CONNECTIONS + LIMIT_SCIM_CLIENTS * LIMIT_SCIM_REQUESTS;
-    rlim_t wanted = config->connections_max + spare;
-    const rlim_t limit = descriptors_raise_limit(wanted);
+        n += config_port_limit(config, LIMIT_SCIM_CONNECTIONS) + config_port_limit(config, LIMIT_SCIM_WORKING) +
+             CONNECTION_LIMITER_SLACK;
+    return n;
+}
+
+/* Raises the file descriptor limit to what the connections need. If that fails, lowers the connection limits, because
+ * clients must not be able to exhaust the descriptors for the log and the peers. Only limits.connections-max can change
+ * while the node runs. */
+static void fit_descriptors(struct config *config, bool is_running)
+{
+    const uint64_t wanted = config->connections_max + count_port_descriptors(config) + RESERVED_DESCRIPTORS;
+    const uint64_t limit = descriptors_raise_limit(wanted);
     if (limit >= wanted)
         return;
-    rlim_t left = limit > 2 * spare ? limit - spare : limit / 2;
-    if (left < config->connections_max)
-        config->connections_max = left > 0 ? (uint32_t)left : 1;
+    const uint64_t usable = limit - min_u64(RESERVED_DESCRIPTORS, limit / 3);
+    const uint64_t for_ports = usable - min_u64(config->connections_max, usable / 2);
+    while (!is_running && config->port_reduction_percent < PORT_REDUCTION_PERCENT_MAX &&
+           count_port_descriptors(config) > for_ports)
+        config->port_reduction_percent++;
+    const uint64_t left = usable - min_u64(count_port_descriptors(config), usable);
+    config->connections_max = (uint32_t)min_u64(config->connections_max, max_u64(left, 1));
     log_warn("fewer file descriptors are available than limits.connections-max requires, so the connection limit was "
              "reduced: raise LimitNOFILE",
-             LOG_U64("descriptors", limit), LOG_U64("needed", wanted), LOG_U64("connections", config->connections_max));
+             LOG_U64("descriptors", limit), LOG_U64("needed", wanted), LOG_U64("connections", config->connections_max),
+             LOG_U64("port_reduction_percent", config->port_reduction_percent));
 }
 
 /* Waits until the node stops. An error of `serving` takes precedence over any resulting error of the node. */
@@ -73,6 +103,7 @@ static lapse_result serve_until_stopped(const struct lapsed_service *service, st
 
 struct running {
     const struct lapsed_service *service;
+    const struct config *started_with;
     struct node *node;
 };
 
@@ -88,7 +119,10 @@ static void reload_node(void *arg)
         notify_ready();
         return;
     }
-    raise_descriptors(&fresh);
+    struct config effective = *running->started_with;
+    config_apply_live(&effective, &fresh, NULL, NULL);
+    fit_descriptors(&effective, true);
+    fresh.connections_max = effective.connections_max;
     node_reload(running->node, &fresh);
 }
 
@@ -130,7 +164,7 @@ int lapsed_serve(const struct lapsed_service *service)
         log_warn("core dumps are allowed");
     else if (!service->core_dumps && setrlimit(RLIMIT_CORE, &none) != 0)
         log_warn("cannot disable core dumps");
-    raise_descriptors(&config);
+    fit_descriptors(&config, false);
     log_info("starting", LOG_STR("version", LAPSE_VERSION), LOG_STR("data_dir", service->config->data_dir));
     if (!lapse_is_ok(resolver_use_directory(config.data_dir, log_dns_cache_error, &error)))
         log_warn("ignoring the DNS cache", LOG_STR("error", error.message));
@@ -142,7 +176,7 @@ int lapsed_serve(const struct lapsed_service *service)
         log_queue_flush();
         _exit(code);
     }
-    struct running running = {service, node};
+    struct running running = {service, &config, node};
     signals_attach(node, reload_node, &running);
     result = serve_until_stopped(service, node, &error);
     signals_end();

@@ -25,6 +25,9 @@
 #define LIMIT_SCIM_CONNECTIONS 256u
 /* Maximum number of concurrent requests of one SCIM client. */
 #define LIMIT_SCIM_REQUESTS 16u
+/* Maximum number of connections to the SCIM port that wait for their response. It is twice the number of requests,
+ * because one network gets at most half of the slots, and all SCIM clients may be in one network. */
+#define LIMIT_SCIM_WORKING (2 * LIMIT_SCIM_CLIENTS * LIMIT_SCIM_REQUESTS)
 /* Maximum total size of the bodies of one SCIM client's concurrent requests. */
 #define LIMIT_SCIM_BODIES (16u * 1024 * 1024)
 /* Maximum size of a SCIM request about a group: 80,000 members in Okta's format. */

@@ -336,7 +336,8 @@ lapse_result node_start(const struct config *config, struct node **out, struct l
     if (lapse_is_ok(result))
         result = open_edges(node, error);
     if (lapse_is_ok(result) && config->http.host[0] != '\0')
-        result = http_start(config->http.host, config->http.port, &node->http, error);
+        result = http_start(config->http.host, config->http.port, config_port_limit(config, LIMIT_HTTP_CONNECTIONS),
+                            &node->http, error);
     if (lapse_is_ok(result) && config->login.host[0] != '\0')
         result = login_port_start(&node->loop, &node->config, node->core,
                                   tls_identity_domain(node->certificates.identity), &node->login, error);

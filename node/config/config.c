@@ -234,6 +234,12 @@ lapse_result config_load(struct config *config, const char *file, char *const *e
     return result;
 }
 
+uint32_t config_port_limit(const struct config *config, uint32_t limit)
+{
+    const uint32_t reduced = limit * (100 - config->port_reduction_percent) / 100;
+    return reduced > 0 ? reduced : 1;
+}
+
 void config_apply_live(struct config *config, const struct config *fresh, struct buf *changed, struct buf *held)
 {
     settings_take_live(settings, NULL, config, fresh, changed, held);

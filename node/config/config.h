@@ -73,7 +73,14 @@ struct config {
     /* [log] */
     enum log_level log_level;
     enum log_format log_format;
+
+    /* Not a setting: the percentage, from 0 to 100, by which the ports' fixed connection limits are reduced, because
+     * the process has too few file descriptors. */
+    uint32_t port_reduction_percent;
 };
+
+/* Returns a port's fixed connection limit after `port_reduction_percent`. The result is at least 1. */
+uint32_t config_port_limit(const struct config *config, uint32_t limit);
 
 /* Loads the defaults, then `file`, then the LAPSED_* variables in `environment` (a NULL-terminated array of
  * NAME=VALUE), then the values of config_flags() in `flags`. Each of these sources may be NULL.

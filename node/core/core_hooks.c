@@ -279,7 +279,14 @@ static void start_delivery(struct hook *hook)
         hook->thread = hook_thread_start(hook->options, &hook->core->mailbox);
     hook->delivery.mail.run = on_delivered;
     hook->stage = HOOK_DELIVERING;
-    hook_deliver(hook->thread, &hook->delivery);
+    if (hook->thread != NULL) {
+        hook_deliver(hook->thread, &hook->delivery);
+        return;
+    }
+    hook->delivery.taken = false;
+    hook->delivery.status = hook->delivery.retry_after_ms = 0;
+    (void)snprintf(hook->delivery.message, sizeof hook->delivery.message, "cannot start a thread for the delivery");
+    mailbox_post_response(&hook->core->mailbox, &hook->delivery.mail);
 }
 
 static const char unreadable[] = "cannot format the audit record: it is damaged or was written by another version";

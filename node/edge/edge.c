@@ -334,7 +334,8 @@ static void collect_methods(struct edge *edge, const edge_service *services, siz
 lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, struct edge **out,
                        struct lapse_error *error)
 {
-    static const struct tls_options tls = {.alpn = "h2", .pending_max = LIMIT_PENDING_CONNECTIONS};
+    const struct tls_options tls = {.alpn = "h2",
+                                    .pending_max = config_port_limit(options->config, LIMIT_PENDING_CONNECTIONS)};
     struct edge *edge = mem_calloc(1, sizeof *edge);
     edge->loop = loop;
     edge->config = options->config;

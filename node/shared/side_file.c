@@ -23,15 +23,20 @@ lapse_result side_file_read(struct side_file *side, struct lapse_error *error)
     return result;
 }
 
-static void *write_main(void *arg)
+static void write_image(const struct side_file *side)
 {
-    struct side_file *side = arg;
     struct lapse_error error;
-    thread_set_name(side->name);
-    thread_give_way();
     if (!lapse_is_ok(small_file_write(side->disk, side->name, buf_slice(&side->image), false, &error)))
         log_warn("cannot write a file in the data directory", LOG_STR("file", side->name),
                  LOG_STR("error", error.message));
+}
+
+static void *write_main(void *arg)
+{
+    struct side_file *side = arg;
+    thread_set_name(side->name);
+    thread_give_way();
+    write_image(side);
     atomic_store(&side->written, true);
     return NULL;
 }
@@ -53,8 +58,9 @@ void side_file_write(struct side_file *side)
     CHECK(side_file_is_free(side));
     side_file_wait(side);
     atomic_store(&side->written, false);
-    CHECK(pthread_create(&side->writer, NULL, write_main, side) == 0);
-    side->has_writer = true;
+    side->has_writer = pthread_create(&side->writer, NULL, write_main, side) == 0;
+    if (!side->has_writer)
+        write_image(side);
 }
 
 void side_file_close(struct side_file *side)

@@ -26,7 +26,7 @@ void side_file_open(struct side_file *file, struct disk *disk, const char *name,
 lapse_result side_file_read(struct side_file *file, struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns whether no write is in progress. */
 bool side_file_is_free(const struct side_file *file);
-/* Starts replacing the file with `image`. Failures are logged. */
+/* Starts replacing the file with `image`. Blocks only if no thread can be created. Failures are logged. */
 void side_file_write(struct side_file *file);
 /* Waits for a write in progress. The owner may then use `image` again. */
 void side_file_wait(struct side_file *file);

@@ -93,8 +93,11 @@ struct hook_thread *hook_thread_start(const struct hook_options *options, struct
     thread->options = options;
     thread->reply_to = reply_to;
     CHECK(pthread_mutex_init(&thread->lock, NULL) == 0 && pthread_cond_init(&thread->wake, NULL) == 0);
-    CHECK(thread_start(&thread->thread, run_hook_thread, thread) == 0);
-    return thread;
+    if (thread_start(&thread->thread, run_hook_thread, thread) == 0)
+        return thread;
+    CHECK(pthread_mutex_destroy(&thread->lock) == 0 && pthread_cond_destroy(&thread->wake) == 0);
+    free(thread);
+    return NULL;
 }
 
 void hook_deliver(struct hook_thread *thread, struct hook_delivery *delivery)

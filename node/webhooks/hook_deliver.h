@@ -21,7 +21,7 @@ struct hook_delivery {
 
 struct hook_thread;
 
-/* Starts the thread. `options` and `reply_to` must outlive it. */
+/* Starts the thread. `options` and `reply_to` must outlive it. Returns NULL if no thread can be created. */
 struct hook_thread *hook_thread_start(const struct hook_options *options, struct mailbox *reply_to);
 /* Starts a delivery, which the thread owns until its mail runs. Only one may be in progress. */
 void hook_deliver(struct hook_thread *thread, struct hook_delivery *delivery);

@@ -377,7 +377,8 @@ static struct peers *peers_new(uv_loop_t *loop, const struct peers_options *opti
                                       .syn_interval_ms = SYN_INTERVAL_MS,
                                       .stall_timeout_ms = STALL_MS,
                                       .send_max = peers->queue_max,
-                                      .pending_max = LIMIT_PENDING_CONNECTIONS,
+                                      .pending_max =
+                                          options->pending_max == 0 ? LIMIT_PENDING_CONNECTIONS : options->pending_max,
                                       .urgent = true};
     peers->identity = tls_identity_ref(identity);
     peers->handler = *handler;

@@ -76,6 +76,7 @@ struct peers_options {
     uint16_t listen_port;         /* 0 selects a free port. */
     size_t queue_max;             /* Queued bytes per link beyond which frames are dropped. 0 selects 32 MiB. */
     uint32_t retry_ms_max;        /* Cap of the jittered reconnect backoff, which doubles from 4 ms. 0 selects 500. */
+    uint32_t pending_max;         /* Connections without a valid Hello. 0 selects LIMIT_PENDING_CONNECTIONS. */
     uint64_t seed;                /* Seed for the jitter. */
     uint16_t login_port;          /* Announced to the other nodes, or 0 if this node has none. */
     uint64_t directory_id;        /* ID of this node's data directory. */

@@ -2,3 +2,5 @@
 
 # A preloaded library that simulates a hung disk.
 hung_disk = shared_module('hung-disk', 'hung_disk.c', override_options: ['b_sanitize=none'], dependencies: dependency('dl'))
+# A preloaded library that makes the creation of threads fail.
+no_threads = shared_module('no-threads', 'no_threads.c', override_options: ['b_sanitize=none'], dependencies: dependency('dl'))

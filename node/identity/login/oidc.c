@@ -84,6 +84,7 @@ static void *run_worker(void *arg)
 
 /* --- Providers ---------------------------------------------------------------------------------------------------- */
 
+/* Adds a thread to the pool, unless the process cannot create one. */
 static void start_worker(const struct oidc *oidc, struct provider_pool *pool)
 {
     struct provider_worker *provider_worker = &pool->workers[pool->n_workers];
@@ -92,8 +93,6 @@ static void start_worker(const struct oidc *oidc, struct provider_pool *pool)
         http_client_break_off(&provider_worker->client);
     if (thread_start(&provider_worker->thread, run_worker, provider_worker) == 0)
         pool->n_workers++;
-    else /* No thread could be started, so the existing threads handle the request. */
-        CHECK(pool->n_workers > 0);
 }
 
 static struct provider_pool *pool_open(const struct oidc *oidc, struct slice name)
@@ -103,7 +102,6 @@ static struct provider_pool *pool_open(const struct oidc *oidc, struct slice nam
     oidc_queue_init(&pool->queue);
     provider_init(&pool->provider, oidc_options_of(oidc->config, name), oidc->trust_domain);
     CHECK(pthread_mutex_init(&pool->lock, NULL) == 0 && pthread_cond_init(&pool->wake, NULL) == 0);
-    start_worker(oidc, pool);
     return pool;
 }
 
@@ -227,7 +225,9 @@ bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_req
         *slot = pool_open(oidc, issuer->name);
     if (slot != NULL)
         (*slot)->used_ms = request->requested_ms;
-    bool taken = slot != NULL && enqueue_request(*slot, request);
+    if (slot != NULL && (*slot)->n_workers == 0)
+        start_worker(oidc, *slot);
+    bool taken = slot != NULL && (*slot)->n_workers > 0 && enqueue_request(*slot, request);
     if (taken && (*slot)->n_workers < LIMIT_OIDC_THREADS && count_pending(*slot) > (*slot)->n_workers)
         start_worker(oidc, *slot);
     CHECK(pthread_mutex_unlock(&oidc->lock) == 0);

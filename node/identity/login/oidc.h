@@ -104,7 +104,8 @@ struct oidc *oidc_new(const struct oidc_config *config, const char *trust_domain
 void oidc_free(struct oidc *oidc);
 
 /* Queues a request, and copies `issuer`. Never blocks. Any thread. Returns false, without a callback, if the provider's
- * queue or the owner's share of it is full. The caller should report a full queue as RESOURCE_EXHAUSTED. */
+ * queue or the owner's share of it is full, or if no thread can be created. The caller should report that as
+ * RESOURCE_EXHAUSTED. */
 bool oidc_submit(struct oidc *oidc, const struct issuer *issuer, struct oidc_request *request) LAPSE_MUST_USE;
 /* Wipes the secrets and frees the response. */
 void oidc_request_clear(struct oidc_request *request);

@@ -405,8 +405,8 @@ static lapse_result start_listening(struct login_port *port, struct lapse_error 
                                           .on_request = on_request,
                                           .on_completed = on_completed,
                                           .arg = port,
-                                          .connections = LIMIT_LOGIN_CONNECTIONS,
-                                          .working = LIMIT_LOGIN_VISITS,
+                                          .connections = config_port_limit(config, LIMIT_LOGIN_CONNECTIONS),
+                                          .working = config_port_limit(config, LIMIT_LOGIN_VISITS),
                                           .idle_s = LIMIT_HTTP_TIMEOUT_S,
                                           .connection_bytes = LIMIT_HTTP_CONNECTION_BYTES,
                                           .proxy_protocol = port->load_balancers.n > 0 ? &port->proxy_protocol : NULL};

@@ -385,14 +385,12 @@ lapse_result scim_port_start(uv_loop_t *loop, const struct config *config, struc
 {
     struct scim_port *port = mem_calloc(1, sizeof *port);
     const struct tls_files files = files_of(config);
-    /* Allow twice the request limit, because one network gets at most half of the `working` slots, and all SCIM clients
-     * may be in one network. */
     const struct http1_options options = {.thread = "scim",
                                           .on_request = on_request,
                                           .on_completed = on_completed,
                                           .arg = port,
-                                          .connections = LIMIT_SCIM_CONNECTIONS,
-                                          .working = 2 * LIMIT_SCIM_CLIENTS * LIMIT_SCIM_REQUESTS,
+                                          .connections = config_port_limit(config, LIMIT_SCIM_CONNECTIONS),
+                                          .working = config_port_limit(config, LIMIT_SCIM_WORKING),
                                           .idle_s = LIMIT_HTTP_TIMEOUT_S,
                                           .connection_bytes = LIMIT_HTTP_CONNECTION_BYTES};
     int fd = -1;

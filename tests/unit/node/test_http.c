@@ -19,7 +19,7 @@ static char reply[LIMIT_METRICS_BYTES];
 static void setup(void)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(http_start("127.0.0.1", 0, &server, &error)), "%s", error.message);
+    expect(lapse_is_ok(http_start("127.0.0.1", 0, LIMIT_HTTP_CONNECTIONS, &server, &error)), "%s", error.message);
     expect_neq(http_port(server), 0);
 }
 
@@ -207,7 +207,8 @@ Test(http, a_port_in_use_is_named_in_the_error)
 {
     struct http_server *second = NULL;
     struct lapse_error error;
-    expect_eq(http_start("127.0.0.1", http_port(server), &second, &error).code, LAPSE_UNAVAILABLE);
+    expect_eq(http_start("127.0.0.1", http_port(server), LIMIT_HTTP_CONNECTIONS, &second, &error).code,
+              LAPSE_UNAVAILABLE);
     expect_not_null(strstr(error.message, "in use"), "%s", error.message);
     expect_null(second);
 }
@@ -216,7 +217,7 @@ Test(http, an_invalid_host_is_rejected)
 {
     struct http_server *second = NULL;
     struct lapse_error error;
-    expect_eq(http_start("no.such.host.invalid", 0, &second, &error).code, LAPSE_UNAVAILABLE);
+    expect_eq(http_start("no.such.host.invalid", 0, LIMIT_HTTP_CONNECTIONS, &second, &error).code, LAPSE_UNAVAILABLE);
     expect_null(second);
     http_stop(NULL);
 }
@@ -231,7 +232,7 @@ Test(http, ipv6_is_served_where_the_machine_has_it)
     if (probe < 0 || bind(probe, (const struct sockaddr *)&loopback, sizeof loopback) != 0)
         unit_skip("no IPv6 here");
     (void)close(probe);
-    expect(lapse_is_ok(http_start("::1", 0, &second, &error)), "%s", error.message);
+    expect(lapse_is_ok(http_start("::1", 0, LIMIT_HTTP_CONNECTIONS, &second, &error)), "%s", error.message);
     address.sin6_port = htons(http_port(second));
     int fd = socket(AF_INET6, SOCK_STREAM, 0);
     expect_eq(connect(fd, (const struct sockaddr *)&address, sizeof address), 0);
