@@ -147,6 +147,21 @@ static bool is_pending_revocation(enum lapse_code code, const char *message)
     return code == LAPSE_DEADLINE_EXCEEDED && strncmp(message, pending, sizeof pending - 1) == 0;
 }
 
+/* Returns true for the errors with which nodes up to 0.7.0 reject a call during a leader or membership change.
+ * Later releases return UNAVAILABLE instead. */
+static bool is_legacy_leader_error(enum lapse_code code, const char *message)
+{
+    static const char *const prefixes[] = {"this node is not the leader", "this node is no longer the leader",
+                                           "a leadership transfer is already in progress",
+                                           "another membership change is in progress"};
+    if (code != LAPSE_FAILED_PRECONDITION && code != LAPSE_ABORTED)
+        return false;
+    for (size_t i = 0; i < ARRAY_LEN(prefixes); i++)
+        if (strncmp(message, prefixes[i], strlen(prefixes[i])) == 0)
+            return true;
+    return false;
+}
+
 static void finish_attempt(struct lapse_call *call, enum lapse_code code, const char *message)
 {
     if (call->client->ending)
@@ -185,6 +200,8 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
         (void)snprintf(call->id, sizeof call->id, "%s", grpc_request_id(request));
     if (code == LAPSE_DEADLINE_EXCEEDED && call->has_share)
         code = LAPSE_UNAVAILABLE; /* Time remains to try another node. */
+    if (is_legacy_leader_error(code, message))
+        code = LAPSE_UNAVAILABLE;
 
     call->running = NULL;
     TAILQ_REMOVE(&client->running, call, entry);

@@ -220,6 +220,7 @@ static void on_members(void *arg, const struct replica_member *members, uint32_t
 {
     struct core *core = arg;
     core_remember_members(core, members, n);
+    core_directory_confirm_members(core);
     core_lease_on_members(core, members, n);
     core_audit_members(core, members, n);
     disconnect_nonmembers(core);
@@ -748,6 +749,7 @@ static void on_disk_closed(void *arg)
 {
     struct core *core = arg;
     core_cluster_transferred(core, 0, INT64_MAX);
+    core_cluster_resume_change(core);
     core_barriers_end(core);
     core_sessions_end(core);
     core_lease_close(core);

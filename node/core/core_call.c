@@ -74,11 +74,18 @@ static bool may_write(const struct core_call *call)
     return (command_spec_of(command.type)->flags & CMD_WHILE_LOCKED) != 0;
 }
 
+void core_call_set_outcome(struct core_call *call, const struct store_outcome *outcome)
+{
+    call->error = outcome->error;
+    if (call->write.proposal.leader_only && call->error.code == LAPSE_ABORTED)
+        call->error.code = LAPSE_UNAVAILABLE;
+}
+
 static void on_write_done(struct replica_write *proposal, const struct store_outcome *outcome)
 {
     struct core_call *call = proposal->owner;
     const struct core_op_spec *op = &core_ops[call->op];
-    call->error = outcome->error;
+    core_call_set_outcome(call, outcome);
     if (outcome->error.code != LAPSE_OK) {
         metric_add(METRIC_WRITES_FAILED,
                    outcome->error.code == LAPSE_UNKNOWN || outcome->error.code == LAPSE_UNAVAILABLE);

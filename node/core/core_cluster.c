@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "net/host_port.h"
 #include "node/core/core_audit.h"
 #include "node/core/core_internal.h"
@@ -251,21 +252,12 @@ bool core_may_change_members(struct core_call *call)
     return false;
 }
 
-/* Responds to a membership change. `begun` is the replica's result, whose error message is already in call->error. */
-static void respond_to_change(struct core_call *call, lapse_result begun, const pb_msgdesc_t *type, const void *message)
-{
-    if (lapse_is_ok(begun))
-        core_call_finish(call, proto_encode(type, message, &call->response));
-    else
-        core_call_respond(call);
-}
-
 /* A transfer takes a round trip and an election. libraft aborts it after an election timeout. */
 void core_cluster_transfer(struct core_call *call)
 {
     struct core *core = call->core;
     if (core->transfer != NULL) {
-        core_call_refuse(call, LAPSE_FAILED_PRECONDITION,
+        core_call_refuse(call, LAPSE_UNAVAILABLE,
                          "a leadership transfer is already in progress: check `lapse cluster status`");
     } else if (call->state.node.id == core->config.node_id) {
         const lapse_v1_TransferLeadershipResponse message = {call->state.node.id};
@@ -283,11 +275,16 @@ void core_cluster_transferred(struct core *core, uint64_t leader, int64_t now_ms
     const lapse_v1_TransferLeadershipResponse message = {leader};
     struct core_call *call = core->transfer;
     bool moved = leader != 0 && leader != core->config.node_id;
-    if (call == NULL || (!moved && now_ms < core->transfer_until_ms))
+    if (call == NULL)
+        return;
+    const bool is_electing = !core->closing && !core_is_leader(core) && core_has_quorum(core);
+    if (!moved && (now_ms < core->transfer_until_ms || is_electing))
         return;
     core->transfer = NULL;
-    if (moved)
+    if (moved && (call->state.node.id == 0 || call->state.node.id == leader))
         core_call_finish(call, proto_encode(lapse_v1_TransferLeadershipResponse_fields, &message, &call->response));
+    else if (core->closing || !core_is_leader(core))
+        core_call_refuse(call, LAPSE_UNAVAILABLE, "an election has interrupted the leadership transfer: retry");
     else
         core_call_refuse(
             call, LAPSE_ABORTED,
@@ -316,6 +313,47 @@ void core_cluster_prefer(struct core_call *call)
     core_call_write_as(call, slice_str(call->principal));
 }
 
+/* --- Membership --------------------------------------------------------------------------------------------------- */
+
+/* A change that has to wait is stored in `member_change`, and runs again from its start in each round of housekeeping.
+ * All of its checks, including the caller's role and this node's leadership, therefore hold when it takes effect. */
+
+#define CHANGE_WAIT_MS 5000
+
+/* The wait is shorter than the call's timeout, so that the caller receives the reason for a failure. */
+static bool may_wait(const struct core_call *call)
+{
+    return (clock_boot_us() - call->requested_us) / 1000 < min_i64(call->timeout_ms * 3 / 4, CHANGE_WAIT_MS);
+}
+
+/* Responds with `message` or `call->error`. If `result` is UNAVAILABLE, the call waits instead while it has time. */
+static void respond_or_wait(struct core_call *call, lapse_result result, const pb_msgdesc_t *type, const void *message)
+{
+    if (lapse_is_ok(result))
+        core_call_finish(call, proto_encode(type, message, &call->response));
+    else if (result.code == LAPSE_UNAVAILABLE && call->core->member_change == NULL && may_wait(call))
+        call->core->member_change = call;
+    else
+        core_call_respond(call);
+}
+
+void core_cluster_resume_change(struct core *core)
+{
+    struct core_call *call = core->member_change;
+    if (call == NULL)
+        return;
+    core->member_change = NULL;
+    /* After a pause of this node, the caller may have given up, and the evidence for a removal is outdated. */
+    if (core->closing ||
+        (clock_boot_us() - call->requested_us) / 1000 > min_i64(call->timeout_ms, 2 * CHANGE_WAIT_MS)) {
+        core_call_respond(call);
+        return;
+    }
+    call->error = (struct lapse_error){0};
+    call->time_ms = core_time_ms(core);
+    core_call_run_now(call);
+}
+
 static bool is_member_at(const struct core *core, uint64_t id, const char *address)
 {
     const struct replica_member *members = NULL;
@@ -333,7 +371,7 @@ void core_cluster_add_node(struct core_call *call)
     CHECK(slice_to_cstr(call->state.node.address, address, sizeof address));
     lapse_result begun;
     if (is_member_at(call->core, call->state.node.id, address))
-        begun = lapse_ok(); /* The call is a retry. */
+        begun = lapse_ok(); /* The change has already started. */
     else if (call->state.node.update_address)
         begun = replica_move(call->core->replica, call->state.node.id, address, &call->error);
     else if (core_was_removed(call->core, call->state.node.id, 0))
@@ -344,40 +382,82 @@ void core_cluster_add_node(struct core_call *call)
                            call->state.node.id);
     else
         begun = replica_add(call->core->replica, call->state.node.id, address, &call->error);
-    respond_to_change(call, begun, lapse_v1_AddNodeResponse_fields, &message);
+    if (lapse_is_ok(begun) && !core_is_committed_member(call->core, call->state.node.id, address))
+        begun = lapse_fail(&call->error, LAPSE_UNAVAILABLE, "the change is not committed yet; try again later");
+    respond_or_wait(call, begun, lapse_v1_AddNodeResponse_fields, &message);
 }
 
-/* Fails unless a majority of the voters that remain without node `id` is connected. Without a majority the cluster
- * would be unavailable, and no node could be added. */
-static lapse_result check_remaining_majority(const struct core *core, uint64_t id, struct lapse_error *error)
+/* The voters that remain after a removal. */
+struct remaining_voters {
+    bool is_reduced; /* The removed node is a voter, and not the last one. */
+    uint32_t all, reachable;
+    uint32_t writing; /* The reachable voters that have stored the removal's empty entry. */
+    uint64_t lagging; /* The id of a reachable voter that has not stored that entry, or 0. */
+};
+
+static struct remaining_voters count_remaining_voters(const struct core *core, const struct core_node *removal)
 {
     const struct replica_member *members = NULL;
-    uint32_t n = replica_members(core->replica, &members), voters = 0, up = 0;
-    bool votes = false;
+    const uint32_t n = replica_members(core->replica, &members);
+    struct remaining_voters voters = {0};
     for (uint32_t i = 0; i < n; i++) {
-        bool is_reachable = members[i].id == core->config.node_id || peers_is_up(core->peers, members[i].id, true);
+        const uint64_t id = members[i].id;
+        struct log_position stored;
         if (members[i].role != REPLICA_VOTER)
             continue;
-        votes = votes || members[i].id == id;
-        voters += members[i].id != id;
-        up += members[i].id != id && is_reachable;
+        voters.is_reduced |= id == removal->id;
+        voters.all += id != removal->id;
+        if (id == removal->id || (id != core->config.node_id && !peers_is_up(core->peers, id, true)))
+            continue;
+        voters.reachable++;
+        if (replica_acknowledged(core->replica, id, &stored) && stored.term == removal->noop_term &&
+            stored.index >= removal->noop_index)
+            voters.writing++;
+        else
+            voters.lagging = id;
     }
-    if (!votes || voters == 0 || 2 * up > voters)
+    voters.is_reduced &= voters.all > 0;
+    return voters;
+}
+
+/* Fails unless a majority of the remaining voters has stored an entry that was appended during this call. A removal
+ * takes effect when it is appended, so without that majority it could be neither committed nor undone. A connection is
+ * not sufficient evidence, and an idle node cannot detect that its disk hangs. */
+static lapse_result check_remaining_majority(struct core_call *call)
+{
+    struct core_node *removal = &call->state.node;
+    const struct remaining_voters voters = count_remaining_voters(call->core, removal);
+    struct replica_status status;
+    if (!voters.is_reduced || 2 * voters.writing > voters.all)
         return lapse_ok();
-    return lapse_fail(
-        error, LAPSE_FAILED_PRECONDITION,
-        "without node %" PRIu64 ", only %" PRIu32 " of %" PRIu32
-        " voters would be reachable and the cluster would lose its quorum: recover an unreachable node first",
-        id, up, voters);
+    if (2 * voters.reachable <= voters.all)
+        return lapse_fail(
+            &call->error, LAPSE_FAILED_PRECONDITION,
+            "without node %" PRIu64 ", only %" PRIu32 " of %" PRIu32
+            " voters would be reachable and the cluster would lose its quorum: recover an unreachable node first",
+            removal->id, voters.reachable, voters.all);
+    replica_get_status(call->core->replica, &status);
+    if (removal->noop_term == status.term)
+        return lapse_fail(&call->error, may_wait(call) ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION,
+                          "without node %" PRIu64 ", the cluster would lose its quorum, because node %" PRIu64
+                          " has not stored a new log entry: recover or remove that node first",
+                          removal->id, voters.lagging);
+    struct log_position noop;
+    const lapse_result result = replica_append_noop(call->core->replica, &noop, &call->error);
+    if (!lapse_is_ok(result))
+        return result;
+    removal->noop_term = noop.term;
+    removal->noop_index = noop.index;
+    return lapse_fail(&call->error, LAPSE_UNAVAILABLE, "the remaining voters are not verified yet; try again later");
 }
 
 void core_cluster_remove_node(struct core_call *call)
 {
     const lapse_v1_RemoveNodeResponse message = {.started = true};
-    lapse_result result = check_remaining_majority(call->core, call->state.node.id, &call->error);
+    lapse_result result = check_remaining_majority(call);
     if (lapse_is_ok(result) && !call->state.node.discard_audit_records)
         result = core_audit_check_removal(call->core, call->state.node.id, &call->error);
     if (lapse_is_ok(result))
         result = replica_remove(call->core->replica, call->state.node.id, &call->error);
-    respond_to_change(call, result, lapse_v1_RemoveNodeResponse_fields, &message);
+    respond_or_wait(call, result, lapse_v1_RemoveNodeResponse_fields, &message);
 }

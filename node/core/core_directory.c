@@ -9,6 +9,8 @@
  * written periodically, and preserves the positions across a crash. */
 #define LATEST "homes.latest"
 #define SAVE_MS 10000
+/* Number of housekeeping rounds between two attempts to save the directory id of a new member. */
+#define CONFIRM_ROUNDS 10
 
 lapse_result core_directory_open(struct core *core, struct lapse_error *error)
 {
@@ -49,9 +51,39 @@ static bool is_due(bool wanted, int64_t *last_ms, int64_t every_ms)
     return true;
 }
 
+static bool has_role(const struct core *core, uint64_t id, unsigned role)
+{
+    const struct replica_member *members = NULL;
+    const uint32_t n = replica_members(core->replica, &members);
+    for (uint32_t i = 0; i < n; i++)
+        if (members[i].id == id)
+            return members[i].role == role;
+    return false;
+}
+
+/* A node is promoted only after its addition is committed, even if this node has not applied that addition yet. */
+void core_directory_confirm_members(struct core *core)
+{
+    struct directory_ids *ids = &core->directory_ids;
+    struct lapse_error error;
+    for (struct directory_id *known = ids->known; known < ids->known + ids->n; known++) {
+        if (!known->is_provisional ||
+            !(has_role(core, known->node, REPLICA_VOTER) || core_is_committed_member(core, known->node, NULL)))
+            continue;
+        known->is_provisional = false;
+        if (lapse_is_ok(directory_ids_save(ids, &error)))
+            continue;
+        known->is_provisional = true;
+        log_warn("cannot write a file in the data directory", LOG_STR("file", "homes"),
+                 LOG_STR("error", error.message));
+    }
+}
+
 void core_directory_housekeep(struct core *core)
 {
     struct side_file *latest = &core->directory.latest;
+    if (core->housekeeping_rounds % CONFIRM_ROUNDS == 0)
+        core_directory_confirm_members(core);
     if (side_file_is_free(latest) && is_due(core->directory.has_unsaved, &core->directory.saved_ms, SAVE_MS)) {
         core->directory.has_unsaved = false;
         buf_clear(&latest->image);
@@ -75,7 +107,10 @@ lapse_result core_directory_check(void *arg, uint64_t id, const struct directory
     struct log_position acknowledged;
     if (replica_acknowledged(core->replica, id, &acknowledged))
         directory_ids_raise(&core->directory_ids, id, acknowledged, clock_boot_ms());
-    return directory_ids_check(&core->directory_ids, id, claim, clock_boot_ms(), error);
+    /* A saved record would make the node count as removed if its addition is lost. */
+    struct directory_claim checked = *claim;
+    checked.is_provisional = has_role(core, id, REPLICA_SPARE) && !core_is_committed_member(core, id, NULL);
+    return directory_ids_check(&core->directory_ids, id, &checked, clock_boot_ms(), error);
 }
 
 void core_directory_close(struct core *core)

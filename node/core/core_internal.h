@@ -151,7 +151,8 @@ struct core {
 
     struct core_call *transfer; /* The call that waits for a leadership transfer, or NULL. */
     int64_t transfer_until_ms;
-    uint32_t raising; /* Number of commands in flight that raise the feature level. */
+    struct core_call *member_change; /* The call that waits to add, move or remove a node, or NULL. */
+    uint32_t raising;                /* Number of commands in flight that raise the feature level. */
 
     uv_timer_t step_down;
     void (*step_down_done)(void *arg);
@@ -202,6 +203,8 @@ lapse_result core_directory_open(struct core *core, struct lapse_error *error) L
 lapse_result core_directory_begin(struct core *core, const struct log_state *state,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 void core_directory_housekeep(struct core *core);
+/* Saves the directory ids of new members once their addition is committed. Blocks if there is such a member. */
+void core_directory_confirm_members(struct core *core);
 /* Accepts the nodes listed in node.join if no known member can supply the membership. */
 void core_join_housekeep(struct core *core);
 /* Records the log position that node `id` has reported. */
@@ -242,6 +245,9 @@ void core_call_finish(struct core_call *call, lapse_result encoded);
 const struct store *core_call_store(const struct core_call *call);
 /* Stamps the response with the store's current epoch and revision, and with `time_ms`. */
 void core_call_set_now(struct core_call *call, int64_t time_ms);
+/* Sets `call->error` to the outcome of the call's write. A write that only the leader may append fails with UNAVAILABLE
+ * after a leader change, so that the client retries it. */
+void core_call_set_outcome(struct core_call *call, const struct store_outcome *outcome);
 /* Writes the call's command as `principal`, or as the cluster itself if `principal` is empty. */
 void core_call_write_as(struct core_call *call, struct slice principal);
 
@@ -302,6 +308,8 @@ bool core_may_subscribe(struct core_call *call);
 /* core_cluster.c: completes a waiting TransferLeadership once its outcome is known. `leader` is the current leader, or
  * 0 if there is none. */
 void core_cluster_transferred(struct core *core, uint64_t leader, int64_t now_ms);
+/* Runs the waiting membership change again, if there is one. Fails it if the node is stopping. */
+void core_cluster_resume_change(struct core *core);
 /* Return whether the caller may make the change and this node is the leader. Otherwise they set `call->error`. */
 bool core_may_change_cluster(struct core_call *call);
 bool core_may_change_members(struct core_call *call);
@@ -311,6 +319,8 @@ void core_advertised_endpoint(const struct config *config, char endpoint[HOST_PO
 /* Returns the addresses of the members' login ports, separated by commas. Each address has the host of the member's
  * client endpoint. The call owns the string. */
 struct slice core_list_login_addresses(struct core_call *call);
+/* Returns whether the latest applied configuration has node `id`, at the peer address `address` unless that is NULL. */
+bool core_is_committed_member(const struct core *core, uint64_t id, const char *address);
 /* Publishes the membership for the edges, if it has changed. */
 void core_membership_publish(struct core *core);
 

@@ -59,6 +59,16 @@ struct slice core_list_login_addresses(struct core_call *call)
     return slice_of(list, len);
 }
 
+bool core_is_committed_member(const struct core *core, uint64_t id, const char *address)
+{
+    struct members members;
+    uint64_t index;
+    if (!lapse_is_ok(members_decode(replica_configuration(core->replica, &index), &members, NULL)))
+        return false;
+    const struct replica_member *member = members_find(&members, id);
+    return member != NULL && (address == NULL || strcmp(member->address, address) == 0);
+}
+
 void core_membership_publish(struct core *core)
 {
     uint64_t index;

@@ -235,6 +235,8 @@ union core_op_state {
         struct slice address;
         bool update_address;
         bool discard_audit_records;
+        /* Private to the core: the log entry that the remaining voters must store before a removal, or 0. */
+        uint64_t noop_term, noop_index;
     } node;
     struct core_upgrade {
         uint32_t level;

@@ -51,7 +51,7 @@ bool core_was_removed(const struct core *core, uint64_t id, uint64_t directory_i
     const struct directory_ids *ids = &core->directory_ids;
     for (uint32_t i = 0; i < ids->n; i++)
         if (ids->known[i].node == id && (directory_id == 0 || ids->known[i].id == directory_id))
-            return n > 0 && !core_is_among(members, n, id);
+            return n > 0 && !ids->known[i].is_provisional && !core_is_among(members, n, id);
     return false;
 }
 

@@ -89,7 +89,7 @@ static void on_raised(struct replica_write *write, const struct store_outcome *o
 {
     struct core_call *call = write->owner;
     call->core->raising--;
-    call->error = outcome->error;
+    core_call_set_outcome(call, outcome);
     if (outcome->error.code != LAPSE_OK) {
         core_call_respond(call);
         return;

@@ -171,11 +171,12 @@ static void promote_newcomers(struct core *core)
 {
     const struct replica_member *members = NULL;
     struct lapse_error error;
-    uint32_t n = core_is_leader(core) ? replica_members(core->replica, &members) : 0;
+    uint32_t n = core_is_leader(core) && core->member_change == NULL ? replica_members(core->replica, &members) : 0;
     for (uint32_t i = 0; i < n; i++) {
         /* No other node can be added or removed while a new node catches up, so do not start promoting a new node that
-         * is not connected. */
-        if (members[i].role != REPLICA_SPARE || !peers_is_up(core->peers, members[i].id, true))
+         * is not connected in both directions. A node that rejects this leader does not connect to it. */
+        if (members[i].role != REPLICA_SPARE || !peers_is_up(core->peers, members[i].id, true) ||
+            !peers_is_up(core->peers, members[i].id, false))
             continue;
         /* The replica refuses the promotion while another one is in progress. */
         if (lapse_is_ok(replica_promote(core->replica, members[i].id, &error)))
@@ -211,6 +212,7 @@ static void on_housekeeping(uv_timer_t *timer)
     core_space_check(core, low);
     core_memory_update(core, (uint64_t)metric_get(METRIC_STORE_BYTES), closely);
     core_health_housekeep(core);
+    core_cluster_resume_change(core);
     promote_newcomers(core);
     core_upgrade_check(core);
     core_cluster_transferred(core, 0, clock_boot_ms());

@@ -494,11 +494,9 @@ void consensus_reload(struct consensus *core, uint64_t index, const struct log_e
 static lapse_result translate_submit_error(struct consensus *core, int rv, struct lapse_error *error)
 {
     if (rv == RAFT_CANTCHANGE)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "another membership change is in progress; try again later");
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "another membership change is in progress; try again later");
     if (rv == RAFT_NOTLEADER)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "this node is not the leader, or is transferring leadership");
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "this node is not the leader, or is transferring leadership");
     return consensus_fail_internal(core, "submitted entries", rv, error);
 }
 
@@ -536,7 +534,7 @@ lapse_result consensus_submit(struct consensus *core, int64_t now_ms, struct log
 lapse_result consensus_transfer(struct consensus *core, int64_t now_ms, uint64_t to, struct lapse_error *error)
 {
     if (!consensus_can_submit(core))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+        return lapse_fail(error, LAPSE_UNAVAILABLE,
                           "this node is not the leader, or is already transferring leadership");
     struct raft_event event = {.type = RAFT_TRANSFER, .transfer.server_id = to};
     struct raft_update update;
@@ -551,7 +549,7 @@ lapse_result consensus_catch_up(struct consensus *core, int64_t now_ms, uint64_t
 {
     const struct replica_member *member = members_find(&core->members, id);
     if (!consensus_can_submit(core) || consensus_change_pending(core))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+        return lapse_fail(error, LAPSE_UNAVAILABLE,
                           "this node is not the leader, or another membership change is in progress");
     if (member == NULL || member->role == REPLICA_VOTER || id == core->options.node_id)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "node %llu is not a member that could become a voter",

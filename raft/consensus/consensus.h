@@ -111,8 +111,7 @@ void consensus_unload(struct consensus *core, uint64_t up_to, uint64_t keep_byte
 void consensus_reload(struct consensus *core, uint64_t index, const struct log_entry *entries, uint32_t n);
 
 /* Appends entries as the leader (see consensus_can_submit) and sets their term. It takes over their references even on
- * failure. A RAFT_CHANGE must be submitted alone, and fails with FAILED_PRECONDITION while another change is in
- * progress. */
+ * failure. A RAFT_CHANGE must be submitted alone, and fails with UNAVAILABLE while another change is in progress. */
 lapse_result consensus_submit(struct consensus *core, int64_t now_ms, struct log_entry *entries, uint32_t n,
                               struct lapse_error *error) LAPSE_MUST_USE;
 bool consensus_can_submit(const struct consensus *core);
@@ -134,12 +133,12 @@ uint64_t consensus_keep_from(const struct consensus *core, uint64_t index, uint6
 lapse_result consensus_snapshot_taken(struct consensus *core, int64_t now_ms, const struct snapshot_meta *meta,
                                       uint64_t trailing, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Transfers leadership. Returns FAILED_PRECONDITION if this node is not the leader, a transfer is in progress, or no
- * node is suitable. */
+/* Transfers leadership. Returns UNAVAILABLE if this node is not the leader or a transfer is in progress, and
+ * FAILED_PRECONDITION if no node is suitable. */
 lapse_result consensus_transfer(struct consensus *core, int64_t now_ms, uint64_t to,
                                 struct lapse_error *error) LAPSE_MUST_USE;
-/* Starts replicating to a non-voter so that it can be promoted. Returns FAILED_PRECONDITION if this node is not the
- * leader, a transfer or membership change is in progress, or `id` is not a non-voting member. */
+/* Starts replicating to a non-voter so that it can be promoted. Returns UNAVAILABLE if this node is not the leader or
+ * a transfer or membership change is in progress, and FAILED_PRECONDITION if `id` is not a non-voting member. */
 lapse_result consensus_catch_up(struct consensus *core, int64_t now_ms, uint64_t id,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 enum consensus_catch_up {

@@ -26,9 +26,10 @@ void directory_ids_print(const struct directory_ids *ids, struct buf *text)
 {
     lapse_result result = buf_printf(text, "lapse-homes 2\nown %016" PRIx64 "\n", ids->own);
     for (uint32_t i = 0; i < ids->n && lapse_is_ok(result); i++)
-        result = buf_printf(text, "%" PRIu64 " %016" PRIx64 " %" PRIu64 " %" PRIu64 " %016" PRIx64 "\n",
-                            ids->known[i].node, ids->known[i].id, ids->known[i].position.term,
-                            ids->known[i].position.index, ids->known[i].instance);
+        if (!ids->known[i].is_provisional)
+            result = buf_printf(text, "%" PRIu64 " %016" PRIx64 " %" PRIu64 " %" PRIu64 " %016" PRIx64 "\n",
+                                ids->known[i].node, ids->known[i].id, ids->known[i].position.term,
+                                ids->known[i].position.index, ids->known[i].instance);
     CHECK(lapse_is_ok(result)); /* The buffer is sized for the maximum number of members. */
 }
 
@@ -140,8 +141,9 @@ static lapse_result add_member(struct directory_ids *ids, uint64_t node, const s
 {
     if (ids->n == LIMIT_PEERS)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "more than %u peers are known", LIMIT_PEERS);
-    ids->known[ids->n++] = (struct directory_id){node, claim->id, claim->position, claim->instance, now_ms};
-    lapse_result result = directory_ids_save(ids, error);
+    ids->known[ids->n++] =
+        (struct directory_id){node, claim->id, claim->position, claim->instance, now_ms, claim->is_provisional};
+    lapse_result result = claim->is_provisional ? lapse_ok() : directory_ids_save(ids, error);
     if (!lapse_is_ok(result))
         ids->n--;
     return result;

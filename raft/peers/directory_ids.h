@@ -26,6 +26,7 @@ struct directory_claim {
     uint64_t instance; /* Identifies the node's process. */
     struct log_position position;
     struct log_position found; /* The log's position when the node's process started. */
+    bool is_provisional;       /* Set by the receiver if the node's addition to the cluster may still be lost. */
 };
 
 struct directory_id {
@@ -35,6 +36,7 @@ struct directory_id {
     /* Local boot time at which the position was reported, or 0 if an earlier process of this node received the
      * report. */
     int64_t reported_ms;
+    bool is_provisional; /* The record is not saved, and is no evidence that the node was ever a member. */
 };
 
 struct directory_ids {
@@ -62,8 +64,8 @@ void directory_ids_print(const struct directory_ids *directory_ids, struct buf *
  * ignored. */
 void directory_ids_take_positions(struct directory_ids *directory_ids, struct slice text);
 /* Checks `node` when a link with it is established. Returns FAILED_PRECONDITION if its directory ID has changed, and
- * DATA_LOSS if its directory was rolled back. A member that is seen for the first time is recorded. The call then
- * blocks until the files are durable, and fails if they cannot be written. */
+ * DATA_LOSS if its directory was rolled back. A member that is seen for the first time is recorded. Unless the claim is
+ * provisional, the call then blocks until the files are durable, and fails if they cannot be written. */
 lapse_result directory_ids_check(struct directory_ids *directory_ids, uint64_t node,
                                  const struct directory_claim *claim, int64_t now_ms,
                                  struct lapse_error *error) LAPSE_MUST_USE;

@@ -209,8 +209,8 @@ void replica_cancel_read(struct replica *replica, struct replica_read *read);
 void replica_end_waiting(struct replica *replica);
 
 /* Starts a best-effort leadership transfer to node `to`. With 0, the target is a healthy preferred voter or else the
- * voter with the most recent log. Returns FAILED_PRECONDITION if this node is not the leader or there is no such
- * voter. */
+ * voter with the most recent log. Returns UNAVAILABLE if this node is not the leader or a transfer is in progress, and
+ * FAILED_PRECONDITION if there is no such voter. */
 lapse_result replica_transfer(struct replica *replica, uint64_t to, struct lapse_error *error) LAPSE_MUST_USE;
 /* Reports whether an upgrade is in progress, during which leadership is not transferred to a preferred node. */
 void replica_set_upgrading(struct replica *replica, bool upgrading);
@@ -271,13 +271,17 @@ bool replica_acknowledged(const struct replica *replica, uint64_t id, struct log
 
 /* Membership changes, whose outcome on_members reports. A new member is added as a spare (a non-voter that does not
  * receive the log yet), and replica_promote makes it a voter once it has caught up. These functions return
- * FAILED_PRECONDITION if this node is not a ready leader or another change is in progress. */
+ * UNAVAILABLE if this node is not a ready leader or another change is in progress. */
 lapse_result replica_add(struct replica *replica, uint64_t id, const char *address,
                          struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result replica_move(struct replica *replica, uint64_t id, const char *address,
                           struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result replica_promote(struct replica *replica, uint64_t id, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result replica_remove(struct replica *replica, uint64_t id, struct lapse_error *error) LAPSE_MUST_USE;
+/* Appends an empty entry and gets its position. replica_acknowledged then shows which members can still write their
+ * logs. Fails under the same conditions as a membership change. */
+lapse_result replica_append_noop(struct replica *replica, struct log_position *position,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns true if frames from node `id` are accepted. raft/replica/replica_peer_auth.c defines the rules. */
 

@@ -31,12 +31,10 @@ void replica_members_changed(void *arg)
 
 static lapse_result check_change(const struct replica *replica, struct lapse_error *error)
 {
-    if (replica->stopped || !replica_is_ready(replica))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "this node is not the leader, or was elected just now; send the request to the leader");
+    if (replica->stopped || !replica_is_ready(replica) || !consensus_can_submit(replica->core))
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "the leader is changing; try again later");
     if (consensus_change_pending(replica->core) || replica->promoting != 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "another membership change is in progress; try again later");
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "another membership change is in progress; try again later");
     return lapse_ok();
 }
 
@@ -117,6 +115,18 @@ lapse_result replica_remove(struct replica *replica, uint64_t id, struct lapse_e
     return submit_members(replica, &members, error);
 }
 
+lapse_result replica_append_noop(struct replica *replica, struct log_position *position, struct lapse_error *error)
+{
+    struct log_entry noop = {.type = RAFT_BARRIER};
+    replica->io.clock(replica->arg, &replica->now);
+    const lapse_result result = check_change(replica, error);
+    if (!lapse_is_ok(result))
+        return result;
+    *position = (struct log_position){replica->term, tail_last(consensus_tail(replica->core)) + 1};
+    replica_batch_submit(replica, &noop, 1);
+    return result;
+}
+
 /* Makes the new member a voter, now that it has caught up. */
 static void finish_promotion(struct replica *replica)
 {
@@ -156,13 +166,31 @@ void replica_members_tick(struct replica *replica)
     }
 }
 
+/* Returns the responding voter with the most recent log, or 0. libraft's own choice may be a node that is down. */
+static uint64_t find_successor(const struct replica *replica)
+{
+    const struct members *members = consensus_members(replica->core);
+    const uint32_t silent = replica->silent.term == replica->term ? replica->silent.members : 0;
+    uint64_t best = 0, most = 0;
+    for (uint32_t i = 0; i < members->n; i++) {
+        const uint64_t id = members->list[i].id, match = consensus_match(replica->core, id);
+        if (members->list[i].role != REPLICA_VOTER || id == replica->options.node_id || (silent >> i & 1) != 0 ||
+            match <= most)
+            continue;
+        best = id;
+        most = match;
+    }
+    return best;
+}
+
 lapse_result replica_transfer(struct replica *replica, uint64_t to, struct lapse_error *error)
 {
     struct lapse_error local;
     if (replica->stopped || replica->state != REPLICA_LEADER)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "this node is not the leader");
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "this node is not the leader");
     replica->io.clock(replica->arg, &replica->now);
     to = to == 0 ? replica_prefer_successor(replica) : to;
+    to = to == 0 ? find_successor(replica) : to;
     lapse_result result = consensus_transfer(replica->core, replica_now_ms(replica), to, &local);
     if (!lapse_is_ok(result) && error != NULL)
         *error = local;

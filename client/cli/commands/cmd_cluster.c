@@ -277,7 +277,15 @@ static int cmd_transfer(struct cli *cli)
     struct lapse_error error;
     if (cli->n_operands == 1 && !cli_node_id(cli, 0, &args.node_id))
         return CLI_USAGE;
-    if (!lapse_is_ok(lapse_transfer_leadership(cli->client, &args, cli->timeout_ms, &transfer, &error)))
+    const int64_t until_ms = clock_boot_ms() + cli->timeout_ms;
+    int64_t left_ms = cli->timeout_ms;
+    lapse_result result;
+    /* A leader that was just elected may choose its failed predecessor. A transfer to a named node is not repeated,
+     * because each failed attempt delays writes. */
+    do
+        result = lapse_transfer_leadership(cli->client, &args, (uint32_t)left_ms, &transfer, &error);
+    while (result.code == LAPSE_ABORTED && args.node_id == 0 && (left_ms = until_ms - clock_boot_ms()) > 0);
+    if (!lapse_is_ok(result))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON)
         output_json_response(cli->out, &schema_transfer, &transfer, cli_request_id());

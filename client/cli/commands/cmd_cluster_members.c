@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 #include "client/lib/call.h"
@@ -11,70 +12,16 @@
 #include "client/rpc.h"
 
 #define POLL_INTERVAL_MS 200
-
-static int print_change(struct cli *cli, const struct lapse_node_change *change, const char *what)
-{
-    if (cli_output(cli) == CLI_JSON)
-        output_json_response(cli->out, &schema_node_change, change, cli_request_id());
-    else
-        fprintf(cli->out, "%s; `lapse cluster status` shows when it is done.\n", what);
-    return CLI_OK;
-}
-
-/* Writes the state of the responding node's link to node `id`, or "" if it does not list that node yet. */
-static void query_link(struct cli *cli, uint64_t id, const char *address, char link[16])
-{
-    struct lapse_cluster_status status;
-    struct lapse_error error;
-    link[0] = '\0';
-    if (!lapse_is_ok(lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error)))
-        return;
-    for (size_t i = 0; i < status.n_nodes; i++)
-        if (status.nodes[i].id == id && strcmp(status.nodes[i].address, address) == 0)
-            (void)snprintf(link, 16, "%s", status.nodes[i].link);
-    lapse_cluster_status_free(&status);
-}
-
 #define MOVE_WAIT_MS 5000
 
-/* Returns whether the node connects within `timeout_ms`, and prints a warning if it does not. */
-static bool await_connection(struct cli *cli, uint64_t id, const char *address, int64_t timeout_ms)
+/* Returns the time until the boot time `until_ms`. It is never 0, which would select the default timeout. */
+static uint32_t remaining_ms(int64_t until_ms)
 {
-    char link[16];
-    for (int64_t waited_ms = 0; waited_ms < timeout_ms; waited_ms += POLL_INTERVAL_MS) {
-        query_link(cli, id, address, link);
-        if (strcmp(link, "connected") == 0 || strcmp(link, "self") == 0)
-            return true;
-        (void)usleep(POLL_INTERVAL_MS * 1000);
-    }
-    fprintf(stderr,
-            "lapse: node %" PRIu64
-            " is not responding at %s yet. Check that it is running, with this cluster's id and a certificate for its "
-            "node id. To correct the address: lapse cluster set-address %" PRIu64
-            " HOST:PORT; to remove the node: lapse cluster remove-node %" PRIu64 "\n",
-            id, address, id, id);
-    return false;
+    return (uint32_t)max_i64(until_ms - clock_boot_ms(), 1);
 }
 
-/* Runs `lapse cluster add-node` and `set-address`. */
-static int cmd_add_node(struct cli *cli)
-{
-    const bool moves = cli->command == &command_cluster_set_address;
-    struct lapse_add_node_args args = {.address = cli->operands[1], .update_address = moves};
-    struct lapse_node_change change;
-    struct lapse_error error;
-    if (!cli_node_id(cli, 0, &args.node_id))
-        return CLI_USAGE;
-    if (!lapse_is_ok(lapse_add_node(cli->client, &args, cli->timeout_ms, &change, &error)))
-        return cli_fail(&error);
-    int code = print_change(cli, &change, moves ? "The address is being changed" : "The node is being added");
-    const bool is_connected = await_connection(cli, args.node_id, args.address, moves ? MOVE_WAIT_MS : cli->timeout_ms);
-    /* A node is normally stopped while its address is changed, but a new node must already be running. */
-    return is_connected || moves ? code : CLI_INCOMPLETE;
-}
-
-/* Requests the committed configuration. The cluster's status would also show a change that is not committed. */
-static lapse_result list_members(struct cli *cli, int64_t timeout_ms, struct membership *membership,
+/* Looks up node `id` in the committed configuration. The status would also show an uncommitted change. */
+static lapse_result query_member(struct cli *cli, uint64_t id, int64_t until_ms, bool *is_member,
                                  struct lapse_error *error)
 {
     static const struct call_method method = {.path = MEMBERSHIP_LIST_PATH,
@@ -84,46 +31,152 @@ static lapse_result list_members(struct cli *cli, int64_t timeout_ms, struct mem
     const struct slice linearizable = slice_str(MEMBERSHIP_LINEARIZABLE_REQUEST);
     const struct call_message request = {.bytes = {linearizable.data, linearizable.len}};
     struct call_message response;
-    lapse_result result = call_blocking(cli->client, &method, &request, (uint32_t)timeout_ms, &response, error);
+    struct membership membership;
+    lapse_result result = call_blocking(cli->client, &method, &request, remaining_ms(until_ms), &response, error);
     if (!lapse_is_ok(result))
         return result;
-    if (!membership_decode(slice_of(response.bytes.data, response.bytes.len), membership))
+    if (membership_decode(slice_of(response.bytes.data, response.bytes.len), &membership))
+        *is_member = membership_find(&membership, id) != NULL;
+    else
         result = lapse_fail(error, LAPSE_UNKNOWN, "the node sent an invalid list of members");
     codec_release(&call_message_codec, &response);
     return result;
 }
 
-static lapse_result wait_for_removal(struct cli *cli, uint64_t id, int64_t until_ms, struct lapse_error *error)
+/* Prints why a change has failed, and returns the exit code. A change may still be committed after a timeout. */
+static int fail_change(const struct lapse_error *error)
 {
-    struct lapse_error cause;
-    (void)lapse_fail(&cause, LAPSE_DEADLINE_EXCEEDED, "the timeout has expired");
-    for (int64_t left_ms; (left_ms = until_ms - clock_boot_ms()) > 0; (void)usleep(POLL_INTERVAL_MS * 1000)) {
-        struct membership membership;
-        if (!lapse_is_ok(list_members(cli, left_ms, &membership, &cause)))
-            break;
-        if (membership_find(&membership, id) == NULL)
-            return lapse_ok();
+    struct lapse_error unknown;
+    if (error->code != LAPSE_DEADLINE_EXCEEDED)
+        return cli_fail(error);
+    (void)lapse_fail(&unknown, error->code, "cannot confirm the change: %.200s. Run the command again", error->message);
+    return cli_fail(&unknown);
+}
+
+static void print_change(struct cli *cli, uint64_t id, const char *outcome)
+{
+    if (cli_output(cli) == CLI_JSON)
+        output_json_response(cli->out, &schema_node_change, &(struct lapse_node_change){.started = true},
+                             cli_request_id());
+    else
+        fprintf(cli->out, "Node %" PRIu64 " %s.\n", id, outcome);
+}
+
+/* Waits before the next attempt. Fails if the timeout has expired. */
+static lapse_result wait_to_retry(int64_t until_ms, struct lapse_error *error)
+{
+    (void)usleep(POLL_INTERVAL_MS * 1000);
+    return clock_boot_ms() < until_ms ? lapse_ok()
+                                      : lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "the timeout has expired");
+}
+
+enum node_progress { NODE_UNREACHABLE, NODE_CONNECTED, NODE_VOTING };
+
+/* Waits until the node has reached `wanted`, or until the boot time `until_ms`. Returns its last known progress. */
+static enum node_progress await_node(struct cli *cli, const struct lapse_add_node_args *args, enum node_progress wanted,
+                                     int64_t until_ms)
+{
+    enum node_progress progress = NODE_UNREACHABLE;
+    do {
+        struct lapse_cluster_status status;
+        if (!lapse_is_ok(lapse_cluster_status(cli->client, NULL, remaining_ms(until_ms), &status, NULL)))
+            continue;
+        progress = NODE_UNREACHABLE;
+        for (size_t i = 0; i < status.n_nodes; i++) {
+            const struct lapse_node_status *node = &status.nodes[i];
+            if (node->id == args->node_id && strcmp(node->address, args->address) == 0 &&
+                strcmp(node->link, "unreachable") != 0)
+                progress = strcmp(node->role, "voter") == 0 ? NODE_VOTING : NODE_CONNECTED;
+        }
+        lapse_cluster_status_free(&status);
+    } while (progress < wanted && lapse_is_ok(wait_to_retry(until_ms, NULL)));
+    return progress;
+}
+
+static void warn_of_node(const struct lapse_add_node_args *args, enum node_progress progress)
+{
+    const uint64_t id = args->node_id;
+    if (progress == NODE_CONNECTED)
+        fprintf(stderr,
+                "lapse: node %" PRIu64 " has not caught up, so it is not a voter yet. Check its log, and that its "
+                "node.join lists a running member. "
+                "To continue waiting, run the command again\n",
+                id);
+    else
+        fprintf(stderr,
+                "lapse: node %" PRIu64
+                " is not responding at %s yet. Check that it is running, with this cluster's id, a certificate for its "
+                "node id, and a running member in node.join. To correct the address: lapse cluster set-address %" PRIu64
+                " HOST:PORT; to remove the node: lapse cluster remove-node %" PRIu64 "\n",
+                id, args->address, id, id);
+}
+
+/* Repeats the request until it is committed. A leader of 0.7.0 responds earlier, and may then lose the change. */
+static lapse_result commit_addition(struct cli *cli, const struct lapse_add_node_args *args, int64_t until_ms,
+                                    struct lapse_error *error)
+{
+    lapse_result result = lapse_ok();
+    for (bool is_member = false; lapse_is_ok(result) && !is_member;) {
+        struct lapse_node_change change;
+        result = lapse_add_node(cli->client, args, remaining_ms(until_ms), &change, error);
+        if (lapse_is_ok(result))
+            result = query_member(cli, args->node_id, until_ms, &is_member, error);
+        if (lapse_is_ok(result) && !is_member)
+            result = wait_to_retry(until_ms, error);
     }
-    return lapse_fail(error, cause.code,
-                      "cannot confirm that node %" PRIu64 " was removed: %.120s. Run the command again", id,
-                      cause.message);
+    return result;
+}
+
+/* Runs `lapse cluster add-node` and `set-address`. */
+static int cmd_add_node(struct cli *cli)
+{
+    const int64_t until_ms = clock_boot_ms() + cli->timeout_ms;
+    const bool moves = cli->command == &command_cluster_set_address;
+    struct lapse_add_node_args args = {.address = cli->operands[1], .update_address = moves};
+    struct lapse_error error;
+    if (!cli_node_id(cli, 0, &args.node_id))
+        return CLI_USAGE;
+    if (!lapse_is_ok(commit_addition(cli, &args, until_ms, &error)))
+        return fail_change(&error);
+    print_change(cli, args.node_id, moves ? "has the new address" : "was added");
+    /* A new node accepts connections even from a leader that it rejects, so only its promotion proves that it works. */
+    const enum node_progress wanted = moves ? NODE_CONNECTED : NODE_VOTING;
+    const enum node_progress progress =
+        await_node(cli, &args, wanted, moves ? clock_boot_ms() + MOVE_WAIT_MS : until_ms);
+    if (progress < wanted)
+        warn_of_node(&args, progress);
+    /* A node is normally stopped while its address is changed. */
+    return progress >= wanted || moves ? CLI_OK : CLI_INCOMPLETE;
+}
+
+/* Repeats the request until it is committed, because a leader change may lose it. */
+static lapse_result commit_removal(struct cli *cli, const struct lapse_remove_node_args *args, int64_t until_ms,
+                                   struct lapse_error *error)
+{
+    bool is_member = false;
+    lapse_result result = query_member(cli, args->node_id, until_ms, &is_member, error);
+    while (lapse_is_ok(result)) {
+        struct lapse_node_change change;
+        result = lapse_remove_node(cli->client, args, remaining_ms(until_ms), &change, error);
+        /* If the node was a member, NOT_FOUND means that an earlier attempt has removed it. */
+        if (lapse_is_ok(result) || (result.code == LAPSE_NOT_FOUND && is_member))
+            result = query_member(cli, args->node_id, until_ms, &is_member, error);
+        if (!lapse_is_ok(result) || !is_member)
+            break;
+        result = wait_to_retry(until_ms, error);
+    }
+    return result;
 }
 
 static int cmd_remove_node(struct cli *cli)
 {
-    const int64_t until_ms = clock_boot_ms() + cli->timeout_ms;
     struct lapse_remove_node_args args = {.discard_audit_records = cli_given(cli, "discard-audit-records")};
-    struct lapse_node_change change;
     struct lapse_error error;
     if (!cli_node_id(cli, 0, &args.node_id))
         return CLI_USAGE;
-    if (!lapse_is_ok(lapse_remove_node(cli->client, &args, cli->timeout_ms, &change, &error)) ||
-        !lapse_is_ok(wait_for_removal(cli, args.node_id, until_ms, &error)))
-        return cli_fail(&error);
-    if (cli_output(cli) == CLI_JSON)
-        output_json_response(cli->out, &schema_node_change, &change, cli_request_id());
-    else
-        fprintf(cli->out, "Node %" PRIu64 " was removed.\n", args.node_id);
+    if (!lapse_is_ok(commit_removal(cli, &args, clock_boot_ms() + cli->timeout_ms, &error)))
+        return fail_change(&error);
+    print_change(cli, args.node_id, "was removed");
     return CLI_OK;
 }
 
@@ -145,9 +198,9 @@ const struct cli_command command_cluster_add_node = {
     .operands_max = 2,
     .summary = "add a node to the cluster",
     .details = "First create the node with `lapsed join` and start it. The node catches up and then becomes a voter "
-               "automatically. The command exits with code 9 if the node does not connect within --timeout; the node "
-               "then remains a member. The id of a removed node must not be reused. Requires the standing operator "
-               "role.",
+               "automatically. The command exits with code 9 if the node is not a voter within --timeout. The node "
+               "then remains a member, and may be started later. The id of a removed node must not be reused. "
+               "Requires the standing operator role.",
     .examples = add_node_examples,
     .run = cmd_add_node,
     .remote = true,
@@ -198,7 +251,8 @@ const struct cli_command command_cluster_remove_node = {
                "node, and certificates from its login signer become invalid. Never add a node with the same ID, "
                "because that makes the old certificate and signer valid again. Requires the standing operator role.\n\n"
                "The cluster rejects the removal, with exit code 5, if the node may have the last copy of an audit "
-               "record. That also applies to a node that is down, but only while the other members lack records.",
+               "record. That also applies to a node that is down, but only while the other members lack records. "
+               "It also rejects the removal unless a majority of the remaining voters can write their logs.",
     .flags = remove_node_flags,
     .examples = remove_node_examples,
     .run = cmd_remove_node,

@@ -19,8 +19,7 @@ class Membership(unittest.TestCase):
                 cluster.call("operator", "Cluster", method, cluster.leader(), timeout=10, **fields)
                 return True
             except grpc.RpcError as error:
-                later = error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
-                if not later and "another membership change is in progress" not in error.details():
+                if error.code() not in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED):
                     raise
                 return False
 

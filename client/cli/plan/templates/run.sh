@@ -361,7 +361,7 @@ remove_replaced_nodes() {
     id=${node%%=*}
     if is_member "$id" && has_failed_node; then
       postpone cluster "node $id is not replaced while another node has failed"
-    elif is_member "$id" && ! lapse cluster remove-node "$id"; then
+    elif is_member "$id" && ! lapse cluster remove-node "$id" --timeout "${LAPSE_TIMEOUT:-1m}"; then
       postpone cluster "node $id could not be removed; see the error above"
     else
       rm -f "removed/node$id/member"
@@ -380,7 +380,7 @@ add_node() {
   fi
   awk '$1 == "cluster" { print $2; exit }' <<<"$status" >"node$id/cluster-id"
   { initialise "node$id" && on "node$id" start; } || return 0
-  if lapse cluster add-node "$id" "${peer[node$id]}" --timeout "${LAPSE_TIMEOUT:-1m}"; then
+  if lapse cluster add-node "$id" "${peer[node$id]}" --timeout "${LAPSE_TIMEOUT:-5m}"; then
     read_status && wait_for_voters "$(grep -cE '^[0-9]+ ' <<<"$status")" || return 0
   else
     postpone cluster "node $id has not joined; see the error above"

@@ -486,6 +486,8 @@ Test(client, a_membership_change_is_retried_until_its_deadline)
     fake_node_set_mode(node, FAKE_HANGS_UP);
     expect_eq(lapse_transfer_leadership(client, NULL, 500, &transfer, &error).code, LAPSE_DEADLINE_EXCEEDED);
     expect_gt(cluster->attempts, 2);
+    fake_node_set_mode(node, FAKE_JUST_ELECTED);
+    expect_eq(lapse_transfer_leadership(client, NULL, 1500, &transfer, &error).code, LAPSE_DEADLINE_EXCEEDED);
     lapse_client_free(client);
     fake_cluster_free(cluster);
 }

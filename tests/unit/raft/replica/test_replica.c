@@ -85,7 +85,7 @@ Test(replica, leadership_is_handed_over_on_request)
     struct lapse_error error;
     uint64_t to = fixture_follower(fixture)->id;
     fixture_run(fixture, 50);
-    expect_eq(replica_transfer(fixture_follower(fixture)->replica, 0, &error).code, LAPSE_FAILED_PRECONDITION);
+    expect_eq(replica_transfer(fixture_follower(fixture)->replica, 0, &error).code, LAPSE_UNAVAILABLE);
     expect(lapse_is_ok(replica_transfer(old->replica, to, &error)), "%s", error.message);
     fixture_run(fixture, 100);
     expect_eq(fixture_leader(fixture)->id, to);

@@ -195,7 +195,7 @@ Test(replica, a_new_node_is_added_catches_up_and_votes)
     for (uint32_t i = 0; i < 20; i++)
         fixture_fill(fixture_leader(fixture), 1, i + 1);
     expect(lapse_is_ok(replica_add(fixture_leader(fixture)->replica, 4, "n4:1", &error)), "%s", error.message);
-    expect_eq(replica_add(fixture_leader(fixture)->replica, 5, "n5:1", &error).code, LAPSE_FAILED_PRECONDITION);
+    expect_eq(replica_add(fixture_leader(fixture)->replica, 5, "n5:1", &error).code, LAPSE_UNAVAILABLE);
     fixture_run(fixture, 50);
     expect_eq(fixture->nodes[0].n_members, 4);
     expect_eq(fixture->nodes[0].n_voters, 3);
