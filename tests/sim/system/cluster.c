@@ -363,9 +363,10 @@ static void add_node(struct lapse_client *operator, const struct cluster_node * 
     const struct lapse_add_node_args add = {node->id, format("%s:%d", node->host->name, PEER_PORT)};
     struct lapse_node_change change;
     struct lapse_error error;
-    /* The leader rejects a change of members while the previous node is catching up. */
+    /* The call can time out while the previous node is catching up. Success means that the addition is committed, so
+     * it is never repeated afterwards, and the cluster does not converge if it loses the node. */
     for (int attempts = 1; !lapse_is_ok(lapse_add_node(operator, & add, 10000, &change, &error));) {
-        if (attempts++ == 60)
+        if (error.code != LAPSE_DEADLINE_EXCEEDED || attempts++ == 60)
             oracle_abort("lapse_add_node", &error);
         thread_sleep(SECOND);
     }
@@ -393,17 +394,6 @@ void cluster_restore(struct lapse_client *operator)
                                            node->id, node->data_dir));
         cluster_start_node(node);
         add_node(operator, node);
-    }
-}
-
-void cluster_repeat_lost_additions(struct lapse_client *operator)
-{
-    const struct cluster_node *first = cluster.nodes;
-    for (const struct cluster_node *node = first + 1; node < first + cluster.n_nodes && first->node != NULL; node++) {
-        const struct replica_member *members = NULL;
-        const uint32_t n = replica_members(first->core->replica, &members);
-        if (!core_is_among(members, n, node->id))
-            add_node(operator, node);
     }
 }
 

@@ -57,9 +57,6 @@ void cluster_stop_node(struct cluster_node *node);
 void cluster_take_backup(struct lapse_client *operator);
 /* Replaces the cluster with one that is restored from the backup, as an operator would. */
 void cluster_restore(struct lapse_client *operator);
-/* Adds each node that is not a member of the restored cluster. AddNode returns when the change has started, so the
- * change is lost if the leader fails before it is committed. */
-void cluster_repeat_lost_additions(struct lapse_client *operator);
 /* Copies all data directories for cluster_roll_back. */
 void cluster_copy_directories(void);
 /* Restarts all nodes from the copies, as if their virtual machines were reverted to snapshots. */

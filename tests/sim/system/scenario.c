@@ -148,8 +148,6 @@ static void check_recovery(struct lapse_client *operator)
     /* The released sessions are reported a few at a time. The audit check fails if a report is never committed. */
     for (const int64_t until_us = sim_now_us() + RECOVERY_US; has_uncommitted_reports() && sim_now_us() < until_us;)
         thread_sleep(10 * MILLISECOND);
-    if (feature_is_enabled(WITH_RESTORE))
-        cluster_repeat_lost_additions(operator);
     wait_until(cluster_has_converged, 0, "all nodes have applied the history");
     wait_until(history_subscriber_has_caught_up, 0, "the subscriber has received the history");
     oracle_check_audit(operator);
