@@ -43,7 +43,7 @@ static struct fixture *start_cluster(void)
                                                                 .instance = instance,
                                                                 .lease_ms = 3000,
                                                                 .ends = TERMINATION_ALWAYS,
-                                                                .feature_level = LEVEL_THIRD}});
+                                                                .feature_level = level_newest()}});
     fixture_run(fixture, 100);
     return fixture;
 }
