@@ -105,10 +105,9 @@ struct store *points_store(uint32_t n)
     char id[32], principal[32];
     fixture_must(store, points_bind("user:e*", ROLE_ENFORCER, ""), T0);
     for (uint32_t i = 0; i < n; i++) {
-        struct command command = fixture_register(id, 1000 + i, i % 2 == 0 ? "db/*" : "db/prod/*");
         (void)snprintf(id, sizeof id, "edge-%u", i);
         (void)snprintf(principal, sizeof principal, "user:e%u", i / LIMIT_POINTS_PER_PRINCIPAL);
-        command.register_point.point = slice_str(id);
+        struct command command = fixture_register(id, 1000 + i, i % 2 == 0 ? "db/*" : "db/prod/*");
         command.principal = slice_str(principal);
         fixture_must(store, command, T0);
     }
