@@ -4,7 +4,7 @@ audit_lib = static_library('lapse-audit',
   files(
     'auditor/audit_archive.c', 'auditor/audit_event.c',
     'auditor/audit_file.c', 'auditor/audit_keys.c', 'auditor/audit_match.c',
-    'auditor/audit_ocsf.c', 'auditor/audit_statements.c', 'auditor/audit_verify.c'),
+    'auditor/audit_ocsf.c', 'auditor/audit_readable.c', 'auditor/audit_statements.c', 'auditor/audit_verify.c'),
   files(
     'reports/audit_evidence.c', 'reports/audit_evidence_barrier.c', 'reports/audit_evidence_document.c',
     'reports/audit_evidence_layout.c', 'reports/layout.c', 'reports/layout_html.c', 'reports/layout_text.c',

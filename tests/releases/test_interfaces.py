@@ -7,17 +7,33 @@ import tempfile
 import unittest
 
 import pytest
-from google.protobuf import descriptor_pb2
+from google.protobuf import descriptor_pb2, descriptor_pool
 
 from tests.releases import interfaces
 from tests.releases.recording import RELEASES, read_compressed
-from tests.support.harness import LAPSED, run
+from tests.support.harness import LAPSED, ROOT, run
 
 pytestmark = pytest.mark.no_sanitizer
 
 
 def find(items, name):
     return next(item for item in items if item.name == name)
+
+
+def list_event_members(schema):
+    """Returns the names of the fields or values of each type that an event can contain, by the type's full name."""
+    pool, members = descriptor_pool.DescriptorPool(), {}
+    for file in schema.file:
+        pool.Add(file)
+    messages = [pool.FindMessageTypeByName("lapse.v1.Event")]
+    for message in messages:
+        members[message.full_name] = set(message.fields_by_name)
+        for field in message.fields:
+            if field.message_type:
+                messages.append(field.message_type)
+            if field.enum_type:
+                members[field.enum_type.full_name] = set(field.enum_type.values_by_name)
+    return members
 
 
 class Interfaces(unittest.TestCase):
@@ -40,6 +56,21 @@ class Interfaces(unittest.TestCase):
             with self.subTest(release=release.name):
                 released = descriptor_pb2.FileDescriptorSet.FromString(read_compressed(release / "schema.binpb.xz"))
                 self.assertEqual(interfaces.find_schema_breaks(released, current), [])
+
+    def test_the_verifier_lists_exactly_the_additions_to_events(self):
+        schemas = [
+            descriptor_pb2.FileDescriptorSet.FromString(read_compressed(release / "schema.binpb.xz"))
+            for release in RELEASES
+        ]
+        current = list_event_members(self.read_current_schema())
+        added = {
+            (type_name, member)
+            for schema in schemas
+            for type_name, members in list_event_members(schema).items()
+            for member in current[type_name] - members
+        }
+        table = ROOT / "client/audit/auditor/audit_readable.c"
+        self.assertEqual(set(re.findall(r'{"([\w.]+)", "(\w+)"}', table.read_text())), added, f"update {table}")
 
     def test_the_schema_check_accepts_only_additions(self):
         def grant(file):

@@ -12,6 +12,7 @@
 #include "base/limits.h"
 #include "base/wire.h"
 #include "client/audit/auditor/audit_event.h"
+#include "client/audit/auditor/audit_readable.h"
 #include "client/lib/api.h"
 #include "client/limits.h"
 #include "client/lib/text/audit_record.h"
@@ -308,29 +309,6 @@ static lapse_result check_order(const struct audit_verify *verify, uint64_t revi
                       revision, verify->next);
 }
 
-/* Returns whether all known fields of an event with unknown fields match the readable form. An unknown enum value is a
- * number in `known` and a string in `readable`, and is accepted. */
-static bool is_within(const json_t *known, const json_t *readable)
-{
-    const char *name;
-    json_t *value;
-    size_t i;
-    if (json_typeof(known) != json_typeof(readable))
-        return json_is_integer(known) && json_is_string(readable);
-    if (json_is_array(known) && json_array_size(known) != json_array_size(readable))
-        return false;
-    json_array_foreach (known, i, value) {
-        if (!is_within(value, json_array_get(readable, i)))
-            return false;
-    }
-    json_object_foreach ((json_t *)(uintptr_t)known, name, value) {
-        const json_t *other = json_object_get(readable, name);
-        if (other == NULL || !is_within(value, other))
-            return false;
-    }
-    return json_is_array(known) || json_is_object(known) || json_equal(known, readable);
-}
-
 static struct slice event_of(const struct lapse_audit_record *record)
 {
     return slice_of(record->event.data, record->event.len);
@@ -340,7 +318,7 @@ static struct slice event_of(const struct lapse_audit_record *record)
 static lapse_result check_readable(const struct lapse_audit_record *record, const json_t *event, bool newer,
                                    const json_t *readable, struct lapse_error *error)
 {
-    if (readable != NULL && !(newer ? is_within(event, readable) : json_equal(readable, event)))
+    if (readable != NULL && !audit_readable_matches(event, newer, readable))
         return lapse_fail(error, LAPSE_DATA_LOSS,
                           "record %" PRIu64 ": its readable form does not match its encoded event", record->revision);
     return lapse_ok();

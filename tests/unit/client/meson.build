@@ -19,7 +19,8 @@ unit_programs += {
   # Offline verification and reports of audit records. A real store produces the events, and the test signs single records in place of a node.
   'records': [files(
     '../../../client/audit/records/signed_records.c', 'audit/auditor/test_audit_archive.c',
-    'audit/auditor/test_audit_ocsf.c', 'audit/auditor/test_audit_verify.c', 'audit/export_fixture.c',
+    'audit/auditor/test_audit_ocsf.c', 'audit/auditor/test_audit_readable.c',
+    'audit/auditor/test_audit_verify.c', 'audit/export_fixture.c',
     'audit/records/test_signed_records.c', 'audit/reports/test_audit_evidence.c',
     'audit/reports/test_audit_evidence_document.c', 'audit/reports/test_html_page.c', 'audit/reports/test_report.c',
     'audit/reports/test_report_probes.c', 'audit/reports/test_undo.c', 'audit/reports/test_use_gaps.c',
