@@ -2,10 +2,12 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/bytes.h"
 #include "client/cli/known_name.h"
 #include "client/rpc.h"
+#include "proto/grant/lock.h"
 
 /* Defines a list by wrapping a liblapse call with `void *` for its arguments and pages. */
 #define LIST(items, function, type, id, id_type)                                                                       \
@@ -133,4 +135,22 @@ int cli_list_print(struct cli *cli, const struct cli_list *list, const void *arg
         known_name_warn_filter(cli, form->filter);
     output_table_free(printing.table);
     return ok ? CLI_OK : cli_fail(&error);
+}
+
+lapse_result cli_find_lock(struct cli *cli, enum lapse_lock_kind kind, const char *target, struct lapse_lock_list *list,
+                           struct lapse_error *error)
+{
+    char name[LOCK_NAME_SIZE + 1];
+    if (strlen(target) > LIMIT_RESOURCE)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the target of a lock is longer than %u bytes",
+                          LIMIT_RESOURCE);
+    name[lock_name((enum lock_kind)kind, slice_str(target), name).len] = '\0';
+    /* Names are sorted, so an exact match precedes the longer names with this prefix. */
+    const struct lapse_list_objects_args args = {.page_size = 1, .prefix = name};
+    const lapse_result result = lapse_list_locks(cli->client, &args, cli->timeout_ms, list, error);
+    if (lapse_is_ok(result) && list->n_locks > 0 && strcmp(list->locks[0].name, name) != 0) {
+        lapse_lock_list_free(list);
+        *list = (struct lapse_lock_list){0};
+    }
+    return result;
 }

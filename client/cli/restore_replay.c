@@ -396,22 +396,17 @@ static lapse_result find_certificate_expiries(struct cli *cli, struct since *sin
     return result;
 }
 
-/* Sets the lock, unless the target has a lock that lasts at least as long. A new lock would replace that one. */
+/* Sets the lock, unless the target has a lock that lasts at least as long. Below feature level 4, a new lock would
+ * replace that one. */
 static lapse_result set_lock(struct cli *cli, const struct lapse_lock *lock, struct lapse_error *error)
 {
-    char name[LOCK_NAME_SIZE + 1];
     struct lapse_lock_list list;
     struct lapse_change change;
-    if (strlen(lock->target) > LIMIT_RESOURCE)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the export contains a lock whose target is too long");
-    name[lock_name((enum lock_kind)lock->kind, slice_str(lock->target), name).len] = '\0';
-    const struct lapse_list_objects_args first = {.page_size = 1, .prefix = name};
-    const lapse_result result = lapse_list_locks(cli->client, &first, cli->timeout_ms, &list, error);
+    const lapse_result result = cli_find_lock(cli, lock->kind, lock->target, &list, error);
     if (!lapse_is_ok(result))
         return result;
-    const bool is_covered =
-        list.n_locks > 0 && strcmp(list.locks[0].name, name) == 0 &&
-        (list.locks[0].until_ms == 0 || (lock->until_ms != 0 && list.locks[0].until_ms >= lock->until_ms));
+    const bool is_covered = list.n_locks > 0 && (list.locks[0].until_ms == 0 ||
+                                                 (lock->until_ms != 0 && list.locks[0].until_ms >= lock->until_ms));
     lapse_lock_list_free(&list);
     if (is_covered)
         return result;

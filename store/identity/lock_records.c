@@ -1,5 +1,6 @@
 #include "store/identity/lock_records.h"
 
+#include "proto/command/levels.h"
 #include "store/changes/objects.h"
 #include "store/identity/lifted_locks.h"
 #include "store/lookup/account_lookup.h"
@@ -43,8 +44,23 @@ static void publish_lock(struct apply *apply, struct lock lock)
             .kind = OBJECT_LOCK, .name = lock.name, .value = buf_slice(&store->scratch), .due_ms = lock.until_ms});
 }
 
+/* Returns true if replacing `existing` with `requested` would shorten the lock or clear an offboarding. */
+static bool would_weaken(const struct lock *existing, const struct lock *requested)
+{
+    return (existing->offboarded && !requested->offboarded) ||
+           (requested->until_ms != 0 && lock_holds(existing, requested->until_ms));
+}
+
 void locks_put(struct apply *apply, const struct lock *requested)
 {
+    const struct object *object = locks_find(apply->store, requested->kind, requested->target, apply->now_ms);
+    if (object != NULL && apply->store->level >= LEVEL_FOURTH) {
+        const struct lock existing = locks_read(object);
+        if (would_weaken(&existing, requested)) {
+            publish_lock(apply, existing);
+            return;
+        }
+    }
     struct lock lock = *requested;
     lock.locked_by = apply->command->principal.len > 0 ? apply->command->principal : slice_str(ISSUER_PRINCIPAL);
     lock.locked_ms = apply->now_ms;

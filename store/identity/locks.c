@@ -112,7 +112,7 @@ static lapse_result check_target(struct apply *apply, const struct lock *lock)
     if (lock->kind == LOCK_SUBJECT && accounts_same(store, lock->target, apply->command->principal))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "you cannot lock yourself; ask another operator");
-    if (was != NULL && locks_read(was).offboarded && !lock->offboarded)
+    if (store->level < LEVEL_FOURTH && was != NULL && locks_read(was).offboarded && !lock->offboarded)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "the subject was offboarded, which is a permanent lock; lift that lock first to replace it "
                           "with a temporary one");

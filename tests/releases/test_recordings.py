@@ -104,6 +104,18 @@ class Recordings:
         )
         self.assertEqual(list(self.node.dir.rglob("*.bad-*")), [])
 
+    def test_a_short_lock_follows_the_rule_of_the_recorded_feature_level(self):
+        self.cluster.unpack(self.release)
+        self.cluster.start_node()
+        is_old = self.cluster.query("cluster", "status")[0]["level"] < 4
+        command = "ops", "lock", "subject", "user:unused", "--yes", "--until", "committed", "--reason"
+        self.cluster.lapse(*command, "laptop stolen")
+        message = self.cluster.lapse(*command, "failed logins", "--duration", "1h").stderr
+        self.assertIn("replaces this longer lock" if is_old else "stays in force", message)
+        self.assertIn("until it is lifted: laptop stolen", message)
+        (lock,) = self.cluster.query("locks", "--prefix", "subject:user:unused")
+        self.assertEqual(lock["reason"], "failed logins" if is_old else "laptop stolen")
+
     def test_the_log_alone_produces_the_same_state(self):
         self.cluster.unpack(self.release, snapshot=False)
         self.cluster.start_node()

@@ -138,14 +138,25 @@ static void describe_lock(FILE *out, const json_t *object)
     fprintf(out, " (%s)", audit_text(object, "reason"));
 }
 
+/* Returns true if `event` only repeats an earlier lock, as it does after a request for a shorter lock. */
+static bool is_kept_lock(const json_t *event)
+{
+    const int64_t locked_ms = audit_number(event, "lock.locked_ms");
+    return strcmp(audit_text(event, "type"), "EVENT_LOCKED") == 0 && locked_ms != 0 &&
+           locked_ms < audit_number(event, "time_ms");
+}
+
 /* A lock is named KIND:TARGET. */
 static void restore_lock(FILE *out, const json_t *before, const json_t *now)
 {
     const char *name = audit_text(before != NULL ? before : now, "name");
-    if (before == NULL) {
+    /* A new lock does not replace an offboarding. */
+    if (before == NULL || audit_member(now, "offboarded") != NULL) {
         fputs("lapse unlock ", out);
         put_word(out, name);
-        return;
+        if (before == NULL)
+            return;
+        fputs(" && ", out);
     }
     if (audit_member(before, "offboarded") != NULL)
         fputs("lapse offboard ", out);
@@ -368,6 +379,8 @@ void undo_add(struct undo *undo, const json_t *event)
             copy_role_expiry(last, event);
             continue;
         }
+        if (is_kept_lock(event) && (last != NULL || theirs))
+            continue;
         last = json_deep_copy(event);
         copy_role_expiry(last, event);
         json_object_set_new(known, theirs ? "theirs" : "before", last);

@@ -14,7 +14,6 @@
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/lib/api.h"
-#include "proto/grant/lock.h"
 
 struct evidence {
     struct cli *cli;
@@ -122,22 +121,17 @@ static int collect_evidence(struct evidence *evidence, uint64_t epoch, uint64_t 
 /* Finds the lock that the offboarding has set. */
 static lapse_result find_lock(struct cli *cli, struct evidence *evidence, uint64_t *since, struct lapse_error *error)
 {
-    char name[LOCK_NAME_SIZE + 1];
-    struct lapse_list_objects_args args = {.page_size = 1, .prefix = name};
     struct lapse_lock_list list;
-    snprintf(name, sizeof name, "subject:%s", evidence->subject);
-    lapse_result result = lapse_list_locks(cli->client, &args, cli->timeout_ms, &list, error);
+    lapse_result result = cli_find_lock(cli, LAPSE_LOCK_SUBJECT, evidence->subject, &list, error);
     if (!lapse_is_ok(result))
         return result;
-    /* Names are sorted, so an exact match precedes the longer names with this prefix. */
-    if (list.n_locks == 1 && strcmp(list.locks[0].name, name) == 0 &&
-        list.locks[0].revision < evidence->bulk_revocation_id) {
+    if (list.n_locks == 1 && list.locks[0].revision < evidence->bulk_revocation_id) {
         *since = list.locks[0].revision;
         snprintf(evidence->by, sizeof evidence->by, "%s", list.locks[0].locked_by);
     } else {
-        result =
-            lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                       "the principal was offboarded, but the lock has been lifted since; see `lapse audit query`");
+        result = lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "the principal was offboarded, but the lock has been lifted or set again since; see `lapse audit query`");
     }
     lapse_lock_list_free(&list);
     return result;

@@ -60,6 +60,23 @@ class Locks(unittest.TestCase):
         self.unlock("subject:user:dev1")
         self.assertEqual(self.verdicts(), {"ALLOWS"})
 
+    def test_a_short_lock_does_not_replace_an_indefinite_one(self):
+        def lock(*args):
+            return self.lapse("operator", "lock", *args, "--yes").stderr
+
+        self.cluster.request_active()
+        self.assertNotIn("stays", lock("subject", DEV1, "--reason", "suspicious", "--duration", "1h"))
+        self.assertNotIn("stays", lock("subject", DEV1, "--reason", "laptop stolen"))
+        note = lock("subject", DEV1, "--reason", "failed logins", "--duration", "1s")
+        self.assertRegex(note, "lock stays in force.*\n  locked by user:operator until it is lifted: laptop stolen\n")
+        self.assertNotIn("warning", note)
+        # This name is a prefix of the locked one. Its lock expires after the short lock would have expired.
+        self.assertNotIn("stays", lock("subject", "user:dev", "--reason", "other user", "--duration", "1s"))
+        eventually("the later lock has expired", lambda: "subject:user:dev" not in self.locks())
+        self.assertEqual(self.verdicts(), {"LOCKED"})
+        self.unlock("subject:user:dev1")
+        self.assertEqual(self.verdicts(), {"ALLOWS"})
+
     def test_locked_principal_can_only_end_its_own_grants(self):
         grant = self.cluster.request_active()
         watch = self.cluster.watch("dev1")

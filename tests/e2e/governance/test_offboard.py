@@ -152,5 +152,7 @@ class Offboard(unittest.TestCase):
             self.assertEqual(done.returncode, code, f"{args}: {done.stderr}")
             self.assertIn(words, done.stderr)
         self.cluster.lapse("operator", "offboard", DEV1, "--reason", "left")
-        done = self.cluster.lapse("operator", "lock", "subject", DEV1, "--reason", "x", "--duration", "1h", code=None)
-        self.assertEqual(done.returncode, CONFLICT, "a timed lock must not replace a permanent lock")
+        done = self.cluster.lapse("operator", "lock", "subject", DEV1, "--reason", "x", "--duration", "1h")
+        self.assertIn("offboarded by user:operator until the offboarding is lifted: left\n", done.stderr)
+        (lock,) = self.cluster.call("operator", "Locks", "List", prefix="subject:user:dev1").locks
+        self.assertEqual((lock.offboarded, lock.until_ms), (True, 0), "a timed lock must not replace a permanent lock")

@@ -180,6 +180,8 @@ Test(hook_chat, each_event_has_a_message)
          "`user:oncall` locked `user:dev1` for 2h"},
         {ABOUT("LOCKED", "user:hr", "lock", "\"kind\":\"LOCK_SUBJECT\",\"target\":\"user:dev1\",\"offboarded\":true"),
          "`user:hr` offboarded `user:dev1`"},
+        {ABOUT("LOCKED", "user:oncall", "lock", "\"target\":\"user:dev1\",\"offboarded\":true,\"locked_ms\":1000"),
+         "`user:oncall` kept the existing lock on `user:dev1`"},
         {ABOUT("UNLOCKED", "", "lock", "\"kind\":\"LOCK_RESOURCE\",\"target\":\"db/prod\""),
          "The cluster removed the lock on `db/prod`"},
         {ABOUT("BULK_REVOCATION_COMPLETED", "user:oncall", "bulk_revocation", "\"by\":\"user:oncall\",\"grants\":212"),

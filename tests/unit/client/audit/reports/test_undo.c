@@ -179,3 +179,25 @@ Test(undo, a_logout_needs_no_undo_command)
               json_pack("{s:s, s:s}", "name", "login:0101", "kind", "LOCK_LOGIN"));
     EXPECT_NOTHING();
 }
+
+static json_t *new_lock(const char *reason, int locked_ms)
+{
+    return json_pack("{s:s, s:s, s:s, s:i}", "name", "subject:user:dev1", "target", "user:dev1", "reason", reason,
+                     "locked_ms", locked_ms);
+}
+
+Test(undo, a_lock_that_stays_belongs_to_its_original_author)
+{
+    add_event("user:thief", 1000, "EVENT_LOCKED", "lock", new_lock("sabotage", 1000));
+    add_event("user:ops", 1100, "EVENT_LOCKED", "lock", new_lock("sabotage", 1000));
+    EXPECT("lapse unlock subject:user:dev1");
+}
+
+Test(undo, an_offboarding_is_lifted_before_the_earlier_lock_is_set_again)
+{
+    json_t *offboarding = new_lock("sabotage", 1000);
+    json_object_set_new(offboarding, "offboarded", json_true());
+    add_event("user:ops", 900, "EVENT_LOCKED", "lock", new_lock("stolen", 900));
+    add_event("user:thief", 1000, "EVENT_LOCKED", "lock", offboarding);
+    EXPECT("lapse unlock subject:user:dev1 && lapse lock subject user:dev1 --reason stolen --yes");
+}
