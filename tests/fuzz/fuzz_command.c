@@ -1,6 +1,7 @@
 /* Fuzzes commands. The input is decoded, validated, and applied to a store with a few grants. A decoded command must
  * survive a round trip. */
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "proto/policy/issuer.h"
 #include "store/exposures.h"
 #include "store/store.h"
@@ -28,6 +29,7 @@ static void add_point(struct store *store)
     struct command revoke = {.type = COMMAND_REVOKE, .principal = slice_str("user:a"), .revoke.grant = {{5}}};
     join.register_point.instance.bytes[0] = 1;
     join.register_point.scope = slice_str("db/*");
+    join.register_point.feature_level = level_newest();
     join.register_point.lease_ms = 3000;
     join.register_point.ends = TERMINATION_WHILE_RUNNING;
     join.register_point.locations = slice_str("db/* db-1");
@@ -89,13 +91,14 @@ static void add_login(struct store *store)
     buf_free(&value);
 }
 
-static struct store *seeded_store(void)
+static struct store *seeded_store(uint32_t level)
 {
     struct store *store = store_new(NULL);
     struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("fuzz"), .roles = ROLE_ALL}};
     struct command bind = {
         .type = COMMAND_SET_ROLES, .principal = slice_str("user:a"), .set_roles.roles = ROLE_APPROVER};
     init.init.first_operator = slice_str("user:a");
+    init.init.feature_level = level;
     apply_command(store, &init, 1000);
     bind.set_roles.member = slice_str("user:c"); /* A request is rejected unless it has a possible approver. */
     apply_command(store, &bind, 1000);
@@ -129,13 +132,9 @@ static void check_round_trip(const struct command *command)
     buf_free(&second);
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void apply_at_level(uint32_t level, struct command command)
 {
-    struct command command;
-    if (!lapse_is_ok(command_decode(slice_of(data, size), &command)))
-        return 0;
-    check_round_trip(&command);
-    struct store *store = seeded_store();
+    struct store *store = seeded_store(level);
     apply_command(store, &command, 2000);
     /* Complete the barrier, so that its outcome includes the exposures that the fuzzed command has reported. */
     if (command.type == COMMAND_REPORT_EXPOSURES)
@@ -146,5 +145,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     apply_command(store, &command, 1LL << 40);
     apply_command(store, &(struct command){.type = COMMAND_ADVANCE, .advance.max_timers = 100}, INT64_MAX);
     store_free(store);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct command command;
+    if (!lapse_is_ok(command_decode(slice_of(data, size), &command)))
+        return 0;
+    check_round_trip(&command);
+    apply_at_level(level_newest(), command);
+    /* Nodes apply the older rules when they replay a log. The input's size selects one older level. */
+    apply_at_level(LEVEL_FIRST + (uint32_t)(size % (level_newest() - LEVEL_FIRST)), command);
     return 0;
 }

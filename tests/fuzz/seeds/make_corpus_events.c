@@ -536,13 +536,11 @@ static void seed_exposures(struct scenario *scenario)
 /* Lifts a lock while an exposure is open, so that the store keeps it. */
 static void seed_lifted_lock(struct scenario *scenario)
 {
-    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
-    raise.set_feature_level.feature_level = LEVEL_SECOND;
-    for (struct point point; store_point_at(scenario->store, 0, &point);) /* These points support only level 1. */
+    for (struct point point; store_point_at(scenario->store, 0, &point);)
         apply_step(scenario, (struct command){
                                  .type = COMMAND_DEREGISTER_POINT,
                                  .deregister_point = {.instance = point.instance, .cause = POINT_END_LEASE_EXPIRED}});
-    apply_step(scenario, raise);
+    apply_step(scenario, fixture_raise_level(level_newest()));
     put_lock(scenario, "lock-point-barrier", LOCK_POINT, "edge-8", 0);
     apply_step(scenario, by_ops(COMMAND_UNLOCK, "subject:user:dev2", "found again"));
 }
@@ -557,15 +555,13 @@ static void seed_governed_snapshot(struct store *store)
     buf_free(&bytes);
 }
 
-/* Writes a snapshot at feature level 2, with the record of a check-only point and the summary of a removed grant. */
+/* Writes a snapshot with the record of a check-only point and the summary of a removed grant. */
 static void seed_summary_snapshot(void)
 {
     struct store *store = fixture_store(&(struct store_options){.ended_retention_ms = 1000});
-    struct command raise = by_ops(COMMAND_SET_FEATURE_LEVEL, "", ""), point = fixture_register("edge-1", 1, "db/*");
-    raise.set_feature_level.feature_level = point.register_point.feature_level = LEVEL_SECOND;
+    struct command point = fixture_register("edge-1", 1, "db/*");
     point.register_point.ends = TERMINATION_NONE;
     const struct command commands[] = {
-        raise,
         point,
         fixture_request(1),
         fixture_about(COMMAND_APPROVE, 1, "user:app1"),
@@ -588,7 +584,9 @@ void seed_events(void)
     rule.break_glass = rule.automatic = true;
     rule.review_within_ms = 30000;
     governed_reviewers(&rule, "user:b*");
+    fixture_use_level(LEVEL_FIRST); /* The scenario includes the change to the newest level. */
     struct scenario scenario = {.store = governed_store(&rule, 1), .now_ms = T0};
+    fixture_use_level(level_newest());
     rule.review_within_ms = 20000;
     policies(&scenario, &rule);
     seed_eligibilities(&scenario);

@@ -57,6 +57,7 @@ static struct command about_point(enum command_type type)
         command.register_point.point = slice_str("edge-1");
         command.register_point.instance.bytes[0] = 2;
         command.register_point.scope = slice_str("db/* web/shop");
+        command.register_point.feature_level = level_newest();
         command.register_point.lease_ms = LIMIT_LEASE_MS_DEFAULT;
         command.register_point.address = slice_str("postgresql://db-1:5432");
         command.register_point.locations = slice_str("db/* db-1:5432\nweb/shop web-1:/var/lib/lapse");

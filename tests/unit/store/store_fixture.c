@@ -121,6 +121,7 @@ struct command fixture_register(const char *id, uint64_t instance, const char *s
                                                .instance = fixture_random_id(instance),
                                                .scope = slice_str(scope),
                                                .lease_ms = 3000,
+                                               .feature_level = level_newest(),
                                                .ends = TERMINATION_ALWAYS}};
 }
 
@@ -273,11 +274,26 @@ static void bind_roles(struct store *store, const char *member, uint32_t roles)
     fixture_must(store, command, T0);
 }
 
+struct command fixture_raise_level(uint32_t level)
+{
+    return (struct command){.type = COMMAND_SET_FEATURE_LEVEL,
+                            .principal = slice_str("user:ops"),
+                            .set_feature_level.feature_level = level};
+}
+
+static uint32_t chosen_level;
+
+void fixture_use_level(uint32_t level)
+{
+    chosen_level = level;
+}
+
 struct store *fixture_store(const struct store_options *options)
 {
     struct store *store = store_new(options);
     struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("test-1")}};
     init.init.first_operator = slice_str("user:ops");
+    init.init.feature_level = chosen_level != 0 ? chosen_level : level_newest();
     fixture_must(store, init, T0);
     bind_roles(store, "user:req*", ROLE_REQUESTER);
     bind_roles(store, "user:app1", ROLE_APPROVER);

@@ -2,6 +2,7 @@
 #ifndef LAPSE_TESTS_UNIT_STORE_STORE_FIXTURE_H
 #define LAPSE_TESTS_UNIT_STORE_STORE_FIXTURE_H
 
+#include "proto/command/levels.h"
 #include "proto/command/exposure.h"
 #include "proto/grant/catalog.h"
 #include "proto/grant/probe_report.h"
@@ -10,8 +11,12 @@
 #define T0 1767225600000LL /* Start time of every test. */
 
 /* Returns a store with these "user:NAME" principals: the requesters req1 and req2, the approvers app1 and app2, the
- * operator ops, and the enforcer ep. */
+ * operator ops, and the enforcer ep. The store is at the newest feature level. */
 struct store *fixture_store(const struct store_options *options);
+/* Sets the feature level of the stores that the current test creates from now on, to test older rules or an upgrade. */
+void fixture_use_level(uint32_t level);
+/* Returns SET_FEATURE_LEVEL by user:ops. */
+struct command fixture_raise_level(uint32_t level);
 
 /* Applies a policy named `name` that lets any principal request anything, like the built-in rule. */
 void fixture_open(struct store *store, const char *name);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "store/limits.h"
 #include "store/state/limits.h"
 
@@ -171,13 +172,14 @@ static int64_t due_of(struct model *model, struct model_grant *grant)
     }
 }
 
-static struct model_grant *first_due(struct model *model, int64_t *due_ms)
+static struct model_grant *first_due(struct model *model, bool only_scheduled, int64_t *due_ms)
 {
     struct model_grant *first = NULL;
     *due_ms = INT64_MAX;
     for (uint32_t i = 0; i < model->n_grants; i++) {
         struct model_grant *grant = &model->grants[i];
-        int64_t due = grant->present ? due_of(model, grant) : INT64_MAX;
+        int64_t due =
+            grant->present && (!only_scheduled || grant->state == GRANT_APPROVED) ? due_of(model, grant) : INT64_MAX;
         if (due < *due_ms || (due == *due_ms && first != NULL && memcmp(&grant->id, &first->id, 16) < 0)) {
             first = grant;
             *due_ms = due;
@@ -189,7 +191,7 @@ static struct model_grant *first_due(struct model *model, int64_t *due_ms)
 int64_t model_next_due(struct model *model)
 {
     int64_t due_ms;
-    (void)first_due(model, &due_ms);
+    (void)first_due(model, false, &due_ms);
     for (uint32_t i = 0; i < model->n_roles; i++)
         if (model->roles[i].expires_ms != 0 && model->roles[i].expires_ms < due_ms)
             due_ms = model->roles[i].expires_ms;
@@ -240,7 +242,10 @@ static enum lapse_code apply_advance(struct model *model, const struct command *
         command->advance.max_timers < LIMIT_ADVANCE_BATCH ? command->advance.max_timers : LIMIT_ADVANCE_BATCH;
     for (uint32_t done = 0; done < limit; done++) {
         int64_t due_ms;
-        struct model_grant *grant = first_due(model, &due_ms);
+        /* From feature level 3, scheduled grants start before the other timers fire. */
+        struct model_grant *grant = first_due(model, model->level >= LEVEL_THIRD, &due_ms);
+        if (due_ms > model->now_ms)
+            grant = first_due(model, false, &due_ms);
         if (grant == NULL || due_ms > model->now_ms)
             break;
         if (grant->state == GRANT_PENDING)
@@ -782,6 +787,7 @@ static enum lapse_code apply_init(struct model *model, const struct command *com
         return LAPSE_FAILED_PRECONDITION;
     text_of(command->init.first_operator, member);
     bind_roles(model, member, command->init.roles | ROLE_OPERATOR);
+    model->level = command->init.feature_level;
     model->initialised = true;
     return LAPSE_OK;
 }

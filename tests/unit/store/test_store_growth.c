@@ -305,6 +305,7 @@ static void add_item(struct run *run, enum growth growth, uint32_t i)
 
 static void create_store(struct run *run, enum growth growth, uint32_t n)
 {
+    fixture_use_level(LEVEL_FIRST); /* The change to the newest level is measured too. */
     *run = (struct run){.store = store_with_issuer(), .now_ms = T0};
     prepare(run, give_roles("user:dev*", ROLE_REQUESTER));
     prepare(run, give_roles("user:probe", ROLE_PROBER));
@@ -313,7 +314,6 @@ static void create_store(struct run *run, enum growth growth, uint32_t n)
             sent_by("user:ops", (struct command){.type = COMMAND_SET_FEATURE_LEVEL,
                                                  .set_feature_level.feature_level = level_newest()}));
     struct command point = fixture_register("proxy", 1, "mcp/*");
-    point.register_point.feature_level = level_newest();
     prepare(run, point);
     prepare(run, log_in(USER, 2, "group:dba"));
     prepare(run, request(run, USER, RESOURCE));
@@ -572,7 +572,6 @@ static void run_grant_commands(struct run *run)
 static void run_point_commands(struct run *run)
 {
     struct command command = fixture_register("other", 2, "mcp/*");
-    command.register_point.feature_level = level_newest();
     command.register_point.synchronizing = true;
     measure(run, "", command);
     measure(run, "", fixture_activate_point(2));
@@ -934,11 +933,10 @@ Test(store_growth, every_command_and_query_is_measured)
  * lock. */
 static void measure_lost_fleet(uint32_t n, enum termination_mode ends, uint64_t costs[2])
 {
+    fixture_use_level(level_newest());
     enum { FLEET = 40 };
     struct store *store = fixture_store(NULL);
-    struct command command = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
-    command.set_feature_level.feature_level = LEVEL_SECOND;
-    fixture_must(store, command, T0);
+    struct command command;
     for (uint64_t i = 1; i <= n; i++) {
         fixture_must(store, fixture_request(i), T0);
         fixture_must(store, fixture_about(COMMAND_APPROVE, i, "user:app1"), T0);
@@ -946,7 +944,6 @@ static void measure_lost_fleet(uint32_t n, enum termination_mode ends, uint64_t 
     for (uint64_t i = 1; i <= FLEET; i++) {
         command = fixture_register("edge-1", i, "db/*");
         command.register_point.ends = ends;
-        command.register_point.feature_level = LEVEL_SECOND;
         fixture_must(store, command, T0);
         command = (struct command){.type = COMMAND_DEREGISTER_POINT,
                                    .deregister_point = {fixture_random_id(i), POINT_END_LEASE_EXPIRED}};

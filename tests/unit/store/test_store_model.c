@@ -14,6 +14,7 @@ static const char *const resources[] = {"a", "a/b", "a/*", "*", "a/b/c", "a/b/*"
 static const char *const members[] = {"user:p0", "user:p1", "user:p*", "user:p4", "user:p5", "user:p2", "us*"};
 
 struct world {
+    uint32_t level;
     bool governed; /* A policy is applied during the run. */
     bool logs_in;  /* An issuer is added during the run. */
     struct fixture_random random;
@@ -201,6 +202,7 @@ static struct command random_command(struct world *world)
     uint32_t dice = fixture_pick(&world->random, 1000);
     struct command init = {.type = COMMAND_INIT,
                            .init = {.epoch = 7, .cluster = slice_str("model"), .first_operator = slice_str("user:p5")}};
+    init.init.feature_level = world->level;
     if (store_revision(world->store) == 0 && dice < 200)
         return init;
     if (dice < 2)
@@ -347,11 +349,15 @@ static void catch_up(struct world *world, struct store *twin, uint64_t seed, uin
     }
 }
 
-static void run_seed(uint64_t seed, uint32_t steps)
+static void run_seed(uint64_t seed, uint32_t level, uint32_t steps)
 {
     const struct store_options *options = &worlds[seed % 2];
-    struct world world = {
-        .random = {seed}, .options = options, .now_ms = T0, .governed = seed % 4 >= 2, .logs_in = seed % 3 == 0};
+    struct world world = {.level = level,
+                          .random = {seed},
+                          .options = options,
+                          .now_ms = T0,
+                          .governed = seed % 4 >= 2,
+                          .logs_in = seed % 3 == 0};
     struct store *twin = store_new(options);
     struct command last = {0};
     world.store = store_new(options);
@@ -406,5 +412,7 @@ Test(store_model, long_random_runs_agree_with_the_naive_model)
     const char *from = getenv("STORE_MODEL_SEED");
     uint64_t seed = from == NULL ? 1 : strtoull(from, NULL, 10);
     for (uint64_t i = 0; i < 10; i++)
-        run_seed(seed + i, 30000);
+        run_seed(seed + i, level_newest(), 30000);
+    for (uint32_t level = LEVEL_FIRST; level < level_newest(); level++)
+        run_seed(seed + level, level, 30000);
 }

@@ -152,12 +152,15 @@ static struct store_outcome apply_command(const struct command *command)
 static struct random_id point_that_ends(const char *id, enum termination_mode ends)
 {
     struct random_id instance = {{(uint8_t)++next_instance}};
-    const struct command command = {
-        .type = COMMAND_REGISTER_POINT,
-        .key = fixture_key(1000 + next_instance),
-        .principal = slice_str("user:ep"),
-        .register_point = {
-            .point = slice_str(id), .instance = instance, .scope = slice_str("db/*"), .lease_ms = 3000, .ends = ends}};
+    const struct command command = {.type = COMMAND_REGISTER_POINT,
+                                    .key = fixture_key(1000 + next_instance),
+                                    .principal = slice_str("user:ep"),
+                                    .register_point = {.point = slice_str(id),
+                                                       .instance = instance,
+                                                       .scope = slice_str("db/*"),
+                                                       .lease_ms = 3000,
+                                                       .feature_level = level_newest(),
+                                                       .ends = ends}};
     (void)apply_command(&command);
     return instance;
 }

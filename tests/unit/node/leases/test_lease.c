@@ -772,13 +772,9 @@ static bool note_window(void *after_revision, const struct exposure *exposure, s
     return true;
 }
 
-Test(lease, a_failed_receipt_has_the_last_confirmed_revision_from_feature_level_2)
+Test(lease, a_failed_receipt_has_the_last_confirmed_revision)
 {
     struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
-    world_commit(world, &(struct command){.type = COMMAND_SET_FEATURE_LEVEL,
-                                          .principal = slice_str("user:ops"),
-                                          .set_feature_level.feature_level = LEVEL_SECOND});
-    world_run(world, 2);
     struct world_point *point = world_point(world, 1);
     expect_geq(world_wait(world, world_revoke(world), 1000), 0);
     point->busy = true;

@@ -68,9 +68,6 @@ Test(store_cluster_time, a_clock_that_is_ahead_runs_slower_and_durations_stay_co
 Test(store_cluster_time, a_correction_continues_after_the_leader_has_verified_the_time)
 {
     struct store *store = fixture_store(NULL);
-    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
-    raise.set_feature_level.feature_level = LEVEL_THIRD;
-    fixture_must(store, raise, T0);
     fixture_must(store, set_time_command(T0 - 3600000, "user:ops"), T0);
     fixture_must(store, (struct command){.type = COMMAND_MARK_TIME_UNVERIFIED}, T0);
     fixture_must(store, set_time_command(T0 + 60000, ""), T0);

@@ -34,6 +34,7 @@ static bool is_fenced(const struct store *store, uint64_t instance)
 
 Test(feature_level, a_level_is_raised_once_and_stays)
 {
+    fixture_use_level(LEVEL_FIRST);
     struct store *store = fixture_store(NULL);
     struct command by_another = raise_to(NEXT_LEVEL, "");
     struct points_log log;
@@ -51,6 +52,7 @@ Test(feature_level, a_level_is_raised_once_and_stays)
 
 Test(feature_level, outdated_points_must_be_upgraded_or_excluded_by_name)
 {
+    fixture_use_level(LEVEL_FIRST);
     struct store *store = fixture_store(NULL);
     fixture_must(store, register_at("new", 1, NEXT_LEVEL), T0);
     fixture_must(store, register_at("old", 2, 0), T0);
@@ -117,6 +119,7 @@ Test(feature_level, a_command_needs_the_level_of_its_type_and_of_its_fields)
 /* A node receives a snapshot with a higher level than it supports. */
 Test(feature_level, a_snapshot_of_an_unknown_level_is_newer_and_not_damaged)
 {
+    fixture_use_level(LEVEL_FIRST);
     struct lapse_error error;
     struct store *store = fixture_store(NULL);
     level_set((struct store *)store, NEXT_LEVEL + 1);

@@ -380,7 +380,8 @@ Test(store_barriers, an_open_barrier_outlives_its_grant)
     fixture_must(store, fixture_register("edge-1", 1, SCOPE), T0);
     points_activate(store, 1);
     uint64_t id = points_revoke(store, 1);
-    fixture_must(store, fixture_advance(10), T0 + 5000);
+    while (store_next_due_ms(store) <= T0 + 5000)
+        fixture_must(store, fixture_advance(10), store_next_due_ms(store));
     expect_eq((int)fixture_state(store, 1), 0);
     points_apply_logged(store, fixture_receipt(id, 1, RECEIPT_ENFORCED, T0 + 5000), T0 + 5000, &log);
     expect_eq(log.types[0], STORE_EVENT_BARRIER_COMPLETED);
@@ -433,16 +434,17 @@ Test(store_barriers, G8_bounded_a_revocation_beyond_the_open_barriers_takes_effe
     expect_eq(fixture_state(store, LIMIT_BARRIERS_OPEN + 1), GRANT_REVOKED);
     expect_eq(store_barriers_open(store), LIMIT_BARRIERS_OPEN);
     fixture_must(store, points_end(1000, POINT_END_LEASE_EXPIRED), T0 + 2);
+    while (store_next_due_ms(store) <= T0 + 2) /* One command records only some of the receipts. */
+        fixture_must(store, fixture_advance(LIMIT_ADVANCE_BATCH), T0 + 2);
     expect_eq(store_barriers_open(store), 0);
     points_activate(store, LIMIT_BARRIERS_OPEN + 2);
     expect(points_barrier(store, points_revoke(store, LIMIT_BARRIERS_OPEN + 2)).done, "there is capacity again");
     points_finish(store);
 }
 
-static void register_at_level_2(struct store *store, const char *id, uint64_t instance, enum termination_mode mode)
+static void register_with_mode(struct store *store, const char *id, uint64_t instance, enum termination_mode mode)
 {
     struct command command = fixture_register(id, instance, SCOPE);
-    command.register_point.feature_level = LEVEL_SECOND;
     command.register_point.ends = mode;
     fixture_must(store, command, T0);
 }
@@ -473,15 +475,12 @@ Test(store_barriers, G5_G8_a_deregistration_completes_barriers_in_steps_and_with
                  {TERMINATION_NONE, POINT_END_LEFT, false}};
     for (size_t c = 0; c < ARRAY_LEN(cases); c++) {
         struct store *store = fixture_store(NULL);
-        struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
         uint64_t ids[2 * LIMIT_DEPARTURE_RECEIPTS + 1];
         const uint32_t n = ARRAY_LEN(ids);
         struct random_id instance;
-        raise.set_feature_level.feature_level = LEVEL_SECOND;
-        fixture_must(store, raise, T0);
-        register_at_level_2(store, "bystander", 1, TERMINATION_ALWAYS);
-        register_at_level_2(store, "other", 2, TERMINATION_ALWAYS);
-        register_at_level_2(store, "edge", 3, cases[c].mode);
+        register_with_mode(store, "bystander", 1, TERMINATION_ALWAYS);
+        register_with_mode(store, "other", 2, TERMINATION_ALWAYS);
+        register_with_mode(store, "edge", 3, cases[c].mode);
         for (uint32_t i = 0; i < n; i++) {
             points_activate(store, i + 1);
             ids[i] = points_revoke(store, i + 1);

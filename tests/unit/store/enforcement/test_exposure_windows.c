@@ -40,6 +40,7 @@ static void outlast_retention(struct store *store, int64_t duration_ms)
 /* A grant on mcp/work starts a task, and a grant on db/manual needs an approver. All others are automatic. */
 static struct store *new_store_at(uint32_t level)
 {
+    fixture_use_level(level);
     struct store *store = store_with_issuer();
     struct slice all = S("*"), resources[] = {S("mcp/work"), S("db/manual"), all};
     struct policy_rule rules[] = {
@@ -51,10 +52,6 @@ static struct store *new_store_at(uint32_t level)
         rules[i].resources = (struct policy_patterns){&resources[i], 1};
         rules[i].delegation_depth = 3;
     }
-    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
-    raise.set_feature_level.feature_level = level;
-    if (level > LEVEL_FIRST)
-        must_apply(store, raise);
     must_apply(store, give_roles("spiffe://a/*", ROLE_REQUESTER));
     must_apply(store, fixture_applying(&(struct policy){.name = S("p"), .rules = rules, .n_rules = ARRAY_LEN(rules)}));
     return store;
@@ -62,7 +59,7 @@ static struct store *new_store_at(uint32_t level)
 
 static struct store *new_store(void)
 {
-    return new_store_at(LEVEL_SECOND);
+    return new_store_at(level_newest());
 }
 
 static void add_point(struct store *store, uint64_t instance, const char *scope, enum termination_mode ends)
@@ -71,7 +68,6 @@ static void add_point(struct store *store, uint64_t instance, const char *scope,
     (void)snprintf(id, sizeof id, "pod-%d", (int)instance);
     struct command command = fixture_register(id, instance, scope);
     command.register_point.ends = ends;
-    command.register_point.feature_level = LEVEL_SECOND;
     must_apply(store, command);
 }
 
@@ -175,7 +171,6 @@ static void add_instance(struct store *store, uint64_t instance)
 {
     struct command command = fixture_register("pod", instance, "db/*");
     command.register_point.ends = TERMINATION_WHILE_RUNNING;
-    command.register_point.feature_level = LEVEL_SECOND;
     command.register_point.process = fixture_random_id(1);
     must_apply(store, command);
 }

@@ -674,17 +674,13 @@ static void abandon_sessions(struct store *store, const char *principal, uint64_
     }
 }
 
-/* Like new_store, but at feature level 2, and with instance 2 of "edge-2". */
+/* Like new_store, but with instance 2 of "edge-2". */
 static struct store *store_with_two_points(void)
 {
     struct store *store = fixture_store(NULL);
-    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
-    raise.set_feature_level.feature_level = LEVEL_SECOND;
-    must_apply(store, raise);
     for (uint64_t instance = 1; instance <= 2; instance++) {
         struct command command =
             register_command(instance == 1 ? "edge-1" : "edge-2", instance, TERMINATION_WHILE_RUNNING);
-        command.register_point.feature_level = LEVEL_SECOND;
         must_apply(store, command);
     }
     points_activate(store, 1);
@@ -1261,8 +1257,9 @@ Test(store_exposures, a_grant_its_ancestor_and_its_task_are_kept_while_an_exposu
     struct store *store = store_with_task(true);
     struct task task;
     report_grant(store, 2, 2, 3);
-    for (int hour = 1; hour <= 4; hour++) {
-        advance_to(store, T0 + hour * HOUR_MS);
+    /* The store treats a longer step as an outage, during which it removes no grant. */
+    for (int64_t now_ms = T0; now_ms <= T0 + 4 * HOUR_MS; now_ms += HOUR_MS / 10) {
+        advance_to(store, now_ms);
         store = tasks_restored(store);
     }
     expect(fixture_state(store, 3) == GRANT_EXPIRED && fixture_state(store, 5) == GRANT_EXPIRED);
@@ -1367,7 +1364,6 @@ Test(store_exposures, G5_a_point_lock_succeeds_only_when_the_work_of_the_point_h
 {
     struct store *store = store_with_two_points();
     struct command bystander = register_command("bystander", 9, TERMINATION_WHILE_RUNNING);
-    bystander.register_point.feature_level = LEVEL_SECOND;
     bystander.register_point.locations = S("db/* db-2");
     must_apply(store, bystander);
     must_apply(store, points_end(9, POINT_END_LEASE_EXPIRED));

@@ -365,19 +365,17 @@ Test(store_points, a_scoped_enforcer_uses_only_grants_that_it_guards)
 
 Test(store_points, G9_a_session_is_recorded_after_the_store_has_removed_its_grant)
 {
-    for (uint32_t level = LEVEL_SECOND; level <= LEVEL_THIRD; level++) {
+    for (uint32_t level = LEVEL_SECOND; level <= level_newest(); level++) {
+        fixture_use_level(level);
         struct store *store = fixture_store(&(struct store_options){.ended_retention_ms = 1000});
-        struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
         struct command point = fixture_register("edge-1", 1, SCOPE);
         struct command start = points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1);
-        raise.set_feature_level.feature_level = point.register_point.feature_level = level;
-        fixture_must(store, raise, T0);
         points_activate(store, 1);
         (void)points_revoke(store, 1);
         fixture_must(store, fixture_advance(100), T0 + 2000);
         expect_eq(fixture_state(store, 1), 0);
         fixture_must(store, point, T0 + 2000);
-        const uint32_t n_events = level == LEVEL_THIRD;
+        const uint32_t n_events = level >= LEVEL_THIRD;
         expect_eq(fixture_apply(store, start, T0 + 2000).n_events, n_events);
         expect_eq(fixture_apply(store, points_session(COMMAND_REPORT_SESSION_END, 6, 1, 1), T0 + 2000).n_events,
                   n_events);
@@ -530,14 +528,16 @@ Test(store_points, a_moved_session_is_recorded_under_both_grants)
     points_finish(store);
 }
 
-Test(store_points, a_session_needs_its_point_and_a_grant_in_scope_that_was_active)
+static void check_session_conditions(uint32_t level)
 {
+    fixture_use_level(level);
     struct store *store = fixture_store(NULL);
     struct command command = points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1);
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_ABORTED, "no such instance");
     fixture_must(store, fixture_register("edge-1", 1, SCOPE), T0);
     fixture_must(store, fixture_register("edge-2", 2, SCOPE), T0);
-    expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_NOT_FOUND, "no such grant");
+    expect_eq(fixture_apply(store, points_session(COMMAND_REPORT_SESSION_START, 4, 1, 9), T0).error.code,
+              level < LEVEL_THIRD ? LAPSE_NOT_FOUND : LAPSE_OK, "the grant may have been removed");
     fixture_must(store, fixture_request(1), T0);
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_FAILED_PRECONDITION, "pending");
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
@@ -557,6 +557,12 @@ Test(store_points, a_session_needs_its_point_and_a_grant_in_scope_that_was_activ
     expect_eq(fixture_apply(store, points_session(COMMAND_REPORT_SESSION_END, 5, 2, 0), T0).error.code, LAPSE_NOT_FOUND,
               "only the point that began it ends it");
     points_finish(store);
+}
+
+Test(store_points, a_session_needs_its_point_and_a_grant_in_scope_that_was_active)
+{
+    check_session_conditions(LEVEL_FIRST);
+    check_session_conditions(level_newest());
 }
 
 Test(store_points, sessions_are_dropped_with_their_point_without_an_event)

@@ -360,13 +360,10 @@ static uint64_t count_live(const struct store *store)
 /* Returns a store at `level` with few enough grants for one batch, whose events exceed LIMIT_BATCH_EVENT_BYTES. */
 static struct store *new_store_with_large_grants(uint32_t level)
 {
+    fixture_use_level(level);
     struct store *store = fixture_store(NULL);
     char justification[LIMIT_JUSTIFICATION];
     memset(justification, 'x', sizeof justification);
-    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
-    raise.set_feature_level.feature_level = level;
-    if (level > store_level(store))
-        fixture_must(store, raise, T0);
     for (uint64_t number = 1; number <= LARGE_GRANTS; number++) {
         struct command command = fixture_request(number);
         command.request.terms.justification = slice_of(justification, sizeof justification);
@@ -381,7 +378,7 @@ Test(store_bulk_revocations, G11_from_the_second_level_the_size_of_its_events_li
     const struct command commands[] = {by_subject("user:dev1"), by_resource("db/*"),
                                        bulk_revocation_of((struct store_filter){.person = slice_str("user:dev1")}),
                                        fixture_advance(1000)};
-    for (uint32_t level = LEVEL_FIRST; level <= LEVEL_SECOND; level++)
+    for (uint32_t level = LEVEL_FIRST; level <= level_newest(); level++)
         for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
             struct store *store = new_store_with_large_grants(level);
             struct telling telling = {0};

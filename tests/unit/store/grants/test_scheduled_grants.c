@@ -25,18 +25,11 @@ static void schedule_grant(struct store *store, uint64_t number, const char *sub
     approve_request(store, number, request);
 }
 
-static void raise_level(struct store *store, uint32_t level, int64_t now_ms)
-{
-    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
-    raise.set_feature_level.feature_level = level;
-    fixture_must(store, raise, now_ms);
-}
-
 /* Returns a store in which BACKLOG grants of user:dev1 expire just before a grant of user:dev2 starts. */
 static struct store *new_store_with_backlog(uint32_t level)
 {
+    fixture_use_level(level);
     struct store *store = fixture_store(NULL);
-    raise_level(store, level, T0);
     for (uint64_t number = 1; number <= BACKLOG; number++)
         approve_request(store, number, fixture_request(number));
     schedule_grant(store, SCHEDULED, "user:dev2", START_MS);
@@ -59,7 +52,7 @@ static uint64_t count_active(const struct store *store)
 
 Test(scheduled_grants, G11_an_activation_overtakes_a_mass_expiry_also_after_a_restore)
 {
-    struct store *store = new_store_with_backlog(LEVEL_THIRD);
+    struct store *store = new_store_with_backlog(level_newest());
     fixture_must(store, fixture_advance(BATCH), START_MS - 1);
     expect_eq(fixture_state(store, SCHEDULED), GRANT_APPROVED, "it never starts early");
     struct buf snapshot = fixture_snapshot(store, 4096);
@@ -81,7 +74,7 @@ Test(scheduled_grants, G2_timers_fire_in_order_of_time_until_the_third_level)
     fixture_must(store, fixture_advance(BACKLOG - 1), START_MS);
     expect_eq(count_active(store), 1);
     expect_eq(fixture_state(store, BACKLOG), GRANT_ACTIVE);
-    raise_level(store, LEVEL_THIRD, START_MS);
+    fixture_must(store, fixture_raise_level(LEVEL_THIRD), START_MS);
     fixture_must(store, fixture_advance(2), START_MS);
     expect_eq(count_active(store), 3);
     store_free(store);
@@ -89,7 +82,7 @@ Test(scheduled_grants, G2_timers_fire_in_order_of_time_until_the_third_level)
 
 Test(scheduled_grants, an_urgent_advance_only_starts_grants_and_lifts_expired_locks)
 {
-    struct store *store = new_store_with_backlog(LEVEL_THIRD);
+    struct store *store = new_store_with_backlog(level_newest());
     const struct lock lock = {.kind = LOCK_SUBJECT,
                               .target = slice_str("user:dev3"),
                               .reason = slice_str("off duty"),
@@ -113,7 +106,6 @@ Test(scheduled_grants, G5_a_grant_that_a_bulk_revocation_has_selected_never_star
 {
     struct store *store = fixture_store(NULL);
     const uint64_t selected = 3 * LIMIT_ADVANCE_BATCH, unrelated = selected + 1;
-    raise_level(store, LEVEL_THIRD, T0);
     for (uint64_t number = 1; number < selected; number++)
         approve_request(store, number, fixture_request(number));
     schedule_grant(store, selected, "user:dev1", T0 + 1);

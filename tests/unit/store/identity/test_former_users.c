@@ -23,13 +23,6 @@ static const char *former(uint32_t number)
     return name;
 }
 
-static void raise_level(struct store *store)
-{
-    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
-    raise.set_feature_level.feature_level = LEVEL_THIRD;
-    fixture_must(store, raise, T0);
-}
-
 static struct command offboard_command(const char *name)
 {
     return (struct command){
@@ -84,6 +77,7 @@ static bool is_denied(const struct store *store, const char *name)
 
 Test(former_users, offboardings_and_locks_have_separate_limits_from_the_third_level)
 {
+    fixture_use_level(LEVEL_SECOND);
     struct store *store = store_with_issuer();
     char name[32];
     for (uint32_t i = 0; i < LIMIT_LOCKS; i++)
@@ -91,7 +85,7 @@ Test(former_users, offboardings_and_locks_have_separate_limits_from_the_third_le
     expect_refused(store, lock_command("user:dev1"), LAPSE_RESOURCE_EXHAUSTED, "lapse cluster upgrade");
     expect_refused(store, offboard_command("user:dev1"), LAPSE_RESOURCE_EXHAUSTED, "lapse cluster upgrade");
 
-    raise_level(store);
+    fixture_must(store, fixture_raise_level(level_newest()), T0);
     for (uint32_t i = 0; i < LIMIT_LOCKS; i++) {
         (void)snprintf(name, sizeof name, "user:locked%u", i);
         fixture_must(store, lock_command(name), T0);
@@ -108,7 +102,6 @@ Test(former_users, offboardings_and_locks_have_separate_limits_from_the_third_le
 Test(former_users, G8_an_offboarding_needs_a_slot_for_each_name_and_displaces_no_other)
 {
     struct store *store = store_with_issuer();
-    raise_level(store);
     fixture_must(store, add_account(CERTIFICATE_ISSUER, "user:laptop", "user:dev1"), T0);
     write_offboardings(store, LIMIT_OFFBOARDINGS - 1);
     expect_refused(store, offboard_command("user:dev1"), LAPSE_RESOURCE_EXHAUSTED, "262144 offboarded names");
@@ -141,7 +134,6 @@ static void visit_name(void *arg, struct slice name)
 Test(former_users, G11_the_search_for_a_name_does_not_visit_all_offboardings)
 {
     struct store *store = store_with_issuer();
-    raise_level(store);
     write_offboardings(store, 8 * LIMIT_SUGGESTION_SCAN);
     fixture_must(store, add_account("corp", "user:left", "user:left"), T0);
     fixture_must(store, scim_disable(store, "user:left"), T0);
@@ -168,7 +160,6 @@ static void expect_counted(const struct store *store, uint32_t at_corp, uint32_t
 Test(former_users, an_account_counts_unless_its_person_is_offboarded_or_disabled)
 {
     struct store *store = store_with_issuer();
-    raise_level(store);
     fixture_must(store, put_issuer("corp2"), T0);
     fixture_must(store, add_account("corp", "user:dev1", "user:dev1"), T0);
     fixture_must(store, add_account("corp2", "user:dev1", "user:dev1"), T0);
@@ -192,6 +183,7 @@ Test(former_users, an_account_counts_unless_its_person_is_offboarded_or_disabled
 
 Test(former_users, new_users_can_log_in_after_the_whole_quota_of_accounts_was_offboarded)
 {
+    fixture_use_level(LEVEL_SECOND);
     struct store *store = store_with_issuer();
     for (uint32_t i = 0; i < LIMIT_ACCOUNTS; i++)
         fixture_must(store, add_account("corp", former(i), former(i)), T0);
@@ -200,7 +192,7 @@ Test(former_users, new_users_can_log_in_after_the_whole_quota_of_accounts_was_of
     expect_refused(store, add_account("corp", "user:dev2", "user:dev2"), LAPSE_RESOURCE_EXHAUSTED, "65536 accounts");
     expect(store_accounts_usage(store).used == LIMIT_ACCOUNTS && store_accounts_usage(store).limit == LIMIT_ACCOUNTS);
 
-    raise_level(store);
+    fixture_must(store, fixture_raise_level(level_newest()), T0);
     fixture_must(store, log_in("user:dev1", 1, NULL), T0);
     fixture_must(store, add_account("corp", "user:dev2", "user:dev2"), T0);
     store = tasks_restored(store);

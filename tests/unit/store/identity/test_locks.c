@@ -282,6 +282,60 @@ Test(locks, locking_again_replaces_the_lock_and_its_end)
     points_finish(store);
 }
 
+/* The ways to lock a target, from the weakest to the strongest. */
+enum strength { SHORT_LOCK, LONG_LOCK, INDEFINITE_LOCK, OFFBOARDING };
+static const int64_t expiries_ms[OFFBOARDING + 1] = {[SHORT_LOCK] = T0 + 1000, [LONG_LOCK] = T0 + 30000};
+static const char *const targets[] = {[LOCK_SUBJECT] = "user:dev1", [LOCK_RESOURCE] = "db/*", [LOCK_POINT] = "edge-1"};
+
+static struct command lock_of_strength(enum lock_kind kind, enum strength strength, const char *reason)
+{
+    struct command offboard = offboard_of(targets[kind]);
+    offboard.offboard.reason = slice_str(reason);
+    const struct lock lock = {.kind = kind,
+                              .target = slice_str(targets[kind]),
+                              .reason = slice_str(reason),
+                              .until_ms = expiries_ms[strength]};
+    return strength == OFFBOARDING ? offboard : lock_with(lock);
+}
+
+static void check_second_lock(enum lock_kind kind, enum strength first, enum strength second)
+{
+    struct store *store = fixture_store(NULL);
+    const bool is_old = store_level(store) < LEVEL_FOURTH;
+    const bool stays = first > second && (!is_old || first == OFFBOARDING);
+    const enum strength expected = stays ? first : second;
+    struct barrier barrier;
+    fixture_must(store, fixture_register("edge-1", 1, "db/*"), T0);
+    fixture_must(store, lock_of_strength(kind, first, "first"), T0);
+    const uint64_t revision = store_revision(store);
+    const struct store_outcome outcome = fixture_apply(store, lock_of_strength(kind, second, "second"), T0 + 1);
+    const struct lock lock = locks_read(store_object_at(store, OBJECT_LOCK, 0));
+    expect(slice_equal(lock.reason, slice_str(stays ? "first" : "second")), "kind %d: %d, %d", kind, first, second);
+    expect_eq(lock.locked_ms, stays ? T0 : T0 + 1);
+    expect(lock.until_ms == expiries_ms[expected] && lock.offboarded == (expected == OFFBOARDING));
+    expect_eq(outcome.error.code, is_old && stays ? LAPSE_FAILED_PRECONDITION : LAPSE_OK);
+    if (outcome.error.code == LAPSE_OK) {
+        expect(lock.revision > revision && outcome.revision > revision, "the second command has its own event");
+        expect(store_barrier_get(store, outcome.revision, &barrier) && barrier.points == 1 && !barrier.done);
+    }
+    fixture_must(store, fixture_advance(100), expiries_ms[SHORT_LOCK]);
+    expect_eq(store_object_at(store, OBJECT_LOCK, 0) == NULL, expected == SHORT_LOCK);
+    points_finish(store);
+}
+
+Test(locks, a_new_lock_never_weakens_the_existing_one_from_feature_level_4)
+{
+    for (uint32_t level = LEVEL_THIRD; level <= level_newest(); level++) {
+        fixture_use_level(level);
+        for (enum lock_kind kind = LOCK_SUBJECT; kind <= LOCK_POINT; kind++) {
+            const enum strength strongest = kind == LOCK_SUBJECT ? OFFBOARDING : INDEFINITE_LOCK;
+            for (enum strength first = SHORT_LOCK; first <= strongest; first++)
+                for (enum strength second = SHORT_LOCK; second <= strongest; second++)
+                    check_second_lock(kind, first, second);
+        }
+    }
+}
+
 /* Permissions */
 
 Test(locks, a_user_cannot_lock_themselves_under_any_name)
@@ -365,8 +419,9 @@ Test(locks, an_invalid_lock_is_rejected_with_the_reason)
 
 /* Enforcement points */
 
-Test(locks, a_locked_point_is_fenced_and_cannot_register_until_it_is_lifted)
+static void check_point_lock(uint32_t level)
 {
+    fixture_use_level(level);
     struct store *store = fixture_store(NULL);
     struct points_log log;
     struct point point;
@@ -379,13 +434,19 @@ Test(locks, a_locked_point_is_fenced_and_cannot_register_until_it_is_lifted)
     expect_eq(log.types[1], STORE_EVENT_POINT_FENCED);
     expect(store_point_get(store, fixture_random_id(1), &point) && point.fenced);
     expect(store_point_get(store, fixture_random_id(2), &point) && !point.fenced);
-    expect_eq(store_barriers_open(store), 0, "its last renewal expires within its lease");
+    expect_eq(store_barriers_open(store), level > LEVEL_FIRST, "a barrier waits for its lease from feature level 2");
     expect_refused(store, fixture_register("edge", 3, SCOPE), LAPSE_PERMISSION_DENIED,
                    "edge is locked (laptop stolen)");
     expect_refused(store, fixture_register("edge", 1, SCOPE), LAPSE_PERMISSION_DENIED, "edge is locked");
     fixture_must(store, unlock_of("point:edge"), T0);
     fixture_must(store, fixture_register("edge", 3, SCOPE), T0);
     points_finish(store);
+}
+
+Test(locks, a_locked_point_is_fenced_and_cannot_register_until_it_is_lifted)
+{
+    check_point_lock(LEVEL_FIRST);
+    check_point_lock(level_newest());
 }
 
 Test(locks, the_lock_of_a_subject_waits_for_every_point)
@@ -471,7 +532,7 @@ Test(offboarding, does_not_expire_and_is_not_shortened_by_a_lock)
 {
     struct store *store = before_offboarding();
     fixture_must(store, offboard_of("user:req1"), T0);
-    expect_refused(store, lock_of(LOCK_SUBJECT, "user:req1", T0 + 1000), LAPSE_FAILED_PRECONDITION, "offboarded");
+    fixture_must(store, lock_of(LOCK_SUBJECT, "user:req1", T0 + 1000), T0);
     expect_refused(store, fixture_request(9), LAPSE_PERMISSION_DENIED, "user:req1 is offboarded (left the company)");
     fixture_must(store, fixture_advance(100), T0 + 1000LL * 3600 * 24 * 400);
     expect_not_null(store_object(store, OBJECT_LOCK, slice_str("subject:user:req1")));
@@ -572,17 +633,19 @@ static struct command lock_subject(const char *target)
 Test(locks, the_number_of_locks_is_limited_and_replacing_one_needs_no_free_slot)
 {
     struct store *store = fixture_store(NULL);
-    fill_locks(store, lock_subject, 0, LIMIT_LOCKS - LIMIT_LOCKS_RESERVED);
-    expect_refused(store, lock_subject("user:one-more"), LAPSE_RESOURCE_EXHAUSTED, "3584 locks");
+    fill_locks(store, lock_subject, 0, LIMIT_LOCKS);
+    expect_refused(store, lock_subject("user:one-more"), LAPSE_RESOURCE_EXHAUSTED, "4096 locks");
     fixture_must(store, lock_subject("user:locked17"), T0);
     fixture_must(store, offboard_of("user:locked18"), T0);
     points_finish(store);
 }
 
-Test(offboarding, succeeds_when_locks_have_reached_their_limit)
+Test(offboarding, has_reserved_locks_at_feature_level_2)
 {
+    fixture_use_level(LEVEL_SECOND);
     struct store *store = fixture_store(NULL);
     fill_locks(store, lock_subject, 0, LIMIT_LOCKS - LIMIT_LOCKS_RESERVED);
+    expect_refused(store, lock_subject("user:one-more"), LAPSE_RESOURCE_EXHAUSTED, "3584 locks");
     fill_locks(store, offboard_of, LIMIT_LOCKS - LIMIT_LOCKS_RESERVED, LIMIT_LOCKS);
     expect_refused(store, offboard_of("user:one-more"), LAPSE_RESOURCE_EXHAUSTED, "4096 locks");
     fixture_must(store, offboard_of("user:locked18"), T0);

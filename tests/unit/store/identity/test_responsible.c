@@ -245,7 +245,6 @@ Test(store_responsible, G5_offboarding_disabling_and_a_lock_end_their_agents_acc
         struct store *before = store_with_agents();
         struct command point = fixture_register("gateway", 7, "db/*");
         struct points_log log = {0};
-        point.register_point.feature_level = level_newest();
         fixture_must(before, point, T0);
         agent_logs_in(before, 50, P0, "");
         agent_logs_in(before, 51, P1, "");

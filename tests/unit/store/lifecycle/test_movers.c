@@ -97,7 +97,6 @@ Test(movers, leaving_a_group_revokes_its_grants_under_a_barrier)
     struct barrier barrier;
     setup(2, DBA | ENG, "db/x");
     struct command point = fixture_register("edge", 1, "db/*");
-    point.register_point.feature_level = level_newest();
     apply_and_settle(point);
     change_groups(0, ENG);
     expect_revoked(1, "user:p0 is no longer in group:dba");
@@ -109,10 +108,7 @@ Test(movers, leaving_a_group_revokes_its_grants_under_a_barrier)
 /* Gives users 0 to 3 the grants 1 to 4, after more grants of user 4 than a bulk revocation revokes at once. */
 static void setup_long_list(void)
 {
-    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
     setup(5, DBA | ENG, NULL);
-    raise.set_feature_level.feature_level = LEVEL_THIRD;
-    apply_and_settle(raise);
     for (uint64_t i = 0; i < LIMIT_BULK_REVOCATION_AT_ONCE + 900; i++)
         apply_and_settle(movers_request(100 + i, 4, "db/x"));
     for (uint32_t person = 0; person < 4; person++)

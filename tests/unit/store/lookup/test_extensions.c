@@ -267,9 +267,6 @@ static struct store *store_with_revoked_middle(void)
 {
     struct store *store = fixture_store(&(struct store_options){.ended_retention_ms = 1000});
     struct command middle = extension_request(1, 2), last = extension_request(2, 3), other = fixture_request(8);
-    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
-    raise.set_feature_level.feature_level = LEVEL_SECOND;
-    fixture_must(store, raise, T0);
     middle.request.terms.ticket = S("INC-2");
     last.request.terms.ticket = S("INC-3");
     other.request.terms.actions[0] = S("write");
@@ -322,9 +319,7 @@ Test(store_extensions, G5_a_revoked_middle_grant_does_not_hide_the_rest_of_its_c
 Test(store_extensions, G4_a_derived_grant_is_not_in_the_chain_of_its_parent)
 {
     struct store *store = fixture_store(&(struct store_options){.ended_retention_ms = 1000});
-    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops"), derived = fixture_request(3);
-    raise.set_feature_level.feature_level = LEVEL_SECOND;
-    fixture_must(store, raise, T0);
+    struct command derived = fixture_request(3);
     activate_chain(store, 2);
     derived.request.terms.parent = fixture_id(2);
     derived.request.terms.duration_ms = 120000;
@@ -342,11 +337,9 @@ Test(store_extensions, G4_a_derived_grant_is_not_in_the_chain_of_its_parent)
  * revocation has selected grants 1 and 4, and has revoked as many older grants as one command may. */
 static struct store *store_with_selected_first(uint32_t level)
 {
+    fixture_use_level(level);
     struct store *store = fixture_store(NULL);
-    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
     struct command requests[] = {fixture_request(1), extension_request(1, 2), fixture_request(3), fixture_request(4)};
-    raise.set_feature_level.feature_level = level;
-    fixture_must(store, raise, T0);
     for (uint64_t i = 0; i < LIMIT_BULK_REVOCATION_AT_ONCE; i++) {
         struct command older = fixture_request(100 + i);
         older.request.terms.ticket = S("INC-1");
@@ -373,7 +366,7 @@ static struct store *store_with_selected_first(uint32_t level)
 Test(store_extensions, G5_the_end_of_a_chain_does_not_skip_a_grant_that_a_bulk_revocation_has_selected)
 {
     for (int i = 0; i < 2; i++) {
-        struct store *store = store_with_selected_first(LEVEL_THIRD);
+        struct store *store = store_with_selected_first(level_newest());
         const struct store_outcome outcome =
             fixture_must(store, fixture_about(i == 0 ? COMMAND_REVOKE : COMMAND_COMPLETE, 2, "user:req1"), T0);
         const struct grant first = fixture_get(store, 1), derived = fixture_get(store, 3);
@@ -407,7 +400,7 @@ static bool reject_remaining(void *arg, const struct grant *grant, struct slice 
 
 Test(store_extensions, the_remaining_access_is_incomplete_while_a_selected_grant_has_no_event)
 {
-    struct store *store = store_with_selected_first(LEVEL_THIRD);
+    struct store *store = store_with_selected_first(level_newest());
     const uint64_t barrier = fixture_must(store, fixture_about(COMMAND_REVOKE, 2, "user:ops"), T0).revision;
     expect_eq(store_barrier_remaining(store, barrier, T0, reject_remaining, NULL), REMAINING_SELECTED);
     fixture_must(store, fixture_advance(100), T0);

@@ -244,14 +244,6 @@ Test(presenters, revoked_access_needs_an_approver_to_be_granted_again)
     store_free(store);
 }
 
-static struct store *at_second_level(struct store *store)
-{
-    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
-    raise.set_feature_level.feature_level = LEVEL_SECOND;
-    fixture_must(store, raise, T0);
-    return store;
-}
-
 /* Applies a request, and returns true if it needs an approver because of an earlier denial or revocation. */
 static bool is_stopped(struct store *store, struct command command, int64_t time_ms)
 {
@@ -276,25 +268,26 @@ static struct command revoke_resource(const char *resource)
 
 Test(presenters, a_direct_request_undoes_a_revocation_only_at_feature_level_1)
 {
-    for (int is_second = 0; is_second < 2; is_second++) {
+    for (int is_newest = 0; is_newest < 2; is_newest++) {
+        fixture_use_level(is_newest ? level_newest() : LEVEL_FIRST);
         struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
-        if (is_second)
-            at_second_level(store);
         fixture_must(store, task_request(1, AGENT, NULL, "mcp/db/read"), T0);
         fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
         store = tasks_restored(store);
-        expect_eq(is_stopped(store, task_request(2, AGENT, NULL, "mcp/db/read"), T0), is_second);
+        expect_eq(is_stopped(store, task_request(2, AGENT, NULL, "mcp/db/read"), T0), is_newest);
         store_free(store);
     }
 }
 
 Test(presenters, an_automatic_grant_from_feature_level_1_reverses_no_revocation)
 {
+    fixture_use_level(LEVEL_FIRST);
     struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
     fixture_must(store, task_request(1, AGENT, NULL, "mcp/db/read"), T0);
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
     expect_not(is_stopped(store, task_request(2, AGENT, NULL, "mcp/db/read"), T0));
-    store = tasks_restored(at_second_level(store));
+    fixture_must(store, fixture_raise_level(level_newest()), T0);
+    store = tasks_restored(store);
     /* The search examines live grants only during a bulk revocation. */
     for (uint64_t number = 10; number < 10 + 2 * LIMIT_ADVANCE_BATCH; number++)
         fixture_must(store, task_request(number, HELPER, NULL, "db/a"), T0);
@@ -309,7 +302,7 @@ Test(presenters, an_ai_agent_regains_revoked_access_by_no_route_until_an_approve
     /* A person's AI agent acts under that person's name. */
     for (int is_person = 0; is_person < 2; is_person++) {
         const char *agent = is_person ? "user:req1" : AGENT;
-        struct store *store = at_second_level(tasks_store((struct task_budget){.time_ms = HOUR_MS}, false));
+        struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
         struct command extension = {
             .type = COMMAND_REQUEST,
             .principal = S(agent),
@@ -338,8 +331,7 @@ Test(presenters, an_ai_agent_regains_revoked_access_by_no_route_until_an_approve
 
 Test(presenters, an_ai_agent_cannot_approve_revoked_access_itself)
 {
-    struct store *store =
-        at_second_level(tasks_store((struct task_budget){.time_ms = HOUR_MS, .pause_ms = 1000}, false));
+    struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS, .pause_ms = 1000}, false);
     fixture_must(store, give_roles(AGENT, ROLE_REQUESTER | ROLE_APPROVER), T0);
     fixture_must(store, task_request(1, AGENT, NULL, "mcp/db/ask"), T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, AGENT), T0);
@@ -353,8 +345,7 @@ Test(presenters, an_ai_agent_cannot_approve_revoked_access_itself)
 
 Test(presenters, a_bulk_revocation_persists_in_a_task_and_in_the_next_one)
 {
-    struct store *store =
-        at_second_level(tasks_store((struct task_budget){.time_ms = HOUR_MS, .helpers = 1, .pause_ms = 1000}, false));
+    struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS, .helpers = 1, .pause_ms = 1000}, false);
     fixture_must(store, task_request(1, AGENT, NULL, "mcp/work/a"), T0);
     fixture_must(store, task_request(2, AGENT, NULL, "db/a"), T0);
     fixture_must(store, task_request(3, AGENT, HELPER, "db/b"), T0);
@@ -371,8 +362,7 @@ Test(presenters, a_bulk_revocation_persists_in_a_task_and_in_the_next_one)
 
 Test(presenters, an_ai_agent_does_not_undo_a_revocation_by_leaving_its_task)
 {
-    struct store *store =
-        at_second_level(tasks_store((struct task_budget){.time_ms = HOUR_MS, .pause_ms = 1000}, false));
+    struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS, .pause_ms = 1000}, false);
     fixture_must(store, task_request(1, AGENT, NULL, "mcp/work/a"), T0);
     fixture_must(store, task_request(2, AGENT, NULL, "db/a"), T0);
     fixture_must(store, task_request(3, AGENT, NULL, "db/b"), T0);
@@ -388,8 +378,7 @@ Test(presenters, an_ai_agent_does_not_undo_a_revocation_by_leaving_its_task)
 
 Test(presenters, only_a_person_or_an_approver_restarts_a_revoked_task_and_other_tasks_continue)
 {
-    struct store *store =
-        at_second_level(tasks_store((struct task_budget){.time_ms = HOUR_MS, .pause_ms = 1000}, false));
+    struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS, .pause_ms = 1000}, false);
     fixture_must(store, task_request(1, "user:req1", AGENT, "mcp/work/a"), T0);
     fixture_must(store, task_request(2, "user:req2", AGENT, "mcp/work/b"), T0);
     fixture_must(store, in_task(1, task_request(3, AGENT, NULL, "mcp/db/read")), T0);
@@ -411,7 +400,7 @@ Test(presenters, only_a_person_or_an_approver_restarts_a_revoked_task_and_other_
 
 Test(presenters, a_revocation_persists_before_its_bulk_revocation_has_reached_the_grant)
 {
-    struct store *store = at_second_level(tasks_store((struct task_budget){.time_ms = HOUR_MS}, false));
+    struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
     for (uint64_t number = 10; number < 10 + 2 * LIMIT_ADVANCE_BATCH; number++)
         fixture_must(store, task_request(number, HELPER, NULL, "mcp/db/read"), T0);
     fixture_must(store, task_request(1, AGENT, NULL, "mcp/db/read"), T0);
@@ -484,8 +473,9 @@ Test(presenters, a_grant_stays_revocable_while_its_last_use_runs)
 }
 
 /* Returns a store that approves "read" automatically within these limits, and in which "connect" starts a task. */
-static struct store *store_with_limits(struct policy_limits limits, uint32_t budget_requests, bool is_second)
+static struct store *store_with_limits(struct policy_limits limits, uint32_t budget_requests, bool is_newest)
 {
+    fixture_use_level(is_newest ? level_newest() : LEVEL_FIRST);
     struct policy_rule rules[] = {governed_rule("read", "mcp/files/read"), governed_rule("token", "mcp/files/*")};
     rules[0].automatic = rules[1].automatic = true;
     rules[0].limits = limits;
@@ -494,7 +484,7 @@ static struct store *store_with_limits(struct policy_limits limits, uint32_t bud
     struct store *store = store_with_gateway();
     struct command policy = governed_policy(rules, ARRAY_LEN(rules));
     fixture_must(store, policy, T0);
-    return is_second ? at_second_level(store) : store;
+    return store;
 }
 
 /* Requests a grant for one use, and starts that use. Returns false if the request is refused. */
@@ -512,17 +502,17 @@ static bool start_single_use(struct store *store, uint64_t number, int64_t time_
 
 Test(presenters, a_used_up_grant_is_not_concurrent_and_starts_the_cool_down)
 {
-    for (int is_second = 0; is_second < 2; is_second++) {
-        struct store *store = store_with_limits((struct policy_limits){.concurrent = 1}, 0, is_second);
+    for (int is_newest = 0; is_newest < 2; is_newest++) {
+        struct store *store = store_with_limits((struct policy_limits){.concurrent = 1}, 0, is_newest);
         expect(start_single_use(store, 1, T0));
-        expect_eq(start_single_use(store, 2, T0), is_second);
+        expect_eq(start_single_use(store, 2, T0), is_newest);
         store_free(store);
-        store = store_with_limits((struct policy_limits){.cool_down_ms = 1000}, 0, is_second);
+        store = store_with_limits((struct policy_limits){.cool_down_ms = 1000}, 0, is_newest);
         expect(start_single_use(store, 1, T0));
         struct store *copy = restored_from(store);
-        expect_eq(start_single_use(copy, 2, T0 + 999), !is_second);
+        expect_eq(start_single_use(copy, 2, T0 + 999), !is_newest);
         store_free(copy);
-        expect_eq(start_single_use(store, 2, T0 + 999), !is_second);
+        expect_eq(start_single_use(store, 2, T0 + 999), !is_newest);
         expect(start_single_use(store, 3, T0 + 1000));
         store_free(store);
     }
@@ -531,9 +521,9 @@ Test(presenters, a_used_up_grant_is_not_concurrent_and_starts_the_cool_down)
 Test(presenters, the_extensions_of_a_gateway_do_not_count_as_requests)
 {
     for (int variant = 0; variant < 4; variant++) {
-        const bool is_second = variant % 2, has_budget = variant / 2;
+        const bool is_newest = variant % 2, has_budget = variant / 2;
         const struct policy_limits rate = {.requests = has_budget ? 100 : 3, .window_ms = HOUR_MS};
-        struct store *store = store_with_limits(rate, has_budget ? 2 : 0, is_second);
+        struct store *store = store_with_limits(rate, has_budget ? 2 : 0, is_newest);
         const struct command extension = {.type = COMMAND_REQUEST,
                                           .principal = S(GATEWAY),
                                           .request = {.grant = fixture_id(3),
@@ -546,7 +536,7 @@ Test(presenters, the_extensions_of_a_gateway_do_not_count_as_requests)
         fixture_must(store, request_through(GATEWAY, 2, AGENT, "mcp/files/read"), T0);
         fixture_must(store, extension, T0);
         expect_eq(fixture_apply(store, task_request(4, AGENT, NULL, "mcp/files/read"), T0).error.code == LAPSE_OK,
-                  is_second);
+                  is_newest);
         expect(fixture_apply(store, task_request(5, AGENT, NULL, "mcp/files/read"), T0).error.code != LAPSE_OK);
         store_free(store);
     }

@@ -170,9 +170,6 @@ static int problem_of(const char *member, int64_t now_ms)
 Test(role_expiries, an_expired_binding_is_reported_until_an_operator_decides)
 {
     const int64_t expiry_ms = T0 + 40 * DAY_MS, later_ms = expiry_ms + 30 * DAY_MS;
-    struct command raise = fixture_about(COMMAND_SET_FEATURE_LEVEL, 0, "user:ops");
-    raise.set_feature_level.feature_level = LEVEL_THIRD;
-    must_apply(raise);
     must_apply(give_roles_until("workload:backup", ROLE_OPERATOR, expiry_ms));
     must_apply(give_roles_until("user:aud", ROLE_AUDITOR, expiry_ms));
     must_apply(give_roles_until("user:app1", 0, expiry_ms));
@@ -196,6 +193,9 @@ Test(role_expiries, an_expired_binding_is_reported_until_an_operator_decides)
 
 Test(role_expiries, G2_an_expiry_leaves_no_record_before_the_third_feature_level)
 {
+    teardown();
+    fixture_use_level(LEVEL_SECOND);
+    setup();
     must_apply(give_roles_until("user:aud", ROLE_AUDITOR, -40 * DAY_MS));
     catch_up_to(store, T0 + 40 * DAY_MS);
     expect(store_level(store) < LEVEL_THIRD);
