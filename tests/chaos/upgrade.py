@@ -86,19 +86,28 @@ def count_second_streams(run):
     return sum(node.metric("lapse_second_streams") for node in run.deployment.cluster.nodes)
 
 
-def has_batched_reports(run):
-    return any("wrote a batch of reports" in node.log() for node in run.deployment.cluster.nodes)
+def lock_twice(cluster):
+    """Sets an indefinite and then a short lock on an unused name. Returns the second command's standard error, and the
+    reason of the resulting lock."""
+    command = "operator", "lock", "subject", "user:unused", "--yes", "--until", "committed", "--reason"
+    cluster.lapse(*command, "indefinite")
+    message = cluster.lapse(*command, "short", "--duration", "1h").stderr
+    (lock,) = cluster.call("operator", "Locks", "List", prefix="subject:user:unused").locks
+    return message, lock.reason
 
 
 def raise_level(run):
-    """Also checks that the second streams and the batches of reports begin with the level, and without a restart."""
+    """Also checks that the rules of the new level begin with the level, and without a restart."""
+    cluster = run.deployment.cluster
     (level,) = read_levels(run)
     time.sleep(STEP_INTERVAL_S)
-    assert count_second_streams(run) == 0 and not has_batched_reports(run)
-    run.deployment.cluster.lapse("operator", "cluster", "upgrade")
+    message, reason = lock_twice(cluster)
+    assert "replaces this longer lock" in message and reason == "short", message
+    cluster.lapse("operator", "cluster", "upgrade")
     eventually("all nodes are at the next feature level", lambda: read_levels(run) == {level + 1})
+    message, reason = lock_twice(cluster)
+    assert "stays in force" in message and reason == "indefinite", message
     eventually("each point has a second stream", lambda: count_second_streams(run) == len(run.deployment.points))
-    eventually("a node has written a batch of reports", lambda: has_batched_reports(run))
     time.sleep(STEP_INTERVAL_S)
 
 

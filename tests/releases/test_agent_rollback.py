@@ -1,18 +1,17 @@
-"""Tests the manual rollback of an agent with connections.ports (docs/operations/upgrade.md, "Roll back").
+"""Tests the rollback of an agent with connections.ports (docs/operations/upgrade.md, "Roll back").
 
 upgrade.sh builds the previous release, and sets LAPSE_PREVIOUS_BUILD to its build directory."""
 
 import contextlib
 import os
 import pathlib
-import re
 import signal
 import unittest.mock
 
 import pytest
 
 from tests.support import harness
-from tests.support.harness import BUILD, ROOT, Cluster, eventually, free_ports
+from tests.support.harness import BUILD, Cluster, eventually, free_ports
 from tests.support.proxies import Process, fetch
 
 pytestmark = pytest.mark.external
@@ -55,13 +54,6 @@ action = read
     return path
 
 
-def restore_location_id(state_directory):
-    """Renames the file as the runbook describes."""
-    runbook = (ROOT / "docs/operations/upgrade.md").read_text()
-    directory, saved, name = re.search(r"In `(\S+)` below .* rename `(\S+)` to `(\S+)`", runbook).groups()
-    (state_directory / directory / saved).rename(state_directory / directory / name)
-
-
 def test_the_previous_agent_resolves_the_exposure_of_an_agent_that_stopped_without_a_cluster():
     if harness.run("capsh", "--has-p=cap_net_admin", check=False).returncode:
         pytest.skip("requires CAP_NET_ADMIN")
@@ -85,7 +77,6 @@ def test_the_previous_agent_resolves_the_exposure_of_an_agent_that_stopped_witho
         cluster.wait_ready()
         cluster.renew("operator", node)
 
-        restore_location_id(cluster.dir / "agent")
         start_agent(previous)
         cluster.wait_replaced("web1")
         eventually("the previous agent resolves the exposure", lambda: not cluster.exposures("web1"))

@@ -2,7 +2,7 @@
 # Usage: tests/releases/upgrade.sh [--keep DIRECTORY]
 #
 # Builds the previous release from the Git history in build-previous/, and tests the rolling upgrade from it to the
-# programs in build/ (tests/chaos/upgrade.py), and the manual rollback of an agent (test_agent_rollback.py). The tests
+# programs in build/ (tests/chaos/upgrade.py), and the rollback of an agent (test_agent_rollback.py). The tests
 # require root and spare CPU, and take about six minutes.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
