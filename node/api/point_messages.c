@@ -157,14 +157,12 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
         subscription->epoch = registration->epoch;
         subscription->revision = registration->revision;
         (void)snprintf(stream->id, sizeof stream->id, "%s", registration->id);
-        stream->filter = (struct point_filter){.instance = stream->instance,
-                                               .id = slice_str(stream->id),
-                                               .principal = slice_str(subscription->core_request->principal),
-                                               .scope = scope,
-                                               .locations = locations};
+        subscription_state(subscription)->registration.id = slice_str(stream->id);
+        subscription_state(subscription)->registration.locations = locations;
         subscription_state(subscription)->registration.instance = stream->instance;
         if (registration->revision > 0)
             subscription_state(subscription)->registration.previous_id = slice_str(stream->id);
+        stream->filter = point_filter_build(subscription->core_request);
     }
     return result;
 }
@@ -449,9 +447,10 @@ static lapse_result handle_use(struct point_stream *stream, const lapse_v1_Subsc
     if (use->request_id[0] == '\0')
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "use: request_id is missing; it is required to match the response to the request");
-    struct command command = {.type = COMMAND_USE,
-                              .key = parse_request_key(stream->subscription.core_request->principal, use->request_id),
-                              .use.count = use->count == 0 ? 1 : use->count};
+    struct command command = {
+        .type = COMMAND_USE,
+        .key = parse_request_key(stream->subscription.core_request->principal, use->request_id),
+        .use = {.count = use->count == 0 && !use->long_running ? 1 : use->count, .in_progress = use->long_running}};
     struct point_write *write = point_write_new(stream, POINT_WRITE_USE);
     (void)snprintf(write->request_id, sizeof write->request_id, "%s", use->request_id);
     begin_report(stream, write, &command, parse_grant_id(use->grant_id, &command.use.grant, error), error);

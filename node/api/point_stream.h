@@ -30,6 +30,7 @@ struct point_write {
     struct batched_report report;          /* Its member `received_us` is valid on both paths. */
     bool ends_session;                     /* SESSION: the report is the session's end. */
     bool repeats;                          /* REGISTER: the instance is already registered. */
+    bool is_last_use;                      /* USE: the value of WriteResult.last_use. */
     bool is_urgent;                        /* The write is submitted before the stream's queued writes. */
     struct buf command;                    /* The encoded command. */
     uint64_t held;                         /* Bytes of memory that this write counts against the principal's limit. */

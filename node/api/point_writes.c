@@ -85,13 +85,13 @@ static void send_results(struct point_stream *stream)
         struct buf bytes;
         buf_init(&bytes, LIMIT_MESSAGE_OUT);
         bool spent = write->outcome.code == LAPSE_OK;
-        subscription_send(
-            &stream->subscription,
-            PROTO_ENCODE(&bytes, subscribe_response, .epoch = stream->subscription.epoch,
-                         .write_result =
-                             &(struct point_write_result){slice_str(write->request_id), (uint32_t)write->outcome.code,
-                                                          slice_str(spent ? "" : write->outcome.message)}),
-            &bytes);
+        subscription_send(&stream->subscription,
+                          PROTO_ENCODE(&bytes, subscribe_response, .epoch = stream->subscription.epoch,
+                                       .write_result =
+                                           &(struct point_write_result){
+                                               slice_str(write->request_id), (uint32_t)write->outcome.code,
+                                               slice_str(spent ? "" : write->outcome.message), write->is_last_use}),
+                          &bytes);
         point_write_free(write);
     }
 }
@@ -213,8 +213,10 @@ static void release_slot(struct point_write *write, const struct lapse_error *ou
 
 static void on_core_response(struct core_call *call)
 {
+    struct point_write *write = call->owner;
+    write->is_last_use = write->kind == POINT_WRITE_USE && call->write.is_last_use;
     edge_log_call(call, &call->error);
-    release_slot(call->owner, &call->error, call->revision);
+    release_slot(write, &call->error, call->revision);
     core_call_free(call);
 }
 

@@ -26,6 +26,7 @@
 #define PROGRESS_MS (3600 * 1000)
 #define KIB 1024u
 #define MARK_BYTES 64u /* The approximate size of a progress mark. */
+#define INSTANCE_ENDED "this enforcement point instance is fenced or no longer registered"
 
 struct second_stream {
     struct subscription subscription;
@@ -64,6 +65,9 @@ static bool wants_event(struct subscription *subscription, const struct ring_eve
 {
     struct second_stream *stream = stream_of(subscription);
     const enum point_interest interest = point_filter_classify(&stream->filter, event);
+    /* The core's notification may arrive only after later events, which this instance must not receive. */
+    if (interest == POINT_INSTANCE_ENDED)
+        subscription_end(subscription, LAPSE_ABORTED, INSTANCE_ENDED);
     if (interest == POINT_NEEDS_EVENT || interest == POINT_NEEDS_MARK)
         stream->owes_mark = interest == POINT_NEEDS_MARK;
     return interest == POINT_NEEDS_EVENT && charge_output(stream, event->payload->len);
@@ -123,9 +127,8 @@ static void on_instance_ended(void *owner, enum lease_end reason)
 {
     struct second_stream *stream = owner;
     subscription_end(&stream->subscription, LAPSE_ABORTED,
-                     reason == LEASE_END_REPLACED
-                         ? "a newer second stream of the same instance has replaced this one"
-                         : "this enforcement point instance is fenced or no longer registered");
+                     reason == LEASE_END_REPLACED ? "a newer second stream of the same instance has replaced this one"
+                                                  : INSTANCE_ENDED);
 }
 
 static void on_opened(struct subscription *subscription)
@@ -133,18 +136,13 @@ static void on_opened(struct subscription *subscription)
     static const struct core_point_handler handler = {.on_ended = on_instance_ended};
     struct second_stream *stream = stream_of(subscription);
     struct edge_connection *connection = edge_connection_of(subscription->grpc);
-    const struct core_subscription *state = subscription_state(subscription);
     struct edge *edge = subscription->edge;
     struct lapse_error error;
     if (!lapse_is_ok(check_capacity(connection, &error)) || !lapse_is_ok(check_position(stream, &error))) {
         subscription_end(subscription, error.code, error.message);
         return;
     }
-    stream->filter = (struct point_filter){.instance = state->registration.instance,
-                                           .id = state->registration.id,
-                                           .principal = slice_str(subscription->core_request->principal),
-                                           .scope = state->scope,
-                                           .locations = state->registration.locations};
+    stream->filter = point_filter_build(subscription->core_request);
     stream->core = core_point_open_second(edge->core, &edge->mailbox, stream->filter.instance, &handler, stream);
     if (stream->core == NULL) {
         subscription_end(subscription, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: retry later");

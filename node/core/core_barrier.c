@@ -266,6 +266,8 @@ static lapse_result encode_mutation(struct core_call *call, const struct barrier
 {
     struct grant grant;
     const bool found = store_get(core_call_store(call), call->write.grant, &grant);
+    call->write.is_last_use = found && grant.state == GRANT_ACTIVE && grant.max_uses > 0 &&
+                              grant.uses == grant.max_uses && grant.revision == call->state.wait.barrier;
     return PROTO_ENCODE(&call->response, mutation_response, PROTO_POINT(*call), .grant = found ? &grant : NULL,
                         .replayed = call->write.repeated, .barrier = barrier);
 }

@@ -22,6 +22,7 @@ struct core_write {
     uint64_t revision;     /* The revision that the call wrote, even if it failed later. 0 if it changed nothing. */
     struct grant_id grant; /* The grant that the command concerns, or zero. */
     bool repeated;         /* The call is a retry, and its outcome is the stored outcome of the first attempt. */
+    bool is_last_use;      /* The command is the latest change of a grant that is active and has no uses left. */
 
     /* Private to the core. */
     struct replica_write proposal;

@@ -137,7 +137,8 @@ struct core_ending {
 /* The point instance that opens a subscription. The core sets the members after `previous_id`. */
 struct core_registration {
     struct random_id instance;
-    struct slice previous_id; /* The point's id if the instance was connected before, otherwise empty. */
+    struct slice id, locations; /* For a second stream, the core sets them from the committed registration. */
+    struct slice previous_id;   /* The point's id if the instance was connected before, otherwise empty. */
 
     bool registered;
     bool superseded;    /* The instance is no longer registered, and another process has its id. */
@@ -145,7 +146,6 @@ struct core_registration {
     uint64_t activation_revision; /* The revision at which the instance was activated, or 0. */
     uint32_t feature_level;       /* The cluster's feature level. */
     const char *cluster;          /* The cluster's ID. The core owns the string. */
-    struct slice id, locations;   /* Set by CORE_SECOND_STREAM_OPEN. */
 };
 
 /* The filter of a subscription and the position of its snapshot. A subscription uses one call for its lifetime. */

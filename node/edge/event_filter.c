@@ -67,6 +67,16 @@ static void add_resource_keys(struct slice resource, struct scope_kinds kinds, s
 
 /* --- Enforcement points ------------------------------------------------------------------------------------------- */
 
+struct point_filter point_filter_build(const struct core_call *call)
+{
+    const struct core_subscription *state = &call->state.subscription;
+    return (struct point_filter){.instance = state->registration.instance,
+                                 .id = state->registration.id,
+                                 .principal = slice_str(call->principal),
+                                 .scope = state->scope,
+                                 .locations = state->registration.locations};
+}
+
 static bool is_about_use(const struct ring_event *event)
 {
     switch (event->type) {

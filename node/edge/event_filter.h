@@ -20,6 +20,8 @@ struct point_filter {
     struct random_id instance;
     struct slice id, principal, scope, locations;
 };
+/* Returns the filter for either stream of a point. It borrows the strings of `call`, the call of the subscription. */
+struct point_filter point_filter_build(const struct core_call *call);
 
 enum point_interest {
     POINT_IGNORES_EVENT,

@@ -23,6 +23,9 @@ struct use_batch {
 
 /* Format of the request_id in the response to a batch. The argument is the sequence number as unsigned long long. */
 #define USE_BATCH_ID "batch %llu"
+/* Part of the message with which the store rejects uses beyond a grant's limit. It lets a guard distinguish that denial
+ * from an overload, which has the same code. */
+#define TOO_FEW_USES "the grant has too few uses"
 
 /* Decodes and validates a batch, as strictly as lock_decode(). Returns INVALID_ARGUMENT and names the invalid field. */
 lapse_result use_batch_decode(struct slice bytes, struct use_batch *batch, struct lapse_error *error) LAPSE_MUST_USE;

@@ -1,5 +1,6 @@
 #include "store/operations/apply_end.h"
 
+#include "proto/grant/use.h"
 #include "store/grants/families.h"
 #include "store/grants/task_end.h"
 #include "store/grants/transition.h"
@@ -47,7 +48,7 @@ lapse_result apply_use(struct apply *apply)
     uint32_t uses = store_record(apply->store, slot)->uses, max = terms.max_uses;
     if (max > 0 && count > max - uses)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "cannot record %u more use%s: the grant has %u of %u left", count, count == 1 ? "" : "s",
+                          "cannot record %u more use%s: " TOO_FEW_USES " (%u of %u left)", count, count == 1 ? "" : "s",
                           max - uses, max);
     if (count == 0 && (max == 0 || uses < max))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,

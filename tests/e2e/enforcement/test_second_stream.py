@@ -1,5 +1,6 @@
 """Tests the node's side of Enforcement.OpenSecondStream (rule P11 in docs/design/leases.md) with real processes."""
 
+import itertools
 import os
 import queue
 import unittest
@@ -73,8 +74,9 @@ class Case(unittest.TestCase):
         self.point = self.open_point()
 
     def open_point(self):
+        scope = [f"{self.name}-first/*", f"{self.name}/*", f"{self.name}_last/*"]
         point = PointWithPosition(
-            self.cluster, self.name, [f"{self.name}/*"], node=self.first_node, lease_ms=LEASE_MS
+            self.cluster, self.name, scope, node=self.first_node, lease_ms=LEASE_MS, locations=[self.name]
         ).__enter__()
         self.addCleanup(point.silence)
         eventually("the point has a position", lambda: point.position and point.cluster_id)
@@ -127,6 +129,26 @@ class Delivery(Case):
         ending = self.cluster.stub("operator", "Enforcement").EndSession.future(request, timeout=60)
         self.addCleanup(ending.cancel)
         self.assertEqual(stream.wait_event("EVENT_SESSION_ENDING").session.id, session)
+
+    def read_events(self, stream):
+        """Returns the stream's events up to now. A lock, which every filter selects, marks their end."""
+        self.cluster.lapse("operator", "lock", "resource", f"marks/{self.name}", "--reason", "test", "--yes")
+        events = (each.event for each in stream.call if each.HasField("event"))
+        return list(itertools.takewhile(lambda event: event.type != messages("grant").EVENT_LOCKED, events))
+
+    def test_G5_it_delivers_the_grants_of_every_pattern_of_the_scope(self):
+        stream = self.open_stream()
+        resources = [pattern.replace("*", "orders") for pattern in self.point.scope]
+        for resource in *resources, "db/other":
+            self.cluster.request_active(resource=resource)
+        self.assertEqual([event.grant.resource for event in self.read_events(stream)], resources)
+
+    def test_G7_it_delivers_the_end_of_another_point_only_if_they_share_a_location(self):
+        stream = self.open_stream()
+        for name, location in ("distant", "elsewhere"), ("adjacent", self.name):
+            with Point(self.cluster, name, self.point.scope, ends="SESSIONS", locations=[location]):
+                pass
+        self.assertEqual([event.point.id for event in self.read_events(stream)], ["adjacent"])
 
     def test_a_confirmation_of_an_unsent_revision_closes_it(self):
         stream = self.open_stream()

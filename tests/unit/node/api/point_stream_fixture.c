@@ -191,6 +191,10 @@ bool core_submit(struct core *core, struct core_call *call)
         state->registration.superseded = f.superseded;
         state->registration.registered = f.registered;
         respond_to_call(call, &f.guard);
+    } else if (call->op == CORE_SECOND_STREAM_OPEN) {
+        state->scope = slice_str("db/prod/*");
+        state->registration.cluster = "";
+        respond_to_call(call, &f.guard);
     } else if (call->op == CORE_SCAN_LOCKS) {
         expect_gt(f.n_scans, 0, "locks follow the grants");
         expect_eq(state->last_lock.len, 0, "only the core advances the cursor");
@@ -277,6 +281,18 @@ struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, 
     f.owner = owner;
     f.n_opened++;
     return (struct core_point *)&f;
+}
+
+struct core_point *core_point_open_second(struct core *core, struct mailbox *reply_to, struct random_id instance,
+                                          const struct core_point_handler *handler, void *owner)
+{
+    return core_point_open(core, reply_to, instance, (struct validity){0}, handler, owner);
+}
+
+lapse_result standby_check_availability(struct edge_connection *connection, struct lapse_error *error)
+{
+    (void)connection, (void)error;
+    return lapse_ok();
 }
 
 bool core_point_notify(struct core_point *point, const struct core_point_notice *tell)
@@ -393,7 +409,8 @@ void fixture_begin(void)
     static const struct grpc_server_handler server_handler = {.on_close = on_server_close};
     static const struct grpc_channel_handler client_handler = {.on_close = on_channel_close};
     static const struct grpc_channel_options options = {.authority = "lapse.test"};
-    static struct config config = {.node_id = 3, .lease_ms_max = 15000};
+    static struct config config = {
+        .node_id = 3, .lease_ms_max = 15000, .has_second_streams = true, .standby_connections = 1};
     struct stream *a = NULL, *b = NULL;
     size_t n = 0;
     f = (struct fixture){.now_ms = 5000000, .registered_revision = 50};
@@ -414,8 +431,10 @@ void fixture_begin(void)
     server = (struct edge_connection){.edge = &f.edge};
     server.entry = admission_enter(f.edge.admission, point_peer.principal);
     stream_pair(&loop, &point_peer, &node_peer, 0, &a, &b);
-    const struct grpc_method *methods = service_enforcement_methods(&n);
-    (void)grpc_serve(&loop, b, methods, n, NULL, &server_handler, &server);
+    static struct grpc_method methods[2];
+    methods[0] = *service_enforcement_methods(&n);
+    methods[1] = *service_second_stream_methods(&n);
+    (void)grpc_serve(&loop, b, methods, ARRAY_LEN(methods), NULL, &server_handler, &server);
     channel = grpc_channel_new(&loop, a, &options, &client_handler, NULL);
     while (!grpc_channel_is_ready(channel))
         (void)uv_run(&loop, UV_RUN_ONCE);
@@ -531,13 +550,32 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     (void)snprintf(f.message, sizeof f.message, "%s", message != NULL ? message : "");
 }
 
-void subscribe_bytes(struct slice first)
+static void open_call(const char *path, struct slice first)
 {
     static const struct grpc_request_handler handler = {.on_message = on_message, .on_end = on_end};
     f.ended = false;
-    expect(lapse_is_ok(grpc_channel_call(channel, "/lapse.v1.Enforcement/Subscribe", NULL, first, true, -1, &handler,
-                                         NULL, &f.request)));
+    expect(lapse_is_ok(grpc_channel_call(channel, path, NULL, first, true, -1, &handler, NULL, &f.request)));
     fixture_run();
+}
+
+void subscribe_bytes(struct slice first)
+{
+    open_call("/lapse.v1.Enforcement/Subscribe", first);
+}
+
+void open_second_stream(void)
+{
+    const lapse_v1_SecondStreamRequest first = {
+        .instance = {.size = 16, .bytes = {1, 2, 3, 4}},
+        .has_position = true,
+        .position = {.epoch = EPOCH, .revision = newest(), .hash = {.size = 32, .bytes = {1}}}};
+    struct buf bytes;
+    ring_reset(f.ring, EPOCH, newest(), &(struct chain_head){.hash = {1}});
+    server.has_standby = true;
+    buf_init(&bytes, LIMIT_MESSAGE_IN);
+    expect(lapse_is_ok(proto_encode(lapse_v1_SecondStreamRequest_fields, &first, &bytes)));
+    open_call("/lapse.v1.Enforcement/OpenSecondStream", buf_slice(&bytes));
+    buf_free(&bytes);
 }
 
 void subscribe(const lapse_v1_SubscribeRequest *first)

@@ -94,6 +94,8 @@ void fixture_run(void);
 lapse_v1_SubscribeRequest registration(void);
 void subscribe(const lapse_v1_SubscribeRequest *first);
 void subscribe_bytes(struct slice first);
+/* Opens a second stream for the instance and scope of registration(), at the newest revision. */
+void open_second_stream(void);
 void send_message(const lapse_v1_SubscribeRequest *message);
 void send_ping(uint64_t sequence);
 void send_ack(uint64_t received, uint64_t enforced);

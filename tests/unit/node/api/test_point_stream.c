@@ -1052,3 +1052,18 @@ Test(point_stream, an_overloaded_core_ends_the_stream)
     send_ping(1);
     assert_ended(LAPSE_RESOURCE_EXHAUSTED, "overloaded");
 }
+
+Test(point_stream, a_second_stream_closes_at_the_end_event_of_its_own_instance)
+{
+    const struct point own = {.instance = {{1, 2, 3, 4}}}, other = {.instance = {{5}}};
+    open_second_stream();
+    (void)append(&(struct store_event){.type = STORE_EVENT_POINT_ENDED, .point = &other});
+    const uint64_t last = append_event(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/prod/orders");
+    fixture_run();
+    expect_not(f.ended, "%s", f.message);
+    (void)append(&(struct store_event){.type = STORE_EVENT_POINT_ENDED, .point = &own});
+    (void)append_event(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/prod/orders");
+    fixture_run();
+    expect(f.ended && f.code == LAPSE_ABORTED);
+    expect_eq(f.seen[f.n_seen - 1].revision, last);
+}
