@@ -8,7 +8,7 @@ client_lib = static_library('lapse-client',
   'guard/guard_history.c', 'guard/guard_locks.c', 'guard/guard_reaper.c', 'guard/guard_refusals.c', 'guard/guard_reports.c', 'guard/guard_send.c',
   'guard/guard_batches.c', 'guard/guard_session_groups.c', 'guard/guard_tally.c', 'guard/guard_sessions.c',
   'guard/guard_failover.c', 'guard/guard_hedge.c', 'guard/guard_second_stream.c', 'guard/guard_state.c',
-  'guard/guard_stream.c', 'guard/guard_uses.c'),
+  'guard/guard_retainers.c', 'guard/guard_stream.c', 'guard/guard_uses.c'),
   client_rpc[2],
   c_args: ['-DLAPSE_VERSION="@0@"'.format(meson.project_version())],
   implicit_include_directories: false, # Keeps link.h in this directory from shadowing libc's <link.h>.

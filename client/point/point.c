@@ -245,7 +245,8 @@ lapse_result point_begin(struct enforcement_point *point, const struct point_opt
     static const int signals[] = {SIGTERM, SIGINT, SIGHUP};
     const struct point_config *config = options->config;
     const struct tls_files files = get_certificate_files(config);
-    const struct guard_traits traits = {options->is_confined, options->supervised_unit, options->lists_each_session};
+    const struct guard_traits traits = {options->is_confined, options->supervised_unit, options->lists_each_session,
+                                        options->starts_sessions};
     *point = (struct enforcement_point){.config = config,
                                         .callbacks = options->callbacks,
                                         .certificate_use = options->serves_tls ? TLS_USE_SERVER : TLS_USE_FIXED_CLIENT,

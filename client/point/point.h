@@ -54,7 +54,7 @@ struct point_options {
     bool serves_tls;  /* The program presents its certificate to clients, so a renewed one must be valid for servers. */
     bool is_confined; /* The point's work cannot outlive its container (lapse.v1.Registration.confined). */
     enum lapse_supervised_unit supervised_unit; /* What the point terminates; 0 if it only checks access. */
-    bool lists_each_session;                    /* As in struct guard_traits. */
+    bool lists_each_session, starts_sessions;   /* As in struct guard_traits. */
     /* The guard's scope, address, locations and session options. Its `max_work_ms` applies if the configuration does
      * not set point.max-work-ms. The other options come from `config`. */
     struct lapse_guard_options guard;

@@ -15,6 +15,7 @@
 #include "client/agent/connections/sockets.h"
 #include "client/agent/limits.h"
 #include "client/point/location.h"
+#include "client/lib/guard/guard_thread.h"
 #include "client/lib/guard/wide_sessions.h"
 
 /* Number of counters of exact bindings. Subjects whose hashes collide share a counter. */
@@ -25,6 +26,8 @@
 #define OLD_US 1000000
 /* Interval between attempts to verify that a connection is closed. */
 #define RETRY_MS 500
+/* Maximum number of bindings under grants with a use limit whose connections are checked in each of these intervals. */
+#define COUNTED_PER_RETRY 256
 
 #define LAST_USE "the request that consumed the grant's last use may still be in progress"
 #define NOT_KNOWN "the agent allowed a request without knowing its TCP connection, and so cannot close it"
@@ -42,7 +45,7 @@ struct binding {
     uint8_t key[SHA256_BYTES]; /* The result of hash_query. */
     uint32_t *share;           /* The subject's counter of exact bindings, or NULL if this binding is wide. */
     /* The remaining members are protected by `ending_lock`, unless noted otherwise. */
-    struct binding_queue *queue; /* The queue that holds the binding: `ending`, `retrying` or NULL. */
+    struct binding_queue *queue; /* The queue that holds the binding: `ending`, `retrying`, `counted` or NULL. */
     bool is_used_up;
     bool has_failed; /* An attempt to close the binding's connection has failed. Protected by `lock`. */
     TAILQ_ENTRY(binding) in_ending;
@@ -90,6 +93,7 @@ struct connections {
     pthread_mutex_t ending_lock;
     pthread_cond_t wake;
     struct binding_queue ending, retrying;
+    struct binding_queue counted; /* Valid bindings under grants with a use limit, least recently checked first. */
     int64_t retry_ms; /* The time at which the bindings in `retrying` move to `ending` for another attempt. */
     bool stopping;
     bool has_thread;
@@ -123,6 +127,19 @@ static void binding_fail(struct binding *binding, const char *reason)
     if (TAILQ_EMPTY(&connections->retrying))
         connections->retry_ms = clock_boot_ms() + RETRY_MS;
     binding_enqueue(binding, &connections->retrying);
+    pthread_mutex_unlock(&connections->ending_lock);
+}
+
+/* Keeps the binding's grant active until the binding is dropped, and starts to poll its connection. */
+static void binding_retain_grant(struct binding *binding)
+{
+    struct connections *connections = binding->owner;
+    guard_session_retain_grant(binding->session);
+    pthread_mutex_lock(&connections->ending_lock);
+    if (TAILQ_EMPTY(&connections->counted))
+        pthread_cond_signal(&connections->wake);
+    if (binding->queue == NULL) /* Otherwise its termination has already started. */
+        binding_enqueue(binding, &connections->counted);
     pthread_mutex_unlock(&connections->ending_lock);
 }
 
@@ -393,6 +410,8 @@ static struct binding *binding_begin(struct connections *connections, struct con
         ++*share;
         connections->n_exact_bindings++;
     }
+    if (admission->is_counted && is_known(connection))
+        binding_retain_grant(binding);
     connection->n_bindings++;
     LIST_INSERT_HEAD(&connection->bindings, binding, in_connection);
     return binding;
@@ -478,7 +497,8 @@ static bool wait_for_ending(struct connections *connections, bool *is_retry)
     pthread_mutex_lock(&connections->ending_lock);
     while (TAILQ_EMPTY(&connections->ending) && !connections->stopping && !*is_retry) {
         const int64_t left_ms = connections->retry_ms - clock_boot_ms();
-        if (TAILQ_EMPTY(&connections->retrying) && connections->n_leftovers == 0) {
+        if (TAILQ_EMPTY(&connections->retrying) && TAILQ_EMPTY(&connections->counted) &&
+            connections->n_leftovers == 0) {
             pthread_cond_wait(&connections->wake, &connections->ending_lock);
         } else if (left_ms > 0) {
             const struct timespec until = clock_moment_after((uint32_t)left_ms);
@@ -497,7 +517,8 @@ static bool wait_for_ending(struct connections *connections, bool *is_retry)
 
 /* Returns true if the binding's connection must be closed. It returns false in two cases:
  * - The connection is unknown. Its session is then abandoned.
- * - The request was the grant's last use. It may run until its connection is closed or carries the next request. */
+ * - Another point, or a node of release 0.7.0, has exhausted the grant. The request has consumed a use, so it may run
+ *   until its connection is closed or carries the next request. */
 static bool must_close(struct binding *binding)
 {
     struct connections *connections = binding->owner;
@@ -545,6 +566,28 @@ static void close_leftovers(struct connections *connections, struct lapse_error 
     connections->n_leftovers = n;
 }
 
+/* Drops the closed connections of the first bindings in `counted`, and moves the other bindings to its end. */
+static void poll_counted(struct connections *connections)
+{
+    uint64_t first_open_id = 0;
+    pthread_mutex_lock(&connections->lock);
+    for (int i = 0; i < COUNTED_PER_RETRY; i++) {
+        pthread_mutex_lock(&connections->ending_lock);
+        struct binding *binding = TAILQ_FIRST(&connections->counted);
+        if (binding != NULL)
+            binding_enqueue(binding, &connections->counted);
+        pthread_mutex_unlock(&connections->ending_lock);
+        if (binding == NULL || binding->id == first_open_id)
+            break;
+        struct connection *connection = binding->connection;
+        if (sockets_is_gone(&connections->sockets, &connection->where, connection->key.cookie))
+            drop_all(connections, connection);
+        else if (first_open_id == 0)
+            first_open_id = binding->id;
+    }
+    pthread_mutex_unlock(&connections->lock);
+}
+
 static void *run_closing_thread(void *arg)
 {
     struct connections *connections = arg;
@@ -553,8 +596,10 @@ static void *run_closing_thread(void *arg)
     bool is_retry;
     thread_set_name("connections");
     while (wait_for_ending(connections, &is_retry)) {
-        if (is_retry)
+        if (is_retry) {
             close_leftovers(connections, &ignored);
+            poll_counted(connections);
+        }
         pthread_mutex_lock(&connections->lock);
         /* The queue may be empty if the request has completed in the meantime. */
         pthread_mutex_lock(&connections->ending_lock);
@@ -616,6 +661,7 @@ lapse_result connections_open(struct privileged_helper *helper, const struct con
     TAILQ_INIT(&connections->by_age);
     TAILQ_INIT(&connections->ending);
     TAILQ_INIT(&connections->retrying);
+    TAILQ_INIT(&connections->counted);
     CHECK(sockets_open(&connections->sockets));
     lapse_result result = has_stop_proof ? lapse_ok() : list_leftovers(connections, error);
     if (lapse_is_ok(result)) {

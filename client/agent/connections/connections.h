@@ -16,6 +16,9 @@
  * A Multipath TCP connection outlives its subflows (sockets.h). It is therefore an exposure until the kernel drops it,
  * and each retry closes the subflows that the client has added.
  *
+ * A binding under a grant with a use limit keeps that grant active after its last use (guard_retainers.h). The agent
+ * polls these connections, so that the grant is exhausted soon after they are closed.
+ *
  * Bindings are indexed by the kernel's socket cookie, so a later connection from the same port is never mistaken for an
  * earlier one. Bindings of closed connections are removed as new connections arrive. Thread-safe. */
 #ifndef LAPSE_CLIENT_AGENT_CONNECTIONS_CONNECTIONS_H

@@ -167,8 +167,10 @@ static void check_with_guard(struct agent_decider *decider, const struct agent_c
         query.dry_run = false;
         permit = lapse_guard_check(decider->guard, &query, &response->decision);
     }
-    bool uses = !permit && strcmp(response->decision.verdict, "USE_REQUIRED") == 0;
-    response->waits = behind || uses;
+    /* A repeated check may belong to the request that has consumed the last use. */
+    response->is_counted = strcmp(response->decision.verdict, "USE_REQUIRED") == 0 ||
+                           (check->is_repeated && strcmp(response->decision.verdict, "USED_UP") == 0);
+    response->waits = behind || response->is_counted;
     if (strcmp(response->decision.verdict, "OUT_OF_SCOPE") == 0)
         (void)snprintf(response->detail, sizeof response->detail,
                        "the resource is outside this agent's scope, so grants for it do not apply; add it to "

@@ -17,6 +17,7 @@
 struct agent_response {
     bool permit;
     bool waits;            /* The decision is not final yet. Call agent_decide_waiting. */
+    bool is_counted;       /* The first check has found a grant with a use limit. */
     unsigned status;       /* HTTP: 200, 401, 403 */
     const char *challenge; /* Static value of WWW-Authenticate for status 401. */
     const char *reason;    /* the guard's verdict, or the agent's own: "NO_MAP", "NO_SUBJECT", "BUSY", ...; static */

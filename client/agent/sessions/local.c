@@ -148,9 +148,9 @@ static void finish_request(struct local_client *client, const struct local_reque
     struct lapse_error error;
     if (response->permit && request->op == LOCAL_SESSION_BEGIN)
         begin_session(client, request, response);
-    else if (response->permit && local->options.config->ends == LAPSE_TERMINATION_WHILE_RUNNING &&
-             !lapse_is_ok(
-                 local_session_expect(&local->sessions, request, &response->decision, client->peer.pid, &error)))
+    else if (response->permit && (response->is_counted || !local->sessions.is_check_only) &&
+             !lapse_is_ok(local_session_expect(&local->sessions, request, &response->decision, response->is_counted,
+                                               client->peer.pid, &error)))
         refuse_session(client, request, response, &error);
     else
         send_response(client, local_response_decision(response));
@@ -206,6 +206,18 @@ static void finish_waiting_requests(struct agent_local *local)
     }
 }
 
+/* Returns whether the check in PAM's account phase has already consumed a use of `request->grant` for this session. A
+ * grant without remaining uses is accepted only from the process that has consumed one. */
+static bool has_consumed_use(const struct local_client *client, const struct local_request *request,
+                             const struct agent_response *response)
+{
+    if (!response->is_counted || !request->check.is_repeated || request->check.revision != 0)
+        return false;
+    return local_session_is_expected(&client->local->sessions, client->peer.pid, request->grant) ||
+           (strcmp(response->decision.verdict, "USE_REQUIRED") == 0 &&
+            strcmp(response->decision.grant, request->grant) == 0);
+}
+
 static void serve_request(struct local_client *client, struct slice datagram)
 {
     struct local_request request;
@@ -224,16 +236,15 @@ static void serve_request(struct local_client *client, struct slice datagram)
         struct agent_response response;
         request.check.is_repeated = request.op == LOCAL_SESSION_BEGIN && request.grant[0] != '\0';
         agent_decide_check(client->local->options.decider, &request.check, &response);
-        /* The check in PAM's account phase has already counted a use of this grant. Beginning the session verifies that
-         * the grant is still valid. */
-        if (response.waits && request.op == LOCAL_SESSION_BEGIN && request.check.revision == 0 &&
-            request.grant[0] != '\0' && strcmp(response.decision.verdict, "USE_REQUIRED") == 0 &&
-            strcmp(response.decision.grant, request.grant) == 0)
+        if (has_consumed_use(client, &request, &response)) {
+            /* Beginning the session verifies that this grant still allows the access. */
+            memcpy(response.decision.grant, request.grant, sizeof response.decision.grant);
             begin_session(client, &request, &response);
-        else if (response.waits)
+        } else if (response.waits) {
             wait_for_cluster(client, &request, &response);
-        else
+        } else {
             finish_request(client, &request, &response);
+        }
     }
 }
 
@@ -377,6 +388,7 @@ lapse_result agent_local_start(const struct agent_local_options *options, struct
     lapse_result result =
         local_sessions_init(&local->sessions, agent_decider_guard(options->decider), options->config->local_state,
                             options->config->point.lease_ms * 1000LL, local->epoll, local->wake, error);
+    local->sessions.is_check_only = options->config->ends == LAPSE_TERMINATION_NONE;
     if (lapse_is_ok(result))
         result = open_listener(options->config, &local->listener, error);
     if (!lapse_is_ok(result)) {

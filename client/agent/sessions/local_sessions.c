@@ -193,22 +193,33 @@ static void copy_request(struct local_record *record, const struct local_request
     memcpy(record->grant, decision->grant, sizeof record->grant);
 }
 
-static struct local_session *find_expected(const struct local_sessions *sessions, const struct local_process *client)
+/* A NULL `grant` matches every grant. */
+static struct local_session *find_expected(const struct local_sessions *sessions, const struct local_process *client,
+                                           const char *grant)
 {
     struct local_session *session;
     TAILQ_FOREACH (session, &sessions->all, entry)
-        if (session->record.expected && has_client(session, client))
+        if (session->record.expected && has_client(session, client) &&
+            (grant == NULL || strcmp(session->record.grant, grant) == 0))
             return session;
     return NULL;
 }
 
+bool local_session_is_expected(const struct local_sessions *sessions, pid_t client, const char *grant)
+{
+    struct local_process process;
+    return process_read(client, &process) && find_expected(sessions, &process, grant) != NULL;
+}
+
 lapse_result local_session_expect(struct local_sessions *sessions, const struct local_request *request,
-                                  const struct lapse_guard_decision *decision, pid_t client, struct lapse_error *error)
+                                  const struct lapse_guard_decision *decision, bool is_counted, pid_t client,
+                                  struct lapse_error *error)
 {
     struct process_handle handle;
     struct local_record record = {.expected = true};
     copy_request(&record, request, decision);
-    if (!process_read(client, &record.client) || find_expected(sessions, &record.client) != NULL)
+    if (!process_read(client, &record.client) ||
+        find_expected(sessions, &record.client, is_counted ? record.grant : NULL) != NULL)
         return lapse_ok();
     lapse_result result = check_capacity(sessions, record.check.subject, error);
     if (!lapse_is_ok(result) || !process_open(&record.client, &handle))
@@ -241,8 +252,7 @@ lapse_result local_session_begin(struct local_sessions *sessions, const struct l
         return result;
     }
     add_session(session);
-    struct local_session *expected = find_expected(sessions, &record.client);
-    if (expected != NULL)
+    for (struct local_session *expected; (expected = find_expected(sessions, &record.client, NULL)) != NULL;)
         remove_session(expected);
     memcpy(begun->id, record.id, sizeof begun->id);
     begun->has_cgroup = session->record.cgroup.path[0] != '\0';
@@ -470,6 +480,8 @@ static bool is_over(struct local_session *session)
 {
     const struct session_cgroup *cgroup = &session->record.cgroup;
     bool has_cgroup = cgroup->path[0] != '\0', is_alive = process_is_alive(&session->client);
+    if (session->record.expected && session->owner->is_check_only && atomic_load(&session->must_end))
+        return true;
     bool may_continue = session->closed && !session->record.end_processes;
     if (session->phase == LOCAL_ENDING || (is_alive && !may_continue) || awaits_commit(session))
         return false;

@@ -119,6 +119,7 @@ struct local_sessions {
     uint32_t n;
     _Atomic(bool) is_scan_requested; /* The guard has requested a scan. The guard's thread sets this member. */
     bool is_scanning;
+    bool is_check_only; /* The point does not claim to terminate sessions, so an admitted process need not open one. */
     bool has_skipped_record; /* the last read of the directory found more sessions than the limit allows */
     struct process_table table;
     bool table_is_new;     /* The process table was read in the current step. */
@@ -140,11 +141,14 @@ lapse_result local_session_begin(struct local_sessions *sessions, const struct l
                                  const struct lapse_guard_decision *decision, pid_t client, struct local_begun *begun,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 /* Records that a check has admitted the process `client`, which is now expected to open a session. Call it if the
- * enforcement point has registered as terminating sessions. On RESOURCE_EXHAUSTED the caller must deny access, because
- * the process could not be tracked. */
+ * enforcement point has registered as terminating sessions, or if the check has consumed a use (`is_counted`). On
+ * RESOURCE_EXHAUSTED the caller must deny access, because the process could not be tracked. */
 lapse_result local_session_expect(struct local_sessions *sessions, const struct local_request *request,
-                                  const struct lapse_guard_decision *decision, pid_t client,
+                                  const struct lapse_guard_decision *decision, bool is_counted, pid_t client,
                                   struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns whether a check has admitted the process `client` under `grant`, and the process has opened no session
+ * yet. */
+bool local_session_is_expected(const struct local_sessions *sessions, pid_t client, const char *grant);
 /* Records that the client has closed its session. `request->left` means that the client is a reaper with live children.
  * Returns NOT_FOUND if this process has no session with that ID. */
 lapse_result local_session_end(struct local_sessions *sessions, const struct local_request *request, pid_t client,

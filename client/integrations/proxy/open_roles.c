@@ -70,8 +70,9 @@ lapse_result open_roles_add(struct open_roles *roles, struct lapse_guard *guard,
                        "UNTIL '1970-01-01'",
                        role->role, role->role);
         TAILQ_INSERT_TAIL(&roles->all, role, entry);
-        const struct lapse_guard_session_options options = {
+        struct lapse_guard_session_options options = {
             .query = *query, .grant = role->grant, .description = role->reason, .unrecorded = true};
+        options.query.dry_run = true; /* The use belongs to the connection's own session. */
         result = lapse_guard_session_begin(guard, &options, &decision, &role->session, error);
         if (lapse_is_ok(result) && role->session == NULL)
             result =

@@ -406,7 +406,7 @@ void guard_end_overdue(struct lapse_guard *guard)
 }
 
 /* Terminates sessions after their deadline or the lease's expiry, queues warnings, marks sessions whose termination
- * has timed out, and records deferred sessions. Returns when it must run again. */
+ * has timed out, records deferred sessions, and updates the uses. Returns when it must run again. */
 static int64_t check_sessions(struct lapse_guard *guard)
 {
     pthread_mutex_lock(&guard->lock);
@@ -416,6 +416,7 @@ static int64_t check_sessions(struct lapse_guard *guard)
     int64_t overdue_us =
         min_i64(guard_sessions_mark_overdue(&guard->sessions, now.us), until_us > now.us ? until_us : INT64_MAX);
     overdue_us = min_i64(overdue_us, session_reports_record_due(&guard->sessions, now.us));
+    overdue_us = min_i64(overdue_us, guard_uses_update(guard, now.us));
     int64_t due_ms = guard_sessions_due_ms(&guard->sessions);
     pthread_mutex_unlock(&guard->lock);
     if (due_ms == INT64_MAX)
@@ -435,7 +436,8 @@ static void confirm_sessions(struct lapse_guard *guard)
     sessions->received = guard->state.received;
     const struct lapse_guard_session *oldest = TAILQ_FIRST(&sessions->ending);
     guard_exposures_settle_scan(&sessions->exposures, oldest == NULL ? INT64_MAX : oldest->ending_us);
-    const uint64_t enforced = guard_exposures_confirmable(&sessions->exposures, guard_sessions_settled(sessions));
+    const uint64_t enforced = min_u64(
+        guard_exposures_confirmable(&sessions->exposures, guard_sessions_settled(sessions)), guard_uses_settled(guard));
     const bool starts_scan = guard->reported_state == LAPSE_GUARD_DECIDING && !guard->is_flushing &&
                              guard_exposures_start_scan(&sessions->exposures, guard->state.received);
     if (guard->is_flushing)
@@ -697,6 +699,7 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
                                   .moved = on_moved,
                                   .arg = guard});
     TAILQ_INIT(&guard->uses);
+    guard_retainers_init(&guard->retainers);
     guard->tokens_us = guard_now_us(guard);
     guard->tokens = LIMIT_GUARD_MESSAGES_PER_SECOND / 10;
     guard->start_task.run = run_start;
@@ -733,6 +736,7 @@ static void guard_free(struct lapse_guard *guard)
     guard_lock_set_free(guard->lock_set);
     free(guard->domains);
     guard_sessions_free(&guard->sessions);
+    guard_uses_free(guard);
     free(atomic_load(&guard->view));
     CHECK(pthread_mutex_destroy(&guard->lock) == 0 && pthread_cond_destroy(&guard->changed) == 0);
     free(guard);
@@ -744,6 +748,8 @@ static lapse_result open_guard(struct client_thread *thread, struct guard_traits
 {
     struct guard_settings settings = {.is_confined = traits.is_confined,
                                       .lists_each_session = traits.lists_each_session,
+                                      .retains_grants =
+                                          traits.starts_sessions || options->termination != LAPSE_TERMINATION_NONE,
                                       .supervised_units = traits.supervised_units};
     struct guard_head head = {0};
     bool ends_sessions = callbacks != NULL && callbacks->on_terminate_session != NULL;
@@ -866,7 +872,8 @@ static bool is_abandoned(void *arg, const struct lapse_guard_session *session)
 static bool is_flushed(const struct lapse_guard *guard)
 {
     const struct guard_sessions *sessions = &guard->sessions;
-    return sessions->n_reports == 0 && TAILQ_EMPTY(&sessions->calls) &&
+    return sessions->n_reports == 0 && TAILQ_EMPTY(&sessions->calls) && guard->n_exhaustions == 0 &&
+           guard_retainers_due_us(&guard->retainers) > 0 &&
            sessions->exposures.committed.version == sessions->exposures.version;
 }
 

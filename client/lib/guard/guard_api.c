@@ -7,6 +7,7 @@
 #include "client/lib/guard/deferred_sessions.h"
 #include "client/lib/guard/ending_times.h"
 #include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_thread.h"
 #include "client/lib/guard/wide_sessions.h"
 #include "proto/grant/identifiers.h"
 
@@ -85,9 +86,22 @@ lapse_result lapse_guard_wait_revision(struct lapse_guard *guard, uint64_t revis
 
 /* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
+/* Assigns a permitted use to a session that is about to start. Returns false if this guard has consumed the grant's
+ * last use, and all uses belong to other sessions. `retainer` may be NULL. */
+static bool assign_use(struct guard_retainer *retainer, const struct lapse_guard_session_options *options)
+{
+    if (retainer == NULL || options->query.dry_run || options->query.identity_only || options->adopts)
+        return true;
+    if (retainer->n_unstarted == 0)
+        return !retainer->has_last_use;
+    retainer->n_unstarted--;
+    return true;
+}
+
+/* `retainer` is the retainer of the grant `named`, or NULL. */
 static lapse_result start_session(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
-                                  struct grant_id named, uint32_t delay_ms, bool is_wide,
-                                  struct lapse_guard_decision *decision, struct lapse_guard_session **out,
+                                  struct grant_id named, struct guard_retainer *retainer, uint32_t delay_ms,
+                                  bool is_wide, struct lapse_guard_decision *decision, struct lapse_guard_session **out,
                                   struct lapse_error *error)
 {
     struct guard_canonical_query normalized;
@@ -105,6 +119,11 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
         options->grant == NULL ? guard_decide(&view, &options->query, now_us, &normalized, &decided)
                                : guard_decide_under(&view, &options->query, named, now_us, &normalized, &decided);
     guard_read_end();
+    if (decided.permit && !assign_use(retainer, options)) {
+        decided.permit = false;
+        decided.verdict = grant_verdict_name(GRANT_USED_UP);
+        decided.valid_for_ms = 0;
+    }
     const bool adopts_denied = options->adopts && !decided.permit &&
                                guard_view_state(&view, now_us) == LAPSE_GUARD_DECIDING &&
                                strcmp(decided.verdict, "BAD_VALUE") != 0;
@@ -134,6 +153,9 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
                 error, LAPSE_RESOURCE_EXHAUSTED,
                 "too many sessions of this subject are open or not yet reported to the cluster; retry later");
         session->guard = guard;
+        /* An unrecorded session without a use of its own only observes the grant, and may last as long as the grant. */
+        if (retainer != NULL && retainer->has_last_use && !(options->unrecorded && options->query.dry_run))
+            session->retainer = guard_retainers_acquire(&guard->retainers, named);
         session->is_leftover = adopts_denied;
         if (adopts_denied)
             guard_sessions_end_one(&guard->sessions, session,
@@ -165,10 +187,16 @@ static lapse_result begin_session(struct lapse_guard *guard, const struct lapse_
         return result;
     pthread_mutex_lock(&guard->lock);
     const int64_t due_ms = guard_sessions_due_ms(&guard->sessions), record_check_us = guard->sessions.record_check_us;
-    result = start_session(guard, options, grant, delay_ms, is_wide, decision, session, error);
+    const bool is_retained = guard_retainers_contain(&guard->retainers, grant);
+    struct guard_retainer *retainer = is_retained ? guard_retainers_acquire(&guard->retainers, grant) : NULL;
+    result = start_session(guard, options, grant, retainer, delay_ms, is_wide, decision, session, error);
+    if (is_retained)
+        guard_retainers_release(&guard->retainers, retainer, false, guard_now_us(guard));
     const bool sooner =
         guard_sessions_due_ms(&guard->sessions) < due_ms || guard->sessions.record_check_us < record_check_us;
     pthread_mutex_unlock(&guard->lock);
+    if (is_retained)
+        guard_wake(guard);
     if (!lapse_is_ok(result))
         return result;
     guard_decided(guard, &options->query, decision);
@@ -199,6 +227,17 @@ lapse_result guard_session_begin_wide(struct lapse_guard *guard, const struct la
 {
     CHECK(!options->adopts);
     return begin_session(guard, options, 0, true, decision, session, error);
+}
+
+void guard_session_retain_grant(struct lapse_guard_session *session)
+{
+    struct lapse_guard *guard = session->guard;
+    if (guard_is_forked(guard))
+        return;
+    pthread_mutex_lock(&guard->lock);
+    if (session->retainer == NULL)
+        session->retainer = guard_retainers_acquire(&guard->retainers, session->group->grant);
+    pthread_mutex_unlock(&guard->lock);
 }
 
 void guard_session_record(struct lapse_guard_session *session)
@@ -293,6 +332,15 @@ bool lapse_guard_session_move(struct lapse_guard_session *session, const char *g
     return moves;
 }
 
+static void remove_session(struct lapse_guard_session *session, const struct lapse_guard_session_result *end,
+                           const struct session_time *now)
+{
+    struct lapse_guard *guard = session->guard;
+    guard_retainers_release(&guard->retainers, session->retainer, false, now->us);
+    session->retainer = NULL;
+    guard_sessions_remove(&guard->sessions, session, end, now->ms);
+}
+
 void lapse_guard_session_close(struct lapse_guard_session *session, const struct lapse_guard_session_result *end)
 {
     struct lapse_guard *guard = session->guard;
@@ -309,12 +357,12 @@ void lapse_guard_session_close(struct lapse_guard_session *session, const struct
         histogram_add(&guard_termination_times, now.us - session->ending_us);
     if (session->record_us <= now.us) /* The guard's thread may be late. */
         session_report_deferred(&guard->sessions, session);
-    bool must_wake = !session->unrecorded || session->phase != SESSION_OPEN || end != NULL;
+    bool must_wake = !session->unrecorded || session->phase != SESSION_OPEN || end != NULL || session->retainer != NULL;
     if (companion != NULL) {
         session->barrier = companion->barrier = session->barrier != 0 ? session->barrier : companion->barrier;
-        guard_sessions_remove(&guard->sessions, companion, end, now.ms);
+        remove_session(companion, end, &now);
     }
-    guard_sessions_remove(&guard->sessions, session, end, now.ms);
+    remove_session(session, end, &now);
     pthread_mutex_unlock(&guard->lock);
     if (must_wake)
         guard_wake(guard);

@@ -21,6 +21,7 @@
 #include "base/clock.h"
 #include "client/lib/guard/guard_cache.h"
 #include "client/lib/guard/guard_failover.h"
+#include "client/lib/guard/guard_retainers.h"
 #include "client/lib/guard/guard_locks.h"
 #include "client/lib/guard/guard_refusals.h"
 #include "client/lib/guard/guard_second_stream.h"
@@ -75,14 +76,19 @@ struct guard_count {
     _Atomic(uint64_t) denied;
 };
 
-/* A call of lapse_guard_use that waits for the cluster. It is stored on the caller's stack, and protected by the
- * guard's lock. */
+/* A UseReport that waits for its result. The guard's lock protects it. */
 struct guard_use {
     TAILQ_ENTRY(guard_use) entry;
     pthread_cond_t changed;
     char request_id[LAPSE_REQUEST_ID_SIZE];
     struct grant_id grant;
-    uint32_t count;
+    uint32_t count;                  /* 0 exhausts a grant that has no uses left. */
+    struct guard_retainer *retainer; /* A reference if the use is long-running, otherwise NULL. */
+    /* If the grant was exhausted during the wait, the time from which the use is denied, and the last revision that the
+     * guard may confirm until then. Otherwise INT64_MAX and UINT64_MAX. */
+    int64_t permit_by_us;
+    uint64_t settled;
+    bool has_caller;  /* A call of lapse_guard_use waits, and frees this struct. Otherwise the guard's thread does. */
     bool sent;        /* The use request was sent on the current stream. */
     bool ever_sent;   /* The use request was sent on this or an earlier stream, so the cluster may have applied it. */
     int64_t again_us; /* Earliest time for a retry. */
@@ -99,6 +105,7 @@ struct guard_settings {
     uint32_t lease_ms, grants_max, use_share;
     enum lapse_termination_mode termination;
     bool incomplete_usage, is_confined, lists_each_session;
+    bool retains_grants; /* Uses are long-running (guard_retainers.h). */
     uint32_t supervised_units;
     uint32_t terminate_timeout_ms, pause_ms, max_work_ms;
     /* How long sessions continue after the lease has expired, as sent in lapse.v1.Registration. */
@@ -161,7 +168,8 @@ struct lapse_guard {
     struct guard_sessions sessions;
     struct lapse_guard_session *calling; /* The session whose callback is running, or NULL. */
     struct guard_uses uses;
-    uint32_t n_uses;
+    uint32_t n_uses, n_exhaustions; /* The numbers of entries in `uses` with a positive count and with a count of 0. */
+    struct guard_retainers retainers;
     char message[LAPSE_ERROR_MESSAGE_SIZE];
     char endpoint[LINK_ENDPOINT_SIZE];
     char problem[LIMIT_POINT_PROBLEM + 1]; /* The last argument of lapse_guard_set_problem. */
@@ -360,5 +368,12 @@ void guard_uses_ended_all(struct lapse_guard *guard);
 /* Handles the result of a use, on the guard's thread. */
 void guard_uses_result(struct lapse_guard *guard, const struct guard_write_result *result);
 void guard_uses_new_stream(struct lapse_guard *guard);
+/* Queues the exhaustions that are due, and denies the uses that have delayed a confirmation for too long. Returns when
+ * it must run again, or INT64_MAX. Call it under the lock. */
+int64_t guard_uses_update(struct lapse_guard *guard, int64_t now_us);
+/* Returns the last revision that the waiting uses allow the guard to confirm, or UINT64_MAX. Call it under the lock. */
+uint64_t guard_uses_settled(const struct lapse_guard *guard);
+/* Frees the remaining uses and retainers, after the guard's thread has stopped. */
+void guard_uses_free(struct lapse_guard *guard);
 
 #endif

@@ -344,8 +344,10 @@ static void send_uses(struct lapse_guard *guard, int64_t now_us)
         if (!use->sent && !use->done && use->again_us <= now_us) {
             char grant[GRANT_ID_TEXT_SIZE];
             grant_id_format(use->grant, grant);
-            const struct guard_use_report report = {
-                .request_id = use->request_id, .grant_id = grant, .count = use->count};
+            const struct guard_use_report report = {.request_id = use->request_id,
+                                                    .grant_id = grant,
+                                                    .count = use->count,
+                                                    .long_running = use->retainer != NULL};
             send_request(guard, lapse_v1_SubscribeRequest_use_tag, &schema_guard_use_report, &report);
             use->sent = use->ever_sent = true;
         }

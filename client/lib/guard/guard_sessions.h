@@ -93,6 +93,7 @@ struct lapse_guard_session {
     struct grant_query query;  /* The query that admitted the session. It points into `strings`. */
     const char *description;   /* Points into `strings`. */
     uint64_t login_signer; /* ID of the node that signed the user's login certificate, or 0; see lapse_guard_query. */
+    struct guard_retainer *retainer; /* Delays the exhaustion of the grant until the session is closed; may be NULL. */
     struct session_group *group;
     TAILQ_ENTRY(lapse_guard_session) in_group;
     SLIST_HEAD(, session_link) links;

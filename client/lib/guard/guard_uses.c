@@ -6,15 +6,62 @@
  *
  * A share is stored in the cache entry, where callers decrement it without the lock. A consumed use is still permitted
  * if the grant has become exhausted meanwhile, because it was one of the grant's uses. It is denied if the grant was
- * removed for any other reason. */
+ * removed for any other reason.
+ *
+ * The exhaustion can arrive long before the use's result, especially on the second stream. A later revocation has no
+ * event for that grant, so the guard confirms nothing from the exhaustion on until the use is decided (G5).
+ *
+ * A guard that tracks sessions exhausts a grant with a separate request, which has no caller (guard_retainers.h). */
+#include <stdlib.h>
+
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/lib/guard/guard_internal.h"
 #include "client/lib/guard/limits.h"
+#include "proto/grant/use.h"
 
 #define USE_TIMEOUT_DEFAULT_MS 10000
 #define RETRY_US 50000 /* Retry delay after a transient error. */
+/* A use delays confirmations for at most the lease divided by this number. After a whole lease, the leader would report
+ * the point as FAILED. */
+#define CONFIRMATION_LEASE_DIVISOR 2
+
+/* --- The list of uses, under the lock ----------------------------------------------------------------------------- */
+
+static struct guard_use *add_use(struct lapse_guard *guard, struct grant_id grant, uint32_t count)
+{
+    struct guard_use *use = mem_alloc(sizeof *use);
+    *use = (struct guard_use){
+        .grant = grant, .count = count, .permit_by_us = INT64_MAX, .settled = UINT64_MAX, .has_caller = count > 0};
+    if (guard->settings.retains_grants)
+        use->retainer = guard_retainers_acquire(&guard->retainers, grant);
+    lapse_request_id_generate(use->request_id);
+    clock_condition_init(&use->changed);
+    TAILQ_INSERT_TAIL(&guard->uses, use, entry);
+    guard->n_uses += count > 0;
+    guard->n_exhaustions += count == 0;
+    return use;
+}
+
+static void remove_use(struct lapse_guard *guard, struct guard_use *use)
+{
+    guard_retainers_release(&guard->retainers, use->retainer, use->count == 0, guard_now_us(guard));
+    TAILQ_REMOVE(&guard->uses, use, entry);
+    guard->n_uses -= use->count > 0;
+    guard->n_exhaustions -= use->count == 0;
+    CHECK(pthread_cond_destroy(&use->changed) == 0);
+    free(use);
+}
+
+void guard_uses_free(struct lapse_guard *guard)
+{
+    for (struct guard_use *next, *use = TAILQ_FIRST(&guard->uses); use != NULL; use = next) {
+        next = TAILQ_NEXT(use, entry);
+        remove_use(guard, use);
+    }
+    guard_retainers_free(&guard->retainers);
+}
 
 /* --- The caller's thread ------------------------------------------------------------------------------------------ */
 
@@ -31,6 +78,7 @@ static bool share_take(const struct guard_entry *entry)
 /* The data of the grant that is still needed after the read section. */
 struct wanted {
     struct grant_id grant;
+    uint32_t count; /* The number of uses to consume. */
     int64_t deadline_ms;
     char requester[LIMIT_PRINCIPAL + 1]; /* The principal that requested a token's grant, as in struct grant_query. */
     uint8_t token_login_key[LOGIN_KEY_BYTES];
@@ -44,6 +92,17 @@ static void permit_use(const struct guard_view *view, int64_t deadline_ms, int64
     decision->permit = true;
     decision->verdict = "ALLOWS";
     decision->valid_for_ms = min_i64(left_ms, guard_state_valid_for_ms(&view->state, now_us));
+}
+
+/* Records that a session may follow a use that was taken from a share. */
+static void expect_session(struct lapse_guard *guard, struct grant_id grant)
+{
+    pthread_mutex_lock(&guard->lock);
+    const int64_t now_us = guard_now_us(guard);
+    struct guard_retainer *retainer = guard_retainers_acquire(&guard->retainers, grant);
+    guard_retainer_expect_session(retainer, now_us);
+    guard_retainers_release(&guard->retainers, retainer, false, now_us);
+    pthread_mutex_unlock(&guard->lock);
 }
 
 /* Decides from the cache. Returns true if the decision is final, and false if a use of `wanted` must be consumed
@@ -60,9 +119,11 @@ static bool decide_locally(struct lapse_guard *guard, const struct lapse_guard_q
     if (counted && share_take(entry)) {
         permit_use(view, entry->deadline_ms, now_us, decision);
         guard_tally_count(guard->tally, entry, guard_state_time_ms(&view->state, now_us));
-        counted = false;
     }
     if (counted) {
+        /* A share never includes the last use, because a grant without uses denies the rest of the share. */
+        const int64_t n_spare = (int64_t)entry->max_uses - entry->uses - 1;
+        wanted->count = guard->settings.use_share <= n_spare ? guard->settings.use_share : 1;
         wanted->deadline_ms = entry->deadline_ms;
         CHECK(slice_to_cstr(normalized.query.requester, wanted->requester, sizeof wanted->requester));
         CHECK(lapse_is_ok(grant_id_parse(slice_str(entry->id), &wanted->grant)));
@@ -71,10 +132,13 @@ static bool decide_locally(struct lapse_guard *guard, const struct lapse_guard_q
             memcpy(wanted->token_login_key, normalized.query.token_login_key.data, wanted->token_login_len);
     }
     guard_read_end();
-    return !counted;
+    if (counted && decision->permit && guard->settings.retains_grants)
+        expect_session(guard, wanted->grant);
+    return !counted || decision->permit;
 }
 
-/* Completes the decision after the use was consumed. It checks the guard's state, the locks and the grant again. */
+/* Completes the decision after the use was consumed. It checks the guard's state, the locks and the grant again. The
+ * caller holds the lock, so the guard cannot confirm a revision meanwhile. */
 static void decide_after(struct lapse_guard *guard, const struct guard_use *use, const struct lapse_guard_query *query,
                          const struct wanted *wanted, struct lapse_guard_decision *decision)
 {
@@ -95,7 +159,7 @@ static void decide_after(struct lapse_guard *guard, const struct guard_use *use,
         decision->verdict = lapse_guard_state_name(state);
     else if (!is_named || guard_is_locked(view, &normalized.query))
         decision->verdict = grant_verdict_name(GRANT_LOCKED);
-    else if (use->ended)
+    else if (use->ended || now_us >= use->permit_by_us)
         decision->verdict = "NO_GRANT";
     else if (guard_state_time_ms(&view->state, now_us) >= wanted->deadline_ms)
         decision->verdict = grant_verdict_name(GRANT_PAST_DEADLINE);
@@ -105,6 +169,8 @@ static void decide_after(struct lapse_guard *guard, const struct guard_use *use,
     guard_read_end();
     if (decision->permit)
         guard_tally_add(guard->tally, wanted->grant, time_ms);
+    if (decision->permit && use->retainer != NULL)
+        guard_retainer_expect_session(use->retainer, now_us);
 }
 
 static void wait_done(struct lapse_guard *guard, struct guard_use *use, const struct timespec *until)
@@ -112,8 +178,6 @@ static void wait_done(struct lapse_guard *guard, struct guard_use *use, const st
     int waited = 0;
     while (!use->done && waited == 0)
         waited = pthread_cond_timedwait(&use->changed, &guard->lock, until);
-    TAILQ_REMOVE(&guard->uses, use, entry);
-    guard->n_uses--;
     if (use->done)
         return;
     if (use->ever_sent)
@@ -124,57 +188,50 @@ static void wait_done(struct lapse_guard *guard, struct guard_use *use, const st
                          guard->message[0] == '\0' ? "" : ": ", guard->message);
 }
 
-/* Consumes `use->count` uses at the cluster. Returns OK, the store's rejection, or an error that leaves the outcome
- * unknown. */
-static lapse_result consume_uses(struct lapse_guard *guard, struct guard_use *use, const struct timespec *until,
-                                 struct lapse_error *error)
+/* Consumes `wanted->count` uses at the cluster, and completes the decision if that succeeds. Returns OK, the store's
+ * rejection, or an error that leaves the outcome unknown. */
+static lapse_result consume_uses(struct lapse_guard *guard, const struct lapse_guard_query *query,
+                                 const struct wanted *wanted, const struct timespec *until,
+                                 struct lapse_guard_decision *decision, struct lapse_error *error)
 {
-    lapse_request_id_generate(use->request_id);
-    clock_condition_init(&use->changed);
-    lapse_result result = lapse_ok();
     pthread_mutex_lock(&guard->lock);
-    if (guard->n_uses == LIMIT_GUARD_USES) {
-        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u uses are already waiting for the cluster; retry later",
-                            LIMIT_GUARD_USES);
-    } else {
-        TAILQ_INSERT_TAIL(&guard->uses, use, entry);
-        guard->n_uses++;
-    }
+    struct guard_use *use = guard->n_uses < LIMIT_GUARD_USES ? add_use(guard, wanted->grant, wanted->count) : NULL;
     pthread_mutex_unlock(&guard->lock);
-    if (lapse_is_ok(result)) {
-        guard_wake(guard);
-        pthread_mutex_lock(&guard->lock);
-        wait_done(guard, use, until);
-        pthread_mutex_unlock(&guard->lock);
-        result = lapse_failed(use->outcome.code);
-        if (!lapse_is_ok(result) && error != NULL)
-            *error = use->outcome;
-    }
-    CHECK(pthread_cond_destroy(&use->changed) == 0);
+    if (use == NULL)
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u uses are already waiting for the cluster; retry later",
+                          LIMIT_GUARD_USES);
+    guard_wake(guard);
+    pthread_mutex_lock(&guard->lock);
+    wait_done(guard, use, until);
+    const lapse_result result = lapse_failed(use->outcome.code);
+    if (lapse_is_ok(result))
+        decide_after(guard, use, query, wanted, decision);
+    else if (error != NULL)
+        *error = use->outcome;
+    /* A late result may still report the last use, after which this guard has to exhaust the grant. */
+    use->has_caller = false;
+    if (use->done || !use->sent || use->retainer == NULL)
+        remove_use(guard, use);
+    pthread_mutex_unlock(&guard->lock);
+    guard_wake(guard);
     return result;
 }
 
-static lapse_result use_counted(struct lapse_guard *guard, const struct lapse_guard_query *query,
-                                const struct wanted *wanted, uint32_t timeout_ms, struct lapse_guard_decision *decision,
-                                struct lapse_error *error)
+static lapse_result use_counted(struct lapse_guard *guard, const struct lapse_guard_query *query, struct wanted *wanted,
+                                uint32_t timeout_ms, struct lapse_guard_decision *decision, struct lapse_error *error)
 {
     struct timespec until = clock_moment_after(timeout_ms == 0 ? USE_TIMEOUT_DEFAULT_MS : timeout_ms);
-    struct guard_use use = {.grant = wanted->grant, .count = guard->settings.use_share};
-    lapse_result result = consume_uses(guard, &use, &until, error);
+    lapse_result result = consume_uses(guard, query, wanted, &until, decision, error);
     /* The guard requests several uses in advance (`use_share`). If fewer remain, the store consumes none and returns
      * RESOURCE_EXHAUSTED, so retry with one use. */
-    if (use.count > 1 && (result.code == LAPSE_RESOURCE_EXHAUSTED || result.code == LAPSE_FAILED_PRECONDITION)) {
-        use = (struct guard_use){.grant = wanted->grant, .count = 1};
-        result = consume_uses(guard, &use, &until, error);
+    if (wanted->count > 1 && (result.code == LAPSE_RESOURCE_EXHAUSTED || result.code == LAPSE_FAILED_PRECONDITION)) {
+        wanted->count = 1;
+        result = consume_uses(guard, query, wanted, &until, decision, error);
     }
-    if (!lapse_is_ok(result)) {
-        /* A rejection by the store is a denial. Other errors are returned to the caller. */
-        if (result.code != LAPSE_FAILED_PRECONDITION && result.code != LAPSE_NOT_FOUND)
-            return result;
-        decision->verdict = result.code == LAPSE_NOT_FOUND ? "NO_GRANT" : grant_verdict_name(GRANT_USED_UP);
-        return lapse_ok();
-    }
-    decide_after(guard, &use, query, wanted, decision);
+    /* A rejection by the store is a denial. Other errors are returned to the caller. */
+    if (result.code != LAPSE_FAILED_PRECONDITION && result.code != LAPSE_NOT_FOUND)
+        return result;
+    decision->verdict = result.code == LAPSE_NOT_FOUND ? "NO_GRANT" : grant_verdict_name(GRANT_USED_UP);
     return lapse_ok();
 }
 
@@ -202,9 +259,56 @@ lapse_result lapse_guard_use(struct lapse_guard *guard, const struct lapse_guard
 void guard_uses_ended(struct lapse_guard *guard, struct grant_id grant, bool by_uses)
 {
     struct guard_use *use;
-    for (use = TAILQ_FIRST(&guard->uses); use != NULL && !by_uses; use = TAILQ_NEXT(use, entry))
-        if (grant_id_compare(use->grant, grant) == 0)
-            use->ended = true;
+    TAILQ_FOREACH (use, &guard->uses, entry) {
+        if (grant_id_compare(use->grant, grant) != 0)
+            continue;
+        use->ended = use->ended || !by_uses;
+        use->settled = min_u64(use->settled, guard->state.received);
+        /* A barrier completes without a confirmation when the current lease expires. */
+        const int64_t limit_us = guard_now_us(guard) + guard_lease_us(guard) / CONFIRMATION_LEASE_DIVISOR;
+        use->permit_by_us = min_i64(use->permit_by_us, min_i64(limit_us, guard->state.valid_until_us));
+    }
+}
+
+uint64_t guard_uses_settled(const struct lapse_guard *guard)
+{
+    const struct guard_use *use;
+    uint64_t settled = UINT64_MAX;
+    TAILQ_FOREACH (use, &guard->uses, entry)
+        if (use->has_caller && !use->ended)
+            settled = min_u64(settled, use->settled);
+    return settled;
+}
+
+/* Returns whether the cluster would exhaust the grant, according to the cache. The store rejects that under a lock. */
+static bool can_exhaust(const struct lapse_guard *guard, const struct guard_entry *entry)
+{
+    const struct grant_query query = {.subject = guard_entry_subject(entry),
+                                      .resource = slice_of(entry->text + entry->subject_len, entry->resource_len)};
+    return entry->uses == entry->max_uses && !guard_is_locked(guard_view(guard), &query);
+}
+
+int64_t guard_uses_update(struct lapse_guard *guard, int64_t now_us)
+{
+    struct guard_retainer *retainer;
+    struct guard_use *use;
+    while (guard->n_exhaustions < LIMIT_GUARD_EXHAUSTIONS &&
+           (retainer = guard_retainers_take_due(&guard->retainers, now_us)) != NULL) {
+        const struct guard_entry *entry = guard_cache_get(guard->cache, retainer->grant);
+        if (entry == NULL && guard->state.complete)
+            retainer->has_last_use = false; /* The grant has ended. */
+        else if (entry != NULL && can_exhaust(guard, entry))
+            (void)add_use(guard, retainer->grant, 0);
+        guard_retainers_release(&guard->retainers, retainer, retainer->has_last_use, now_us);
+    }
+    int64_t due_us =
+        guard->n_exhaustions < LIMIT_GUARD_EXHAUSTIONS ? guard_retainers_due_us(&guard->retainers) : INT64_MAX;
+    TAILQ_FOREACH (use, &guard->uses, entry) {
+        use->ended = use->ended || now_us >= use->permit_by_us;
+        if (!use->ended)
+            due_us = min_i64(due_us, use->permit_by_us);
+    }
+    return due_us;
 }
 
 void guard_uses_ended_all(struct lapse_guard *guard)
@@ -214,25 +318,39 @@ void guard_uses_ended_all(struct lapse_guard *guard)
         use->ended = true;
 }
 
+/* A use without a caller is not sent again, because that could consume a use that no request needs. */
 void guard_uses_new_stream(struct lapse_guard *guard)
 {
-    struct guard_use *use;
-    for (use = TAILQ_FIRST(&guard->uses); use != NULL; use = TAILQ_NEXT(use, entry))
+    for (struct guard_use *next, *use = TAILQ_FIRST(&guard->uses); use != NULL; use = next) {
+        next = TAILQ_NEXT(use, entry);
         use->sent = false;
+        if (!use->has_caller)
+            remove_use(guard, use);
+    }
 }
 
 static void apply_result(struct lapse_guard *guard, struct guard_use *use, const struct guard_write_result *result)
 {
+    if (use->retainer != NULL && result->last_use)
+        use->retainer->has_last_use = true;
+    if (!use->has_caller) {
+        remove_use(guard, use);
+        return;
+    }
     if (client_is_transient((enum lapse_code)result->code)) {
         use->sent = false; /* The retry has the same request_id, so the use is consumed at most once. */
         use->again_us = guard_now_us(guard) + RETRY_US;
         return;
     }
-    if (result->code == LAPSE_OK) {
+    /* ALREADY_EXISTS means that an earlier attempt has succeeded as a different command, because one of the two nodes
+     * runs release 0.7.0 and has ignored `long_running`. */
+    if (result->code == LAPSE_OK || (result->code == LAPSE_ALREADY_EXISTS && use->retainer != NULL)) {
         /* The caller gets one of the uses that were consumed in advance, and the rest remain for later callers. */
         struct guard_entry *entry = guard_cache_get(guard->cache, use->grant);
         if (entry != NULL)
             atomic_fetch_add_explicit(guard_entry_share(entry), use->count - 1, memory_order_relaxed);
+    } else if (result->code == LAPSE_RESOURCE_EXHAUSTED && strstr(result->message, TOO_FEW_USES) != NULL) {
+        (void)lapse_fail(&use->outcome, LAPSE_FAILED_PRECONDITION, "%s", result->message);
     } else {
         (void)lapse_fail(&use->outcome,
                          result->code <= LAPSE_UNAUTHENTICATED ? (enum lapse_code)result->code : LAPSE_UNKNOWN, "%s",

@@ -17,6 +17,11 @@
 #define LIMIT_GUARD_GRANTS_DEFAULT 1000000u
 /* Maximum number of concurrent lapse_guard_use calls that wait for the cluster in one guard. */
 #define LIMIT_GUARD_USES 1024u
+/* Maximum number of requests to exhaust a grant that a guard has in flight. */
+#define LIMIT_GUARD_EXHAUSTIONS 64u
+/* How long a guard waits for the session of a permitted use to start, before it exhausts a grant that has no uses left.
+ * It is also the interval between attempts to exhaust the grant. */
+#define LIMIT_GUARD_SESSION_START_MS 3000u
 /* Maximum number of grants whose uses a guard counts in thread-local memory (16 bytes for each grant and thread). */
 #define LIMIT_GUARD_BUSY_GRANTS 4096u
 /* Number of uses, between two collections of the guard's use counters, at which the guard moves a grant's counter to

@@ -297,6 +297,9 @@ bool lapse_guard_check(struct lapse_guard *guard, const struct lapse_guard_query
  * trip to the cluster, unless uses remain from an earlier one (`use_share`). A `timeout_ms` of 0 means 10,000. A denial
  * returns OK, with decision->permit false.
  *
+ * Unless `termination` is NONE, the grant stays active after its last use, so that the caller can start one session
+ * under decision->grant. The guard exhausts the grant when that session is closed, or if it has not started within 3 s.
+ *
  * After an error, the application must deny the access:
  *
  *   UNAVAILABLE           There was no connection to the cluster within the timeout.
@@ -322,7 +325,8 @@ void lapse_guard_requester(struct lapse_guard *guard, const struct lapse_guard_q
 struct lapse_guard_session_options {
     struct lapse_guard_query query;
     /* The ID of the grant under which the session must start, or NULL for any grant that allows the query. Set it after
-     * lapse_guard_use for a grant with `max_uses`, and for a session that an earlier process started. */
+     * lapse_guard_use for a grant with `max_uses`, and for a session that an earlier process started. Each use allows
+     * one session; set `query.dry_run` for a further session that tracks the same access. */
     const char *grant;
     const char *description; /* For the audit log, for example "sshd pts/3"; one line of at most 256 bytes. */
     void *data;              /* Owned by the application; see lapse_guard_session_data. */

@@ -286,8 +286,23 @@ action = read
             )
             self.assertFalse(client.ended.wait(0.3))
             self.assertEqual(self.client(port).ask(path), 403)
+            self.revoke(grant)
+            self.assertTrue(client.ended.wait(harness.WAIT_TIMEOUT_S))
 
         self.both(check)
+
+    def test_a_grant_is_exhausted_when_the_connection_of_its_last_use_is_closed(self):
+        grant, path = self.grant("chat", max_uses=1)
+        client, g = self.client(self.nginx_port), harness.messages("grant")
+
+        def get_state():
+            return self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.state
+
+        self.assertEqual(client.websocket(path), 101)
+        self.assertTrue(client.echoes())
+        self.assertEqual(get_state(), g.ACTIVE)
+        client.socket.shutdown(socket.SHUT_RDWR)
+        eventually("the grant is exhausted", lambda: get_state() == g.EXHAUSTED)
 
     def test_a_connection_with_the_proxy_protocol_is_closed(self):
         grant, path = self.grant("chat", binding={"networks": ["192.0.2.0/24"]})

@@ -174,7 +174,11 @@ class Guard(WithProbes):
     # --- Uses
 
     def test_uses_are_counted_over_all_guards(self):
-        probes, rounds, permitted = self.one_per_node(), 10, 0
+        probes, rounds, permitted, grants = self.one_per_node(), 10, 0, []
+
+        def get(grant):
+            return self.cluster.grants("dev1", "Get", grant_id=grant.id).grant
+
         for _ in range(rounds):
             self.n_grants += 1
             grant = self.cluster.request_active(resource=f"db/uses/{self.n_grants}", max_uses=3)
@@ -183,15 +187,16 @@ class Guard(WithProbes):
                 self.assertEqual(probe.check(grant)["verdict"], "USE_REQUIRED")
             for probe in probes:
                 probe.ask("spend", 3, grant.subject, grant.resource, "read")
-            eventually(
-                "the grant is exhausted",
-                lambda: self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.state
-                == messages("grant").EXHAUSTED,
-            )
+            eventually("all uses are consumed", lambda: get(grant).uses == 3)
+            grants.append(grant)
             spent = [probe.ask("rest") for probe in probes]
             self.assertEqual(sum(one["unknown"] for one in spent), 0, spent)
             self.assertEqual(sum(one["permits"] for one in spent), 3, spent)
             permitted += 3
+        # The guards first wait for the sessions of the last uses, which never start.
+        eventually(
+            "the grants are exhausted", lambda: all(get(each).state == messages("grant").EXHAUSTED for each in grants)
+        )
         print(f"{rounds} grants of 3 uses, 9 threads at 3 guards: {permitted} permitted", flush=True)
 
     def test_batched_uses_never_exceed_the_limit(self):

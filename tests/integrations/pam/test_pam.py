@@ -640,12 +640,24 @@ Defaults:sys pam_service=lapse-test-account
         )
 
     def test_a_counted_grant_is_spent_once_for_account_and_session(self):
-        self.grant("daemon", "host/counted", "sudo", max_uses=3)
-        self.assertEqual(self.sudo("true", user="daemon")[0], 0)
-        self.assertEqual(self.sudo("true", user="daemon")[0], 0)
-        # The last use ends the grant, which may terminate this session before it finishes.
-        self.sudo("true", user="daemon")
+        grant = self.grant("daemon", "host/counted", "sudo", max_uses=3)
+        for _ in range(3):
+            self.assertEqual(self.sudo("id", "-u", user="daemon"), (0, "0\n"))
         self.assertNotEqual(self.sudo("true", user="daemon")[0], 0)
+        exhausted = harness.messages("grant").EXHAUSTED
+        eventually(
+            "the grant is exhausted",
+            lambda: self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.state == exhausted,
+        )
+
+    def test_G5_the_last_use_allows_one_ssh_session_which_a_revocation_terminates(self):
+        ssh, grant = self.sshd(), self.grant("root", "host/ssh", "ssh", max_uses=1)
+        session = Session(self, "last-use", *ssh)
+        begin = {"op": "session_begin", "subject": "user:root", "resource": "host/ssh", "action": "ssh"}
+        self.assertEqual(self.agent.send(begin | {"grant": grant.id, "end_processes": False})["reason"], "USED_UP")
+        self.assertEqual(session.alive(), session.pids())
+        self.revoke(grant)
+        self.assertEqual(session.alive(), [])
 
     def test_without_the_agent_all_access_is_denied(self):
         self.grant(USER, "host/web1", "sudo")

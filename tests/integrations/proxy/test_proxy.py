@@ -16,7 +16,7 @@ import types
 import pytest
 
 from tests.integrations.proxy.database_proxy import Proxy, ProxyCase
-from tests.support.harness import DOMAIN, LAPSE, assert_conventional, eventually, principal, run
+from tests.support.harness import DOMAIN, LAPSE, assert_conventional, eventually, messages, principal, run
 from tests.integrations.common.postgres import TRUST, Session
 from tests.support.proxies import fetch
 from tests.support.steady import steady_requests
@@ -89,6 +89,19 @@ class ProxyTest(ProxyCase):
             lambda: (n := self.cluster.grants("auditor", "Get", grant_id=grant).grant.times_used) >= 2 and n,
         )
         self.assertEqual(used, 2)
+
+    def test_the_last_use_of_a_grant_allows_one_connection_until_it_is_revoked_or_closed(self):
+        grant, session = self.grant(max_uses=2), self.session()  # session() first makes a test connection.
+        self.assertIn("USED_UP", self.proxy.psql("read", "select 1").stderr)
+        self.assertEqual(session.ask("select count(*) from orders"), "100")
+        self.revoke(grant)
+        self.assertNotIn(session.pid, self.backends())
+        grant = self.grant(max_uses=1)
+        eventually("the only use succeeds", lambda: self.proxy.psql("read", "select 1").returncode == 0)
+        eventually(
+            "the grant is exhausted",
+            lambda: self.cluster.grants("auditor", "Get", grant_id=grant).grant.state == messages("grant").EXHAUSTED,
+        )
 
     def test_every_other_end_of_a_grant_terminates_psql(self):
         ends = {

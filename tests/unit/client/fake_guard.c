@@ -191,6 +191,11 @@ lapse_result guard_session_begin_wide(struct lapse_guard *guard, const struct la
     return lapse_guard_session_begin(guard, options, decision, session, error);
 }
 
+void guard_session_retain_grant(struct lapse_guard_session *session)
+{
+    (void)session;
+}
+
 void guard_session_record(struct lapse_guard_session *session)
 {
     session->delay_ms = 0;

@@ -353,7 +353,7 @@ static void wake_all(struct fake_edge *edge)
         CHECK(uv_async_send(&edge->nodes[i]->wake) == 0);
 }
 
-static enum lapse_code spend_uses(struct fake_edge *edge, const lapse_v1_UseReport *use)
+static enum lapse_code spend_uses(struct fake_edge *edge, const lapse_v1_UseReport *use, bool *is_last_use)
 {
     for (uint32_t i = 0; i < ARRAY_LEN(edge->grants); i++) {
         struct fake_grant grant = edge->grants[i];
@@ -362,14 +362,15 @@ static enum lapse_code spend_uses(struct fake_edge *edge, const lapse_v1_UseRepo
         if (grant.uses + use->count > grant.max_uses)
             return LAPSE_FAILED_PRECONDITION;
         grant.uses += use->count;
-        grant.state = grant.uses == grant.max_uses ? GRANT_EXHAUSTED : GRANT_ACTIVE;
+        *is_last_use = grant.uses == grant.max_uses && use->long_running && use->count > 0;
+        grant.state = grant.uses == grant.max_uses && !*is_last_use ? GRANT_EXHAUSTED : GRANT_ACTIVE;
         append_event(edge, &grant);
         return LAPSE_OK;
     }
     return LAPSE_NOT_FOUND;
 }
 
-static void encode_result(const char *request_id, enum lapse_code code, struct buf *out)
+static void encode_result(const char *request_id, enum lapse_code code, bool is_last_use, struct buf *out)
 {
     buf_init(out, 4096);
     struct wire_writer writer = wire_writer(out);
@@ -377,6 +378,7 @@ static void encode_result(const char *request_id, enum lapse_code code, struct b
     wire_put_bytes(&writer, 1, slice_str(request_id));
     wire_put_uint(&writer, 2, code);
     wire_put_bytes(&writer, 3, slice_str(code == LAPSE_OK ? "" : "no"));
+    wire_put_uint(&writer, 4, is_last_use);
     wire_end(&writer, mark);
 }
 
@@ -385,7 +387,7 @@ static void answer_report(struct fake_edge *edge, struct grpc_call *call, const 
     struct buf bytes;
     if (edge->holds_reports)
         return;
-    encode_result(request_id, edge->refuses_reports, &bytes);
+    encode_result(request_id, edge->refuses_reports, false, &bytes);
     send_buf(call, &bytes);
 }
 
@@ -402,14 +404,17 @@ static void on_use(struct fake_edge_node *node, struct grpc_call *call, const la
     struct fake_edge *edge = node->edge;
     struct buf bytes;
     edge->messages.n_uses++;
+    if (use->count > 0)
+        memcpy(edge->messages.use_id, use->request_id, sizeof edge->messages.use_id);
     if (edge->holds_uses)
         return;
     enum lapse_code code = edge->refuses_uses;
     edge->refuses_uses = LAPSE_OK;
-    if (code == LAPSE_OK && use->count > 0)
-        code = spend_uses(edge, use);
+    bool is_last_use = false;
+    if (code == LAPSE_OK && (use->count > 0 || use->long_running))
+        code = spend_uses(edge, use, &is_last_use);
     push_event(edge, grpc_call_data(call)); /* The event precedes the response. */
-    encode_result(use->request_id, code, &bytes);
+    encode_result(use->request_id, code, is_last_use, &bytes);
     send_buf(call, &bytes);
 }
 
@@ -501,6 +506,7 @@ static void note_unverified(struct fake_report *noted, struct unverified_session
     struct exposed_grant grant;
     if (exposed_grant_next(&session.grants, &grant))
         grant_id_format(grant.grant, noted->grant);
+    noted->login_key = session.login_key.len > 0 ? session.login_key.data[0] : 0;
     CHECK(slice_to_cstr(session.resource, noted->resource, sizeof noted->resource));
     CHECK(slice_to_cstr(session.description, noted->description, sizeof noted->description));
     CHECK(slice_to_cstr(session.reason, noted->reason, sizeof noted->reason));
@@ -1049,10 +1055,10 @@ void fake_edge_raw(struct fake_edge *edge, const void *bytes, size_t len)
     pthread_mutex_unlock(&edge->lock);
 }
 
-void fake_edge_result(struct fake_edge *edge, const char *request_id, enum lapse_code code)
+void fake_edge_result(struct fake_edge *edge, const char *request_id, enum lapse_code code, bool is_last_use)
 {
     struct buf bytes;
-    encode_result(request_id, code, &bytes);
+    encode_result(request_id, code, is_last_use, &bytes);
     fake_edge_raw(edge, bytes.data, bytes.len);
     buf_free(&bytes);
 }

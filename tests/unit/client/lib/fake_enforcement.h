@@ -56,6 +56,7 @@ struct fake_report {
     uint64_t enforced; /* The revision that the guard had confirmed when the report arrived. */
     uint64_t after_revision;
     uint32_t n_sessions, n_open_grants;
+    uint8_t login_key; /* First byte of the last session's login key, or 0. */
     bool truncated;
     char grant[27], resource[257], description[257], reason[257];
 };
@@ -66,6 +67,7 @@ struct fake_messages {
     struct fake_registration registrations[64];
     uint32_t n_registrations;
     uint32_t n_pings, n_acks, n_goodbyes, n_uses;
+    char use_id[LIMIT_REQUEST_ID + 1]; /* The request_id of the last UseReport. */
     uint32_t n_closing_acks;
     bool not_ended;              /* The flag in the last goodbye message: some sessions were not terminated. */
     uint64_t received, enforced; /* The revisions in the last acknowledgement on any stream. */
@@ -172,7 +174,7 @@ void fake_edge_put_silently(struct fake_edge *edge, const struct fake_grant *gra
 void fake_edge_progress(struct fake_edge *edge, uint64_t revision); /* The hash is the revision's low byte, 32 times. */
 void fake_edge_resync(struct fake_edge *edge, uint64_t epoch, uint64_t revision);
 void fake_edge_end(struct fake_edge *edge, int cause, enum lapse_code code); /* Cause 0 sends only the status. */
-void fake_edge_result(struct fake_edge *edge, const char *request_id, enum lapse_code code);
+void fake_edge_result(struct fake_edge *edge, const char *request_id, enum lapse_code code, bool is_last_use);
 /* Sends an event without a grant at the next revision, and returns that revision. */
 uint64_t fake_edge_notify(struct fake_edge *edge, uint32_t type);
 void fake_edge_raw(struct fake_edge *edge, const void *bytes, size_t len);

@@ -163,7 +163,7 @@ Test(guard_exposures, G5_a_revocation_is_not_confirmed_before_the_set_is_committ
     expect_str_eq(messages.report.description, "sshd pts/3");
     expect_str_eq(messages.report.reason, "the session was not terminated in time");
     SET(f.edge, holds_reports, false);
-    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK);
+    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK, false);
     wait_confirmed(&f, revision);
     lapse_guard_session_close(session, NULL);
     WAIT_FOR(f.edge, f.edge->messages.report.n_sessions == 0);
@@ -184,10 +184,10 @@ Test(guard_exposures, G5_the_result_of_an_older_set_confirms_nothing_about_a_new
     WAIT_FOR(f.edge, f.edge->messages.n_reports == 2);
     const uint64_t newer = revoke_grant(&f, 2);
     lapse_guard_session_failed(second, "second");
-    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK);
+    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK, false);
     WAIT_FOR(f.edge, f.edge->messages.report.n_sessions == 2);
     expect_eq(wait_until_synchronized(&f).enforced, older);
-    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK);
+    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK, false);
     wait_confirmed(&f, newer);
     end(&f);
 }
@@ -344,6 +344,43 @@ Test(guard_exposures, G5_many_sessions_of_one_grant_share_an_entry_until_the_las
     end(&f);
 }
 
+/* Starts a session of grant 1 with a login whose key starts with the byte `login`. */
+static struct lapse_guard_session *enter_with_login(struct fixture *f, uint8_t login)
+{
+    const uint8_t key[LOGIN_KEY_BYTES] = {login};
+    struct lapse_guard_decision decision;
+    struct lapse_guard_session *session;
+    const struct lapse_guard_session_options options = {.query = {.subject = "user:dev1@example.com",
+                                                                  .resource = "db/prod/orders",
+                                                                  .action = "read",
+                                                                  .key_sha256 = {key, sizeof key}},
+                                                        .data = &f->seen};
+    expect(lapse_is_ok(lapse_guard_session_begin(f->guard, &options, &decision, &session, NULL)));
+    expect_not_null(session, "%s", decision.verdict);
+    return session;
+}
+
+/* Otherwise a logout of the second login would find no exposure, and would succeed while its session is open. */
+Test(guard_exposures, G5_an_aggregate_contains_only_the_sessions_of_one_login)
+{
+    struct fixture f;
+    struct lapse_guard_session *sessions[MANY];
+    char description[64];
+    begin_point(&f, 60000);
+    for (uint32_t i = 0; i < MANY; i++)
+        sessions[i] = enter_with_login(&f, i < MANY - 1 ? 1 : 2);
+    const struct fake_report both = fail_sessions(&f, sessions, revoke_grant(&f, 1));
+    expect(!both.truncated && both.n_sessions < MANY / 4);
+    expect_eq(both.login_key, 2);
+    lapse_guard_session_close(sessions[MANY - 1], NULL);
+    WAIT_FOR(f.edge, f.edge->messages.report.n_sessions < both.n_sessions);
+    const struct fake_report first = wait_until_synchronized(&f).report;
+    expect_eq(first.login_key, 1);
+    (void)snprintf(description, sizeof description, "up to %u sessions", MANY - first.n_sessions);
+    expect_str_eq(first.description, description);
+    end(&f);
+}
+
 /* An operator may have attested the first aggregate, and the cluster would then ignore its further members. */
 Test(guard_exposures, G5_a_session_that_loses_access_later_does_not_join_an_earlier_aggregate)
 {
@@ -398,7 +435,7 @@ Test(guard_exposures, G8_abandoned_sessions_of_one_grant_do_not_fill_a_report)
     for (uint32_t i = 1; i < MANY; i++)
         lapse_guard_session_close(sessions[i], &failed);
     SET(f.edge, holds_reports, false);
-    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK);
+    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK, false);
     wait_confirmed(&f, revision);
     const struct fake_messages messages = wait_until_synchronized(&f);
     expect(!messages.report.truncated && messages.n_abandoned < MANY / 4);
@@ -659,10 +696,10 @@ Test(guard_exposures, G5_a_report_bounds_the_grants_of_all_sessions_that_no_comm
     expect(bound > 1 && bound < older);
     const uint64_t newer = revoke_grant(&f, 2);
     lapse_guard_session_failed(second, "second");
-    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_UNAVAILABLE);
+    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_UNAVAILABLE, false);
     expect_eq(wait_for_window(&f, 2), bound, "the first report has failed");
     lapse_guard_session_failed(third, "third");
-    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK);
+    fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK, false);
     const uint64_t later = wait_for_window(&f, 3);
     expect(later >= older && later < newer);
     end(&f);
@@ -748,7 +785,7 @@ Test(guard_exposures, a_session_report_is_kept_until_its_result_and_the_end_foll
     SET(f.edge, holds_reports, true);
     lapse_guard_session_close(start_session(&f), NULL);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 1);
-    fake_edge_result(f.edge, SESSION_REPORT_ID "1", LAPSE_UNAVAILABLE);
+    fake_edge_result(f.edge, SESSION_REPORT_ID "1", LAPSE_UNAVAILABLE, false);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 2);
     fake_edge_disconnect(f.node);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 3);
@@ -756,7 +793,7 @@ Test(guard_exposures, a_session_report_is_kept_until_its_result_and_the_end_foll
     WAIT_FOR(f.edge, f.edge->messages.n_began == 4);
     const struct fake_messages messages = wait_until_synchronized(&f);
     expect(messages.n_ended == 0 && messages.sequence == 1);
-    fake_edge_result(f.edge, SESSION_REPORT_ID "1", LAPSE_OK);
+    fake_edge_result(f.edge, SESSION_REPORT_ID "1", LAPSE_OK, false);
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
     SET(f.edge, holds_reports, false);
     fake_edge_disconnect(f.node);

@@ -124,6 +124,76 @@ Test(guard_second_stream, a_first_stream_that_it_has_passed_resumes_instead_of_l
     end(&f);
 }
 
+/* --- A last use whose result is late --- */
+
+struct pending_use {
+    struct lapse_guard *guard;
+    pthread_t thread;
+    struct lapse_guard_decision decision;
+};
+
+static void *run_use(void *arg)
+{
+    struct pending_use *use = arg;
+    const struct lapse_guard_query query = {
+        .subject = "user:dev1@example.com", .resource = "db/prod/orders", .action = "write"};
+    CHECK(lapse_is_ok(lapse_guard_use(use->guard, &query, 600000, &use->decision, NULL)));
+    return NULL;
+}
+
+/* Starts a use that gets no result, and delivers the exhaustion of its grant on both streams, as revision START + 2. */
+static void overtake_use(struct fixture *f, struct pending_use *use)
+{
+    struct fake_grant once = {.number = 2, .state = GRANT_ACTIVE, .action = "write", .max_uses = 1};
+    begin_with_second_stream(f);
+    fake_edge_event(f->edge, 1, fake_edge_put(f->edge, &once), &once);
+    WAIT_FOR(f->edge, f->edge->messages.second.enforced == START + 1);
+    SET(f->edge, holds_uses, true);
+    use->guard = f->guard;
+    CHECK(pthread_create(&use->thread, NULL, run_use, use) == 0);
+    WAIT_FOR(f->edge, f->edge->messages.use_id[0] != '\0');
+    once.state = GRANT_EXHAUSTED;
+    fake_edge_event(f->edge, 1, START + 2, &once);
+    wait_revision(f, START + 2);
+    (void)fake_edge_put(f->edge, &once);
+    WAIT_FOR(f->edge, f->edge->messages.received == START + 2);
+    expect_eq(f->edge->messages.enforced, START + 1);
+    expect_eq(f->edge->messages.second.enforced, START + 1);
+    SET(f->edge, uses_second_stream, false);
+}
+
+static const char *finish_use(struct fixture *f, struct pending_use *use)
+{
+    fake_edge_result(f->edge, f->edge->messages.use_id, LAPSE_OK, false);
+    CHECK(pthread_join(use->thread, NULL) == 0);
+    return use->decision.verdict;
+}
+
+Test(guard_second_stream, G5_a_confirmation_waits_for_a_pending_last_use)
+{
+    struct fixture f;
+    struct pending_use use;
+    overtake_use(&f, &use);
+    expect_str_eq(finish_use(&f, &use), "ALLOWS");
+    WAIT_FOR(f.edge, f.edge->messages.second.enforced == START + 2);
+    SET(f.edge, holds_uses, false);
+    end(&f);
+}
+
+Test(guard_second_stream, G5_a_last_use_is_denied_if_the_confirmation_cannot_wait_any_longer)
+{
+    struct fixture f;
+    struct pending_use use;
+    overtake_use(&f, &use);
+    atomic_store(&f.guard->clock_shift_us, f.options.lease_ms * 1000ll / 2);
+    guard_wake(f.guard);
+    WAIT_FOR(f.edge, f.edge->messages.enforced == START + 2);
+    SET(f.edge, holds_uses, false);
+    expect_str_eq(finish_use(&f, &use), "NO_GRANT");
+    expect(permits(&f));
+    end(&f);
+}
+
 /* --- Errors --- */
 
 /* Checks that the guard has closed only its second stream, and will not reopen it at once. */

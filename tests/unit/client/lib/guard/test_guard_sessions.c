@@ -525,6 +525,71 @@ Test(guard_sessions, a_share_of_uses_costs_one_round_trip)
     end(&f);
 }
 
+Test(guard_sessions, a_share_does_not_include_the_last_use)
+{
+    struct fixture f;
+    struct lapse_guard_decision decision;
+    prepare(&f);
+    f.options.use_share = 4;
+    open_guard(&f);
+    ready(&f);
+    grant_uses(&f, 4);
+    for (int i = 0; i < 5; i++)
+        expect(lapse_is_ok(use_grant(&f, 0, &decision)) && decision.permit == (i < 4), "%s", decision.verdict);
+    end(&f);
+}
+
+/* Opens a guard that tracks sessions, and activates a grant with one use. */
+static void begin_with_one_use(struct fixture *f)
+{
+    prepare(f);
+    f->options.termination = LAPSE_TERMINATION_WHILE_RUNNING;
+    f->options.lease_ms = f->edge->ttl_ms = 60000;
+    open_guard(f);
+    ready(f);
+    grant_uses(f, 1);
+}
+
+Test(guard_sessions, the_last_use_allows_one_session_whose_end_exhausts_the_grant)
+{
+    struct fixture f;
+    struct lapse_guard_decision used, decision;
+    struct lapse_guard_session *session, *other;
+    begin_with_one_use(&f);
+    expect(lapse_is_ok(use_grant(&f, 0, &used)) && used.permit);
+    struct lapse_guard_session_options options = {
+        .query = {.subject = "user:dev1@example.com", .resource = "db/prod/once", .action = "read"},
+        .grant = used.grant,
+        .data = &f.seen};
+    expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &session, NULL)) && session != NULL);
+    expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &other, NULL)) && other == NULL);
+    expect_str_eq(decision.verdict, "USED_UP");
+    options.query.dry_run = options.unrecorded = true;
+    expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &other, NULL)) && other != NULL);
+    lapse_guard_session_close(session, NULL);
+    WAIT_FOR(&f.seen, f.seen.n_ends == 1);
+    expect_str_eq(f.seen.reason, "EXHAUSTED");
+    lapse_guard_session_close(other, NULL);
+    end(&f);
+}
+
+Test(guard_sessions, a_last_use_whose_result_arrives_after_the_timeout_exhausts_the_grant)
+{
+    struct fixture f;
+    struct lapse_guard_decision decision;
+    const struct fake_grant used = {
+        .number = 7, .state = GRANT_ACTIVE, .resource = "db/prod/once", .max_uses = 1, .uses = 1};
+    begin_with_one_use(&f);
+    SET(f.edge, holds_uses, true);
+    WAIT_UNTIL(use_grant(&f, 50, &decision).code == LAPSE_DEADLINE_EXCEEDED);
+    WAIT_FOR(f.edge, f.edge->messages.use_id[0] != '\0');
+    SET(f.edge, holds_uses, false);
+    wait_revision(&f, fake_edge_put(f.edge, &used));
+    fake_edge_result(f.edge, f.edge->messages.use_id, LAPSE_OK, true);
+    WAIT_FOR(f.edge, f.edge->grants[7].state == GRANT_EXHAUSTED);
+    end(&f);
+}
+
 Test(guard_sessions, a_use_is_retried_until_its_outcome_is_known)
 {
     struct fixture f;
