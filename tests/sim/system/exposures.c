@@ -363,7 +363,7 @@ static bool needs_attestation(const struct lapse_exposure *exposure)
     const struct instance *instance = known->point->instance;
     if (memcmp(known->opened.process.bytes, instance->process_id, sizeof instance->process_id) == 0)
         return false;
-    if (known->point->kind == POINT_GATEWAY || strncmp(exposure->scope, instance->area, strlen(instance->area)) != 0)
+    if (known->point->kind == POINT_GATEWAY || strstr(exposure->scope, instance->area) == NULL)
         return true;
     for (uint32_t i = 0; i < LOCATIONS; i++)
         if (instance_get_location(instance, i, location) && strstr(exposure->locations, location) != NULL)

@@ -119,6 +119,7 @@ system_breaks = {
   'snapshot-events': ['--with', 'large-batch,sustained-load,distant-points'],
   'pacing': ['--with', 'large-batch,distant-points'],
   'second-gap': second_stream_runs,
+  'second-scope': second_stream_runs,
   'second-confirm': [stuck_runs, '--without', 'level-changes'],
   'second-bound': second_stream_runs,
   'second-bandwidth': ['--with', 'large-batch,sustained-load,distant-points', '--without', 'many-derived-grants,bursts'],

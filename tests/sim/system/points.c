@@ -23,6 +23,7 @@
 
 /* Number of accesses in a burst, which is more than one exposure report can list. */
 #define BURST_ACCESSES 160
+#define SCOPE_PATTERNS 3u
 #define TRANSIENT_POINTS 300
 #define TRANSIENT_MAX_WORK_MS 5000
 
@@ -270,9 +271,12 @@ static void admit_user(struct instance *instance, struct known_grant *grant, boo
     if (grant->max_uses > 0 || point->kind == POINT_CHECKER) {
         const struct lapse_guard_query query = build_query(grant, login);
         struct lapse_guard_decision decision;
-        if (lapse_is_ok(lapse_guard_use(instance->guard, &query, 1000, &decision, NULL)) && decision.permit)
-            oracle_count_use(point, history_find_grant(decision.grant));
-        return;
+        if (!lapse_is_ok(lapse_guard_use(instance->guard, &query, 1000, &decision, NULL)) || !decision.permit)
+            return;
+        grant = history_find_grant(decision.grant);
+        oracle_count_use(point, grant);
+        if (point->kind == POINT_CHECKER || is_role || grant->max_uses == 0)
+            return;
     }
     CHECK(world.n_accesses < ACCESSES_MAX);
     struct access *access = mem_alloc(sizeof *access);
@@ -285,7 +289,7 @@ static void admit_user(struct instance *instance, struct known_grant *grant, boo
     while (!has_location(instance, access->location))
         access->location = sim_below(LOCATIONS);
     world.accesses[access->number] = access;
-    if (!begin_session(instance, access, is_role))
+    if (!begin_session(instance, access, is_role || grant->max_uses > 0))
         return; /* The denied access stays in the list, but was never open. */
     access->opened_us = sim_now_us();
     /* A connection without a statement stops with its proxy, so the maximum duration of work does not limit it. */
@@ -416,21 +420,35 @@ static void on_history(void *arg, const struct lapse_guard_history *history)
 
 /* --- An instance --- */
 
+/* Writes one pattern of the instance's scope. Only the pattern for its area has grants, and the position of that
+ * pattern differs between points. */
+static const char *format_pattern(const struct instance *instance, uint32_t index, char pattern[NAME_SIZE])
+{
+    if (index == (uint32_t)(instance->point - world.points + 1) % SCOPE_PATTERNS)
+        (void)snprintf(pattern, NAME_SIZE, "%s*", instance->area);
+    else
+        (void)snprintf(pattern, NAME_SIZE, "%.*s-%u/*", (int)strlen(instance->area) - 1, instance->area, index);
+    return pattern;
+}
+
 static void open_guard(struct instance *instance)
 {
     const struct enforcement_point *point = instance->point;
     const bool keeps_history = point->history.epoch != 0 && !is_broken(BREAK_PUT_BACK);
-    char scope[NAME_SIZE], names[LOCATIONS][NAME_SIZE];
-    struct lapse_guard_location locations[LOCATIONS];
+    char patterns[SCOPE_PATTERNS][NAME_SIZE], names[LOCATIONS][NAME_SIZE];
+    const char *scope[SCOPE_PATTERNS];
+    struct lapse_guard_location locations[SCOPE_PATTERNS * LOCATIONS];
     size_t n_locations = 0;
-    (void)snprintf(scope, sizeof scope, "%s*", instance->area);
-    for (uint32_t i = 0; i < LOCATIONS; i++)
-        if (instance_get_location(instance, i, names[i]))
-            locations[n_locations++] = (struct lapse_guard_location){scope, names[i]};
+    for (uint32_t k = 0; k < SCOPE_PATTERNS; k++) {
+        scope[k] = format_pattern(instance, k, patterns[k]);
+        for (uint32_t i = 0; i < LOCATIONS; i++)
+            if (instance_get_location(instance, i, names[i]))
+                locations[n_locations++] = (struct lapse_guard_location){scope[k], names[i]};
+    }
     struct lapse_guard_options options = {.client = cluster_client_options(ENFORCER),
                                           .id = instance->process->name,
-                                          .scope = (const char *const[]){scope},
-                                          .n_scope = 1,
+                                          .scope = scope,
+                                          .n_scope = SCOPE_PATTERNS,
                                           .lease_ms = point->lease_ms,
                                           .use_share = 1 + sim_below(2),
                                           .termination = kinds[point->kind].ends,

@@ -2,6 +2,7 @@
 #include "client/lib/guard/guard_internal.h"
 #include "net/http2/h2_budget.h"
 #include "node/api/limits.h"
+#include "node/edge/event_filter.h"
 #include "node/leases/lease_leader_internal.h"
 #include "tests/sim/system/breaks.h"
 #include "tests/sim/system/oracle.h"
@@ -12,6 +13,15 @@ WRAP(void, guard_advance, (struct lapse_guard * guard, const struct guard_messag
 {
     oracle_count(COUNT_SECOND_DELIVERIES);
     __real_guard_advance(guard, message, revision);
+}
+
+WRAP(struct point_filter, point_filter_build, (const struct core_call *call))
+{
+    struct point_filter filter = __real_point_filter_build(call);
+    struct slice patterns = filter.scope;
+    if (is_broken(BREAK_SECOND_SCOPE) && call->op == CORE_SECOND_STREAM_OPEN)
+        CHECK(scope_next(&patterns, &filter.scope));
+    return filter;
 }
 
 WRAP(void, guard_second_stream_update, (struct lapse_guard * guard, int64_t now_us))

@@ -114,7 +114,7 @@ struct instance {
     struct enforcement_point *point;
     struct process *process;
     struct lapse_guard *guard; /* NULL before it is open, and from the start of lapse_guard_close. */
-    const char *area;          /* Its scope is all resources below this path. */
+    const char *area;          /* Its scope includes all resources below this path. */
     /* Bit set of the locations (servers) at which this instance opens accesses and scans for them. */
     uint32_t locations;
     uint8_t process_id[16]; /* The ID by which the cluster recognizes the process. */
