@@ -1,17 +1,17 @@
 #include "net/http1/http1_server.h"
 
+#include <limits.h>
 #include <netinet/in.h>
+#include <poll.h>
+#include <sys/eventfd.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/thread.h"
 #include "net/http1/proxy_acceptor.h"
 #include "net/listen.h"
-
-/* Longest wait of the epoll thread. libmicrohttpd 0.9.75 reads 128 events at a time, and after a full batch it waits
- * for more before it handles them. In its own thread, that wait lasts until a connection's idle timeout. */
-#define EPOLL_WAIT_MS 50
 
 static _Thread_local struct http1_server *current_server;
 
@@ -22,6 +22,7 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **l
     struct http1_server *server = arg;
     if (code == MHD_CONNECTION_NOTIFY_CLOSED) {
         connection_limiter_remove(&server->limiter, *limited);
+        server->has_closed_connection = true;
         return;
     }
     static const struct sockaddr unnamed = {.sa_family = AF_UNSPEC};
@@ -50,12 +51,36 @@ static void adopt_connection(void *arg, int socket, const struct sockaddr_storag
     (void)sem_clockwait(&server->adopted, CLOCK_MONOTONIC, &deadline);
 }
 
+static void wake_epoll_thread(const struct http1_server *server)
+{
+    CHECK(eventfd_write(server->wake_fd, 1) == 0);
+}
+
+/* Waits for a socket, a connection's timeout or wake_epoll_thread. libmicrohttpd 0.9.75 must not do the waiting. It
+ * reads 128 events at a time, and after a full batch it waits for more before it handles them. Without a thread of its
+ * own, it also keeps waiting after MHD_resume_connection. */
+static void wait_for_work(const struct http1_server *server, int epoll_fd)
+{
+    struct pollfd files[] = {{.fd = epoll_fd, .events = POLLIN}, {.fd = server->wake_fd, .events = POLLIN}};
+    MHD_UNSIGNED_LONG_LONG due_ms;
+    eventfd_t count;
+    const int timeout_ms = MHD_get_timeout(server->daemon, &due_ms) == MHD_YES ? (int)min_u64(due_ms, INT_MAX) : -1;
+    if (timeout_ms != 0 && poll(files, ARRAY_LEN(files), timeout_ms) > 0 && files[1].revents != 0)
+        CHECK(eventfd_read(server->wake_fd, &count) == 0);
+}
+
 static void *run_epoll_thread(void *arg)
 {
     struct http1_server *server = arg;
+    const int epoll_fd = MHD_get_daemon_info(server->daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
     thread_set_name(server->thread);
-    while (!atomic_load(&server->is_stopping))
-        (void)MHD_run_wait(server->daemon, EPOLL_WAIT_MS);
+    while (!atomic_load(&server->is_stopping)) {
+        /* A daemon that was out of connections or descriptors polls its listener again only in the run after a close. */
+        if (!server->has_closed_connection)
+            wait_for_work(server, epoll_fd);
+        server->has_closed_connection = false;
+        (void)MHD_run(server->daemon);
+    }
     return NULL;
 }
 
@@ -68,6 +93,10 @@ lapse_result http1_start(struct http1_server *server, int fd, const struct http1
     CHECK(!options->uses_epoll || (!options->uses_tls && options->proxy_protocol == NULL));
     flags |= options->uses_tls ? MHD_USE_TLS : 0;
     server->uses_epoll = options->uses_epoll;
+    server->wake_fd = server->uses_epoll ? eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK) : -1;
+    if (server->uses_epoll && server->wake_fd < 0)
+        goto failed;
+    server->has_closed_connection = false;
     atomic_init(&server->is_stopping, false);
     server->thread = options->thread;
     server->acceptor = NULL;
@@ -91,6 +120,9 @@ lapse_result http1_start(struct http1_server *server, int fd, const struct http1
         CHECK(thread_start(&server->epoll_thread, run_epoll_thread, server) == 0);
     if (server->daemon != NULL)
         return lapse_ok();
+    if (server->uses_epoll)
+        (void)close(server->wake_fd);
+failed:
     (void)close(fd);
     return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot start the HTTP server on port %u", port);
 }
@@ -99,11 +131,22 @@ void http1_stop(struct http1_server *server)
 {
     proxy_acceptor_stop(server->acceptor);
     atomic_store(&server->is_stopping, true);
-    if (server->uses_epoll)
+    if (server->uses_epoll) {
+        wake_epoll_thread(server);
         CHECK(pthread_join(server->epoll_thread, NULL) == 0);
+    }
     MHD_stop_daemon(server->daemon);
+    if (server->uses_epoll)
+        (void)close(server->wake_fd);
     if (server->has_acceptor)
         CHECK(sem_destroy(&server->adopted) == 0);
+}
+
+void http1_resume(struct http1_server *server, struct MHD_Connection *connection)
+{
+    MHD_resume_connection(connection);
+    if (server->uses_epoll)
+        wake_epoll_thread(server);
 }
 
 struct http1_server *http1_current(void)

@@ -41,6 +41,8 @@ struct http1_server {
     sem_t adopted;                   /* Posted when the server's thread has taken a connection from the acceptor. */
     bool uses_epoll; /* If true, `epoll_thread` runs the daemon instead of libmicrohttpd's own thread. */
     pthread_t epoll_thread;
+    int wake_fd;                /* The eventfd that wakes `epoll_thread`. */
+    bool has_closed_connection; /* The daemon's last run has closed a connection. */
     atomic_bool is_stopping;
 };
 
@@ -50,6 +52,9 @@ lapse_result http1_start(struct http1_server *server, int fd, const struct http1
                          struct lapse_error *error) LAPSE_MUST_USE;
 /* Stops the server's threads and closes its connections. */
 void http1_stop(struct http1_server *server);
+/* Resumes a suspended connection and wakes the server's thread. A server with `uses_epoll` must use it instead of
+ * MHD_resume_connection. Any thread may call it, but the call must return before http1_stop begins. */
+void http1_resume(struct http1_server *server, struct MHD_Connection *connection);
 /* Returns the server whose thread is calling, once that server has had a connection. */
 struct http1_server *http1_current(void);
 

@@ -107,7 +107,7 @@ static void run_waiting(struct worker_job *job)
     struct exchange *exchange = CONTAINER_OF(job, struct exchange, job);
     agent_decide_waiting(exchange->http->options.decider, &exchange->check, &exchange->response);
     exchange->waited = true;
-    MHD_resume_connection(exchange->connection);
+    http1_resume(&exchange->http->http, exchange->connection);
 }
 
 static enum MHD_Result wait_or_respond(struct exchange *exchange)
@@ -120,7 +120,7 @@ static enum MHD_Result wait_or_respond(struct exchange *exchange)
         return MHD_YES;
     agent_decide_busy(exchange->http->options.decider, &exchange->check, &exchange->response);
     exchange->waited = true;
-    MHD_resume_connection(exchange->connection);
+    http1_resume(&exchange->http->http, exchange->connection);
     return MHD_YES;
 }
 
@@ -204,8 +204,7 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
             return http_respond_wrong_method(connection, "GET, POST");
         if (!is_caller_allowed(http, connection, ROUTE_JSON, &refused))
             return refused;
-        return program_events_serve(connection, agent_decider_programs(http->options.decider), &http->http.limiter,
-                                    http1_limited_connection(connection));
+        return program_events_serve(connection, agent_decider_programs(http->options.decider), &http->http);
     }
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
         return http_respond_wrong_method(connection, "GET, HEAD");

@@ -12,7 +12,7 @@ struct events {
     struct program_stream stream;
     struct programs *programs;
     struct MHD_Connection *connection;
-    struct connection_limiter *limiter;
+    struct http1_server *server;
     struct limited_connection *limited;
     char *event; /* The event being sent, or NULL. */
     size_t sent;
@@ -30,7 +30,7 @@ static void suspend_stream(void *arg)
 static void resume_stream(void *arg)
 {
     const struct events *events = arg;
-    MHD_resume_connection(events->connection);
+    http1_resume(events->server, events->connection);
 }
 
 /* Called on the HTTP thread whenever the connection can take more data. */
@@ -38,7 +38,7 @@ static ssize_t read_events(void *arg, uint64_t at, char *out, size_t size)
 {
     struct events *events = arg;
     (void)at;
-    connection_limiter_record_activity(events->limiter, events->limited);
+    connection_limiter_record_activity(&events->server->limiter, events->limited);
     if (events->event == NULL && !programs_next(events->programs, &events->stream, &events->event))
         return MHD_CONTENT_READER_END_OF_STREAM;
     if (events->event == NULL)
@@ -77,7 +77,7 @@ static unsigned status_of(lapse_result result)
 }
 
 enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct programs *programs,
-                                     struct connection_limiter *limiter, struct limited_connection *limited)
+                                     struct http1_server *server)
 {
     struct lapse_error error;
     /* This parameter replaces "program", so that an agent of release 0.5.0 rejects it instead of ignoring it. */
@@ -99,8 +99,8 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
                                          .is_draining = draining != NULL},
                               .programs = programs,
                               .connection = connection,
-                              .limiter = limiter,
-                              .limited = limited};
+                              .server = server,
+                              .limited = http1_limited_connection(connection)};
     lapse_result result = programs_attach(programs, name, id, &events->stream, &error);
     if (lapse_is_ok(result))
         return http_respond_events(connection, read_events, events, release_stream);

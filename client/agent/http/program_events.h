@@ -6,14 +6,14 @@
 #include <microhttpd.h>
 
 #include "client/agent/programs/programs.h"
-#include "net/connection_limiter.h"
+#include "net/http1/http1_server.h"
 
 #define PROGRAM_EVENTS_PATH "/v1/connections"
 
 /* Serves the event stream. If `programs` is NULL, responds that this agent does not track programs' connections. Each
- * write to the stream counts as activity of the client `limited`. */
+ * write to the stream counts as activity of the connection at `server`. */
 enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct programs *programs,
-                                     struct connection_limiter *limiter, struct limited_connection *limited);
+                                     struct http1_server *server);
 /* Serves a POST request, whose JSON is in `body`. */
 enum MHD_Result program_events_update(struct MHD_Connection *connection, struct programs *programs, struct slice body);
 

@@ -7,6 +7,7 @@ unit_programs += {
   'tls': [files(
     'tls/test_revocations.c', 'tls/test_tls.c', 'tls/test_tls_anchors.c', 'tls/test_tls_renew.c', 'tls/test_tls_stream.c', 'tls_harness.c'),
     proto_dep],
+  'http1': [files('test_http1_server.c'), http1_dep],
   'resolver': [files('test_resolver.c', 'tls_harness.c'), proto_dep],
   'login-certificate': [files('pki/test_login_certificate.c', 'tls_harness.c'), proto_dep],
 }
