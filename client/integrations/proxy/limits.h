@@ -14,6 +14,18 @@
 #define LIMIT_PROXY_PERSON_CONNECTIONS_DEFAULT 20u
 /* Maximum number of concurrent logins of the proxy at one server. */
 #define LIMIT_PROXY_LOGINS 8u
+/* Time after which a session yields the loop to other users, at the end of its current message or line. */
+#define LIMIT_PROXY_SLICE_US 500
+/* Time that all sessions together get in one iteration of the loop for new input, and again for deferred work. */
+#define LIMIT_PROXY_ITERATION_US 4000
+/* Rate at which one user may add to the statement logs of a file system. */
+#define LIMIT_STATEMENTS_BYTES_PER_S (2 * 1024 * 1024)
+/* Amount by which a user may exceed that rate. */
+#define LIMIT_STATEMENTS_BURST_BYTES (8 * 1024 * 1024)
+/* Length of the first part of each line, which counts less against that rate. */
+#define LIMIT_STATEMENTS_SHORT_BYTES 512
+/* Divisor for that part. It lets one user run about as many short statements as the loop can relay. */
+#define LIMIT_STATEMENTS_SHORT_DIVISOR 16
 /* Highest default for the free space below which the proxy refuses statements. It leaves PostgreSQL four times its
  * default `max_wal_size`. The default is a tenth of a smaller file system. */
 #define LIMIT_STATEMENTS_FLOOR_BYTES (4ull * 1024 * 1024 * 1024)

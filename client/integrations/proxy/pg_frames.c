@@ -50,7 +50,7 @@ static size_t consume_body(struct pg_frames *frames, struct slice bytes, struct 
 size_t pg_frames_feed(struct pg_frames *frames, struct slice bytes, pg_frame_cb each, void *arg)
 {
     size_t at = 0, complete = 0;
-    while (at < bytes.len && !frames->broken) {
+    while (at < bytes.len && !frames->broken && !frames->is_stopped) {
         struct slice front;
         if (frames->have < PG_HEADER_BYTES)
             at += consume_head(frames, slice_of(bytes.data + at, bytes.len - at));

@@ -179,14 +179,14 @@ static bool redact_passwords(struct slice text, bool in_body, struct buf *out)
 {
     static const char *const password[] = {"password", NULL};
     size_t copied = 0;
-    bool after_password = false, certain = true;
+    bool after_password = false, has_redacted = false, certain = true;
     enum position position = AT_START;
     for (struct token token = next_token(text, 0); token.kind != TOKEN_END; token = next_token(text, token.end)) {
         bool quoted = token.kind == TOKEN_STRING || token.kind == TOKEN_BODY;
         if (quoted && after_password && position == IN_ROLE) {
             append_range(out, text, copied, token.begin);
             CHECK(lapse_is_ok(buf_append(out, "'...'", 5)));
-            certain = certain && !in_body && is_plain(text);
+            has_redacted = true;
             copied = token.end;
         } else if (token.kind == TOKEN_BODY && !in_body) {
             append_range(out, text, copied, token.inner_begin);
@@ -200,7 +200,7 @@ static bool redact_passwords(struct slice text, bool in_body, struct buf *out)
     }
     if (text.len > 0)
         append_range(out, text, copied, text.len);
-    return certain;
+    return certain && (!has_redacted || (!in_body && is_plain(text)));
 }
 
 bool pg_hide_passwords(struct slice text, struct buf *out)

@@ -16,6 +16,7 @@ struct text {
     uint32_t refs;
     uint32_t len; /* Length before truncation. */
     uint32_t stored;
+    uint64_t line; /* See pg_statement.text_line. */
     bool is_reported;
     char bytes[];
 };
@@ -76,7 +77,9 @@ struct pg_trace {
     uint64_t copied; /* Bytes of COPY data for the current statement. */
     struct buf copy; /* The first bytes of the COPY data. */
     bool keeps_values;
-    char idle_status; /* See pg_trace_idle_status. */
+    bool has_ended;        /* The pending steps belong to the backlog. */
+    bool drops_statements; /* The prepared statements belong to the backlog. */
+    char idle_status;      /* See pg_trace_idle_status. */
     uint64_t unseen;
     struct {
         char text[64];
@@ -104,7 +107,9 @@ static void report_statement(struct pg_trace *trace, struct text *text, const st
         .values = values == NULL || values->text == NULL ? slice_of(NULL, 0)
                                                          : slice_of(values->text->bytes, values->text->stored),
         .copied = trace->copied,
-        .data = buf_slice(&trace->copy)};
+        .data = buf_slice(&trace->copy),
+        .text_line = text == NULL ? NULL : &text->line,
+        .values_line = values == NULL || values->text == NULL ? NULL : &values->text->line};
     trace->each(trace->arg, &statement);
     if (text != NULL)
         text->is_reported = true;
@@ -416,7 +421,7 @@ static void keep_result(struct pg_trace *trace, struct slice result, bool failed
 static void forget_replaced(struct pg_trace *trace, struct slice result)
 {
     if (slice_equal(result, slice_str("PREPARE")))
-        free_names(trace, &trace->statements);
+        trace->drops_statements = trace->statements.n > 0;
     else if (slice_equal(result, slice_str("DECLARE CURSOR")))
         free_names(trace, &trace->portals);
 }
@@ -549,6 +554,8 @@ static void on_ready(struct pg_trace *trace, struct slice status)
 
 void pg_trace_server(struct pg_trace *trace, char type, struct slice front, int64_t now_us)
 {
+    while (pg_trace_has_backlog(trace))
+        pg_trace_step_backlog(trace);
     trace->now_us = now_us;
     if (trace->broken)
         return; /* pg_trace_free reports the pending steps. */
@@ -589,6 +596,40 @@ void pg_trace_server(struct pg_trace *trace, char type, struct slice front, int6
     }
 }
 
+/* --- The backlog -------------------------------------------------------------------------------------------------- */
+
+void pg_trace_end(struct pg_trace *trace, int64_t now_us)
+{
+    trace->now_us = now_us;
+    trace->has_ended = true;
+}
+
+bool pg_trace_has_backlog(const struct pg_trace *trace)
+{
+    return trace->has_ended ? trace->n > 0 || trace->statements.n > 0 : trace->drops_statements;
+}
+
+void pg_trace_step_backlog(struct pg_trace *trace)
+{
+    CHECK(pg_trace_has_backlog(trace));
+    if (trace->drops_statements || trace->n == 0) {
+        remove_named(trace, &trace->statements, &trace->statements.items[0]);
+        trace->drops_statements = trace->statements.n > 0;
+        return;
+    }
+    /* The server may have executed this step. Assume that the preceding steps succeeded. */
+    const struct step *step = &trace->steps[trace->first];
+    if (step->kind == STEP_PARSE) {
+        on_parsed(trace);
+    } else if (step->kind == STEP_BIND) {
+        on_bound(trace);
+    } else {
+        if (step->kind == STEP_QUERY || step->kind == STEP_EXECUTE)
+            report_step(trace, step, slice_of(NULL, 0));
+        drop_oldest(trace);
+    }
+}
+
 /* --- Creation and destruction ------------------------------------------------------------------------------------- */
 
 struct pg_trace *pg_trace_new(pg_statement_cb each, void *arg)
@@ -610,20 +651,9 @@ void pg_trace_free(struct pg_trace *trace, int64_t now_us)
 {
     if (trace == NULL)
         return;
-    trace->now_us = now_us;
-    while (oldest_step(trace) != NULL) {
-        /* The server may be executing this step. Assume that the preceding steps succeeded. */
-        const struct step *step = oldest_step(trace);
-        if (step->kind == STEP_PARSE) {
-            on_parsed(trace);
-        } else if (step->kind == STEP_BIND) {
-            on_bound(trace);
-        } else {
-            if (step->kind == STEP_QUERY || step->kind == STEP_EXECUTE)
-                report_step(trace, step, slice_of(NULL, 0));
-            drop_oldest(trace);
-        }
-    }
+    pg_trace_end(trace, now_us);
+    while (pg_trace_has_backlog(trace))
+        pg_trace_step_backlog(trace);
     free_names(trace, &trace->statements);
     free_names(trace, &trace->portals);
     CHECK(trace->stored == 0);

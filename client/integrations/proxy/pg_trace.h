@@ -43,6 +43,9 @@ struct pg_statement {
     struct slice values;
     uint64_t copied;   /* bytes of COPY ... FROM STDIN */
     struct slice data; /* The start of the COPY data, or empty if not stored. */
+    /* Storage in which the callback can record where it has written `text` and `values`. Each number starts as 0, and
+     * is shared by all reports of the same prepared statement or portal. Both pointers may be NULL. */
+    uint64_t *text_line, *values_line;
 };
 typedef void (*pg_statement_cb)(void *arg, const struct pg_statement *statement);
 
@@ -53,6 +56,13 @@ struct pg_trace *pg_trace_new(pg_statement_cb each, void *arg);
 void pg_trace_keep_values(struct pg_trace *trace);
 /* Reports pending statements as failed with the result "", and frees the trace. Accepts NULL. */
 void pg_trace_free(struct pg_trace *trace, int64_t now_us);
+/* Adds all pending statements to the backlog, as failed with the result "". No message may follow. */
+void pg_trace_end(struct pg_trace *trace, int64_t now_us);
+/* The end of the connection, or a response that drops all names, can cause thousands of reports. They form a backlog,
+ * which the caller can process in steps of at most one report. pg_trace_server and pg_trace_free process all that
+ * remains. A step requires a backlog. */
+bool pg_trace_has_backlog(const struct pg_trace *trace);
+void pg_trace_step_backlog(struct pg_trace *trace);
 /* Pass the messages of both sides in order, as pg_frames_feed delivers them. Keep at least PG_TRACE_FRONT_MAX bytes of
  * each client message. `now_us` may come from any monotonic clock. */
 void pg_trace_client(struct pg_trace *trace, char type, struct slice front, uint32_t len, int64_t now_us);

@@ -148,6 +148,7 @@ static void on_watchdog(uv_poll_t *poll, int status, int events)
 static void before_poll(uv_prepare_t *prepare)
 {
     struct proxy *proxy = prepare->data;
+    session_scheduler_begin_iteration(&proxy->host.scheduler);
     for (uint32_t i = 0; i < proxy->n_watchdogs; i++)
         watchdog_flush(proxy->host.upstreams[i].watchdog);
     if (!proxy->host.draining)

@@ -40,9 +40,12 @@ void session_free_if_unused(struct proxy_session *session)
     CHECK(pthread_mutex_unlock(&host->lock) == 0);
     TAILQ_REMOVE(&host->sessions, session, entry);
     host->n_sessions--;
+    fair_queue_remove(&host->scheduler.runnable, &session->runnable);
     OPENSSL_cleanse(session->token_sha256, sizeof session->token_sha256);
     buf_free(&session->input);
     buf_free(&session->held);
+    buf_free(&session->requests.unprocessed);
+    buf_free(&session->responses.unprocessed);
     pg_frames_free(&session->from_client);
     pg_frames_free(&session->from_server);
     proxy_settings_unref(session->settings);
@@ -100,7 +103,7 @@ static void on_client_data(struct stream *client, struct slice bytes)
 {
     struct proxy_session *session = client->owner;
     if (session->state == SESSION_OPEN)
-        session_receive(session, bytes);
+        session_receive(session, &session->requests, bytes);
     else if (session->state < SESSION_OPEN)
         session_receive_startup(session, bytes);
 }
@@ -229,6 +232,8 @@ static void on_notified(struct async_notify *notify)
         if (notifications.must_end) {
             session->revision = notifications.revision;
             session->report_lost_ms = clock_boot_ms() + LOST_GRACE_MS;
+            if (session->state == SESSION_ENDING && session->server != NULL)
+                session_end_backend(session); /* A revocation does not wait for LEFT_MS. */
             session_end_for(session, notifications.reason);
         }
         if (notifications.logged_in)
@@ -243,6 +248,7 @@ void session_host_init(struct session_host *host, struct enforcement_point *poin
     host->point = point;
     TAILQ_INIT(&host->sessions);
     TAILQ_INIT(&host->noted);
+    session_scheduler_init(&host->scheduler, &point->loop);
     CHECK(pthread_mutex_init(&host->lock, NULL) == 0);
     CHECK(async_notify_init(&host->notify, &point->loop, on_notified));
 }
@@ -251,7 +257,8 @@ bool session_host_is_drained(const struct session_host *host)
 {
     const struct proxy_session *session;
     TAILQ_FOREACH (session, &host->sessions, entry)
-        if (session->lost[0] == '\0' || session->client != NULL || session->server != NULL)
+        if (session->lost[0] == '\0' || session->client != NULL || session->server != NULL ||
+            session->state == SESSION_LOGGING)
             return false;
     return true;
 }
@@ -263,6 +270,7 @@ void session_host_close(struct session_host *host)
     host->is_closed = true;
     CHECK(pthread_mutex_unlock(&host->lock) == 0);
     async_notify_close(&host->notify, NULL);
+    session_scheduler_close(&host->scheduler);
 }
 
 void session_host_free(struct session_host *host)
@@ -271,7 +279,7 @@ void session_host_free(struct session_host *host)
     while ((session = TAILQ_FIRST(&host->sessions)) != NULL) {
         session->access = NULL;
         session->watched = false;
-        session_end_access(session, NULL);
+        session_end_access(session);
         session_free_if_unused(session);
     }
 }
@@ -331,6 +339,7 @@ void session_host_tick(struct session_host *host)
     int64_t now_ms = clock_boot_ms();
     struct proxy_session *session;
     verify_certificates(host);
+    session_scheduler_tick(&host->scheduler);
     TAILQ_FOREACH (session, &host->sessions, entry) {
         if (session->watched)
             session_check_watched(session);

@@ -1,8 +1,8 @@
 /* One client connection, from its first byte until nothing of it remains on the server.
  *
- *   OPENING --> STARTUP --> (PASSWORD) --> LOGIN --> OPEN --> ENDING --> OVER
- *   TLS         user and     a token       a worker   relay    the backend      the final message
- *               database                   logs in             terminates       to the client
+ *   OPENING --> STARTUP --> (PASSWORD) --> LOGIN --> OPEN --> ENDING --> (LOGGING) --> FINISHED
+ *   TLS         user and     a token       a worker   relay    the backend  unfinished    the final message
+ *               database                   logs in             terminates   statements    to the client
  *
  * Before OPEN, the session may be refused at any step, with a reason for the user. From LOGIN on it is a guard session,
  * which is closed only when the watchdog has verified that nothing of it remains on the server. Everything runs on the
@@ -14,6 +14,7 @@
 #include <uv.h>
 
 #include "base/async_notify.h"
+#include "base/fair_queue.h"
 #include "client/limits.h"
 #include "client/point/point.h"
 #include "base/worker_pool.h"
@@ -45,12 +46,20 @@ struct proxy_settings {
     uint32_t refs;
 };
 
+/* The sessions whose work is deferred. See session_schedule.c. */
+struct session_scheduler {
+    struct fair_queue runnable, throttled;
+    uv_idle_t idle;   /* Active while a queued session may be able to run. */
+    int64_t spent_us; /* Time spent on new input in this iteration of the loop. */
+};
+
 /* The parts of the proxy that sessions use. */
 struct session_host {
     struct enforcement_point *point;
     struct proxy_settings *settings;
     struct proxy_upstream upstreams[LIMIT_PROXY_DATABASES];
     struct backend_file *backend_file;
+    struct session_scheduler scheduler;
     struct session_list sessions;
     uint32_t n_sessions;
     bool draining;            /* New sessions are refused. */
@@ -86,6 +95,8 @@ void session_on_warn(void *point, struct lapse_guard_session *session, const str
 /* A watchdog_report_cb that handles a watchdog's report about a session. */
 void session_on_watchdog_report(void *session, enum watchdog_report_kind report, const char *reason);
 
+/* Renews the time budget for new input. Call it once in each iteration of the loop. */
+void session_scheduler_begin_iteration(struct session_scheduler *scheduler);
 /* Retries pending terminations, and terminates sessions whose certificate was revoked. Call it periodically. */
 void session_host_tick(struct session_host *host);
 /* Sends the watchdog the time at which it must terminate all sessions if the proxy freezes. */

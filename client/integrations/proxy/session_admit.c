@@ -41,7 +41,7 @@ static void trace_message(void *arg, char type, struct slice front, uint32_t len
         session_end_for(session, "the client sent a message that could fail while the statement log is unavailable");
         return;
     }
-    pg_trace_client(session->trace, type, front, len, session->received_us);
+    pg_trace_client(session->trace, type, front, len, session->slice_began_us);
     statement_lines_reserve(session->lines, type, front);
 }
 
@@ -52,7 +52,7 @@ static void send_message(struct proxy_session *session, struct stream *to, char 
     struct buf message;
     buf_init(&message, PG_HEADER_BYTES + body.len);
     CHECK(lapse_is_ok(pg_write(&message, type, body)));
-    session_forward(session, NULL, to, buf_slice(&message));
+    session_forward(session, to, buf_slice(&message));
     buf_free(&message);
 }
 
@@ -64,7 +64,7 @@ void session_send_refusal(struct proxy_session *session)
     buf_init(&message, PG_OPENING_MAX);
     CHECK(lapse_is_ok(pg_write_error_report(
         &message, &(struct pg_error_report){"ERROR", session->refusal.sqlstate, text, STATEMENT_REFUSAL_HINT})));
-    session_forward(session, session->server, session->client, buf_slice(&message));
+    session_forward(session, session->client, buf_slice(&message));
     buf_free(&message);
     /* An error releases only the locks acquired after the last savepoint, and the client's rollback may be refused. */
     if (session->has_savepoint)
@@ -91,7 +91,7 @@ static void refuse_message(struct proxy_session *session, char type)
         return;
     }
     session->n_substitutes++;
-    pg_trace_substitute(session->trace, is_simple ? 'Q' : 'P', session->received_us);
+    pg_trace_substitute(session->trace, is_simple ? 'Q' : 'P', session->slice_began_us);
     session->has_substitutes = true;
     send_message(session, session->server, is_simple ? 'Q' : 'P',
                  is_simple ? slice_of(SUBSTITUTE_SQL, sizeof SUBSTITUTE_SQL) : slice_of(parse, sizeof parse));
@@ -137,15 +137,22 @@ static enum admission decide_message(struct proxy_session *session, struct slice
     return ADMISSION_FORWARD;
 }
 
-void session_admit(struct proxy_session *session, struct slice bytes)
+size_t session_admit(struct proxy_session *session, struct slice bytes)
 {
+    const size_t len = bytes.len;
     struct slice admitted = slice_of(bytes.data, 0); /* Consecutive messages are forwarded in one write. */
     while (bytes.len > 0 && session->state == SESSION_OPEN) {
         if (pg_frames_is_between(&session->from_client)) {
+            if (bytes.len < len && !session_has_time(session))
+                break;
+            if (statement_lines_must_wait(session->lines)) {
+                session_throttle(session);
+                break;
+            }
             const enum admission admission = decide_message(session, bytes);
             session->is_dropping = admission != ADMISSION_FORWARD;
             if (session->is_dropping)
-                session_forward(session, NULL, session->server, admitted);
+                session_forward(session, session->server, admitted);
             if (admission == ADMISSION_REFUSE)
                 refuse_message(session, (char)bytes.data[0]);
         }
@@ -156,7 +163,8 @@ void session_admit(struct proxy_session *session, struct slice bytes)
             session_end_for(session, "the client sent a message that cannot be recorded in the statement log");
     }
     if (session->state != SESSION_OPEN)
-        return;
-    session_forward(session, NULL, session->server, admitted);
+        return len;
+    session_forward(session, session->server, admitted);
     statement_lines_limit_reserved(session->lines, pg_trace_pending(session->trace));
+    return len - bytes.len;
 }

@@ -3,7 +3,8 @@
  *   the guard requests a termination, or the client disconnects
  *     --> session_end_for, session_finish: relaying stops; the watchdog terminates the backend
  *     --> session_on_server_closed: the client receives the reason; the watchdog checks for remnants
- *     --> session_on_watchdog_report(GONE): the guard session is closed, which confirms the revocation
+ *     --> session_on_watchdog_report(GONE): the unfinished statements are logged
+ *     --> session_end_access: the guard session is closed, which confirms the revocation
  *
  * A closed connection proves nothing, because its statement may still be running on the server. Only the watchdog's
  * report counts. A session does not start unless the watchdog finds it on the server, because the watchdog could not
@@ -32,10 +33,7 @@ void session_finish(struct proxy_session *session)
     if (session->state != SESSION_OPEN)
         return;
     session->state = SESSION_ENDING;
-    if (session->client != NULL)
-        stream_pause_reading(session->client, true);
-    if (session->server != NULL)
-        stream_pause_reading(session->server, false); /* Keep reading to detect the close. */
+    session_schedule(session);
     if (session->server != NULL && session->server_fd >= 0)
         tcp_socket_set_timeout(session->server_fd, CLOSE_TIMEOUT_MS, CLOSE_TIMEOUT_MS);
     session->end_at_ms = 0;
@@ -58,9 +56,16 @@ void session_end_for(struct proxy_session *session, const char *reason)
     session_end_backend(session);
 }
 
-/* The audit record has the form "backend=4711 log-id=695f0c2e.1267 session=... statements=12 sha256=...". */
-void session_end_access(struct proxy_session *session, const char *failure)
+static void describe_failure(const struct proxy_session *session, char failure[FAILURE_SIZE])
 {
+    (void)snprintf(failure, FAILURE_SIZE, "session %s, backend PID %d: %s", session->id, session->backend,
+                   session->lost);
+}
+
+/* The audit record has the form "backend=4711 log-id=695f0c2e.1267 session=... statements=12 sha256=...". */
+void session_end_access(struct proxy_session *session)
+{
+    char failure[FAILURE_SIZE];
     char record[513]; /* The guard's limit for a record. */
     const char *standbys;
     (void)snprintf(record, sizeof record, "backend=%d log-id=%s ", session->backend, session->on_server.log_id);
@@ -76,7 +81,9 @@ void session_end_access(struct proxy_session *session, const char *failure)
     }
     session->trace = NULL;
     session->lines = NULL;
-    session_release_access(session, record, failure);
+    session->state = SESSION_FINISHED;
+    describe_failure(session, failure);
+    session_release_access(session, record, session->is_abandoned ? failure : NULL);
 }
 
 /* Sends the final error. `end_reason` is the guard's code, optionally with a colon and a detail, or a sentence of the
@@ -111,6 +118,8 @@ void session_on_server_closed(struct stream *server, const struct lapse_error *c
     struct proxy_session *session = server->owner;
     (void)cause;
     session->server = NULL;
+    /* Responses remain only after a failure of the connection. Their statements are logged as unfinished. */
+    buf_free(&session->responses.unprocessed);
     /* The watchdog may have terminated the session before the guard's notification arrived. */
     if (session->end_reason[0] == '\0' && session->state == SESSION_OPEN &&
         !lapse_guard_session_is_valid(session->access)) {
@@ -181,10 +190,19 @@ static void on_lost(struct proxy_session *session, const char *reason)
     stream_close(session->server, NULL);
 }
 
-static void describe_failure(const struct proxy_session *session, char failure[FAILURE_SIZE])
+/* Releases a session that the watchdog no longer tracks. The audit record covers all of the session's lines, so the
+ * scheduler first writes those of the unfinished statements, of which there can be thousands. */
+static void on_untracked(struct proxy_session *session)
 {
-    (void)snprintf(failure, FAILURE_SIZE, "session %s, backend PID %d: %s", session->id, session->backend,
-                   session->lost);
+    session->watched = false;
+    if (session->trace != NULL)
+        pg_trace_end(session->trace, clock_boot_us());
+    if (session->trace != NULL && pg_trace_has_backlog(session->trace)) {
+        session->state = SESSION_LOGGING;
+        session_schedule(session);
+    } else {
+        session_end_access(session);
+    }
 }
 
 void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, const char *reason)
@@ -208,19 +226,14 @@ void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, con
     } else if (report == WATCHDOG_LOST) {
         on_lost(session, reason);
     } else if (report == WATCHDOG_ABANDONED) {
-        char failure[FAILURE_SIZE];
         on_lost(session, reason);
-        describe_failure(session, failure);
-        session->watched = false;
-        session_end_access(session, failure);
-        session->state = SESSION_FINISHED;
+        session->is_abandoned = true;
+        on_untracked(session);
     } else {
-        session->watched = false;
         log_info("session ended", LOG_STR("grant", session->grant), LOG_STR("subject", session->subject),
                  LOG_STR("session", session->id), LOG_U64("revision", session->revision),
                  LOG_STR("reason", session->end_reason[0] == '\0' ? "disconnected" : session->end_reason));
-        session_end_access(session, NULL);
-        session->state = SESSION_FINISHED;
+        on_untracked(session);
     }
     session_free_if_unused(session);
 }

@@ -4,6 +4,7 @@
  *   session_startup.c   the client's messages before admission
  *   session_login.c     the access check and the login on the server
  *   session_relay.c     relaying in both directions
+ *   session_schedule.c  time slices and flow control
  *   session_admit.c     refusing statements that the statement log cannot store
  *   session_end.c       termination, and verification that nothing remains on the server
  */
@@ -40,7 +41,14 @@ enum session_state {
     SESSION_LOGIN,
     SESSION_OPEN,
     SESSION_ENDING,
+    SESSION_LOGGING,
     SESSION_FINISHED
+};
+
+/* One direction of the relay. */
+struct session_input {
+    struct buf unprocessed; /* The rest of the last read. */
+    bool is_paused;         /* The connection is not being read. */
 };
 
 struct proxy_session {
@@ -64,6 +72,7 @@ struct proxy_session {
     char user[LIMIT_DATABASE_NAME + 1];                  /* The client's user parameter, which may name an action. */
     uint8_t token_sha256[SHA256_BYTES];
     bool has_token;
+    bool has_requested_gss;
 
     /* The session's access. */
     struct lapse_guard_session *access; /* The guard session; NULL before it begins and after it is closed. */
@@ -100,9 +109,9 @@ struct proxy_session {
     char lost[LAPSE_ERROR_MESSAGE_SIZE]; /* Why the session may still be running on the server, or "". */
     int64_t report_lost_ms; /* When `lost` will be reported to the guard; 0 while the session has access. */
     bool is_lost_reported;
+    bool is_abandoned;            /* The watchdog has stopped trying to verify the termination. */
     int64_t watchdog_deadline_ms; /* the last WATCHDOG_SET_DEADLINE; 0 if none was sent */
     struct pg_trace *trace;
-    int64_t received_us; /* Arrival time of the data being traced. */
     struct statement_lines *lines;
     struct statement_refusal refusal; /* The reason for the last refusal. */
     bool is_dropping;                 /* The client's current message is not forwarded. */
@@ -112,6 +121,13 @@ struct proxy_session {
     bool has_savepoint;               /* The open transaction may have a savepoint. */
     bool replaces_error;              /* The server's last message is the error of a substitute. */
     int64_t end_at_ms;                /* ENDING: when the next WATCHDOG_TERMINATE is sent. */
+
+    /* Scheduling, from OPEN on. */
+    struct session_input requests, responses; /* The input from the client and from the server. */
+    struct fair_entry runnable, throttled;
+    uint32_t queue_owner;
+    int64_t slice_began_us;
+    bool is_client_behind; /* The client's send queue is full, and has not drained yet. */
 
     struct session_notifications notifications;
     bool noted; /* The session is in session_host's list of sessions with notifications. */
@@ -143,19 +159,35 @@ void session_on_logged_in(struct proxy_session *session);
 /* session_relay.c */
 /* Starts relaying, after the watchdog has found the session on the server. */
 void session_serve(struct proxy_session *session);
-void session_receive(struct proxy_session *session, struct slice bytes);
-/* Sends `bytes` to `to`, and stops relaying if that fails. Reading from `from` pauses until `to` has accepted the data.
- * Both streams may be NULL. */
-void session_forward(struct proxy_session *session, struct stream *from, struct stream *to, struct slice bytes);
+/* Both functions relay messages until the time slice is used up, and return the number of bytes consumed. */
+size_t session_relay_requests(struct proxy_session *session, struct slice bytes);
+size_t session_relay_responses(struct proxy_session *session, struct slice bytes);
+/* Sends `bytes` to `to`, which may be NULL, and stops relaying if that fails. */
+void session_forward(struct proxy_session *session, struct stream *to, struct slice bytes);
 void session_on_client_drained(struct stream *client);
 /* Cancels the statement that an OPEN session is running. The client's input is not read until the watchdog's report
  * calls session_on_cancelled, because the signal would otherwise cancel a statement that the client sends later. */
 void session_cancel_statement(struct proxy_session *session);
 void session_on_cancelled(struct proxy_session *session);
 
+/* session_schedule.c */
+void session_scheduler_init(struct session_scheduler *scheduler, uv_loop_t *loop);
+/* Resumes the throttled sessions whose users have credit again. Call it periodically. */
+void session_scheduler_tick(struct session_scheduler *scheduler);
+void session_scheduler_close(struct session_scheduler *scheduler);
+/* Relays `bytes` now, or a copy of them later. `input` is the session's `requests` or `responses`. */
+void session_receive(struct proxy_session *session, struct session_input *input, struct slice bytes);
+/* Pauses or resumes both connections, and queues the session if it has work. Call it after a change of the session's
+ * state or send queues. */
+void session_schedule(struct proxy_session *session);
+/* Suspends the client's input for as long as statement_lines_must_wait returns true. */
+void session_throttle(struct proxy_session *session);
+/* Returns false if the current time slice is used up. */
+bool session_has_time(const struct proxy_session *session);
+
 /* session_admit.c: only for a session with a statement log. */
-/* Traces and forwards the client's admitted messages, and refuses the others. */
-void session_admit(struct proxy_session *session, struct slice bytes);
+/* Traces and forwards the client's admitted messages, and refuses the others. Returns the number of bytes consumed. */
+size_t session_admit(struct proxy_session *session, struct slice bytes);
 /* Returns true if the server's message must be replaced with session_send_refusal. Call it before the message is
  * traced. */
 bool session_is_substitute_error(struct proxy_session *session, char type, struct slice front);
@@ -169,9 +201,8 @@ void session_end_for(struct proxy_session *session, const char *reason);
  * be terminated by session_end_backend. */
 void session_finish(struct proxy_session *session);
 void session_end_backend(struct proxy_session *session);
-/* Closes the statement log and releases the guard session. `failure` is NULL if the termination is verified, and
- * otherwise the reason for abandoning the session. */
-void session_end_access(struct proxy_session *session, const char *failure);
+/* Closes the statement log and releases the guard session, as a failure if the session is abandoned. */
+void session_end_access(struct proxy_session *session);
 void session_on_server_closed(struct stream *server, const struct lapse_error *cause);
 /* Reports an unverified termination to the guard, updates the watchdog's deadline, and refuses a login whose watchdog
  * is stuck. Call it periodically. */

@@ -20,40 +20,27 @@ static void on_statement(void *arg, const struct pg_statement *statement)
         session_end_for(session, "the proxy cannot write the statement log");
 }
 
-/* Returns true if reading from the client must pause until the server has received a cancel request, or has read the
- * client's data and responded to most of it. */
-static bool is_ahead(const struct proxy_session *session)
-{
-    return session->is_cancelling || stream_pending(session->server) >= LIMIT_STREAM_LOW_WATER ||
-           (session->trace != NULL && pg_trace_is_full(session->trace));
-}
-
-static void resume_client(const struct proxy_session *session)
-{
-    if (session->client != NULL && session->state == SESSION_OPEN && !is_ahead(session))
-        stream_pause_reading(session->client, false);
-}
-
-void session_forward(struct proxy_session *session, struct stream *from, struct stream *to, struct slice bytes)
+void session_forward(struct proxy_session *session, struct stream *to, struct slice bytes)
 {
     if (bytes.len == 0 || to == NULL)
         return;
     if (!lapse_is_ok(stream_send(to, bytes)))
         session_finish(session);
-    else if (from != NULL && stream_pending(to) >= LIMIT_STREAM_LOW_WATER)
-        stream_pause_reading(from, true);
+    else if (to == session->client && stream_pending(to) >= LIMIT_STREAM_LOW_WATER)
+        session->is_client_behind = true;
 }
 
 void session_on_client_drained(struct stream *client)
 {
-    const struct proxy_session *session = client->owner;
+    struct proxy_session *session = client->owner;
+    session->is_client_behind = false;
     if (session->server != NULL)
-        stream_pause_reading(session->server, false);
+        session_schedule(session);
 }
 
 static void on_server_drained(struct stream *server)
 {
-    resume_client(server->owner);
+    session_schedule(server->owner);
 }
 
 void session_cancel_statement(struct proxy_session *session)
@@ -63,28 +50,24 @@ void session_cancel_statement(struct proxy_session *session)
                        &(struct watchdog_command){.kind = WATCHDOG_CANCEL, .session = session}))
         return;
     session->is_cancelling = true;
-    stream_pause_reading(session->client, true);
+    session_schedule(session);
 }
 
 void session_on_cancelled(struct proxy_session *session)
 {
     session->is_cancelling = false;
-    resume_client(session);
+    session_schedule(session);
 }
 
-void session_receive(struct proxy_session *session, struct slice bytes)
+size_t session_relay_requests(struct proxy_session *session, struct slice bytes)
 {
     if (!lapse_guard_session_is_valid(session->access))
-        return; /* on_terminate_session will deliver the reason. */
-    session->received_us = clock_boot_us();
-    if (session->trace != NULL) {
-        session_admit(session, bytes);
-    } else {
-        (void)pg_frames_feed(&session->from_client, bytes, NULL, NULL);
-        session_forward(session, NULL, session->server, bytes);
-    }
-    if (session->state == SESSION_OPEN && is_ahead(session))
-        stream_pause_reading(session->client, true);
+        return bytes.len; /* on_terminate_session will deliver the reason. */
+    if (session->trace != NULL)
+        return session_admit(session, bytes);
+    (void)pg_frames_feed(&session->from_client, bytes, NULL, NULL);
+    session_forward(session, session->server, bytes);
+    return bytes.len;
 }
 
 static void on_server_message(void *arg, char type, struct slice front, uint32_t len)
@@ -99,8 +82,10 @@ static void on_server_message(void *arg, char type, struct slice front, uint32_t
     else if (type == 'Z' && slice_equal(front, slice_str("I")))
         session->has_savepoint = false;
     session->replaces_error = session->has_substitutes && session_is_substitute_error(session, type, front);
-    if (session->trace != NULL)
-        pg_trace_server(session->trace, type, front, session->received_us);
+    if (session->trace == NULL || type == 'D' || type == 'd')
+        return; /* The cost of these messages is proportional to their size. */
+    pg_trace_server(session->trace, type, front, session->slice_began_us);
+    session->from_server.is_stopped = pg_trace_has_backlog(session->trace) || !session_has_time(session);
 }
 
 /* Buffers the start of a message, unless it is too long or has already been partly forwarded. */
@@ -111,47 +96,57 @@ static void hold_partial(struct proxy_session *session, struct slice rest)
         return;
     }
     session->halfway = true;
-    session_forward(session, session->server, session->client, buf_slice(&session->held));
+    session_forward(session, session->client, buf_slice(&session->held));
     buf_clear(&session->held);
-    session_forward(session, session->server, session->client, rest);
+    session_forward(session, session->client, rest);
 }
 
-static void relay_response(struct proxy_session *session, struct slice bytes)
+/* Returns the number of bytes consumed. */
+static size_t relay_response(struct proxy_session *session, struct slice bytes)
 {
     size_t complete = pg_frames_feed(&session->from_server, bytes, on_server_message, session);
+    if (session->from_server.is_stopped)
+        bytes.len = complete;
     if (session->state != SESSION_OPEN || !lapse_guard_session_is_valid(session->access))
-        return;
+        return bytes.len;
     if (complete > 0 && session->replaces_error && !session->halfway) {
         buf_clear(&session->held);
         session_send_refusal(session);
     } else if (complete > 0) {
-        session_forward(session, session->server, session->client, buf_slice(&session->held));
+        session_forward(session, session->client, buf_slice(&session->held));
         buf_clear(&session->held);
-        session_forward(session, session->server, session->client, slice_of(bytes.data, complete));
+        session_forward(session, session->client, slice_of(bytes.data, complete));
         session->halfway = false;
     }
     if (complete < bytes.len && session->state == SESSION_OPEN)
         hold_partial(session, slice_of(bytes.data + complete, bytes.len - complete));
+    return bytes.len;
 }
 
-static void on_server_data(struct stream *server, struct slice bytes)
+size_t session_relay_responses(struct proxy_session *session, struct slice bytes)
 {
-    struct proxy_session *session = server->owner;
-    bool was_full = session->trace != NULL && pg_trace_is_full(session->trace);
-    session->received_us = clock_boot_us();
-    /* The error of a substitute can be replaced only if it is relayed separately. */
-    while (session->has_substitutes && bytes.len > 0)
-        relay_response(session, pg_frames_consume_part(&session->from_server, &bytes));
-    if (bytes.len > 0)
-        relay_response(session, bytes);
+    size_t used = 0;
+    if (session->state > SESSION_ENDING)
+        return bytes.len;
+    for (session->from_server.is_stopped = false; used < bytes.len && !session->from_server.is_stopped;) {
+        struct slice rest = slice_of(bytes.data + used, bytes.len - used);
+        /* The error of a substitute can be replaced only if it is relayed separately. */
+        used += relay_response(session,
+                               session->has_substitutes ? pg_frames_consume_part(&session->from_server, &rest) : rest);
+    }
     if (session->trace != NULL) {
         session->has_substitutes &= pg_trace_idle_status(session->trace) == '\0';
         statement_lines_limit_reserved(session->lines, pg_trace_pending(session->trace));
     }
     if (session->held.len == 0)
         buf_free(&session->held); /* an idle session holds no buffer */
-    if (was_full)
-        resume_client(session);
+    return used;
+}
+
+static void on_server_data(struct stream *server, struct slice bytes)
+{
+    struct proxy_session *session = server->owner;
+    session_receive(session, &session->responses, bytes);
 }
 
 /* --- After LOGIN: starting the relay ------------------------------------------------------------------------------ */
@@ -208,7 +203,8 @@ static void begin_lines(struct proxy_session *session)
                                             .database = session->database->name,
                                             .role = session->role->name,
                                             .backend = session->backend,
-                                            .log_id = session->on_server.log_id};
+                                            .log_id = session->on_server.log_id,
+                                            .keeps_values = session->database->keeps_values};
     session->lines = statement_lines_new(session->upstream->log, &author);
     session->trace = pg_trace_new(on_statement, session);
     if (session->database->keeps_values)
@@ -268,6 +264,9 @@ void session_serve(struct proxy_session *session)
     }
     begin_lines(session);
     session->state = SESSION_OPEN;
+    session->queue_owner =
+        fair_queue_owner(slice_str(*session->requester == '\0' ? session->subject : session->requester));
+    session->requests.is_paused = true; /* The login has paused the client. */
     log_info("session started", LOG_STR("grant", session->grant), LOG_STR("subject", session->subject),
              LOG_STR("session", session->id), LOG_STR("role", session->role->name),
              LOG_U64("backend", session->backend), LOG_STR("log_id", session->on_server.log_id),
@@ -281,10 +280,10 @@ void session_serve(struct proxy_session *session)
         return;
     }
     tcp_socket_allow_backpressure(tls_stream_socket(session->client));
-    stream_pause_reading(session->client, false);
+    session_schedule(session);
     struct buf early = session->input;
     buf_init(&session->input, PG_OPENING_MAX);
     if (early.len > 0 && session->state == SESSION_OPEN)
-        session_receive(session, buf_slice(&early));
+        session_receive(session, &session->requests, buf_slice(&early));
     buf_free(&early);
 }

@@ -255,6 +255,10 @@ static enum tls_opening on_first_packet(struct proxy_session *session, const str
 {
     switch (opening->kind) {
     case PG_REQUEST_GSS:
+        /* PostgreSQL also accepts only one request. No time budget or send limit applies before TLS. */
+        if (session->has_requested_gss)
+            return TLS_OPENING_REFUSED;
+        session->has_requested_gss = true;
         CHECK(lapse_is_ok(buf_append(response, "N", 1)));
         return TLS_OPENING_CONTINUES;
     case PG_REQUEST_CANCEL:

@@ -11,13 +11,16 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/minmax.h"
+#include "client/integrations/proxy/limits.h"
 #include "client/integrations/proxy/pg_passwords.h"
 #include "client/integrations/proxy/statement_file.h"
 
 /* Upper bound for the members of a line other than its head, statement, values and data. */
 #define LINE_OVERHEAD_BYTES 256
-/* Minimum interval between two warnings about the refusals of one log. */
+/* Minimum interval between two warnings of the same kind about one log. */
 #define WARNING_INTERVAL_MS 60000
+/* Maximum length of an abbreviated statement. */
+#define ABBREVIATED_BYTES 64u
 #define MIB (1024.0 * 1024)
 
 enum metric { METRIC_AVAILABLE, METRIC_FREE, METRIC_FLOOR, METRIC_WRITTEN, METRIC_REFUSALS, METRICS };
@@ -26,7 +29,7 @@ struct statement_log {
     struct statement_file file;
     struct statement_space *space; /* Shared by the logs of one file system. NULL if the database has no log. */
     bool owns_space;
-    int64_t warn_after_ms;
+    int64_t warn_after_ms, warn_of_rate_after_ms;
     char label[EXPOSITION_LABEL_SIZE(sizeof "database", LIMIT_DATABASE_NAME)];
     _Atomic(int64_t) metrics[METRICS];
 };
@@ -52,6 +55,8 @@ struct statement_lines {
     uint64_t n;
     struct gaps gaps;
     int64_t reserved;
+    int64_t prepaid; /* The part of `reserved` that has been deducted from the user's credit. */
+    bool keeps_values;
     /* The largest sizes in JSON of the session's Query, Parse and Bind messages so far. */
     int64_t query_max, parse_max, bind_max;
 };
@@ -128,6 +133,19 @@ bool statement_lines_admit(struct statement_lines *lines, struct statement_refus
     return admit_user(lines->log, lines->user, lines->user_name, refusal);
 }
 
+bool statement_lines_must_wait(struct statement_lines *lines)
+{
+    struct statement_log *log = lines->log;
+    if (statement_user_credit(lines->user) > 0)
+        return false;
+    if (clock_boot_ms() >= log->warn_of_rate_after_ms) {
+        log->warn_of_rate_after_ms = clock_boot_ms() + WARNING_INTERVAL_MS;
+        log_warn("delaying the statements of a user who exceeds the rate limit of the statement log",
+                 LOG_STR("file", log->file.path), LOG_STR("user", lines->user_name));
+    }
+    return true;
+}
+
 /* --- Reservations ------------------------------------------------------------------------------------------------- */
 
 /* Returns an upper bound for the size of `bytes` in a JSON string, if a printable byte takes `printable_size`. */
@@ -139,10 +157,30 @@ static int64_t estimate_size(struct slice bytes, int64_t printable_size)
     return size;
 }
 
+static void set_prepaid(struct statement_lines *lines, int64_t bytes)
+{
+    statement_user_charge(lines->user, bytes - lines->prepaid);
+    lines->prepaid = bytes;
+}
+
 static void set_reserved(struct statement_lines *lines, int64_t bytes)
 {
     statement_user_add_reserved(lines->user, bytes - lines->reserved);
     lines->reserved = bytes;
+    if (lines->prepaid > bytes)
+        set_prepaid(lines, bytes);
+}
+
+/* Accounts for a line of `len` bytes that has been written. */
+static void charge_line(struct statement_lines *lines, int64_t len)
+{
+    const int64_t short_part = min_i64(len, LIMIT_STATEMENTS_SHORT_BYTES),
+                  prepaid = min_i64(len - short_part, lines->prepaid);
+    lines->log->metrics[METRIC_WRITTEN] += len;
+    lines->prepaid -= prepaid;
+    statement_user_charge(lines->user, short_part / LIMIT_STATEMENTS_SHORT_DIVISOR + len - short_part - prepaid);
+    statement_user_add_written(lines->user, len);
+    set_reserved(lines, max_i64(0, lines->reserved - len));
 }
 
 static int64_t overhead_of(const struct statement_lines *lines)
@@ -152,22 +190,26 @@ static int64_t overhead_of(const struct statement_lines *lines)
 
 void statement_lines_reserve(struct statement_lines *lines, char type, struct slice front)
 {
-    int64_t size = 0;
+    int64_t size = 0, new_size = 0; /* `new_size` omits what the line repeats from earlier messages. */
     if (!pg_trace_can_report(type))
         return;
     if (type == 'Q' || type == 'F') {
-        size = estimate_size(front, type == 'Q' ? 1 : 2); /* Binary values are written in hexadecimal. */
+        size = new_size = estimate_size(front, type == 'Q' ? 1 : 2); /* Binary values are written in hexadecimal. */
         lines->query_max = max_i64(lines->query_max, size);
     } else if (type == 'P') {
-        size = estimate_size(front, 1);
+        size = new_size = estimate_size(front, 1);
         lines->parse_max = max_i64(lines->parse_max, size);
     } else if (type == 'B' || type == 'E') {
         /* These short messages repeat a statement, and only the server's response determines which. */
-        if (type == 'B')
-            lines->bind_max = max_i64(lines->bind_max, estimate_size(front, 2));
+        if (type == 'B' && lines->keeps_values)
+            new_size = estimate_size(front, 2);
+        lines->bind_max = max_i64(lines->bind_max, new_size);
         size = lines->parse_max + lines->bind_max;
     }
     set_reserved(lines, lines->reserved + overhead_of(lines) + size);
+    /* Without a charge in advance, each session could accumulate megabytes of lines that become due together. */
+    if (new_size > LIMIT_STATEMENTS_SHORT_BYTES)
+        set_prepaid(lines, lines->prepaid + new_size - LIMIT_STATEMENTS_SHORT_BYTES);
 }
 
 void statement_lines_limit_reserved(struct statement_lines *lines, uint32_t n_pending)
@@ -369,6 +411,7 @@ struct statement_lines *statement_lines_new(struct statement_log *log, const str
     *lines = (struct statement_lines){.log = log,
                                       .user = statement_user_acquire(log->space, user),
                                       .head = write_head(author),
+                                      .keeps_values = author->keeps_values,
                                       .digest = EVP_MD_CTX_new()};
     (void)snprintf(lines->user_name, sizeof lines->user_name, "%s", user);
     (void)snprintf(lines->session, sizeof lines->session, "%s", author->session);
@@ -386,16 +429,49 @@ static void note_missing(json_t *line, bool is_missing, const char *what, uint64
     ++*n;
 }
 
+/* Returns the number of the session's line to which the next line refers instead of repeating `content`, or 0. */
+static uint64_t choose_reference(const struct statement_lines *lines, struct slice content, const uint64_t *first_line)
+{
+    if (first_line == NULL || content.len <= ABBREVIATED_BYTES)
+        return 0;
+    return statement_user_credit(lines->user) < LIMIT_STATEMENTS_BURST_BYTES / 2 ? *first_line : 0;
+}
+
+/* Returns the start of `text`, up to the first byte that has a long escape in JSON or is not ASCII. */
+static struct slice abbreviate_text(struct slice text)
+{
+    size_t len = 0;
+    for (; len < min_u64(text.len, ABBREVIATED_BYTES); len++) {
+        const uint8_t byte = text.data[len];
+        if (byte > '~' || (byte < ' ' && byte != '\n' && byte != '\r' && byte != '\t'))
+            break;
+    }
+    return slice_of(text.data, len);
+}
+
+static void note_first_line(const struct statement_lines *lines, uint64_t *first_line)
+{
+    if (first_line != NULL && *first_line == 0)
+        *first_line = lines->n;
+}
+
 static json_t *pack_statement(struct statement_lines *lines, const char *grant, const struct pg_statement *statement)
 {
+    const uint64_t text_line = choose_reference(lines, statement->text, statement->text_line),
+                   values_line = choose_reference(lines, statement->values, statement->values_line);
+    const struct slice text = text_line > 0 ? abbreviate_text(statement->text) : statement->text;
     struct buf escaped;
-    buf_init(&escaped, 4 * statement->text.len + 16);
-    bool shows_all = pg_hide_passwords(statement->text, &escaped); /* True if only passwords were redacted. */
+    buf_init(&escaped, 4 * text.len + 16);
+    bool shows_all = pg_hide_passwords(text, &escaped); /* True if only passwords were redacted. */
     json_t *line =
         json_pack("{s:s,s:o,s:I,s:o}", "grant", grant, "statement", text_of(buf_slice(&escaped)), "us",
                   (json_int_t)statement->took_us, statement->failed ? "error" : "result", text_of(statement->result));
-    json_t *values = statement->values.len > 0 ? values_of(statement->values) : NULL;
+    json_t *values = statement->values.len > 0 && values_line == 0 ? values_of(statement->values) : NULL;
     bool is_truncated = statement->len > statement->text.len;
+    if (text_line > 0)
+        (void)json_object_set_new(line, "statement_line", json_integer((json_int_t)text_line));
+    if (values_line > 0)
+        (void)json_object_set_new(line, "values_line", json_integer((json_int_t)values_line));
     if (values != NULL)
         (void)json_object_set_new(line, "values", values);
     if (statement->data.len > 0)
@@ -403,7 +479,8 @@ static json_t *pack_statement(struct statement_lines *lines, const char *grant, 
     if (is_truncated)
         (void)json_object_set_new(line, "bytes", json_integer(statement->len));
     note_missing(line, is_truncated || !shows_all, "text", &lines->gaps.truncated);
-    note_missing(line, json_array_size(values) < statement->n_values, "values", &lines->gaps.values);
+    note_missing(line, values_line == 0 && json_array_size(values) < statement->n_values, "values",
+                 &lines->gaps.values);
     note_missing(line, statement->copied > statement->data.len, "data", &lines->gaps.data);
     buf_free(&escaped);
     return line;
@@ -426,12 +503,12 @@ bool statement_lines_write(struct statement_lines *lines, const char *grant, con
     if (statement_file_append(&lines->log->file, buf_slice(&line))) {
         CHECK(EVP_DigestUpdate(lines->digest, line.data, line.len) == 1);
         lines->n++;
+        note_first_line(lines, statement->text_line);
+        note_first_line(lines, statement->values_line);
     } else {
         lines->gaps.lines++;
     }
-    lines->log->metrics[METRIC_WRITTEN] += (int64_t)line.len;
-    statement_user_add_written(lines->user, (int64_t)line.len);
-    set_reserved(lines, max_i64(0, lines->reserved - (int64_t)line.len));
+    charge_line(lines, (int64_t)line.len);
     buf_free(&line);
     free(text);
     json_decref(object);

@@ -10,6 +10,10 @@
  * A statement must be admitted before it is sent to the server (statement_space.h). Its line is written when it
  * completes (statement_file.h), and the line's estimated size counts as used space until then.
  *
+ * Lines also use up their user's credit. When half of it is used, a line no longer repeats the long text of a prepared
+ * statement or the values of a portal, but refers to the session's line that contains them. Without credit, the user's
+ * next messages must wait.
+ *
  * All functions run on the proxy's loop, except for statement_logs_write_metrics. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_STATEMENT_LOG_H
 #define LAPSE_CLIENT_INTEGRATIONS_PROXY_STATEMENT_LOG_H
@@ -60,10 +64,13 @@ struct statement_author {
     const char *application; /* The client's application_name, or NULL. */
     int backend;             /* The backend's PID. */
     const char *log_id;      /* The session's ID in the server's log, or NULL. */
+    bool keeps_values;       /* The lines contain bound values. */
 };
 struct statement_lines *statement_lines_new(struct statement_log *log, const struct statement_author *author);
 /* Returns true if the session may send a statement now. Otherwise fills `refusal`. */
 bool statement_lines_admit(struct statement_lines *lines, struct statement_refusal *refusal) LAPSE_MUST_USE;
+/* Returns true if the session's user has no credit, and logs a rate-limited warning. statement_logs_tick adds credit. */
+bool statement_lines_must_wait(struct statement_lines *lines);
 /* Reserves space for the line that a client message can cause. `front` is the start of the message's body. */
 void statement_lines_reserve(struct statement_lines *lines, char type, struct slice front);
 /* Releases the reserved space that `n_pending` further lines cannot use. */

@@ -12,7 +12,7 @@
 struct statement_user {
     struct statement_space *space;
     char name[LIMIT_PRINCIPAL + 1];
-    int64_t written, reserved;
+    int64_t written, reserved, credit;
     uint32_t refs;
     LIST_ENTRY(statement_user) entry;
 };
@@ -21,6 +21,7 @@ struct statement_space {
     LIST_HEAD(, statement_user) users;
     int64_t reserved; /* The sum over all users. */
     int64_t aged_ms;  /* When the written bytes were last halved, or space was last low. */
+    int64_t refilled_ms;
 };
 
 int64_t statement_space_default_floor(uint64_t total_bytes)
@@ -36,7 +37,7 @@ int64_t statement_space_default_file_size(uint64_t total_bytes)
 struct statement_space *statement_space_new(int64_t now_ms)
 {
     struct statement_space *space = mem_calloc(1, sizeof *space);
-    space->aged_ms = now_ms;
+    space->aged_ms = space->refilled_ms = now_ms;
     return space;
 }
 
@@ -61,8 +62,18 @@ static bool is_low(const struct statement_space *space, struct space_level level
     return bytes_above_floor(space, level) < level.floor_bytes;
 }
 
+static void refill_credit(struct statement_space *space, int64_t now_ms)
+{
+    const int64_t bytes = (now_ms - space->refilled_ms) * LIMIT_STATEMENTS_BYTES_PER_S / 1000;
+    struct statement_user *user;
+    space->refilled_ms = now_ms;
+    LIST_FOREACH (user, &space->users, entry)
+        statement_user_charge(user, -bytes);
+}
+
 void statement_space_age(struct statement_space *space, struct space_level level, int64_t now_ms)
 {
+    refill_credit(space, now_ms);
     if (is_low(space, level))
         space->aged_ms = now_ms;
     if (now_ms - space->aged_ms < LIMIT_STATEMENTS_DECAY_MS)
@@ -98,6 +109,7 @@ struct statement_user *statement_user_acquire(struct statement_space *space, con
     if (user == NULL) {
         user = mem_calloc(1, sizeof *user);
         user->space = space;
+        user->credit = LIMIT_STATEMENTS_BURST_BYTES;
         CHECK(slice_to_cstr(slice_str(name), user->name, sizeof user->name));
         LIST_INSERT_HEAD(&space->users, user, entry);
     }
@@ -122,4 +134,14 @@ void statement_user_add_reserved(struct statement_user *user, int64_t bytes)
     user->reserved += bytes;
     user->space->reserved += bytes;
     CHECK(user->reserved >= 0);
+}
+
+void statement_user_charge(struct statement_user *user, int64_t bytes)
+{
+    user->credit = min_i64(user->credit - bytes, LIMIT_STATEMENTS_BURST_BYTES);
+}
+
+int64_t statement_user_credit(const struct statement_user *user)
+{
+    return user->credit;
 }

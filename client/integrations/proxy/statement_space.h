@@ -10,7 +10,10 @@
  * between the two thresholds that the others have left, as with the dynamic queue thresholds of Choudhury and Hahne.
  *
  * Written bytes are halved at regular intervals, but not while space is low, because a refused user could otherwise
- * take the remaining space in portions. The module performs no I/O, and is not thread-safe. */
+ * take the remaining space in portions.
+ *
+ * Regardless of the free space, each user also has a token bucket, which limits the rate of the user's lines. The
+ * module performs no I/O, and is not thread-safe. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_STATEMENT_SPACE_H
 #define LAPSE_CLIENT_INTEGRATIONS_PROXY_STATEMENT_SPACE_H
 
@@ -34,7 +37,7 @@ int64_t statement_space_default_file_size(uint64_t total_bytes);
 struct statement_space *statement_space_new(int64_t now_ms);
 /* Also frees the users. Accepts NULL. */
 void statement_space_free(struct statement_space *space);
-/* Halves the written bytes of all users when that is due, and frees unused users. Call it periodically. */
+/* Refills the users' credit, halves their written bytes when due, and frees unused users. Call it periodically. */
 void statement_space_age(struct statement_space *space, struct space_level level, int64_t now_ms);
 /* `user` is NULL for a user without usage. */
 enum space_verdict statement_space_decide(const struct statement_space *space, const struct statement_user *user,
@@ -46,5 +49,9 @@ void statement_user_release(struct statement_user *user);
 void statement_user_add_written(struct statement_user *user, int64_t bytes);
 /* Reserves space for lines that are not written yet. Negative `bytes` return a reservation. */
 void statement_user_add_reserved(struct statement_user *user, int64_t bytes);
+/* Deducts `bytes` from the user's credit. Negative `bytes` are a refund. */
+void statement_user_charge(struct statement_user *user, int64_t bytes);
+/* Returns the credit in bytes, which is at most LIMIT_STATEMENTS_BURST_BYTES and may be negative. */
+int64_t statement_user_credit(const struct statement_user *user);
 
 #endif

@@ -16,6 +16,22 @@ static int64_t flood(struct statement_space *space, const char *name, struct spa
     return before - level->free_bytes;
 }
 
+Test(statement_space, a_users_debt_outlasts_the_sessions_and_is_repaid_at_the_rate)
+{
+    const struct space_level level = {.free_bytes = 100 * GIB, .floor_bytes = GIB};
+    struct statement_space *space = statement_space_new(1000);
+    struct statement_user *user = statement_user_acquire(space, "dev1"), *other = statement_user_acquire(space, "dev2");
+    statement_user_charge(user, LIMIT_STATEMENTS_BURST_BYTES + 3 * LIMIT_STATEMENTS_BYTES_PER_S);
+    expect_eq(statement_user_credit(other), LIMIT_STATEMENTS_BURST_BYTES);
+    statement_user_release(user);
+    statement_space_age(space, level, 3000);
+    user = statement_user_acquire(space, "dev1");
+    expect_eq(statement_user_credit(user), -LIMIT_STATEMENTS_BYTES_PER_S);
+    statement_space_age(space, level, 1000000);
+    expect_eq(statement_user_credit(user), LIMIT_STATEMENTS_BURST_BYTES);
+    statement_space_free(space);
+}
+
 Test(statement_space, defaults_suit_small_and_large_file_systems)
 {
     expect_eq(statement_space_default_floor(200 * MB), 20 * MB);
