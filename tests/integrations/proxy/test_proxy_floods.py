@@ -157,7 +157,7 @@ class FloodTest(ProxyCase):
         with concurrent.futures.ThreadPoolExecutor(SESSIONS) as pool:
             pool.map(send_until_closed, self.clients)
             try:
-                eventually("the burst is used", lambda: self.proxy.statements.stat().st_size > BURST)
+                eventually("the user is throttled", lambda: "exceeds the rate limit" in self.proxy.log())
                 self.bystander.ask(query(BYSTANDER))
             finally:
                 self.revoked(self.grant_id)
