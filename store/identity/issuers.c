@@ -137,15 +137,18 @@ lapse_result issuers_apply_remove(struct apply *apply)
                           "users or workloads are logged in through issuer %.*s; log them out first (lapse logout "
                           "--issuer), or wait until their logins expire",
                           TRUNCATED(command->remove_issuer.name));
-    if (!apply_acts(apply, lapse_ok()))
-        return lapse_ok();
     lapse_result result = issuer_decode(was->value, &issuer, apply_error(apply));
     CHECK(lapse_is_ok(result));
     issuer->removed = command->remove_issuer.reason;
-    result = object_of(apply, issuer, &last);
-    objects_delete(apply, STORE_EVENT_ISSUER_REMOVED, OBJECT_ISSUER, was->name, lapse_is_ok(result) ? &last : NULL);
+    /* This refusal applies at every feature level, because 0.7.0 aborts instead of applying such a command. */
+    if (!lapse_is_ok(object_of(apply, issuer, &last)))
+        result = lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
+                            "the issuer and the reason for its removal exceed %u bytes; shorten or omit the reason",
+                            LIMIT_OBJECT_BYTES);
+    if (apply_acts(apply, result))
+        objects_delete(apply, STORE_EVENT_ISSUER_REMOVED, OBJECT_ISSUER, was->name, &last);
     issuer_free(issuer);
-    return lapse_ok();
+    return result;
 }
 
 static const char *check_issuer(const struct store *store, const struct object *object)

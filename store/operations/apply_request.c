@@ -11,6 +11,7 @@
 #include "base/sha256.h"
 #include "proto/command/levels.h"
 #include "proto/grant/terms.h"
+#include "proto/model.h"
 #include "store/grants/transition.h"
 #include "store/identity/responsible.h"
 #include "store/lookup/cluster_lookup.h"
@@ -290,6 +291,22 @@ static lapse_result check_capacity(struct apply *apply, const struct grant *term
     return lapse_is_ok(result) ? decision_check_review(apply, terms, apply->command->principal) : result;
 }
 
+/* Each parameter has its own limit, but the request, the policy's rule and the login's claims can together exceed the
+ * longest string. This refusal applies at every feature level, because 0.7.0 aborts when it stores such a grant. */
+static lapse_result check_size(struct apply *apply, const struct grant *terms)
+{
+    struct buf *scratch = &apply->store->scratch;
+    struct wire_writer writer = wire_writer(scratch);
+    buf_clear(scratch);
+    terms_write_shared(&writer, terms);
+    if (!writer.failed && scratch->len <= STRING_BYTES_MAX)
+        return lapse_ok();
+    return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
+                      "the grant's labels, actions, binding, approvers and claims have %zu bytes; the limit is %u. Use "
+                      "fewer or shorter labels",
+                      scratch->len, STRING_BYTES_MAX);
+}
+
 /* --- The whole request -------------------------------------------------------------------------------------------- */
 
 static uint32_t insert_grant(struct apply *apply, const struct grant *terms, uint32_t parent)
@@ -379,6 +396,8 @@ lapse_result apply_request(struct apply *apply)
     bool decided = lapse_is_ok(result) && grant_approvals_needed(&terms) == 0;
     if (decided)
         result = decision_compute(apply, &terms, parent, &decision);
+    if (lapse_is_ok(result))
+        result = check_size(apply, &terms);
     if (!apply_acts(apply, result))
         return result;
     uint32_t slot = insert_grant(apply, &terms, parent);

@@ -7,7 +7,7 @@
 
 struct slice keep(const struct buf *value)
 {
-    static uint8_t bytes[16][2048];
+    static uint8_t bytes[16][4096];
     static unsigned next;
     CHECK(value->len <= sizeof bytes[0]);
     if (value->len == 0)

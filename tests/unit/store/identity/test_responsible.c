@@ -1,9 +1,12 @@
 /* Tests the person responsible for a workload's grant: what that person may do, and what is revoked when the person
  * leaves. Also tests the claims that are stored with grants. */
+#include "base/arena.h"
 #include "base/check.h"
 #include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "proto/model.h"
+#include "proto/limits.h"
+#include "proto/policy/limits.h"
 #include "store/identity/responsible.h"
 #include "tests/unit/store/movers_fixture.h"
 #include "tests/unit/store/store_policy_fixture.h"
@@ -315,5 +318,63 @@ Test(store_responsible, a_token_at_a_gateway_carries_the_person_and_the_claims_o
     fixture_must(store, token, T0);
     expect_responsible(store, by_gateway, P0, RESPONSIBLE_BY_INHERITANCE);
     expect_eq(fixture_get(store, 2).n_claims, 1);
+    points_finish(store);
+}
+
+/* Returns a string of `len` bytes that starts with `start` and the `number`th letter. */
+static struct slice pad_string(struct arena *arena, const char *start, uint32_t number, size_t len)
+{
+    char *string = memset(arena_alloc(arena, len), 'a' + (int)number, len);
+    return slice_of(memcpy(string, start, strlen(start)), len);
+}
+
+Test(store_responsible, G11_a_grant_whose_parameters_fit_only_separately_is_refused)
+{
+    struct store *store = store_with_agents();
+    struct arena arena = {0};
+    struct login login = login_of(AGENT, 50, NULL);
+    login.authenticated_by = S("key");
+    login.responsible = pad_string(&arena, "user:", 25, LIMIT_PRINCIPAL);
+    struct command assignment = give_roles("", ROLE_APPROVER);
+    assignment.set_roles.member = login.responsible;
+    fixture_must(store, assignment, T0);
+    for (; login.n_claims < LIMIT_STORED_CLAIMS; login.n_claims++)
+        login.claims[login.n_claims] = pad_string(&arena, "claim=", login.n_claims, LIMIT_STORED_CLAIM);
+    fixture_must(store, issuer_command(COMMAND_LOG_IN, login), T0);
+
+    struct slice approvers[LIMIT_STEPS][2];
+    struct policy_step steps[LIMIT_STEPS];
+    for (uint32_t i = 0; i < LIMIT_STEPS; i++) {
+        for (uint32_t j = 0; j < 2; j++)
+            approvers[i][j] = pad_string(&arena, "user:", 2 * i + j, LIMIT_STEP_PATTERNS / 2 - 1);
+        steps[i] = (struct policy_step){.count = 1, .approvers = {approvers[i], 2}};
+        assignment.set_roles.member = approvers[i][0];
+        fixture_must(store, assignment, T0);
+    }
+    struct policy_rule rule = {.name = pad_string(&arena, "", 0, LIMIT_POLICY),
+                               .requesters = PATTERNS(S("*")),
+                               .resources = PATTERNS(S("db/*")),
+                               .steps = {steps[0], steps[1], steps[2], steps[3]},
+                               .n_steps = LIMIT_STEPS,
+                               .login_by =
+                                   PATTERNS(S("key"), pad_string(&arena, "", 0, 125), pad_string(&arena, "", 1, 125),
+                                            pad_string(&arena, "", 2, 125), pad_string(&arena, "", 3, 125))};
+    fixture_must(store, fixture_applying(&(struct policy){.name = S("p"), .rules = &rule, .n_rules = 1}), T0);
+
+    struct command request = agent_request(1, AGENT, 50, "db/x", "");
+    struct grant *terms = &request.request.terms;
+    terms->binding.certificate_sha256 = key(1);
+    terms->binding.spiffe_id = pad_string(&arena, "spiffe://a/", 0, LIMIT_PRINCIPAL);
+    for (uint32_t i = 0; i < LIMIT_NETWORKS; terms->binding.n_networks = ++i)
+        terms->binding.networks[i] = S("2001:1db8:1111:1111:1111:1111:1111:1111/128");
+    for (uint32_t i = 0; i < LIMIT_ACTIONS; terms->n_actions = ++i)
+        terms->actions[i] = pad_string(&arena, "", i, LIMIT_ACTION);
+    for (uint32_t i = 0; i < LIMIT_LABELS; terms->n_labels = ++i)
+        terms->labels[i] = (struct grant_label){pad_string(&arena, "", i, LIMIT_LABEL_KEY),
+                                                pad_string(&arena, "", i, LIMIT_LABEL_VALUE)};
+    expect_refused(store, request, LAPSE_INVALID_ARGUMENT, "fewer or shorter labels");
+    terms->n_labels -= 2;
+    fixture_must(store, request, T0);
+    arena_free(&arena);
     points_finish(store);
 }
