@@ -52,10 +52,7 @@ static lapse_result fill_write(const struct point_stream *stream, struct point_w
                                struct lapse_error *error)
 {
     set_caller(stream, command);
-    lapse_result result = command_validate(command, error);
-    if (lapse_is_ok(result))
-        CHECK(lapse_is_ok(command_encode(command, &write->command)));
-    return result;
+    return command_accept(command, &write->command, error);
 }
 
 static lapse_result validate_ack(const lapse_v1_Ack *ack, struct lapse_error *error)

@@ -56,14 +56,12 @@ lapse_result parse_command(struct core_call *call, struct command *command, cons
         result = parse_grant_id(grant_id, &grant, error);
         command_set_grant(command, grant);
     }
-    if (lapse_is_ok(result))
-        result = command_validate(command, error);
-    /* A valid command always fits, because LIMIT_COMMAND_BYTES is the sum of all limits. The response buffer is
-     * allocated here too, so that the edge thread both allocates and frees it. */
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result)) {
+        /* The response buffer is allocated here too, so that the edge thread both allocates and frees it. */
         CHECK(lapse_is_ok(buf_reserve(&call->write.command, USUAL_BYTES)) &&
-              lapse_is_ok(buf_reserve(&call->response, USUAL_BYTES)) &&
-              lapse_is_ok(command_encode(command, &call->write.command)));
+              lapse_is_ok(buf_reserve(&call->response, USUAL_BYTES)));
+        result = command_accept(command, &call->write.command, error);
+    }
     arena_free(&names);
     return result;
 }

@@ -42,6 +42,8 @@ struct command change_item_command(const struct command *whole, const struct cha
                               .login = whole->login,
                               .domains_revision = whole->domains_revision};
     const uint32_t roles = member_roles_bits(&item->roles);
+    if (item->kind == 0)
+        return command;
     if (has_expiry) {
         command.set_role_expiry = (struct command_set_role_expiry){.member = item->name,
                                                                    .roles = roles,

@@ -41,7 +41,8 @@ lapse_result change_set_decode(struct slice bytes, struct change_set *set, struc
 lapse_result change_set_encode(const struct change_set *set, struct buf *out) LAPSE_MUST_USE;
 
 /* Returns the command that would make the item's change on its own, with the same caller as the change set's command
- * `whole`. The result borrows from all three arguments, and is not validated. */
+ * `whole`. The result borrows from all three arguments, and is not validated. An item without a kind yields a
+ * command of type 0, which command_validate() rejects. */
 struct command change_item_command(const struct command *whole, const struct change_set *set,
                                    const struct change_item *item);
 /* Returns the roles as a bit set of enum role. An unknown name sets a bit outside ROLE_ALL. */

@@ -253,6 +253,10 @@ static lapse_result canonicalize_object(struct command *command, struct naming *
     buf_init(&changed, LIMIT_OBJECT_BYTES);
     lapse_result result =
         object_each_name(kind, command_get_object(command), false, canonicalize_name, naming, &changed, error);
+    if (result.code == LAPSE_RESOURCE_EXHAUSTED) /* Escaping has lengthened a name, and the encoders set no error. */
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "the object has more than %u bytes once its names are in canonical form; shorten it",
+                            LIMIT_OBJECT_BYTES);
     if (lapse_is_ok(result) && !slice_equal(buf_slice(&changed), command_get_object(command)))
         command_set_object(command, arena_copy(naming->arena, buf_slice(&changed)));
     buf_free(&changed);

@@ -48,3 +48,19 @@ lapse_result command_validate(const struct command *command, struct lapse_error 
     lapse_result result = validate_common(spec, command, error);
     return lapse_is_ok(result) && spec->validate != NULL ? spec->validate(command, error) : result;
 }
+
+lapse_result command_accept(const struct command *command, struct buf *out, struct lapse_error *error)
+{
+    struct command decoded;
+    lapse_result result = command_validate(command, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (lapse_is_ok(command_encode(command, out)) && lapse_is_ok(command_decode(buf_slice(out), &decoded)))
+        return result;
+    buf_clear(out);
+    return lapse_fail(
+        error, LAPSE_INVALID_ARGUMENT,
+        "cannot store the request: it has more than %u bytes, or a number is out of range. A time must be "
+        "within %lld ms of zero; check the request's times and sizes",
+        LIMIT_COMMAND_BYTES, LIMIT_TIME_MS_MAX);
+}

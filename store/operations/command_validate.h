@@ -9,4 +9,9 @@
  * the field and the limit. */
 lapse_result command_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Validates a command that was built from external input, and encodes it into `out`, which must be empty. On success,
+ * command_decode() accepts `out`, so later steps may assert that. Fails like command_validate(), or with
+ * INVALID_ARGUMENT if the log's format cannot represent the command; `out` is then empty. */
+lapse_result command_accept(const struct command *command, struct buf *out, struct lapse_error *error) LAPSE_MUST_USE;
+
 #endif

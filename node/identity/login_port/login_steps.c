@@ -19,6 +19,7 @@
 #include "proto/api/encode.h"
 #include "proto/command/command.h"
 #include "proto/policy/login.h"
+#include "store/operations/command_validate.h"
 
 #define TIMEOUT_MS 10000
 #define HOUR_MS (3600LL * 1000)
@@ -192,8 +193,11 @@ static lapse_result commit_command(struct login_exchange *exchange, struct comma
     call->state.login_facts.given = exchange->oidc_request.identity.given;
     call->state.login_facts.groups = core_call_keep(call, exchange->oidc_request.groups);
     random_bytes(command->key.bytes, sizeof command->key.bytes);
-    CHECK(lapse_is_ok(command_encode(command, &call->write.command)));
-    return login_call_core(exchange, call, next);
+    lapse_result result = command_accept(command, &call->write.command, &exchange->error);
+    if (lapse_is_ok(result))
+        return login_call_core(exchange, call, next);
+    core_call_free(call);
+    return result;
 }
 
 /* Commits the login. Its subject is canonicalized with the list of local domains that the command names. */
@@ -315,6 +319,9 @@ static lapse_result on_confirmed(struct login_exchange *exchange)
     char reason[LIMIT_REASON / 2];
     (void)snprintf(reason, sizeof reason, "%.*s: %.200s", (int)login.issuer.len, (const char *)login.issuer.data,
                    exchange->oidc_request.error.message);
+    /* The truncation may have split a character, and an invalid reason must not prevent the logout. */
+    for (size_t len = strlen(reason); !slice_is_text(slice_of(reason, len), true);)
+        reason[--len] = '\0';
     struct command command = {.type = COMMAND_LOG_OUT, .log_out = {.name = login.name, .reason = slice_str(reason)}};
     return commit_command(exchange, &command, on_logged_out);
 }

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/random.h"
 #include "node/identity/scim_port/scim_port_internal.h"
+#include "store/operations/command_validate.h"
 
 #define CALL_MS 5000
 #define RETRY_US (100 * 1000)
@@ -46,7 +47,10 @@ static bool submit_once(struct core_request *request, struct lapse_error *error)
     call->owner = request;
     call->on_response = on_core_response;
     call->state.read_store = read_as_client;
-    CHECK(request->command == NULL || lapse_is_ok(command_encode(request->command, &call->write.command)));
+    if (request->command != NULL && !lapse_is_ok(command_accept(request->command, &call->write.command, error))) {
+        core_call_free(call);
+        return false;
+    }
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     bool closed = port->closed, taken = !closed && core_submit(port->core, call);
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
