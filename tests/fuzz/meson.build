@@ -1,4 +1,6 @@
 # Fuzz targets for all code that parses external input. Each runs on a corpus and its mutations (README.md).
+request_examples = custom_target('request examples', input: '../support/request_examples.py', output: 'request_examples.inc',
+  command: [python, '-I', '@INPUT@'], capture: true)
 fuzz_targets += {
   'command': [store_dep],
   'snapshot': [store_dep],
@@ -16,12 +18,14 @@ fuzz_targets += {
   'agent_messages': [agent_dep, files('../unit/client/fake_guard.c')],
   'policy_yaml': [cli_dep],
   'audit_line': [audit_dep],
+  'request': [node_dep, request_examples],
   'scim': [node_dep],
   'audit_frame': [node_dep],
   'json': [declare_dependency(dependencies: [node_dep, json_dep])],
   'issuer': [declare_dependency(dependencies: [json_dep, cjose_dep]), files('../../node/identity/login/token.c')],
 }
 fuzz_slow = ['mcp', 'mcp_gateway', 'mcp_http', 'scim', 'snapshot', 'log', 'peer_frame', 'h2_server', 'h2_client'] # These targets set up a store, a node or a connection.
+fuzz_mutations = {'request': '200'} # Each input of this target sends about a hundred requests.
 fuzz_driver = get_option('fuzzer') ? [] : files('driver.c')
 fuzz_args = get_option('fuzzer') ? ['-fsanitize=fuzzer'] : []
 foreach name, what : fuzz_targets
@@ -31,7 +35,7 @@ foreach name, what : fuzz_targets
   checked += exe
   if not get_option('fuzzer')
     test('fuzz ' + name, exe, suite: 'fuzz', timeout: 600,
-      args: [directory / 'corpus' / name, name in fuzz_slow ? '10000' : '50000'])
+      args: [directory / 'corpus' / name, fuzz_mutations.get(name, name in fuzz_slow ? '10000' : '50000')])
   endif
 endforeach
 

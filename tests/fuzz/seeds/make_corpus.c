@@ -105,4 +105,5 @@ void seed_all(void)
     seed_h2();
     seed_agent();
     seed_scim();
+    seed_write("request", "seed", SEED_NO_PREFIX, slice_str("The target uses only the hash of its input.\n"));
 }
