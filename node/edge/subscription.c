@@ -182,6 +182,10 @@ static void on_core_response(struct core_call *call)
         return;
     }
     subscription->has_current_keys = false; /* Every response carries the caller's current roles. */
+    if (call->error.code == LAPSE_OK && call->op == subscription->opening_op) {
+        subscription->checked_epoch = call->epoch;
+        subscription->checked_revision = call->revision;
+    }
     if (call->error.code != LAPSE_OK) {
         subscription_end(subscription, call->error.code, call->error.message);
     } else if (subscription->stage == SUBSCRIPTION_OPENING) {
@@ -199,6 +203,15 @@ static void on_core_response(struct core_call *call)
 
 /* --- Streaming ---------------------------------------------------------------------------------------------------- */
 
+/* Returns whether the event may have changed the subscriber's roles since their last check. A check stops the stream
+ * for a quorum read, so one check must cover a whole burst of locks (G11). */
+static bool needs_recheck(const struct subscription *subscription, const struct ring_event *event)
+{
+    const bool is_checked =
+        subscription->epoch == subscription->checked_epoch && event->revision <= subscription->checked_revision;
+    return !is_checked && role_filter_selects(subscription->core_request, event);
+}
+
 /* Sends the wanted events of a batch. Stops, with the cursor at the last event handled, when the connection is full or
  * when roles change. After a change of roles, the subscriber's permissions must be looked up again before later events
  * are sent. */
@@ -210,7 +223,7 @@ static void send_batch(struct subscription *subscription, struct ring_event **ev
     for (uint32_t i = 0; i < n && subscription->writable && !subscription->recheck; i++) {
         CHECK(events[i]->revision == subscription->revision + 1); /* G7: no event is skipped or repeated. */
         subscription->revision = events[i]->revision;
-        subscription->recheck = role_filter_selects(subscription->core_request, events[i]);
+        subscription->recheck = needs_recheck(subscription, events[i]);
         if (!subscription->handler->wants(subscription, events[i]))
             continue;
         send_blob(subscription, events[i]->payload);

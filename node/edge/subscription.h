@@ -81,6 +81,8 @@ struct subscription {
     bool scans_locks;            /* SNAPSHOT: all grants have been sent. */
     uint64_t epoch, revision;    /* The cursor. */
     uint64_t sent_revision;      /* The highest revision that this stream has sent, as an event or a progress mark. */
+    /* The store's position when `opening_op` last succeeded. That check covers all role changes up to there. */
+    uint64_t checked_epoch, checked_revision;
     struct store_scope_cursor snapshot_cursor;
     uint32_t progress_ms; /* Interval between progress marks. For a point, each event restarts it. */
     /* When the stage STREAMING started, or INT64_MAX during a snapshot. Events applied before that time were
