@@ -14,8 +14,7 @@
 #include "base/hash_table.h"
 #include "client/rpc.h"
 
-#define RESOURCE_SHARD GUARD_LOCK_NAME_SHARDS
-#define SHARDS (GUARD_LOCK_NAME_SHARDS + 1)
+#define SHARDS (GUARD_LOCK_NAME_SHARDS + GUARD_LOCK_RESOURCE_SHARDS)
 
 /* --- Hashes ------------------------------------------------------------------------------------------------------- */
 
@@ -37,6 +36,11 @@ static uint64_t hash_resource(uint64_t seed, struct slice resource)
 static uint32_t shard_of_name(uint64_t hash)
 {
     return (uint32_t)(hash >> 32) % GUARD_LOCK_NAME_SHARDS;
+}
+
+static uint32_t shard_of_resource(uint64_t hash)
+{
+    return GUARD_LOCK_NAME_SHARDS + (uint32_t)(hash >> 32) % GUARD_LOCK_RESOURCE_SHARDS;
 }
 
 /* --- Shards ------------------------------------------------------------------------------------------------------- */
@@ -141,7 +145,7 @@ static struct known_lock *find_lock(const struct guard_locks *locks, const char 
 /* Discards the copy of the target's shard, which is about to change, and returns the shard's list. */
 static struct known_targets *invalidate_shard(struct guard_locks *locks, const struct lock_target *target)
 {
-    const uint32_t i = target->kind == LOCK_RESOURCE ? RESOURCE_SHARD : shard_of_name(target->hash);
+    const uint32_t i = target->kind == LOCK_RESOURCE ? shard_of_resource(target->hash) : shard_of_name(target->hash);
     shard_unref(locks->shards[i]);
     locks->shards[i] = NULL;
     return &locks->targets[i];
@@ -277,7 +281,8 @@ struct guard_lock_set *guard_locks_set(struct guard_locks *locks)
             locks->shards[i] = shard_new(&locks->targets[i]);
         set->shards[i] = locks->shards[i];
         atomic_fetch_add(&set->shards[i]->refs, 1);
-        set->has_names = set->has_names || i != RESOURCE_SHARD;
+        set->has_names = set->has_names || i < GUARD_LOCK_NAME_SHARDS;
+        set->has_resources = set->has_resources || i >= GUARD_LOCK_NAME_SHARDS;
     }
     return set;
 }
@@ -348,43 +353,30 @@ static bool denied_by_name(const struct guard_lock_set *set, const struct grant_
            denied_by_principal(set, query->requester, query);
 }
 
+/* Returns whether a lock on the first `len` bytes of the query's resource denies the query. */
+static bool denied_by_prefix(const struct guard_lock_set *set, const struct grant_query *query, size_t len,
+                             uint64_t salt)
+{
+    const uint64_t hash = XXH3_64bits_withSeed(query->resource.data, len, set->seed + salt);
+    const struct guard_lock_shard *shard = set->shards[shard_of_resource(hash)];
+    return shard != NULL && denied_at(shard, hash, query);
+}
+
 /* Returns whether a lock on the path itself, or on a pattern above it, denies the query. */
 static bool denied_by_path(const struct guard_lock_set *set, const struct grant_query *query)
 {
-    const struct guard_lock_shard *shard = set->shards[RESOURCE_SHARD];
-    struct slice path = query->resource;
-    bool denied = denied_at(shard, XXH3_64bits_withSeed(path.data, path.len, set->seed + SALT_PATH), query);
+    const struct slice path = query->resource;
+    bool denied = denied_by_prefix(set, query, path.len, SALT_PATH);
     for (size_t len = path.len; len > 0 && !denied; len--)
         if (path.data[len - 1] == '/')
-            denied = denied_at(shard, XXH3_64bits_withSeed(path.data, len, set->seed + SALT_BELOW), query);
-    return denied || denied_at(shard, XXH3_64bits_withSeed(path.data, 0, set->seed + SALT_BELOW), query);
-}
-
-/* Returns whether a lock denies a query for a whole subtree. A locked resource can be at any depth, so this scans all
- * resource locks. The hot path is not affected, because checks query single paths. */
-static bool denied_by_subtree(const struct guard_lock_set *set, const struct grant_query *query)
-{
-    const struct guard_lock_shard *shard = set->shards[RESOURCE_SHARD];
-    bool denied = false;
-    for (uint32_t i = 0; i < shard->n && !denied; i++)
-        denied = target_denies(&shard->targets[i], query);
-    return denied;
-}
-
-bool guard_lock_set_denies(const struct guard_lock_set *set, const struct grant_query *query)
-{
-    if (set->has_names && denied_by_name(set, query))
-        return true;
-    if (set->shards[RESOURCE_SHARD] == NULL || query->resource.len == 0)
-        return false;
-    return query->resource.data[query->resource.len - 1] == '*' ? denied_by_subtree(set, query)
-                                                                : denied_by_path(set, query);
+            denied = denied_by_prefix(set, query, len, SALT_BELOW);
+    return denied || denied_by_prefix(set, query, 0, SALT_BELOW);
 }
 
 /* Returns whether `set`, which may be NULL, has a lock on exactly this resource. */
 static bool has_resource(const struct guard_lock_set *set, const struct lock_target *resource)
 {
-    const struct guard_lock_shard *shard = set == NULL ? NULL : set->shards[RESOURCE_SHARD];
+    const struct guard_lock_shard *shard = set == NULL ? NULL : set->shards[shard_of_resource(resource->hash)];
     if (shard == NULL)
         return false;
     for (uint32_t slot = (uint32_t)resource->hash & shard->mask; shard->slots[slot] != 0;
@@ -394,12 +386,33 @@ static bool has_resource(const struct guard_lock_set *set, const struct lock_tar
     return false;
 }
 
+/* Returns whether a resource lock that is not in `earlier`, which may be NULL, denies a query for a whole subtree. A
+ * locked resource can be at any depth, so this scans all resource locks. The hot path is not affected, because checks
+ * query single paths. */
+static bool denied_by_subtree(const struct guard_lock_set *set, const struct guard_lock_set *earlier,
+                              const struct grant_query *query)
+{
+    for (uint32_t i = GUARD_LOCK_NAME_SHARDS; i < SHARDS; i++) {
+        const struct guard_lock_shard *shard = set->shards[i];
+        for (uint32_t k = 0; shard != NULL && k < shard->n; k++)
+            if (target_denies(&shard->targets[k], query) && !has_resource(earlier, &shard->targets[k]))
+                return true;
+    }
+    return false;
+}
+
+bool guard_lock_set_denies(const struct guard_lock_set *set, const struct grant_query *query)
+{
+    if (set->has_names && denied_by_name(set, query))
+        return true;
+    if (!set->has_resources || query->resource.len == 0)
+        return false;
+    return query->resource.data[query->resource.len - 1] == '*' ? denied_by_subtree(set, NULL, query)
+                                                                : denied_by_path(set, query);
+}
+
 bool guard_lock_set_newly_denies(const struct guard_lock_set *set, const struct guard_lock_set *earlier,
                                  const struct grant_query *query)
 {
-    const struct guard_lock_shard *shard = set->shards[RESOURCE_SHARD];
-    bool denied = set->has_names && denied_by_name(set, query);
-    for (uint32_t i = 0; shard != NULL && i < shard->n && !denied; i++)
-        denied = target_denies(&shard->targets[i], query) && !has_resource(earlier, &shard->targets[i]);
-    return denied;
+    return (set->has_names && denied_by_name(set, query)) || denied_by_subtree(set, earlier, query);
 }

@@ -36,14 +36,17 @@ uint32_t guard_locks_count(const struct guard_locks *locks);
 
 /* --- The set that checks read ------------------------------------------------------------------------------------- */
 
-/* The hash of a subject or a login selects one of these shards. One further shard has all locks on resources. */
+/* The hash of a target selects its shard. The shards of subjects and logins precede those of resources. */
 #define GUARD_LOCK_NAME_SHARDS 256u
+#define GUARD_LOCK_RESOURCE_SHARDS 32u
 
 struct guard_lock_set {
     struct guard_garbage garbage;
     uint64_t seed;  /* The secret seed of the hashes. It is equal in all sets of a process. */
     bool has_names; /* A subject or a login is locked. */
-    struct guard_lock_shard *shards[GUARD_LOCK_NAME_SHARDS + 1]; /* An empty shard is NULL. */
+    bool has_resources;
+    /* An empty shard is NULL. */
+    struct guard_lock_shard *shards[GUARD_LOCK_NAME_SHARDS + GUARD_LOCK_RESOURCE_SHARDS];
 };
 
 /* Returns a set of all locks, which stays valid when `locks` is changed or freed. Returns NULL if there is no lock. */
