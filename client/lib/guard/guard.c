@@ -179,25 +179,28 @@ static bool is_locked(void *arg, const struct lapse_guard_session *session)
                             : guard_lock_set_denies(change->next, &session->query);
 }
 
-/* Terminates the sessions that `set` denies, before it replaces the guard's lock set. `set` may be NULL. The caller
- * holds the mutex. */
-static void terminate_locked(struct lapse_guard *guard, const struct guard_lock_set *set, uint64_t revision,
-                             uint64_t barrier, const char *reason)
+/* Terminates the sessions that the lock of a LOCKED event denies. `set` contains that lock, or is NULL if no lock
+ * affects checks. The caller holds the mutex under which sessions start, so no session is missed. */
+static void terminate_locked(struct lapse_guard *guard, const struct guard_lock_set *set,
+                             const struct lapse_event *event)
 {
-    const struct session_end end = {.reason = "LOCKED", .detail = reason, .revision = revision, .barrier = barrier};
+    const struct session_end end = {
+        .reason = "LOCKED", .detail = event->lock.reason, .revision = event->revision, .barrier = event->barrier_id};
     const struct session_time now = guard_session_time(guard);
+    struct lock_change change = {guard->lock_set, set};
     if (set != NULL)
-        guard_sessions_end_matching(&guard->sessions, is_locked, &(struct lock_change){guard->lock_set, set}, &end,
-                                    &now);
+        guard_sessions_end_locked(&guard->sessions, &event->lock, is_locked, &change, &end, &now);
 }
 
-/* Rebuilds the lock set, and terminates the sessions that it denies. The caller holds the mutex under which sessions
- * start, so no session is missed. Returns the old set, which the caller retires after publishing the view. */
-static struct guard_lock_set *apply_locks(struct lapse_guard *guard, uint64_t revision, uint64_t barrier,
-                                          const char *reason)
+/* Rebuilds the lock set after all locks were replaced, and terminates the sessions that it denies. The caller holds the
+ * mutex. Returns the old set, which the caller retires after publishing the view. */
+static struct guard_lock_set *apply_locks(struct lapse_guard *guard, uint64_t revision)
 {
+    const struct session_end end = {.reason = "LOCKED", .detail = "", .revision = revision};
+    const struct session_time now = guard_session_time(guard);
     struct guard_lock_set *old = guard->lock_set, *set = guard_locks_set(guard->locks);
-    terminate_locked(guard, set, revision, barrier, reason);
+    if (set != NULL)
+        guard_sessions_end_matching(&guard->sessions, is_locked, &(struct lock_change){old, set}, &end, &now);
     guard->lock_set = set;
     return old;
 }
@@ -210,8 +213,11 @@ static void drop_locks(struct lapse_guard *guard, struct guard_lock_set *old)
 
 void guard_publish_locks(struct lapse_guard *guard, const struct lapse_event *event)
 {
+    struct guard_lock_set *old = guard->lock_set, *set = guard_locks_set(guard->locks);
     pthread_mutex_lock(&guard->lock);
-    struct guard_lock_set *old = apply_locks(guard, event->revision, event->barrier_id, event->lock.reason);
+    if (event->type != LAPSE_EVENT_UNLOCKED)
+        terminate_locked(guard, set, event);
+    guard->lock_set = set;
     pthread_mutex_unlock(&guard->lock);
     guard_publish(guard);
     drop_locks(guard, old);
@@ -221,7 +227,7 @@ void guard_enforce_staged_locks(struct lapse_guard *guard, const struct lapse_ev
 {
     struct guard_lock_set *set = guard_locks_set(guard->staging_locks);
     pthread_mutex_lock(&guard->lock);
-    terminate_locked(guard, set, event->revision, event->barrier_id, event->lock.reason);
+    terminate_locked(guard, set, event);
     pthread_mutex_unlock(&guard->lock);
     guard_lock_set_free(set);
 }
@@ -238,8 +244,7 @@ void guard_enforce_lifted_lock(struct lapse_guard *guard, struct lapse_lock lock
     const struct session_end end = {.reason = "LOCKED", .detail = lock.reason, .revision = lock.revision};
     pthread_mutex_lock(&guard->lock);
     const struct session_time now = guard_session_time(guard);
-    if (guard->sessions.n > 0)
-        guard_sessions_end_matching(&guard->sessions, is_denied_by_lock, &lock, &end, &now);
+    guard_sessions_end_locked(&guard->sessions, &lock, is_denied_by_lock, &lock, &end, &now);
     pthread_mutex_unlock(&guard->lock);
 }
 
@@ -291,7 +296,7 @@ void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
     const struct session_end token_end = {
         .reason = "ENDED", .detail = "the login that obtained the token is no longer valid", .revision = missing_since};
     guard_sessions_end_matching(&guard->sessions, has_invalid_token, guard, &token_end, &now);
-    struct guard_lock_set *old_locks = apply_locks(guard, missing_since, 0, "");
+    struct guard_lock_set *old_locks = apply_locks(guard, missing_since);
     if (missing_since == 1)
         session_reports_resend_starts(&guard->sessions);
     /* Another process of this enforcement point may have terminated since the last snapshot, so scan for its
@@ -327,7 +332,7 @@ void guard_reset(struct lapse_guard *guard, bool fenced)
     guard->locks = guard_locks_new();
     pthread_mutex_lock(&guard->lock);
     guard->cache = empty;
-    struct guard_lock_set *old_locks = apply_locks(guard, 0, 0, "");
+    struct guard_lock_set *old_locks = apply_locks(guard, 0);
     guard_uses_ended_all(guard);
     guard_sessions_reset(&guard->sessions);
     pthread_mutex_unlock(&guard->lock);

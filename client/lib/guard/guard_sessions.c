@@ -38,6 +38,7 @@ void guard_sessions_free(struct guard_sessions *sessions)
         struct lapse_guard_session *session = TAILQ_FIRST(&sessions->groups->sessions);
         free_session(sessions, session != NULL ? session : LIST_FIRST(&sessions->groups->links)->session);
     }
+    session_index_free(&sessions->index);
     session_reports_free(sessions);
     guard_exposures_free(&sessions->exposures);
     free(sessions->heap.items);
@@ -399,6 +400,38 @@ void guard_sessions_end_matching(struct guard_sessions *sessions,
     }
 }
 
+struct termination {
+    struct guard_sessions *sessions;
+    bool (*ends)(void *arg, const struct lapse_guard_session *session);
+    void *arg;
+    const struct session_end *end;
+    const struct session_time *now;
+};
+
+static void end_candidate(void *arg, struct lapse_guard_session *session)
+{
+    const struct termination *termination = arg;
+    if (termination->ends(termination->arg, session))
+        end_session(termination->sessions, session, termination->end, session->group->grant, termination->now);
+}
+
+void guard_sessions_end_locked(struct guard_sessions *sessions, const struct lapse_lock *lock,
+                               bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
+                               const struct session_end *end, const struct session_time *now)
+{
+    struct termination termination = {sessions, ends, arg, end, now};
+    if (!session_index_visit_locked(&sessions->index, lock, end_candidate, &termination))
+        guard_sessions_end_matching(sessions, ends, arg, end, now);
+}
+
+void guard_sessions_end_by_id(struct guard_sessions *sessions, struct slice id, const struct session_end *end,
+                              const struct session_time *now)
+{
+    struct lapse_guard_session *session = session_index_find(&sessions->index, id);
+    if (session != NULL)
+        end_session(sessions, session, end, session->group->grant, now);
+}
+
 void guard_sessions_end_one(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *reason,
                             const struct session_time *now)
 {
@@ -541,6 +574,7 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     SLIST_INIT(&session->links);
     atomic_init(&session->until_ms, until_ms);
     session_group_enter(sessions, grant, session);
+    session_index_add(&sessions->index, session);
     sessions->n++;
     if (!terms->unrecorded && terms->record_us != 0)
         session_report_defer(sessions, session, terms->record_us);
@@ -563,6 +597,7 @@ static void free_session(struct guard_sessions *sessions, struct lapse_guard_ses
     session_links_drop(sessions, session);
     TAILQ_REMOVE(&group->sessions, session, in_group);
     session_group_drop(sessions, group);
+    session_index_remove(&sessions->index, session);
     sessions->n--;
     free(session->detail);
     free(session->failure);
@@ -571,7 +606,7 @@ static void free_session(struct guard_sessions *sessions, struct lapse_guard_ses
 
 /* Returns true if another abandoned session (closed without a verified termination) of the same grant loses access
  * whenever this session would. */
-static bool is_represented(struct lapse_guard_session *session)
+static bool is_represented(struct guard_sessions *sessions, struct lapse_guard_session *session)
 {
     const struct grant_query *own = &session->query;
     const struct lapse_guard_session *other;
@@ -588,8 +623,11 @@ static bool is_represented(struct lapse_guard_session *session)
             return true;
         n++;
     }
-    if (n >= LIMIT_GUARD_ABANDONED_PER_GRANT)
+    if (n >= LIMIT_GUARD_ABANDONED_PER_GRANT) {
+        session_index_remove(&sessions->index, session);
         session->query.resource = slice_str("*");
+        session_index_add(&sessions->index, session);
+    }
     return false;
 }
 
@@ -610,7 +648,7 @@ void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_s
     session->is_abandoned = has_failed && sessions->options.reports_exposures;
     if (session->is_abandoned && session->phase != SESSION_OPEN) {
         mark_unverified(sessions, session);
-    } else if (session->is_abandoned && !is_represented(session)) {
+    } else if (session->is_abandoned && !is_represented(sessions, session)) {
         cancel_callbacks(sessions, session);
         session->data = NULL;
         session->pinned = true;

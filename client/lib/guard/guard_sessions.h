@@ -29,6 +29,7 @@
 #include "base/hash_table.h"
 #include "base/priority_queue.h"
 #include "client/lib/guard/guard_exposures.h"
+#include "client/lib/guard/guard_session_index.h"
 #include "client/lib/include/lapse_guard.h"
 #include "proto/grant/grant.h"
 
@@ -97,6 +98,8 @@ struct lapse_guard_session {
     struct session_group *group;
     TAILQ_ENTRY(lapse_guard_session) in_group;
     SLIST_HEAD(, session_link) links;
+    struct session_index_entry *index_entries; /* Owned by the index. */
+    uint32_t n_index_entries;
     int64_t started_ms;     /* Cluster time at which the session started under its current grant. */
     int64_t warn_ms;        /* Cluster time of the next check for a warning; INT64_MAX if there is none. */
     int64_t token_until_ms; /* As in struct session_terms. `warn_ms` is never later. */
@@ -175,6 +178,7 @@ struct guard_sessions {
     uint32_t n, n_recorded;       /* `n_recorded` includes the deferred sessions. */
     struct session_group *groups; /* A hash table by grant. */
     struct priority_queue heap;   /* Pointers to the groups, ordered by their next deadline or warning. */
+    struct session_index index;
     TAILQ_HEAD(, lapse_guard_session) calls;
     TAILQ_HEAD(, lapse_guard_session) ending; /* The sessions in the state ENDING, oldest first. */
     uint64_t received; /* The latest revision that was applied to the cache, as in guard_state. */
@@ -230,6 +234,13 @@ void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id g
 void guard_sessions_end_matching(struct guard_sessions *sessions,
                                  bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
                                  const struct session_end *end, const struct session_time *now);
+/* Like guard_sessions_end_matching, but may skip every session that `lock` does not deny. */
+void guard_sessions_end_locked(struct guard_sessions *sessions, const struct lapse_lock *lock,
+                               bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
+                               const struct session_end *end, const struct session_time *now);
+/* Starts the termination of the session with this ID, if there is one. */
+void guard_sessions_end_by_id(struct guard_sessions *sessions, struct slice id, const struct session_end *end,
+                              const struct session_time *now);
 void guard_sessions_end_all(struct guard_sessions *sessions, const struct session_end *end,
                             const struct session_time *now);
 /* Handles the deadlines and warnings that are due. */

@@ -82,20 +82,13 @@ static void handle_lock_event(struct lapse_guard *guard, struct guard_locks *loc
         guard_enforce_lifted_lock(guard, event->lock);
 }
 
-static bool has_id(void *arg, const struct lapse_guard_session *session)
-{
-    const struct lapse_bytes *id = arg;
-    return id->len == sizeof session->id && memcmp(id->data, session->id, sizeof session->id) == 0;
-}
-
 /* Terminates one session, whose grant stays active. No revocation waits for this termination, so it has no revision. */
 static void handle_session_ending(struct lapse_guard *guard, const struct lapse_session *session)
 {
     const struct session_end end = {.reason = "ENDED", .detail = session->reason};
-    struct lapse_bytes id = session->id;
     pthread_mutex_lock(&guard->lock);
     const struct session_time now = guard_session_time(guard);
-    guard_sessions_end_matching(&guard->sessions, has_id, &id, &end, &now);
+    guard_sessions_end_by_id(&guard->sessions, slice_of(session->id.data, session->id.len), &end, &now);
     pthread_mutex_unlock(&guard->lock);
 }
 

@@ -6,6 +6,7 @@ unit_programs += {
     'lib/fake_enforcement.c', 'lib/fake_node.c', 'lib/guard/test_guard.c', 'lib/guard/test_guard_batches.c',
     'lib/guard/test_guard_cache.c', 'lib/guard/test_guard_exposures.c', 'lib/guard/test_guard_fork.c',
     'lib/guard/test_guard_history.c', 'lib/guard/test_guard_locks.c', 'lib/guard/test_guard_moves.c',
+    'lib/guard/test_guard_session_index.c',
     'lib/guard/test_guard_refusals.c', 'lib/guard/test_guard_second_stream.c',
     'lib/guard/test_guard_sessions.c', 'lib/guard/test_guard_state.c',
     'lib/guard/test_guard_tally.c', 'lib/postgres/test_pg_message.c', 'lib/test_client.c', 'lib/test_membership.c',
