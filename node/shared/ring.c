@@ -70,6 +70,7 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
                        (grant_state_is_ended(grant->state) && event->barrier_id != 0 && !event->has_barrier_points));
     entry->gives_role = admin_role_of_resource(grant->resource) != 0;
     entry->locks = is_lock && lock.kind != LOCK_POINT;
+    entry->is_paced |= entry->locks && event->actor.len == 0;
     struct exposure exposure = {0};
     if (event->type == STORE_EVENT_EXPOSURE_OPENED && exposure_read(event->object->value, &exposure) &&
         exposure.kind == EXPOSURE_UNCONFIRMED)

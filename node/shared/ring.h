@@ -31,7 +31,7 @@ struct ring_event {
     struct random_id instance; /* Set for events about a point, a session or an unconfirmed revocation. */
     bool counts_uses;          /* The grant has max_uses. */
     bool locks;                /* The event is about a lock on a subject or a resource. */
-    bool is_paced;             /* A timer or a bulk revocation has changed the grant. */
+    bool is_paced;             /* The cluster itself or a bulk revocation has changed the grant or the lock. */
     bool gives_role;           /* The grant's resource is a role (proto/policy/admin_roles.h). */
     struct chain_head head;    /* Head of the audit chain after this event. */
     struct slice subject, resource, requester, responsible; /* These point into `text`. */
