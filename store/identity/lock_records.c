@@ -83,10 +83,9 @@ void locks_update_names(struct apply *apply, struct slice principal)
         publish_lock(apply, locks_read(of_leaver));
 }
 
-void locks_put_login(struct apply *apply, const struct login *login)
+void locks_put_login(struct apply *apply, const struct login *login, struct slice reason)
 {
     char hex[2 * LOGIN_KEY_BYTES + 1];
-    struct slice reason = command_get_reason(apply->command);
     const char *otherwise =
         apply->command->type == COMMAND_LOG_IN ? "its token was presented with a new key" : "logged out";
     slice_to_hex(login->key, hex);

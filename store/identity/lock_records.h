@@ -14,8 +14,8 @@ void locks_put(struct apply *apply, const struct lock *requested);
 /* Updates Lock.other_names in every lock on a name of the person that `principal` refers to. Call it after the person's
  * names have changed. */
 void locks_update_names(struct apply *apply, struct slice principal);
-/* Terminates a live login by locking its key until the login expires. */
-void locks_put_login(struct apply *apply, const struct login *login);
+/* Terminates a live login by locking its key until the login expires. An empty `reason` selects a default. */
+void locks_put_login(struct apply *apply, const struct login *login, struct slice reason);
 /* Removes a lock. `reason` appears in the event. */
 void locks_lift(struct apply *apply, const struct object *object, struct slice reason);
 /* Adds or removes the lock "leaver:PERSON", so that it exists exactly while the person is disabled. The store itself

@@ -1,7 +1,9 @@
 #include "store/identity/login_records.h"
 
+#include "proto/command/levels.h"
 #include "store/changes/objects.h"
 #include "store/enforcement/barrier_steps.h"
+#include "store/identity/limits.h"
 #include "store/identity/lock_records.h"
 #include "store/lookup/groups.h"
 #include "store/lookup/login_lookup.h"
@@ -39,6 +41,14 @@ static bool read_candidate(const struct store *store, const struct login_filter 
     return object != NULL;
 }
 
+/* Returns the reason for the command's `n`th lock on a login, counted from 1. A workload can have thousands of logins,
+ * and that many copies of a long reason would delay the lease renewals of every enforcement point (G11). */
+static struct slice get_lock_reason(const struct apply *apply, uint32_t n)
+{
+    const bool is_omitted = n > LIMIT_LOGINS_PER_PERSON && apply->store->level >= LEVEL_FOURTH;
+    return is_omitted ? (struct slice){0} : command_get_reason(apply->command);
+}
+
 uint32_t logins_end_matching(struct apply *apply, const struct login_filter *which, bool may)
 {
     struct login login;
@@ -47,7 +57,7 @@ uint32_t logins_end_matching(struct apply *apply, const struct login_filter *whi
         if (is_one(which, &login) && logins_is_live(apply->store, &login)) {
             n++;
             if (may)
-                locks_put_login(apply, &login);
+                locks_put_login(apply, &login, get_lock_reason(apply, n));
         }
     return n;
 }
