@@ -63,6 +63,11 @@ static const struct object_module *const modules[OBJECT_KINDS] = {
     [OBJECT_EXPOSURE_SUMMARY] = &summary_module,
 };
 
+bool object_kinds_has_timer(enum object_kind kind)
+{
+    return modules[kind]->due != NULL;
+}
+
 /* The cost of searching the scope of a check-only point for its grants, as an equivalent number of timers. */
 #define SCOPE_SEARCH_COST (LIMIT_ADVANCE_BATCH / 4)
 
@@ -78,7 +83,7 @@ uint32_t object_kinds_advance(struct apply *apply, uint32_t count)
     struct object_table *objects = &apply->store->objects;
     const struct object *object;
     for (; count > 0 && (object = object_next_due(objects)) != NULL && object->due_ms <= apply->now_ms; count--) {
-        CHECK(modules[object->kind]->due != NULL);
+        CHECK(object_kinds_has_timer(object->kind));
         const bool is_task = object->kind == OBJECT_TASK;
         const uint32_t before = apply->outcome->n_events;
         if (searches_scope(apply->store, object))

@@ -13,10 +13,9 @@
 #include "tests/sim/system/points.h"
 #include "tests/sim/system/workload.h"
 
-#define SUBJECT_PREFIX "spiffe://" TRUST_DOMAIN "/workload/"
-#define BYSTANDER_SUBJECT SUBJECT_PREFIX "bystander"
-#define BATCH_SUBJECT SUBJECT_PREFIX "batch"
-#define SCHEDULED_SUBJECT SUBJECT_PREFIX "next-shift"
+#define BYSTANDER_SUBJECT LOAD_SUBJECT_PREFIX "bystander"
+#define BATCH_SUBJECT LOAD_SUBJECT_PREFIX "batch"
+#define SCHEDULED_SUBJECT LOAD_SUBJECT_PREFIX "next-shift"
 #define HOUR_MS 3600000
 
 /* A batch has few grants, which have long justifications. Its 10 MB occupy the slowest link for more than a lease. */
@@ -44,7 +43,7 @@ bool availability_has_profile(void)
 
 bool availability_owns_subject(struct slice subject)
 {
-    return slice_starts_with(subject, slice_str(SUBJECT_PREFIX));
+    return slice_starts_with(subject, slice_str(LOAD_SUBJECT_PREFIX));
 }
 
 /* --- Load --- */
@@ -108,16 +107,22 @@ static void schedule_grant(int64_t start_ms)
     scheduled_start_ms = start_ms;
 }
 
+void availability_grant_bystander(void)
+{
+    char id[GRANT_ID_TEXT_SIZE];
+    const struct lapse_request_args args = {
+        .subject = BYSTANDER_SUBJECT, .justification = "unrelated work", .duration_ms = HOUR_MS};
+    CHECK(request_grant(requesters[0], args, id));
+}
+
 void availability_prepare(void)
 {
-    char name[NAME_SIZE], id[GRANT_ID_TEXT_SIZE];
+    char name[NAME_SIZE];
     for (uint32_t i = 0; i < REQUESTERS; i++) {
         (void)snprintf(name, sizeof name, "user:dev-load%u", i);
         requesters[i] = cluster_connect(name, NULL);
     }
-    const struct lapse_request_args args = {
-        .subject = BYSTANDER_SUBJECT, .justification = "unrelated work", .duration_ms = HOUR_MS};
-    CHECK(request_grant(requesters[0], args, id));
+    availability_grant_bystander();
     /* Either the batch expires during the run, or revoke_batch finds it active. */
     batch_deadline_ms = history_time_ms() + (sim_chance(50) ? sim_between(12000, 16000) : HOUR_MS);
     if (feature_is_enabled(WITH_SLOW_CATCH_UP)) {
@@ -136,7 +141,7 @@ void availability_prepare(void)
 static void revoke_steadily(void *client)
 {
     const struct lapse_request_args args = {
-        .subject = SUBJECT_PREFIX "load", .justification = "a build", .duration_ms = 2000};
+        .subject = LOAD_SUBJECT_PREFIX "load", .justification = "a build", .duration_ms = 2000};
     for (int64_t due_us = sim_now_us() + sim_between(0, REVOCATION_INTERVAL_US); due_us < world.active_until_us;
          due_us = max_i64(due_us + REVOCATION_INTERVAL_US, sim_now_us())) {
         char id[GRANT_ID_TEXT_SIZE];

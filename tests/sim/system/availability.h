@@ -7,12 +7,17 @@
 
 #include "tests/sim/system/world.h"
 
+/* The start of every subject for which availability_owns_subject returns true. */
+#define LOAD_SUBJECT_PREFIX "spiffe://" TRUST_DOMAIN "/workload/"
+
 /* Returns whether the run has any persistent condition. Enforcement points then have envelope_lease_ms. */
 bool availability_has_profile(void);
 /* Returns whether a grant of this subject belongs to the bystander or to the load. world.grants omits these grants. */
 bool availability_owns_subject(struct slice subject);
 /* Creates the bystander's grants and the large store. Call it before the enforcement points start. */
 void availability_prepare(void);
+/* Gives the bystander another grant for an hour. */
+void availability_grant_bystander(void);
 /* Applies the run's latency and bandwidth to the links of an enforcement point's host. */
 void availability_connect_host(const struct host *host);
 /* A thread's function: maintains the run's conditions until world.active_until_us. */

@@ -62,6 +62,13 @@ WRAP(bool, grpc_call_send, (struct grpc_call * call, struct blob *message))
     return __real_grpc_call_send(call, message);
 }
 
+WRAP(void, subscription_scheduler_end_idle, (struct subscription * subscription))
+{
+    if (is_broken(BREAK_RECHECK))
+        subscription->checked_revision = 0;
+    __real_subscription_scheduler_end_idle(subscription);
+}
+
 WRAP(void, event_add_keys, (const struct ring_event *event, struct event_keys *keys))
 {
     if (!is_broken(BREAK_INDEX) || event->type != STORE_EVENT_REVOKED)
@@ -404,6 +411,16 @@ WRAP(void, guard_sessions_end_matching,
 {
     is_ending_sessions = true;
     __real_guard_sessions_end_matching(sessions, ends, arg, end, now);
+    is_ending_sessions = false;
+}
+
+WRAP(void, guard_sessions_end_locked,
+     (struct guard_sessions * sessions, const struct lapse_lock *lock,
+      bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg, const struct session_end *end,
+      const struct session_time *now))
+{
+    is_ending_sessions = true;
+    __real_guard_sessions_end_locked(sessions, lock, ends, arg, end, now);
     is_ending_sessions = false;
 }
 

@@ -7,6 +7,7 @@
 #define BREAKS(X)                                                                                                      \
     X(BREAK_RING, "ring", "an edge drops an event of a watch")                                                         \
     X(BREAK_INDEX, "index", "an edge's index does not find the enforcement points in the scope of a revocation")       \
+    X(BREAK_RECHECK, "recheck", "a stream waits for one quorum read after each lock or role change")                   \
     X(BREAK_FRESHNESS, "freshness", "a watch treats the arrival of a progress message as proof of freshness")          \
     X(BREAK_LEASE_POINT, "lease-point", "the leader ignores the remaining lease that a node reports")                  \
     X(BREAK_LEASE_NODE, "lease-node", "the leader ignores the leases that a silent node may renew")                    \

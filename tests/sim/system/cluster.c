@@ -293,29 +293,37 @@ static void wake_caller(struct core_call *call)
     thread_wake_all(call->owner);
 }
 
-bool cluster_commit(enum core_op op, struct command *command)
+lapse_result cluster_submit(enum core_op op, struct command *command, struct lapse_error *error)
 {
     const struct cluster_node *node = &cluster.nodes[sim_below(cluster.n_nodes)];
+    char principal[LIMIT_PRINCIPAL + 1];
     if (node->node == NULL)
-        return false;
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "the node is not running");
+    CHECK(slice_to_cstr(command->principal, principal, sizeof principal));
     struct process *previous = process_enter(node->process);
     struct local_domain_set domains = {0};
-    struct core_call *call = core_call_new(op, op == CORE_WRITE ? ENFORCER : "", CALL_TIMEOUT_MS);
+    struct core_call *call = core_call_new(op, principal, CALL_TIMEOUT_MS);
     call->owner = mem_calloc(1, sizeof(struct thread_queue));
     call->on_response = wake_caller;
     call->method = "/simulation";
     core_copy_local_domains(node->core, &domains);
     command->domains_revision = op != CORE_SYSTEM_WRITE ? domains.revision : 0;
-    if (op != CORE_WRITE)
-        random_bytes(command->key.bytes, sizeof command->key.bytes);
     CHECK(lapse_is_ok(command_encode(command, &call->write.command)));
     const bool is_submitted = core_submit(node->core, call);
     process_leave(previous);
     if (!is_submitted || !thread_wait(call->owner, sim_now_us() + 2 * CALL_TIMEOUT_MS * MILLISECOND))
-        return false;
-    if (call->error.code != LAPSE_OK)
-        sim_trace("a command of type %d failed: %s", (int)command->type, call->error.message);
-    return call->error.code == LAPSE_OK;
+        return lapse_fail(error, LAPSE_UNKNOWN, "the node has not responded");
+    if (call->error.code == LAPSE_OK)
+        return lapse_ok();
+    sim_trace("a command of type %d failed: %s", (int)command->type, call->error.message);
+    return lapse_fail(error, call->error.code, "%s", call->error.message);
+}
+
+bool cluster_commit(enum core_op op, struct command *command)
+{
+    if (op != CORE_WRITE)
+        random_bytes(command->key.bytes, sizeof command->key.bytes);
+    return lapse_is_ok(cluster_submit(op, command, NULL));
 }
 
 /* --- Restore and rollback --- */

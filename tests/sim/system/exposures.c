@@ -9,6 +9,7 @@
 #include "store/store.h"
 #include "tests/sim/system/ageing.h"
 #include "tests/sim/system/availability.h"
+#include "tests/sim/system/burst.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
@@ -63,7 +64,7 @@ static bool may_widen(struct slice scope)
         n += scope_overlaps(scope, slice_str(world.grants[i]->resource));
     return n > LIMIT_EXPOSURE_GRANTS || feature_is_enabled(WITH_LOW_LIMITS) || feature_is_enabled(WITH_BURSTS) ||
            features_have_any(FEATURE_BIT(WITH_SUSTAINED_LOAD) | FEATURE_BIT(WITH_LARGE_BATCH)) || history_epoch() > 1 ||
-           ageing_may_have_passed(LIMIT_ENDED_RETENTION_MS / 2, 0);
+           burst_has_started() || ageing_may_have_passed(LIMIT_ENDED_RETENTION_MS / 2, 0);
 }
 
 /* --- The history --- */

@@ -14,6 +14,7 @@
 
 #include "tests/sim/commit.h"
 #include "tests/sim/system/breaks.h"
+#include "tests/sim/system/burst.h"
 #include "tests/sim/system/envelope.h"
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/runtime/platform.h"
@@ -39,6 +40,8 @@ static struct {
     uint32_t lease_ms;
     enum planted_break planted;
     bool traces, is_verbose, runs_twice, expects_caught;
+    const struct burst_series *series; /* NULL for the random workload. */
+    bool runs_all_series;
     const char *program;
 } settings = {.first = 1, .count = 100, .planted = BREAK_NOTHING};
 
@@ -76,11 +79,16 @@ static void print_usage(void)
          "  --with FEATURE,...       enable these features in every seed\n"
          "  --without FEATURE,...    disable these features in every seed; \"faults\" stands for all faults\n"
          "  --lease-ms N             test this lease under persistent conditions, instead of the published lease\n"
+         "  --burst SERIES           replace the workload with this series of bursts, or with \"all\" in turn;\n"
+         "                           implies distant-nodes\n"
          "  --break NAME             plant a defect\n"
          "  --expect-caught          require that a seed shows a violation, and stop there\n\n"
          "Example: lapse-system-sim --seeds 20 --with stuck-sessions,node-partition\n\nFeatures:");
     for (enum feature feature = 0; feature < FEATURE_COUNT; feature++)
         printf("  %-22s%s", feature_name(feature), feature % 5 == 4 || feature + 1 == FEATURE_COUNT ? "\n" : "");
+    puts("\nSeries of bursts:");
+    for (const struct burst_series *series = burst_series; series->name != NULL; series++)
+        printf("  %s\n", series->name);
     puts("\nDefects:");
     for (size_t i = 0; i < ARRAY_LEN(breaks); i++)
         printf("  %-18s%s\n", breaks[i].name, breaks[i].description);
@@ -127,21 +135,24 @@ static enum planted_break parse_break(const char *name)
     reject_argument("unknown defect", name);
 }
 
+static const struct burst_series *parse_series(const char *name)
+{
+    for (const struct burst_series *series = burst_series; series->name != NULL; series++)
+        if (strcmp(series->name, name) == 0)
+            return series;
+    reject_argument("unknown series of bursts", name);
+}
+
 static void parse_options(int argc, char **argv)
 {
-    static const struct option options[] = {{"seeds", required_argument, NULL, 'n'},
-                                            {"first", required_argument, NULL, 'f'},
-                                            {"seed", required_argument, NULL, 's'},
-                                            {"with", required_argument, NULL, 'w'},
-                                            {"without", required_argument, NULL, 'o'},
-                                            {"lease-ms", required_argument, NULL, 'l'},
-                                            {"break", required_argument, NULL, 'b'},
-                                            {"trace", no_argument, NULL, 't'},
-                                            {"twice", no_argument, NULL, '2'},
-                                            {"expect-caught", no_argument, NULL, 'c'},
-                                            {"verbose", no_argument, NULL, 'v'},
-                                            {"help", no_argument, NULL, 'h'},
-                                            {NULL, 0, NULL, 0}};
+    static const struct option options[] = {
+        {"seeds", required_argument, NULL, 'n'},   {"first", required_argument, NULL, 'f'},
+        {"seed", required_argument, NULL, 's'},    {"with", required_argument, NULL, 'w'},
+        {"without", required_argument, NULL, 'o'}, {"lease-ms", required_argument, NULL, 'l'},
+        {"break", required_argument, NULL, 'b'},   {"burst", required_argument, NULL, 'u'},
+        {"trace", no_argument, NULL, 't'},         {"twice", no_argument, NULL, '2'},
+        {"expect-caught", no_argument, NULL, 'c'}, {"verbose", no_argument, NULL, 'v'},
+        {"help", no_argument, NULL, 'h'},          {NULL, 0, NULL, 0}};
     settings.program = argv[0];
     for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         switch (option) {
@@ -168,6 +179,12 @@ static void parse_options(int argc, char **argv)
             break;
         case 'b':
             settings.planted = parse_break(optarg);
+            break;
+        case 'u':
+            settings.runs_all_series = strcmp(optarg, "all") == 0;
+            settings.series = settings.runs_all_series ? burst_series : parse_series(optarg);
+            settings.with |= FEATURE_BIT(WITH_DISTANT_NODES);
+            settings.without |= FEATURE_BIT(WITH_LOW_LIMITS);
             break;
         case 't':
             settings.traces = true;
@@ -209,7 +226,7 @@ static _Noreturn void run_child(uint64_t seed, const char *directory, struct res
     envelope_override_lease(settings.lease_ms);
     breaks_plant(settings.planted);
     oracle_init(&result->findings);
-    scenario_run();
+    scenario_run(settings.series);
     result->fingerprint = sim_fingerprint();
     result->simulated_us = sim_now_us();
     result->skipped_us = sim_skipped_us();
@@ -257,6 +274,8 @@ static void print_replay(const char *heading, uint64_t seed, const char *message
            message, settings.program, seed);
     print_features(" --with ", settings.with);
     print_features(" --without ", settings.without);
+    if (settings.series != NULL)
+        printf(" --burst %s", settings.series->name);
     if (settings.lease_ms != 0)
         printf(" --lease-ms %u", settings.lease_ms);
     printf("%s%s\n", settings.planted != BREAK_NOTHING ? " --break " : "",
@@ -351,9 +370,13 @@ static bool test_seed(uint64_t seed)
 WRAP(int, main, (int argc, char **argv))
 {
     parse_options(argc, argv);
-    for (uint64_t seed = settings.first; seed < settings.first + settings.count; seed++)
-        if (test_seed(seed) && settings.expects_caught)
-            return EXIT_SUCCESS;
+    if (!burst_check_coverage())
+        return EXIT_FAILURE;
+    do {
+        for (uint64_t seed = settings.first; seed < settings.first + settings.count; seed++)
+            if (test_seed(seed) && settings.expects_caught)
+                return EXIT_SUCCESS;
+    } while (settings.runs_all_series && (++settings.series)->name != NULL);
     print_totals();
     if (settings.expects_caught) {
         puts("FAILED: no seed caught the defect");

@@ -1,6 +1,7 @@
 # The whole-system simulation: world.h.
 system_sources = files(
   'runtime/loop.c', 'runtime/network.c', 'runtime/platform.c', 'runtime/scheduler.c', 'runtime/threads.c',
+  'burst.c', 'burst_table.c',
   'ageing.c', 'availability.c', 'breaks.c', 'catch_up.c', 'cluster.c', 'commands.c', 'envelope.c', 'exposures.c', 'faults.c', 'features.c',
   'history.c', 'main.c', 'oracle.c', 'points.c', 'renewals.c', 'scenario.c', 'second_streams.c', 'workload.c', '../break_leases.c')
 system_wraps = custom_target('system simulation wraps', input: ['runtime/list_wraps.py', system_sources], output: 'wraps.rsp',
@@ -62,6 +63,13 @@ foreach name, arguments : system_tests
   test(name, system_sim, args: arguments, suite: 'sim', timeout: 0)
 endforeach
 
+# Bursts of every command and expiry: burst.h. Every run of the simulator fails if the table of bursts is incomplete.
+foreach series : ['offboardings', 'logout', 'roles']
+  test('sim of G11 with the bursts of ' + series, system_sim, args: ['--burst', series, '--seed', '1', '--with', 'distant-points'], suite: 'sim', timeout: 0)
+endforeach
+test('sim of G11 with all bursts', system_sim, args: ['--burst', 'all', '--seeds', '2', '--with', 'distant-points'], suite: ['sim', 'long'], timeout: 0)
+test('sim of G11 with all bursts and a lost node', system_sim, args: ['--burst', 'all', '--seed', '3', '--with', 'lost-node'], suite: ['sim', 'long'], timeout: 0)
+
 # The rows of the table of leases in envelope.c. The second element of a row is its load, which is expensive to simulate.
 lease_rows = [
   ['lost-minority,distant-points', 'sustained-load'],
@@ -100,6 +108,7 @@ stuck_runs = [exposure_runs, '--without', 'faults', '--with', 'stuck-sessions']
 system_breaks = {
   'ring': short_runs,
   'index': short_runs,
+  'recheck': ['--burst', 'offboardings'],
   'freshness': [short_runs, '--with', 'slow-subscriber', '--without', 'faults'],
   'lease-point': short_runs,
   'lease-node': short_runs,

@@ -371,13 +371,16 @@ static void on_terminate_session(void *arg, struct lapse_guard_session *handle,
 static void on_move_session(void *arg, struct lapse_guard_session *handle, const char *grant)
 {
     const struct known_session *session = lapse_guard_session_data(handle);
+    if (session == NULL) /* The session is the bystander's. */
+        return;
     session->access->grant = history_find_grant(grant);
     sim_trace("moves %s to grant-%u", session->description, session->access->grant->number);
 }
 
 static void on_warn_session(void *arg, struct lapse_guard_session *handle, const struct lapse_guard_termination *ending)
 {
-    sim_trace("warns %s", ((struct known_session *)lapse_guard_session_data(handle))->description);
+    const struct known_session *session = lapse_guard_session_data(handle);
+    sim_trace("warns %s", session != NULL ? session->description : "the bystander");
 }
 
 static void on_state(void *arg, enum lapse_guard_state state, const char *message)

@@ -4,6 +4,7 @@
 #include "node/limits.h"
 #include "tests/sim/system/ageing.h"
 #include "tests/sim/system/availability.h"
+#include "tests/sim/system/burst.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/commands.h"
 #include "tests/sim/system/envelope.h"
@@ -193,7 +194,17 @@ static void observe_rollback(void)
     thread_sleep(8 * SECOND);
 }
 
-static void run_scenario(void *unused)
+/* Runs a series of bursts instead of the random workload. A node is lost during the first bursts, if at all. */
+static void run_bursts(const struct burst_series *series)
+{
+    wait_until(are_all_points_deciding, SECOND, "all enforcement points decide");
+    world.active_until_us = sim_now_us() + 20 * SECOND;
+    (void)thread_spawn(availability_run, NULL);
+    burst_run(series);
+    sim_stop();
+}
+
+static void run_scenario(void *series)
 {
     cluster_create();
     struct lapse_client *operator= cluster_connect(OPERATOR, NULL);
@@ -203,6 +214,10 @@ static void run_scenario(void *unused)
     history_start_subscriber(process_current()->host);
     points_create();
     (void)thread_spawn(oracle_monitor, NULL);
+    if (series != NULL) {
+        run_bursts(series);
+        return;
+    }
     const bool is_long = feature_is_enabled(WITH_LARGE_BATCH) || feature_is_enabled(WITH_SLOW_CATCH_UP);
     const int64_t duration_us = is_long ? 20 * SECOND : sim_between(8 * SECOND, 20 * SECOND);
     run_activity(feature_is_enabled(WITH_AGEING) ? 3 * duration_us : duration_us, operator, true);
@@ -232,7 +247,7 @@ static void report_hang(void *arg, uint64_t tag)
     oracle_report(RECOVERY, "the run has not finished");
 }
 
-void scenario_run(void)
+void scenario_run(const struct burst_series *series)
 {
     if (feature_is_enabled(WITH_FAR_REGIONS))
         network_set_distance(sim_between(140 * MILLISECOND, 220 * MILLISECOND));
@@ -246,6 +261,6 @@ void scenario_run(void)
     network_set_segment_size(sim_chance(50) ? 1400 : sim_spread(1400, 65536));
     sim_set_preemption(feature_is_enabled(WITH_PREEMPTION) ? (uint32_t)sim_spread(100, 5000) : 0);
     sim_after(RUN_TIMEOUT_US, report_hang, NULL, 0);
-    (void)process_start(host_new("clients", 0), "clients", run_scenario, NULL);
+    (void)process_start(host_new("clients", 0), "clients", run_scenario, (void *)(uintptr_t)series);
     sim_run();
 }
