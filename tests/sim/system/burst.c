@@ -64,6 +64,16 @@ static void set_defaults(struct command *command, uint32_t number)
         command_set_instance(command, burst_get_instance(number));
 }
 
+/* Avoids a frozen node, whose timeouts would spread the burst. */
+static const struct cluster_node *pick_running_node(void)
+{
+    for (;; thread_sleep(MILLISECOND)) {
+        const struct cluster_node *node = &cluster.nodes[sim_below(cluster.n_nodes)];
+        if (node->process->state == PROCESS_RUNNING)
+            return node;
+    }
+}
+
 /* A thread's function: builds the command with the number `arg`, and retries it as a client would. */
 static void commit_item(void *arg)
 {
@@ -81,7 +91,7 @@ static void commit_item(void *arg)
         command_set_object(&item.command, buf_slice(&object));
     const bool is_login = current->type == COMMAND_LOG_IN || current->type == COMMAND_RENEW_LOGIN;
     const enum core_op op = is_login ? CORE_LOG_IN : item.command.principal.len > 0 ? CORE_COMMIT : CORE_SYSTEM_WRITE;
-    while (!lapse_is_ok(cluster_submit(op, &item.command, &error))) {
+    while (!lapse_is_ok(cluster_submit(pick_running_node(), op, &item.command, &error))) {
         const bool is_transient =
             error.code == LAPSE_UNAVAILABLE || error.code == LAPSE_UNKNOWN || error.code == LAPSE_RESOURCE_EXHAUSTED;
         if (!is_transient || sim_now_us() > deadline_us)

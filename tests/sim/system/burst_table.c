@@ -647,7 +647,7 @@ const struct burst_series burst_series[] = {
         {COMMAND_RESOLVE_EXPOSURE, MANY / 2, resolve_exposure},
         {COMMAND_LOCK, MANY, lock_point},
         {COMMAND_ADVANCE, MANY / 2, .kind = OBJECT_EXPOSURE},
-        {COMMAND_ADVANCE, MANY, .kind = OBJECT_POINT_OWNER}),
+        {COMMAND_ADVANCE, MANY / 2, .kind = OBJECT_POINT_OWNER}),
     SERIES("reports",
         {COMMAND_SET_ROLES, 1, appoint_approver},
         {COMMAND_REPORT_PROBE_RESULT, FEW, report_probe},

@@ -293,9 +293,9 @@ static void wake_caller(struct core_call *call)
     thread_wake_all(call->owner);
 }
 
-lapse_result cluster_submit(enum core_op op, struct command *command, struct lapse_error *error)
+lapse_result cluster_submit(const struct cluster_node *node, enum core_op op, struct command *command,
+                            struct lapse_error *error)
 {
-    const struct cluster_node *node = &cluster.nodes[sim_below(cluster.n_nodes)];
     char principal[LIMIT_PRINCIPAL + 1];
     if (node->node == NULL)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "the node is not running");
@@ -323,7 +323,7 @@ bool cluster_commit(enum core_op op, struct command *command)
 {
     if (op != CORE_WRITE)
         random_bytes(command->key.bytes, sizeof command->key.bytes);
-    return lapse_is_ok(cluster_submit(op, command, NULL));
+    return lapse_is_ok(cluster_submit(&cluster.nodes[sim_below(cluster.n_nodes)], op, command, NULL));
 }
 
 /* --- Restore and rollback --- */

@@ -39,8 +39,9 @@ struct lapse_client *cluster_connect(const char *name, const struct known_login 
 struct cluster_node *cluster_find_leader(void);
 /* Returns whether all nodes are running and have applied the whole history. Reports differing digests to the oracle. */
 bool cluster_has_converged(void);
-/* Submits a command to the core of a random node, as the command's principal, and waits for the outcome. */
-lapse_result cluster_submit(enum core_op op, struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
+/* Submits a command to the core of a node, as the command's principal, and waits for the outcome. */
+lapse_result cluster_submit(const struct cluster_node *node, enum core_op op, struct command *command,
+                            struct lapse_error *error) LAPSE_MUST_USE;
 /* Commits a command as the login and SCIM ports do, whose HTTP servers are not simulated. `op` is CORE_LOG_IN or
  * CORE_SYSTEM_WRITE for those ports, or CORE_WRITE for a command with ENFORCER as its caller. Returns false if the
  * command was rejected or its outcome is unknown. */
