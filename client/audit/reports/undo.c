@@ -139,7 +139,7 @@ static void describe_lock(FILE *out, const json_t *object)
 }
 
 /* Returns true if `event` only repeats an earlier lock, as it does after a request for a shorter lock. */
-static bool is_kept_lock(const json_t *event)
+static bool is_repeated_lock(const json_t *event)
 {
     const int64_t locked_ms = audit_number(event, "lock.locked_ms");
     return strcmp(audit_text(event, "type"), "EVENT_LOCKED") == 0 && locked_ms != 0 &&
@@ -379,7 +379,7 @@ void undo_add(struct undo *undo, const json_t *event)
             copy_role_expiry(last, event);
             continue;
         }
-        if (is_kept_lock(event) && (last != NULL || theirs))
+        if (is_repeated_lock(event) && (last != NULL || theirs))
             continue;
         last = json_deep_copy(event);
         copy_role_expiry(last, event);

@@ -64,7 +64,7 @@ static void warn_if_shortening(struct cli *cli, const struct lapse_lock *request
 }
 
 /* Prints the target's lock if the cluster has kept it instead of `requested`. */
-static void report_kept_lock(struct cli *cli, const struct lapse_lock *requested)
+static void report_longer_lock(struct cli *cli, const struct lapse_lock *requested)
 {
     struct lapse_lock_list list;
     struct lapse_error error;
@@ -118,7 +118,7 @@ static int cmd_lock(struct cli *cli)
     outcome.lists_remaining = kind != LAPSE_LOCK_POINT;
     const bool is_unverified = kind == LAPSE_LOCK_POINT && outcome.is_required && done.barrier.id == 0;
     code = outcome_report_change(&outcome, target, "is locked", &done);
-    report_kept_lock(cli, &args.lock);
+    report_longer_lock(cli, &args.lock);
     return is_unverified ? fail_unverified(cli) : code;
 }
 
