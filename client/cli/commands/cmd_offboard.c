@@ -118,8 +118,9 @@ static int collect_evidence(struct evidence *evidence, uint64_t epoch, uint64_t 
     return evidence->end_error.code == LAPSE_OK ? CLI_OK : cli_fail(&evidence->end_error);
 }
 
-/* Finds the lock that the offboarding has set. */
-static lapse_result find_lock(struct cli *cli, struct evidence *evidence, uint64_t *since, struct lapse_error *error)
+/* Finds the lock that the offboarding has set at cluster time `time_ms`. */
+static lapse_result find_lock(struct cli *cli, struct evidence *evidence, int64_t time_ms, uint64_t *since,
+                              struct lapse_error *error)
 {
     struct lapse_lock_list list;
     lapse_result result = cli_find_lock(cli, LAPSE_LOCK_SUBJECT, evidence->subject, &list, error);
@@ -127,12 +128,18 @@ static lapse_result find_lock(struct cli *cli, struct evidence *evidence, uint64
         return result;
     if (list.n_locks == 1 && list.locks[0].revision < evidence->bulk_revocation_id) {
         *since = list.locks[0].revision;
-        snprintf(evidence->by, sizeof evidence->by, "%s", list.locks[0].locked_by);
+    } else if (list.n_locks == 1 && list.locks[0].offboarded && list.locks[0].locked_ms == time_ms) {
+        /* A later `lapse lock` has kept this lock, but has replaced its revision. */
+        *since = evidence->bulk_revocation_id;
+        fputs("Note: the subject was locked again, so only the revocations are listed; see `lapse audit query`\n",
+              stderr);
     } else {
         result = lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
             "the principal was offboarded, but the lock has been lifted or set again since; see `lapse audit query`");
     }
+    if (lapse_is_ok(result))
+        snprintf(evidence->by, sizeof evidence->by, "%s", list.locks[0].locked_by);
     lapse_lock_list_free(&list);
     return result;
 }
@@ -162,7 +169,7 @@ static int cmd_offboard(struct cli *cli)
     outcome_await(&outcome, &change.barrier);
     change.replayed = change.replayed && outcome.failure.code == LAPSE_OK;
     evidence.bulk_revocation_id = change.revision;
-    code = lapse_is_ok(find_lock(cli, &evidence, &since, &error)) ? CLI_OK : cli_fail(&error);
+    code = lapse_is_ok(find_lock(cli, &evidence, change.time_ms, &since, &error)) ? CLI_OK : cli_fail(&error);
     if (code == CLI_OK)
         code = collect_evidence(&evidence, change.epoch, since);
     if (code == CLI_OK) {

@@ -156,3 +156,13 @@ class Offboard(unittest.TestCase):
         self.assertIn("offboarded by user:operator until the offboarding is lifted: left\n", done.stderr)
         (lock,) = self.cluster.call("operator", "Locks", "List", prefix="subject:user:dev1").locks
         self.assertEqual((lock.offboarded, lock.until_ms), (True, 0), "a timed lock must not replace a permanent lock")
+
+    def test_a_later_lock_does_not_fail_the_offboarding_but_an_unlock_does(self):
+        offboard = ("operator", "offboard", DEV1, "--reason", "left")
+        grant = self.cluster.request_active()
+        self.cluster.lapse(*offboard, "--request-id", "first")
+        self.cluster.lapse("operator", "lock", "subject", DEV1, "--reason", "x", "--duration", "1h")
+        self.assertIn(grant.id, self.cluster.lapse(*offboard, "--request-id", "first").stdout)
+        self.cluster.lapse("operator", "unlock", "subject:user:dev1")
+        self.cluster.lapse(*offboard, "--yes")
+        self.assertIn("lifted", self.cluster.lapse(*offboard, "--request-id", "first", code=CONFLICT).stderr)
