@@ -41,8 +41,8 @@ static lapse_result identity_publish(struct disk *disk, const char *temporary, s
 
 static lapse_result remove_temporaries(struct disk *disk, struct lapse_error *error)
 {
-    static const char *const names[] = {NAME_IDENTITY_TMP, NAME_FORMAT_TMP,    NAME_NEXT_TMP,
-                                        NAME_SAVING_TMP,   NAME_RECEIVING_TMP, NAME_RESERVE_TMP};
+    static const char *const names[] = {NAME_IDENTITY_TMP, NAME_FORMAT_TMP, NAME_NEXT_TMP, NAME_SAVING_TMP,
+                                        NAME_RECEIVING_TMP};
     lapse_result result = lapse_ok();
     for (size_t i = 0; i < ARRAY_LEN(names) && lapse_is_ok(result); i++)
         result = file_remove(disk, names[i], error);
@@ -234,6 +234,7 @@ static lapse_result repair_log(struct log *log, const struct log_recovery_state 
     lapse_result result = repair_files(log, recovery, error);
     if (!lapse_is_ok(result))
         return result;
+    log_reserve_adopt(log);
     log->shared.current = snapshot;
     if (recovery->install_finish)
         return log_restart_after(log, snapshot, error);

@@ -7,7 +7,7 @@
  *   FIRST.segment         checksummed entries; FIRST is the index of the first one, in 20 digits
  *   INDEX-TERM.snapshot   metadata and the store's bytes in checksummed blocks; 20 digits each
  *   reserve.tmp           space that is set aside for a full disk (log_reserve.c)
- *   *.tmp                 unfinished work, removed at startup
+ *   other *.tmp           unfinished work, removed at startup
  *
  * A torn tail, which is an incomplete last write that was never acknowledged, is truncated. Any other verification
  * failure is corruption. log_open then changes nothing and returns DATA_LOSS with the file, the offset and the
@@ -85,8 +85,8 @@ uint64_t log_free_bytes(const struct log *log);
  * function. */
 void log_check_free_space(struct log *log);
 
-/* Checks that the log's files still exist. The function blocks. Call it periodically, between the jobs of the LOG queue
- * and on their thread. */
+/* Checks that the log's files still exist, and refills the reserve if space is free. The function blocks. Call it
+ * periodically, between the jobs of the LOG queue and on their thread. */
 void log_check_files(struct log *log);
 /* Returns true if the last check found that a file was deleted, or that an open file was replaced, so that the next
  * log_open may fail. Any thread may call this function. */

@@ -34,15 +34,22 @@ void log_check_free_space(struct log *log)
     atomic_store(&log->low_on_space, bytes < log->reserve_bytes || atomic_load(&log->reserve_is_used));
 }
 
+/* Preallocates a file up to `size`. If the disk is full, it releases that much reserved space and tries again. */
+static lapse_result preallocate_file(struct log *log, struct disk_file *file, uint64_t size, struct lapse_error *error)
+{
+    lapse_result result = log->disk->ops->reserve(log->disk, file, size, error);
+    if (result.code == LAPSE_RESOURCE_EXHAUSTED && log_reserve_release(log, size))
+        result = log->disk->ops->reserve(log->disk, file, size, error);
+    return result;
+}
+
 /* Preallocates a segment. If the disk is full, it first releases the reserved space (log_reserve.c) and then shrinks
  * the segment, down to `least` bytes, so that revocations can use all remaining space. */
 static lapse_result preallocate_segment(struct log *log, struct disk_file *file, uint64_t least, uint64_t *size,
                                         struct lapse_error *error)
 {
     const struct disk_ops *ops = log->disk->ops;
-    lapse_result result = ops->reserve(log->disk, file, *size, error);
-    if (result.code == LAPSE_RESOURCE_EXHAUSTED && log_reserve_release(log, *size))
-        result = ops->reserve(log->disk, file, *size, error);
+    lapse_result result = preallocate_file(log, file, *size, error);
     while (result.code == LAPSE_RESOURCE_EXHAUSTED && *size > least) {
         *size = *size / 2 > least ? *size / 2 : least;
         result = ops->truncate(log->disk, file, 0, error);
@@ -149,7 +156,7 @@ lapse_result log_tail_truncate(struct log *log, uint64_t keep, struct lapse_erro
     lapse_result result = ops->truncate(log->disk, log->tail.file, keep, error);
     log->tail.written = keep;
     if (lapse_is_ok(result))
-        result = ops->reserve(log->disk, log->tail.file, log->tail.size, error);
+        result = preallocate_file(log, log->tail.file, log->tail.size, error);
     if (lapse_is_ok(result))
         result = ops->sync(log->disk, log->tail.file, error);
     return result;
@@ -218,7 +225,7 @@ static lapse_result extend_log(struct log *log, uint64_t space, struct lapse_err
     struct log_tail *tail = &log->tail;
     if (log->segments[log->n_segments - 1] != tail->at.index + 1)
         return rotate_segment(log, space, error);
-    lapse_result result = log->disk->ops->reserve(log->disk, tail->file, tail->offset + space, error);
+    lapse_result result = preallocate_file(log, tail->file, tail->offset + space, error);
     if (lapse_is_ok(result))
         tail->size = tail->offset + space; /* The new size becomes durable with the record. */
     return result;

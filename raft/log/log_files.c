@@ -55,6 +55,10 @@ void log_check_files(struct log *log)
     /* Any other error, such as a lack of descriptors, is inconclusive. */
     if (lapse_is_ok(result) || result.code == LAPSE_NOT_FOUND)
         atomic_store(&log->has_missing_files, !lapse_is_ok(result));
+    if (find_file(log->disk, NAME_RESERVE_TMP, NULL).code == LAPSE_NOT_FOUND)
+        log->reserve_held = 0;
+    /* A used reserve blocks new grants, so its refill cannot wait for further writes. */
+    log_sample_space(log);
 }
 
 bool log_has_missing_files(const struct log *log)

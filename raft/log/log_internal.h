@@ -108,6 +108,8 @@ struct log {
 /* log_reserve.c: grows the file that reserves disk space back to its full size, if enough space is free. Call it on the
  * log's thread. */
 void log_reserve_refill(struct log *log);
+/* Takes over the reserve that the previous process has left, up to the configured size. */
+void log_reserve_adopt(struct log *log);
 /* Frees up to `bytes` of the reserved disk space. Returns false if none is reserved or the reserve file cannot be
  * resized. */
 bool log_reserve_release(struct log *log, uint64_t bytes);

@@ -5,7 +5,9 @@
  *                              '------------ enough free space ---------------'
  *
  * The audit database and snapshots share the disk and would consume any space that is merely left free. New access is
- * refused while the free space is below the reserve's size, and while the reserve is in use. */
+ * refused while the free space is below the reserve's size, and while the reserve is in use. The file survives a
+ * restart, because another program could otherwise take its space. */
+#include "base/minmax.h"
 #include "raft/log/log_internal.h"
 
 static lapse_result resize_reserve(struct log *log, uint64_t bytes)
@@ -20,6 +22,24 @@ static lapse_result resize_reserve(struct log *log, uint64_t bytes)
         result = ops->reserve(log->disk, file, bytes, NULL);
     ops->close(log->disk, file);
     return result;
+}
+
+void log_reserve_adopt(struct log *log)
+{
+    const struct disk_ops *ops = log->disk->ops;
+    struct disk_file *file = NULL;
+    uint64_t size = 0;
+    if (log->reserve_bytes > 0 && lapse_is_ok(ops->open(log->disk, NAME_RESERVE_TMP, false, &file, NULL))) {
+        if (lapse_is_ok(ops->size(log->disk, file, &size, NULL)) &&
+            (size <= log->reserve_bytes || lapse_is_ok(ops->truncate(log->disk, file, log->reserve_bytes, NULL))))
+            log->reserve_held = min_u64(size, log->reserve_bytes);
+        /* A copied file may be sparse. If this fails, the space that the file does hold is still useful. */
+        if (log->reserve_held > 0)
+            (void)ops->reserve(log->disk, file, log->reserve_held, NULL).code;
+        ops->close(log->disk, file);
+    }
+    if (log->reserve_held == 0)
+        (void)file_remove(log->disk, NAME_RESERVE_TMP, NULL).code;
 }
 
 void log_reserve_refill(struct log *log)

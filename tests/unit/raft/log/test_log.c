@@ -325,6 +325,34 @@ Test(log, the_log_keeps_its_reserve_when_others_fill_the_disk)
     node_free(&node);
 }
 
+Test(log, a_restart_on_a_full_disk_keeps_the_reserve_up_to_its_configured_size)
+{
+    static const struct {
+        uint64_t configured, kept;
+    } cases[] = {{65536, 65536}, {100000, 65536}, {16384, 16384}, {0, 0}};
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        struct node node = {.disk = virtual_disk_new(), .segment_bytes = 8192, .reserve_bytes = 65536};
+        uint64_t free_bytes = 0;
+        virtual_disk_set_capacity(node.disk, 300 * 1024);
+        expect(lapse_is_ok(node_format(&node, NULL, 0)) && lapse_is_ok(node_open(&node)));
+        fill_disk(node.disk);
+        node_close(&node);
+        node.reserve_bytes = cases[i].configured;
+        expect(lapse_is_ok(node_open(&node)), "%s", node.error.message);
+        expect(lapse_is_ok(node.disk->ops->free_bytes(node.disk, &free_bytes, NULL)));
+        expect_eq(free_bytes, 65536 - cases[i].kept);
+        expect(lapse_is_ok(node_append(&node, 1, 0, &nonces[2], 30)), "%s", node.error.message);
+        expect_gt(node.log->n_segments, 1);
+
+        /* The log recovers without a further write once space is free. */
+        expect_eq(log_is_low_on_space(node.log), cases[i].kept == 65536);
+        virtual_disk_set_capacity(node.disk, 1024 * 1024);
+        log_check_files(node.log);
+        expect_not(log_is_low_on_space(node.log));
+        node_free(&node);
+    }
+}
+
 Test(log, the_last_space_of_a_disk_is_used_though_no_whole_segment_fits)
 {
     struct node node = {.disk = virtual_disk_new(), .segment_bytes = 64 * 1024};
