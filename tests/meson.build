@@ -36,7 +36,7 @@ if has_core_features
     'house': [machine_pauses],
     'e2e': e2e_programs,
     'peers': e2e_programs,
-    'fault': [lapsed, lapse_exe, guard_probe, hung_disk, no_threads],
+    'fault': [lapsed, lapse_exe, guard_probe, hung_disk, no_threads, request_grants],
     'chaos': [lapsed, lapse_exe],
   }
 endif

@@ -147,6 +147,15 @@ bool audit_is_durable(struct audit *audit, uint64_t revision)
     return false;
 }
 
+bool audit_may_have_gap(struct audit *audit, uint64_t first, uint64_t last)
+{
+    if (pthread_mutex_trylock(&audit->lock) != 0)
+        return true;
+    const bool has_gap = first <= last && audit_gaps_overlap(&audit->published, first, last);
+    CHECK(pthread_mutex_unlock(&audit->lock) == 0);
+    return has_gap;
+}
+
 void audit_set_time(struct audit *audit, int64_t time_ms)
 {
     atomic_store_explicit(&audit->time_ms, time_ms, memory_order_relaxed);

@@ -5,7 +5,7 @@
  *                                          |      ^                          |
  *                     ranges of peers, heads      frames of peers <----------+
  *
- * The core never waits for the audit. Events that do not fit into the queue become a gap, which is a range of missing
+ * The core never blocks on the audit. Events that do not fit into the queue become a gap, which is a range of missing
  * records. Gaps are filled from other nodes, backwards from their end, so that every fetched chunk is verified against
  * a hash that is already known. Data from a peer never replaces data in the database.
  *
@@ -97,6 +97,9 @@ void audit_replaced(struct audit *audit, const struct audit_position *log_positi
 /* Returns whether all records up to `revision`, except for gaps, are on disk, so that the Raft log may be compacted up
  * to that revision. If not, requests a sync from the writer. */
 bool audit_is_durable(struct audit *audit, uint64_t revision);
+/* Returns whether a record from `first` to `last` may be in a gap. Never blocks: it returns true if the writer is busy
+ * with the list of gaps. */
+bool audit_may_have_gap(struct audit *audit, uint64_t first, uint64_t last);
 /* Sets the cluster time for signed heads. */
 void audit_set_time(struct audit *audit, int64_t time_ms);
 /* Sets the other nodes, from which records may be fetched. */

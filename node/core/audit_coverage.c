@@ -61,7 +61,7 @@ void audit_coverage_find_loss(const struct audit_coverage *coverage, const struc
     *loss = (struct audit_loss){0};
     for (uint32_t i = 0; i < coverage->n_members; i++) {
         const struct audit_inventory *inventory = &coverage->members[i].inventory;
-        have_all_reported &= inventory->oldest != 0;
+        have_all_reported &= inventory->oldest != 0 && !coverage->members[i].is_replaying;
         within.first = max_u64(within.first, inventory->oldest);
         within.last = min_u64(within.last, inventory->newest); /* The member may have stored later records since. */
         if (find_stored(inventory, 1, &stored))

@@ -10,14 +10,15 @@ struct audit_coverage {
     struct audit_member {
         uint64_t id;
         bool is_current;                  /* False if the member has stopped reporting `inventory`. */
+        bool is_replaying;                /* The member is replaying its Raft log, which may fill its gaps. */
         struct audit_inventory inventory; /* The member's last report. It is unknown if there was none. */
     } members[LIMIT_PEERS];
     uint32_t n_members;
 };
 
 /* Finds the records that no member stores. A member that is down still counts with its last report, because it may
- * return. While the inventory of any member is unknown, no further record counts as lost. The records in `previous`
- * stay lost until a member reports them or retention passes them. `loss` must not be `previous`. */
+ * return. While any member is replaying or has an unknown inventory, no further record counts as lost. The records in
+ * `previous` stay lost until a member reports them or retention passes them. `loss` must not be `previous`. */
 void audit_coverage_find_loss(const struct audit_coverage *coverage, const struct audit_loss *previous,
                               struct audit_loss *loss);
 /* Returns the number of records that a member lacks, except in the gaps that it can never fill because of `loss`. */

@@ -260,6 +260,7 @@ static const struct replica_observer replica_observer = {
     .on_lease = core_lease_on_frame,
     .on_audit = core_audit_frame,
     .may_drop = core_audit_may_drop,
+    .may_replay = core_audit_may_replay,
     .on_fatal = on_fatal,
     .on_round_trip = on_round_trip,
     .on_warning = on_warning,

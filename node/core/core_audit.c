@@ -20,6 +20,7 @@ struct core_audit {
     struct audit_status seen;
     uint32_t stalled_checks; /* Consecutive checks at which the writer had made no progress. */
     uint32_t backlog_checks; /* Consecutive checks at which events were queued, and none had been processed. */
+    bool is_unpaced_replay_logged;
     /* The results of the last comparison of the members. */
     struct audit_coverage coverage;
     struct audit_loss loss;
@@ -66,6 +67,11 @@ static struct audit_position position_of(const struct store *store)
 #define STALLED_CHECKS_MAX 200u
 /* Number of checks after which a failure of the writer is reported. It covers a retry, so a single error is not. */
 #define UNWRITABLE_CHECKS 20u
+/* The replay after a start pauses while the queue is this full, in percent. The leader slows commands down only above
+ * this level (raft/time/throttle.c). */
+#define REPLAY_PRESSURE_MAX 50u
+/* Number of checks without progress of the writer after which the replay continues without it. */
+#define REPLAY_WAIT_CHECKS 50u
 /* Time for which the confirmation of an audit backup permits deletion. It is short, so that deletion stops when the
  * backup is damaged or can no longer be copied. */
 #define BACKUP_VALID_US (INT64_C(3600) * 1000 * 1000)
@@ -167,10 +173,30 @@ void core_audit_frame(void *arg, uint64_t from, struct slice frame)
     audit_receive(core->audit->audit, from, frame);
 }
 
+/* A gap that the next start could fill from the Raft log also defers the compaction of that log. */
 bool core_audit_may_drop(void *arg, uint64_t revision)
 {
     const struct core *core = arg;
-    return audit_is_durable(core->audit->audit, revision);
+    struct replica_status status;
+    replica_get_status(core->replica, &status);
+    return audit_is_durable(core->audit->audit, revision) &&
+           !audit_may_have_gap(core->audit->audit, status.snapshot_revision + 1, revision);
+}
+
+/* The store replays events faster than the writer compares them, so an unpaced replay would drop the newest events on
+ * all nodes. A faulty writer must not keep the node from serving revocations, however. */
+bool core_audit_may_replay(void *arg)
+{
+    const struct core *core = arg;
+    struct core_audit *audit = core->audit;
+    struct audit_status status;
+    audit_get_status(audit->audit, &status);
+    if (!status.is_stuck && audit->backlog_checks < REPLAY_WAIT_CHECKS)
+        return audit_pressure(audit->audit) < REPLAY_PRESSURE_MAX;
+    if (!audit->is_unpaced_replay_logged)
+        log_warn("replaying the Raft log without waiting for the audit database, whose writes fail or are stalled");
+    audit->is_unpaced_replay_logged = true;
+    return true;
 }
 
 void core_audit_flush(struct core *core)
@@ -199,11 +225,14 @@ static void collect_inventories(struct core *core, const struct audit_inventory 
         const struct audit_member *previous = find_member(&core->audit->coverage, members[i].id);
         struct audit_member *member = &next.members[i];
         struct peer_last_hello hello;
-        if (members[i].id == core->config.node_id)
+        if (members[i].id == core->config.node_id) {
             member->inventory = *own;
-        else if (peers_last_hello(core->peers, members[i].id, &hello) &&
-                 uv_now(core->loop) - hello.received_ms < INVENTORY_VALID_MS)
+            member->is_replaying = (core->health.own.faults & PEER_FAULT_REPLAYING) != 0;
+        } else if (peers_last_hello(core->peers, members[i].id, &hello) &&
+                   uv_now(core->loop) - hello.received_ms < INVENTORY_VALID_MS) {
             member->inventory = hello.health.audit;
+            member->is_replaying = (hello.health.faults & PEER_FAULT_REPLAYING) != 0;
+        }
         member->id = members[i].id;
         member->is_current = member->inventory.oldest != 0;
         if (!member->is_current && previous != NULL)
@@ -226,6 +255,8 @@ static void update_loss(struct core *core, const struct audit_loss *previous)
             log_error("audit records are lost: no member of the cluster has them", LOG_U64("first", range->first),
                       LOG_U64("last", range->last));
     }
+    if (loss.n_ranges == 0 && audit->loss.n_ranges > 0)
+        log_info("no audit records are lost any longer: a member has them again, or retention has passed them");
     metric_set(METRIC_AUDIT_LOST, (int64_t)n_records);
     if (loss.deleted_before != previous->deleted_before || !audit_loss_has_same_ranges(&loss, previous))
         audit_set_loss(audit->audit, &loss);
@@ -246,6 +277,15 @@ void core_audit_compare_members(struct core *core, struct audit_inventory *own)
     memmove(audit->revisions + 1, audit->revisions, HEALTH_BEHIND_ROUNDS * sizeof *audit->revisions);
     audit->revisions[0] = store_revision(replica_store(core->replica));
     update_coverage(core, own);
+}
+
+bool core_audit_has_replaying_member(const struct core *core)
+{
+    const struct audit_coverage *coverage = &core->audit->coverage;
+    for (uint32_t i = 0; i < coverage->n_members; i++)
+        if (coverage->members[i].is_replaying)
+            return true;
+    return false;
 }
 
 void core_audit_diagnose(const struct core *core, struct diagnosis *diagnosis)

@@ -15,6 +15,8 @@ void core_audit_housekeep(struct core *core);
 /* Updates `own` to this node's inventory, collects the other members' inventories, and determines which records are
  * lost. Call it every HEALTH_ROUND_MS. */
 void core_audit_compare_members(struct core *core, struct audit_inventory *own);
+/* Returns whether a member was still replaying its Raft log at the last comparison. */
+bool core_audit_has_replaying_member(const struct core *core);
 /* Fills the audit's inputs of a diagnosis whose members are listed. */
 void core_audit_diagnose(const struct core *core, struct diagnosis *diagnosis);
 /* Returns FAILED_PRECONDITION if member `id` may store the last copy of an audit record. */
@@ -31,6 +33,7 @@ void core_audit_members(struct core *core, const struct replica_member *members,
 /* Callbacks of the replica's observer. They take `void *` because the observer does not use `struct core`. */
 void core_audit_frame(void *core, uint64_t from, struct slice frame);
 bool core_audit_may_drop(void *core, uint64_t revision);
+bool core_audit_may_replay(void *core);
 /* Passes the queued events on. Call it once per iteration, after all entries were applied. */
 void core_audit_flush(struct core *core);
 /* Returns whether the audit's disk is full. */

@@ -101,6 +101,8 @@ static void measure_faults(struct core *core)
 {
     struct peer_health *own = &core->health.own;
     const int64_t memory = metric_get(METRIC_MEMORY_PRESSURE);
+    struct replica_status status;
+    replica_get_status(core->replica, &status);
     own->faults = (core_lease_loss_reason(core) != NULL ? PEER_FAULT_NO_LEASE : 0) |
                   (metric_get(METRIC_LOW_ON_SPACE) != 0 ? PEER_FAULT_DISK_LOW : 0) |
                   (metric_get(METRIC_DISK_FULL_IN_MS) < CORE_DISK_WARNING_MS ? PEER_FAULT_DISK_FILLING : 0) |
@@ -111,6 +113,7 @@ static void measure_faults(struct core *core)
                   (metric_get(METRIC_AUDIT_DISPUTES) > 0 ? PEER_FAULT_AUDIT_DISPUTED : 0) |
                   (core->has_missing_files ? PEER_FAULT_FILES_MISSING : 0) |
                   (core_audit_is_unwritable(core) ? PEER_FAULT_AUDIT_UNWRITABLE : 0) |
+                  (status.is_replaying ? PEER_FAULT_REPLAYING : 0) |
                   (has_recent_rollback(&core->health) ? PEER_FAULT_HISTORY_LOST : 0);
     own->clock_offset_s = clamp_u32(llabs(metric_get(METRIC_TIME_AHEAD_MS)) / 1000);
     own->certificate_expires_s = core_first_certificate_expiry_s(core);

@@ -1,5 +1,5 @@
-/* The measurements that a node reports to all other nodes in its Hello (peer_frame.h). Except for `audit`, they
- * serve only for diagnosis (node/core/diagnosis.h), so no guarantee depends on them. */
+/* The measurements that a node reports to all other nodes in its Hello (peer_frame.h). Except for `audit` and
+ * PEER_FAULT_REPLAYING, they serve only for diagnosis (node/core/diagnosis.h), so no guarantee depends on them. */
 #ifndef LAPSE_RAFT_PEERS_PEER_HEALTH_H
 #define LAPSE_RAFT_PEERS_PEER_HEALTH_H
 
@@ -21,6 +21,7 @@ enum peer_fault {
     PEER_FAULT_AUDIT_CORRUPT = 256,     /* The node has found modified or damaged audit records since its start. */
     PEER_FAULT_FILES_MISSING = 512,     /* Files of its Raft log were deleted while it was running. */
     PEER_FAULT_AUDIT_UNWRITABLE = 1024, /* Audit records are waiting, because its writes fail or hang. */
+    PEER_FAULT_REPLAYING = 2048,        /* The node has not applied the Raft log with which it has started. */
 };
 
 struct peer_health {

@@ -33,6 +33,8 @@
 #define DEFAULT_DISK_HANGS_MS 5000u
 /* Duration of an election, excluding disk writes and network latency. */
 #define ELECTION_MS 12
+/* Interval at which a paused replay polls observer.may_replay. */
+#define REPLAY_POLL_US 5000
 /* A node counts as distant from this round-trip time on. */
 #define DISTANT_ROUND_TRIP_US (20ll * 1000)
 
@@ -128,6 +130,8 @@ lapse_result replica_start(struct replica *replica, struct log_state *state, str
     }
     cluster_clock_applied(&replica->clock, store_time_ms(replica->store), replica->now.boot_us);
     replica->is_first_start = tail_last(consensus_tail(replica->core)) <= BOOTSTRAP_ENTRIES;
+    replica->replay_end = tail_last(consensus_tail(replica->core));
+    replica->snapshot_revision = store_revision(replica->store);
     replica->started = true;
     replica_watch(replica);
     replica->elections = 0;
@@ -264,6 +268,8 @@ int64_t replica_next_due_us(struct replica *replica)
     if (replica->more_to_apply || replica->loopback.frames.bytes > 0)
         return 0;
     int64_t due = consensus_due_ms(replica->core) * 1000;
+    if (replica->is_replay_paused)
+        due = min_i64(due, replica->now.boot_us + REPLAY_POLL_US);
     due = min_i64(due, replica_writes_due_us(replica));
     due = min_i64(due, replica_reads_due_us(replica));
     due = min_i64(due, replica_batch_due_us(replica));
@@ -579,6 +585,8 @@ void replica_get_status(const struct replica *replica, struct replica_status *st
         .stored_index = consensus_stored(replica->core),
         .last_index = tail_last(consensus_tail(replica->core)),
         .snapshot_index = consensus_tail(replica->core)->snapshot_index,
+        .snapshot_revision = replica->snapshot_revision,
+        .is_replaying = replica->applied < replica->replay_end,
         .time_ms = upper == 0 ? 0 : upper / 1000 + 1,
         .reached_ms = (estimate > replica->clock.floor_us ? estimate : replica->clock.floor_us) / 1000,
         .writes_waiting = replica->writes.waiting[LANE_ENDS] + replica->writes.waiting[LANE_OTHERS] +

@@ -74,6 +74,10 @@ struct replica_observer {
      * regardless once the log has grown by LIMIT_LOG_HELD_SNAPSHOTS times the snapshot threshold, or when the leader
      * sends a snapshot. */
     bool (*may_drop)(void *arg, uint64_t revision);
+    /* Returns true if the next entry of the replay may be applied now. The replay covers the entries that were in the
+     * log at the start, and later entries never wait. The callback is polled while it returns false, and NULL means
+     * always true. */
+    bool (*may_replay)(void *arg);
     /* Reports a network round trip to another node, which excludes disk latency. One measurement per node runs at a
      * time. */
     void (*on_round_trip)(void *arg, int64_t took_us);
@@ -212,8 +216,8 @@ void replica_end_waiting(struct replica *replica);
  * voter with the most recent log. Returns UNAVAILABLE if this node is not the leader or a transfer is in progress, and
  * FAILED_PRECONDITION if there is no such voter. */
 lapse_result replica_transfer(struct replica *replica, uint64_t to, struct lapse_error *error) LAPSE_MUST_USE;
-/* Reports whether an upgrade is in progress, during which leadership is not transferred to a preferred node. */
-void replica_set_upgrading(struct replica *replica, bool upgrading);
+/* While `is_suspended` is true, leadership is not transferred to a preferred node. */
+void replica_suspend_preference(struct replica *replica, bool is_suspended);
 
 /* Backups. A backup is a snapshot file (raft/log/backup_file.h) of one revision. Only one can be in progress at a time.
  *
@@ -327,9 +331,11 @@ void replica_pause_timers(struct replica *replica, bool is_paused);
 struct replica_status {
     enum replica_state state;
     uint64_t id, leader, term, commit_index, applied_index, last_index, snapshot_index;
-    uint64_t stored_index; /* The index up to which the local log is durable. */
-    int64_t time_ms;       /* Upper bound of cluster time, or 0 if it is not known yet. */
-    int64_t reached_ms;    /* The cluster time that this or an earlier process has reached, or 0. */
+    uint64_t stored_index;      /* The index up to which the local log is durable. */
+    int64_t time_ms;            /* Upper bound of cluster time, or 0 if it is not known yet. */
+    int64_t reached_ms;         /* The cluster time that this or an earlier process has reached, or 0. */
+    uint64_t snapshot_revision; /* The store's revision at `snapshot_index`. A start replays the later events. */
+    bool is_replaying;          /* Entries that were in the log at the start have not been applied yet. */
     uint64_t writes_waiting;
     int64_t disk_stalled_ms; /* Time for which pending log writes have made no progress, or 0. */
     /* The disk is hung. A leader then transfers leadership, and a follower cannot acknowledge entries. */

@@ -117,7 +117,7 @@ void replica_apply(struct replica *replica)
     uint32_t work = 0;
     size_t bytes = 0;
     const int64_t until_us = replica_read_boot_us(replica) + REPLICA_ITERATION_US;
-    replica->more_to_apply = false;
+    replica->more_to_apply = replica->is_replay_paused = false;
     /* While a snapshot is being installed, the commit index is ahead of the in-memory log. */
     while (!replica->stopped && !consensus_installing(replica->core) &&
            replica->applied < consensus_commit(replica->core)) {
@@ -126,6 +126,11 @@ void replica_apply(struct replica *replica)
         CHECK(entry != NULL);
         if (work >= SLICE_WORK || bytes >= SLICE_BYTES || (work > 0 && replica_read_boot_us(replica) >= until_us)) {
             replica->more_to_apply = true;
+            return;
+        }
+        if (index <= replica->replay_end && replica->observer.may_replay != NULL &&
+            !replica->observer.may_replay(replica->arg)) {
+            replica->is_replay_paused = true;
             return;
         }
         bytes += entry->data == NULL ? 0 : entry->data->len;

@@ -188,7 +188,7 @@ struct disk_watch {
 struct preferred_leader {
     int64_t checked_us;
     uint64_t commit; /* The commit index at the last check of the peers' fitness to lead. */
-    bool upgrading;
+    bool is_suspended;
     int64_t tried_us, pause_us; /* Time of the last transfer attempt and the backoff after it, or 0. */
     /* The time at which the operator had set the leader preference (`set_ms`), as of the last transfer attempt. */
     int64_t tried_for_ms;
@@ -271,6 +271,9 @@ struct replica {
     uint64_t configuration_index;
     struct replica_node_list joined, namings[LIMIT_PEERS]; /* Nodes listed by the operator, and by other nodes. */
     bool more_to_apply;
+    uint64_t replay_end;   /* Index of the last entry that has been in the log since the start. */
+    bool is_replay_paused; /* observer.may_replay has returned false in the last flush. */
+    uint64_t snapshot_revision;
 
     struct replica_writes writes;
     struct replica_reads reads;

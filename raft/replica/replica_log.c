@@ -60,6 +60,8 @@ void replica_persist_entries(void *arg, uint64_t index)
     const struct consensus_tail *tail = consensus_tail(replica->core);
     uint64_t n = tail_last(tail) - index + 1;
     CHECK(n > 0 && n <= UINT32_MAX);
+    if (index <= replica->replay_end) /* A new leader has replaced uncommitted entries. */
+        replica->replay_end = index - 1;
     struct storage_job *job = replica_job(STORAGE_APPEND);
     job->index = index;
     job->n_entries = (uint32_t)n;

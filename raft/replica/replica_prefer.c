@@ -31,9 +31,9 @@
 #define BACKOFF_US_MIN (10 * SECOND_US)
 #define BACKOFF_US_MAX (3600 * SECOND_US)
 
-void replica_set_upgrading(struct replica *replica, bool upgrading)
+void replica_suspend_preference(struct replica *replica, bool is_suspended)
 {
-    replica->prefer.upgrading = upgrading;
+    replica->prefer.is_suspended = is_suspended;
 }
 
 void replica_prefer_given(struct replica *replica, uint64_t from, const struct message *message)
@@ -104,7 +104,7 @@ void replica_prefer_check(struct replica *replica)
         return;
     bool holds_off = prefer->transferor != 0 && preference_rank(&preference, prefer->transferor) <= own &&
                      prefer->given_ms >= preference.set_ms;
-    bool is_busy = prefer->upgrading || replica->promoting != 0 || consensus_change_pending(replica->core);
+    bool is_busy = prefer->is_suspended || replica->promoting != 0 || consensus_change_pending(replica->core);
     /* Reset the backoff after an operator has set the preference again, or after a long time without attempts. */
     if (prefer->tried_for_ms != preference.set_ms || now_us - prefer->tried_us > prefer->pause_us + BACKOFF_US_MAX)
         prefer->pause_us = 0;

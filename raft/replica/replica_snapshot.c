@@ -221,6 +221,7 @@ void replica_snapshot_committed(struct replica *replica, struct storage_job *job
     CHECK(replica->taking);
     lapse_result result = consensus_snapshot_taken(replica->core, replica_now_ms(replica), &job->meta,
                                                    replica->options.trailing_entries, &error);
+    replica->snapshot_revision = replica->held_revision;
     replica->taking = false;
     if (replica_survived(replica, result, &error))
         replica->snapshots_taken++;
@@ -238,6 +239,8 @@ void replica_swap_store(struct replica *replica, struct store *store, const stru
     replica->store = store;
     replica->store_generation++;
     replica->applied = meta->index;
+    replica->replay_end = 0;
+    replica->snapshot_revision = store_revision(store);
     replica_set_configuration(replica, meta->configuration, meta->configuration_index);
     cluster_clock_applied(&replica->clock, store_time_ms(store), replica->now.boot_us);
     if (replica->observer.on_store_replaced != NULL)

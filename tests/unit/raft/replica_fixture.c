@@ -105,6 +105,11 @@ static bool may_drop(void *arg, uint64_t revision)
     return revision > 0 && !node->hold_log;
 }
 
+static bool may_replay(void *arg)
+{
+    return !((const struct fixture_node *)arg)->hold_replay;
+}
+
 static void on_lease(void *arg, uint64_t from, uint64_t incarnation, uint64_t term, struct slice frame)
 {
     struct fixture_node *node = arg;
@@ -137,6 +142,7 @@ static const struct replica_observer observer = {.on_event = on_event,
                                                  .on_fatal = on_fatal,
                                                  .on_lease = on_lease,
                                                  .may_drop = may_drop,
+                                                 .may_replay = may_replay,
                                                  .on_leadership = on_leadership,
                                                  .on_round_trip = on_round_trip,
                                                  .on_warning = on_warning};

@@ -38,6 +38,7 @@ struct fixture_node {
     bool hold_save;           /* Holds back snapshot writes, but not log writes. */
     struct storage_job *save; /* The job that hold_save holds back. */
     bool hold_log;            /* While true, the replica must not compact its log. */
+    bool hold_replay;         /* While true, the replica must not replay its log. */
     int64_t apply_us;         /* Time that passes while the node applies one command. */
     int64_t flush_us_max;     /* Longest time that has passed during one flush. */
     /* Values recorded by the replica's callbacks. */

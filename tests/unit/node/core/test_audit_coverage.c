@@ -71,6 +71,19 @@ Test(audit_coverage, a_member_without_a_current_report_is_no_evidence_of_a_copy)
     expect_loss(create_cluster(unknown, create_member(1, 1, 500), create_member(1, 1, 500)), 0, 0);
 }
 
+Test(audit_coverage, no_loss_is_declared_while_a_member_replays_and_a_replay_withdraws_a_loss)
+{
+    const struct audit_member lacking = create_member(1, 400, 500);
+    const struct audit_loss declared = {.n_ranges = 1, .ranges = {{400, 500}}};
+    struct audit_member replaying = lacking;
+    replaying.is_replaying = true;
+    expect_loss(create_cluster(lacking, lacking, lacking), 400, 500);
+    expect_loss(create_cluster(lacking, replaying, lacking), 0, 0);
+    expect_loss_after(&declared, create_cluster(lacking, replaying, lacking), 400, 500);
+    replaying.inventory.n_gaps = 0;
+    expect_loss_after(&declared, create_cluster(lacking, replaying, lacking), 0, 0);
+}
+
 Test(audit_coverage, a_dead_member_is_removable_unless_it_may_have_records_that_the_others_lack)
 {
     struct audit_member dead = create_member(1, 1, 500);

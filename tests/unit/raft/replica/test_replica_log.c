@@ -98,3 +98,46 @@ Test(replica_log, a_leader_that_finds_an_entry_damaged_stops_and_sends_nothing_o
     assert_equal_stores(fixture);
     fixture_free(fixture);
 }
+
+Test(replica_log, a_paused_replay_delays_neither_replication_nor_later_entries)
+{
+    struct fixture *fixture = three();
+    struct fixture_node *leader = fixture_leader(fixture), *paused = fixture_follower(fixture);
+    fixture_fill(leader, 10, 1);
+    fixture_kill(paused);
+    paused->hold_replay = true;
+    fixture_start(paused);
+    fixture_fill(leader, 10, 11);
+    fixture_run(fixture, 500);
+    expect(fixture_status(paused).is_replaying && fixture_status(paused).applied_index == 0);
+    expect_eq(fixture_status(paused).stored_index, fixture_status(leader).commit_index);
+    expect_gt(replica_next_due_us(paused->replica), 0, "the loop must not spin");
+    paused->hold_replay = false;
+    fixture_run(fixture, 10);
+    expect_not(fixture_status(paused).is_replaying);
+    paused->hold_replay = true;
+    fixture_fill(paused, 10, 21);
+    assert_equal_stores(fixture);
+    fixture_free(fixture);
+}
+
+Test(replica_log, a_replay_completes_although_a_new_leader_has_shortened_the_log)
+{
+    struct fixture *fixture = three();
+    struct fixture_node *old = fixture_leader(fixture);
+    struct fixture_write writes[10];
+    old->cut_off = true;
+    for (uint32_t i = 0; i < ARRAY_LEN(writes); i++) {
+        fixture_write(old, &writes[i], i + 1, 0, 1000);
+        fixture_run(fixture, 1);
+    }
+    const uint64_t last_index = fixture_status(old).last_index;
+    fixture_kill(old);
+    (void)fixture_leader(fixture);
+    old->cut_off = false;
+    fixture_start(old);
+    fixture_run(fixture, 500);
+    expect_lt(fixture_status(old).last_index, last_index);
+    expect_not(fixture_status(old).is_replaying);
+    fixture_free(fixture);
+}

@@ -147,10 +147,10 @@ Test(replica_prefer, a_leader_that_stops_hands_over_to_the_next_in_the_list)
 Test(replica_prefer, the_leader_stays_during_an_upgrade)
 {
     struct three t = start_cluster();
-    replica_set_upgrading(t.first->replica, true);
+    replica_suspend_preference(t.first->replica, true);
     set_preference(t.fixture, t.b, NULL);
     expect_eq(leader_after(t.fixture, 2 * ENOUGH_MS), t.first);
-    replica_set_upgrading(t.first->replica, false);
+    replica_suspend_preference(t.first->replica, false);
     expect_eq(leader_after(t.fixture, 1000), t.b);
     fixture_free(t.fixture);
 }
