@@ -213,6 +213,9 @@ static void begin_job(struct audit_call *call)
     }
     call->opened = true;
     call->job.up_to = call->core_request->revision;
+    /* A Tail of a fixed range needs no later record, so it also works while the node cannot write. */
+    if (call->job.last != 0 && call->job.last < call->job.up_to)
+        call->job.up_to = call->job.last;
     if (call->from_now)
         call->job.cursor = call->core_request->revision + 1;
     submit_to_audit(call);
@@ -334,7 +337,9 @@ static lapse_result parse_head(struct audit_call *call, struct slice bytes, stru
 {
     lapse_v1_HeadRequest message;
     call->job.deadline_us = clock_boot_us() + edge_timeout_of(call->grpc) * 1000;
-    return proto_decode(lapse_v1_HeadRequest_fields, bytes, &message, error);
+    const lapse_result result = proto_decode(lapse_v1_HeadRequest_fields, bytes, &message, error);
+    call->job.allows_unwritten = lapse_is_ok(result) && message.allow_unwritten;
+    return result;
 }
 
 struct audit_method {

@@ -197,6 +197,7 @@ struct audit_job {
      * no restriction. */
     struct slice viewer;
     uint64_t up_to;             /* The job waits until the database has reached this revision. */
+    bool allows_unwritten;      /* HEAD: do not wait for `up_to` if the writer has failed or stalled. */
     int64_t deadline_us;        /* Boot time after which the job fails with UNAVAILABLE. */
     struct audit_claim claim;   /* CHECK. `upto` is the revision applied after the claimant's registration. */
     struct audit_position seen; /* CHECK: an unsigned position that the claimant has seen. Revision 0 means none. */
@@ -215,6 +216,7 @@ struct audit_job {
     /* Private. */
     bool needs_lost_records;         /* The job's DATA_LOSS does not indicate a damaged file. */
     struct audit_evidence *evidence; /* EVIDENCE: the progress of the job; NULL before its first response. */
+    bool omits_unwritten;            /* `allows_unwritten` has taken effect. */
     _Atomic(bool) abandoned;
     TAILQ_ENTRY(audit_job) entry;
 };

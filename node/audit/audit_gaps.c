@@ -189,6 +189,15 @@ static lapse_result split_gap(struct audit_gaps *tracker, struct audit_db *db, u
     return result;
 }
 
+/* Handles a replayed event whose record should exist. A matching record needs no transaction, and thus no space. */
+static lapse_result take_replayed(struct audit_db *db, const struct audit_item *item, struct lapse_error *error)
+{
+    struct chain_head stored;
+    const lapse_result result = audit_db_hash(db, item->log_position.revision, &stored, error);
+    return lapse_is_ok(result) && chain_head_equal(&stored, &item->log_position.head) ? result
+                                                                                      : add_record(db, item, error);
+}
+
 static lapse_result take_next(struct audit_gaps *tracker, struct audit_db *db, const struct audit_item *item,
                               struct lapse_error *error)
 {
@@ -223,5 +232,5 @@ lapse_result audit_gaps_take(struct audit_gaps *tracker, struct audit_db *db, co
     if (revision > tracker->newest)
         return lapse_ok(); /* There are too many gaps. */
     uint32_t gap = gap_of(tracker, revision);
-    return gap == UINT32_MAX ? add_record(db, item, error) : split_gap(tracker, db, gap, item, error);
+    return gap == UINT32_MAX ? take_replayed(db, item, error) : split_gap(tracker, db, gap, item, error);
 }

@@ -66,7 +66,7 @@ void audit_heads_step(struct audit *audit, int64_t now_us)
     const uint64_t newest = writer->tracker.newest;
     bool first = audit_head_revision(audit) == 0;
     /* Records that an earlier process wrote are not signed until the replay of the Raft log has confirmed them. */
-    if (writer->db == NULL || newest == 0 || newest > writer->core_position.revision || now_us < writer->retry_us ||
+    if (writer->db == NULL || newest == 0 || newest > writer->core_position.revision ||
         (now_us < writer->heads.next_us && !first && !audit_segments_want_head(writer)))
         return;
     writer->heads.next_us = now_us + SIGN_INTERVAL_US;

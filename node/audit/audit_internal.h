@@ -238,7 +238,7 @@ void *audit_write_main(void *arg);
 void *audit_read_main(void *arg);
 
 /* Rolls back a failed transaction, on the writer thread. Damaged data is set aside and fetched again. On a full disk,
- * the file audit.reserve is deleted to free space. Any other failure is retried after a delay. */
+ * the file audit.reserve is shrunk to free space. Any other failure is retried after a delay. */
 void audit_write_failed(struct audit *audit, const struct lapse_error *cause);
 /* Puts the last chain position that the core reported at the front of the batch, so that the records up to that
  * position become a gap if they are not in the database. */
@@ -252,6 +252,10 @@ lapse_result audit_commit(struct audit *audit, const struct audit_gaps *tracker,
  * the reader is busy. */
 bool audit_stop_reader(struct audit *audit);
 void audit_resume_reader(struct audit *audit);
+/* On a full disk, audit_lend_reserve frees the rest of the file audit.reserve, and audit_reclaim_reserve takes back as
+ * much of it as possible. Otherwise they do nothing. */
+void audit_lend_reserve(const struct audit *audit);
+void audit_reclaim_reserve(const struct audit *audit);
 void audit_segments_step(struct audit *audit, int64_t now_us);
 /* Returns whether a full segment waits to be covered by a signed head. */
 bool audit_segments_want_head(const struct audit_writer *writer);

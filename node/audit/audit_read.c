@@ -31,6 +31,8 @@ static bool is_new_head(const struct audit *audit, const struct audit_job *job)
 
 uint64_t audit_job_needed_revision(const struct audit_job *job)
 {
+    if (job->omits_unwritten)
+        return 0;
     /* A check reads only the records at the claimed positions, so a point that reconnects need not wait for the next
      * transaction. */
     return job->op == AUDIT_CHECK ? min_u64(job->up_to, max_u64(job->claim.revision, job->seen.revision)) : job->up_to;
@@ -43,7 +45,7 @@ static bool is_runnable(const struct audit *audit, const struct audit_job *job, 
     if (should_abort(audit, job, now_us))
         return true;
     if (job->op == AUDIT_HEAD)
-        return tracker->newest > 0 && tracker->newest >= job->up_to && audit->head != NULL;
+        return tracker->newest > 0 && tracker->newest >= audit_job_needed_revision(job) && audit->head != NULL;
     if (job->op == AUDIT_TAIL) {
         bool is_idle = job->idle_us != 0 && now_us > job->idle_us;
         return (tracker->newest >= job->cursor || is_new_head(audit, job) || is_idle) && tracker->newest >= job->up_to;
@@ -55,6 +57,7 @@ static struct audit_job *take_job(struct audit *audit, int64_t now_us)
 {
     struct audit_job *job;
     TAILQ_FOREACH (job, &audit->jobs, entry) {
+        job->omits_unwritten = job->allows_unwritten && atomic_load(&audit->stuck);
         if (!is_runnable(audit, job, now_us))
             continue;
         TAILQ_REMOVE(&audit->jobs, job, entry);

@@ -198,6 +198,8 @@ lapse_result audit_head_run(struct audit *audit, struct audit_db *db, const stru
                 put_key(&writer, keys[i].node_id, keys[i].key);
         put_lost_ranges(&writer, tracker);
         wire_put_uint(&writer, lapse_v1_HeadResponse_oldest_revision_tag, tracker->oldest);
+        if (job->up_to > job->revision)
+            wire_put_uint(&writer, lapse_v1_HeadResponse_unwritten_records_tag, job->up_to - job->revision);
     }
     buf_free(&head);
     return result;

@@ -10,6 +10,8 @@
 #include "node/audit/audit_internal.h"
 
 #define KEEP_US (60ll * 1000 * 1000)
+/* The pause after a failed removal. It exceeds the writer's pause after a failure, so that records are retried too. */
+#define REMOVE_AGAIN_US (2ll * 1000 * 1000)
 #define CLOSE_AGAIN_US (2ll * 1000 * 1000)
 /* The pause between two summaries of older segments, which lack them after an upgrade from 0.6.0. */
 #define SUMMARY_PAUSE_US (250ll * 1000)
@@ -152,7 +154,9 @@ static lapse_result remove_segment(struct audit *audit, const struct audit_catal
     uint64_t oldest = audit_db_last(writer->db, segment->first) + 1;
     if (!audit_stop_reader(audit))
         return lapse_ok();
+    audit_lend_reserve(audit);
     lapse_result result = audit_db_forget(writer->db, oldest, &segment->head, error);
+    audit_reclaim_reserve(audit);
     audit_resume_reader(audit);
     if (!lapse_is_ok(result))
         return result;
@@ -201,15 +205,18 @@ static lapse_result forget_oldest(struct audit *audit, int64_t now_us, struct la
     bool too_many = keep_bytes > 0 && audit_db_bytes(writer->db) > keep_bytes;
     if (!lapse_is_ok(result) || (!too_many && !is_too_old(audit, time_ms)))
         return result;
-    writer->segments.keep_us = now_us; /* Check again at once, because more segments may have expired. */
-    return remove_segment(audit, &segment, error);
+    result = remove_segment(audit, &segment, error);
+    /* After a success, check again at once, because more segments may have expired. */
+    writer->segments.keep_us = lapse_is_ok(result) ? now_us : now_us + REMOVE_AGAIN_US;
+    return result;
 }
 
 void audit_segments_step(struct audit *audit, int64_t now_us)
 {
     struct audit_writer *writer = &audit->writer;
     struct lapse_error error;
-    if (writer->db == NULL || now_us < writer->retry_us)
+    /* On a full disk, every retry of the writer fails until retention has freed space. */
+    if (writer->db == NULL || (now_us < writer->retry_us && !atomic_load(&audit->full)))
         return;
     lapse_result result = close_full(audit, now_us, &error);
     if (lapse_is_ok(result))

@@ -26,6 +26,10 @@
 #define IDLE_MS 100u
 #define RETRY_US (1000ll * 1000)
 #define SPACE_US (1000ll * 1000)
+/* Records never get the last quarter of the reserve, up to this size. Opening the database and deleting a segment both
+ * need a few pages, and a full disk could not be freed without them. */
+#define RESERVE_REST_BYTES_MAX (1024u * 1024)
+#define RESERVE_STEP_BYTES (16u * 1024)
 
 /* --- Disk reserve ------------------------------------------------------------------------------------------------- */
 
@@ -34,18 +38,37 @@ static void reserve_path(const struct audit *audit, char path[AUDIT_DB_PATH_SIZE
     (void)snprintf(path, AUDIT_DB_PATH_SIZE, "%s/audit.reserve", audit->dir);
 }
 
-static bool create_reserve(const struct audit *audit)
+static uint64_t reserve_rest_bytes(const struct audit *audit)
+{
+    return min_u64(audit->reserve_bytes / 4, RESERVE_REST_BYTES_MAX);
+}
+
+/* Shrinks or grows the file audit.reserve. Returns false, and keeps its size, if the space is not available. */
+static bool resize_reserve(const struct audit *audit, uint64_t bytes)
 {
     char path[AUDIT_DB_PATH_SIZE];
     reserve_path(audit, path);
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0)
         return false;
-    bool is_created = posix_fallocate(fd, 0, (off_t)audit->reserve_bytes) == 0;
+    const off_t size = lseek(fd, 0, SEEK_END), wanted = (off_t)bytes;
+    const bool fits = size >= wanted || posix_fallocate(fd, 0, wanted) == 0;
+    const bool is_resized = ftruncate(fd, fits ? wanted : size) == 0 && fits;
     (void)close(fd);
-    if (!is_created)
-        (void)unlink(path);
-    return is_created;
+    return is_resized;
+}
+
+void audit_lend_reserve(const struct audit *audit)
+{
+    if (audit->reserve_bytes > 0 && !audit->writer.reserve_there)
+        (void)resize_reserve(audit, 0);
+}
+
+void audit_reclaim_reserve(const struct audit *audit)
+{
+    uint64_t bytes = audit->writer.reserve_there ? 0 : reserve_rest_bytes(audit);
+    while (bytes > 0 && !resize_reserve(audit, bytes))
+        bytes -= min_u64(bytes, RESERVE_STEP_BYTES);
 }
 
 static void set_full(struct audit *audit, bool full)
@@ -59,20 +82,18 @@ static void set_full(struct audit *audit, bool full)
         log_info("the disk of the audit database has free space again", LOG_STR("directory", audit->dir));
 }
 
-/* Deletes the file audit.reserve to free its space. Returns false if the file did not exist. */
+/* Frees the part of the file audit.reserve that is meant for records. Returns false if that was already done. */
 static bool release_reserve(struct audit *audit)
 {
-    char path[AUDIT_DB_PATH_SIZE];
     bool was_there = audit->writer.reserve_there;
-    reserve_path(audit, path);
-    (void)unlink(path);
+    (void)resize_reserve(audit, reserve_rest_bytes(audit));
     audit->writer.reserve_there = false;
     set_full(audit, true);
     return was_there;
 }
 
-/* Deletes the file audit.reserve when the free space falls below the file's size. Creates the file again when twice its
- * size would remain free. */
+/* Releases the reserve when the free space falls below its size. Restores it when twice its size
+ * would remain free. */
 static void check_space(struct audit *audit, int64_t now_us)
 {
     struct audit_writer *writer = &audit->writer;
@@ -84,7 +105,7 @@ static void check_space(struct audit *audit, int64_t now_us)
     if (writer->reserve_there && free_bytes < audit->reserve_bytes)
         (void)release_reserve(audit);
     else if (!writer->reserve_there && free_bytes >= 3 * audit->reserve_bytes)
-        writer->reserve_there = create_reserve(audit);
+        writer->reserve_there = resize_reserve(audit, audit->reserve_bytes);
     else if (!writer->reserve_there)
         set_full(audit, true);
     if (writer->reserve_there)
@@ -223,12 +244,10 @@ static lapse_result load_loss(struct audit *audit, struct lapse_error *error)
     return result;
 }
 
-static void open_database(struct audit *audit, int64_t now_us)
+static void open_database(struct audit *audit)
 {
     struct audit_writer *writer = &audit->writer;
     struct lapse_error error;
-    if (writer->db != NULL || now_us < writer->retry_us)
-        return;
     lapse_result result = audit_db_open(audit->dir, AUDIT_DB_WRITE, audit->segment_records, &writer->db, &error);
     if (lapse_is_ok(result))
         result = load_loss(audit, &error);
@@ -309,6 +328,9 @@ static lapse_result write_items(struct audit *audit, struct audit_gaps *tracker,
     for (uint32_t n = 0; n < LIMIT_AUDIT_BATCH && item != NULL && lapse_is_ok(result);
          n++, item = STAILQ_NEXT(item, entry)) {
         if (item->event.len > 0 && !audit_db_takes(db, item->log_position.revision))
+            break;
+        /* Replayed records need no space, so they must not fail together with the first new record. */
+        if (n > 0 && item->log_position.revision > tracker->newest && tracker->newest == audit->writer.tracker.newest)
             break;
         prefetch_after(item);
         result = audit_gaps_take(tracker, db, item, error);
@@ -462,7 +484,11 @@ void *audit_write_main(void *arg)
     while (wait_for_work(audit, &frame)) {
         int64_t now_us = clock_boot_us();
         atomic_fetch_add_explicit(&audit->iterations, 1, memory_order_relaxed);
-        open_database(audit, now_us);
+        if (audit->writer.db == NULL && now_us >= audit->writer.retry_us) {
+            audit_lend_reserve(audit);
+            open_database(audit);
+            audit_reclaim_reserve(audit);
+        }
         write_batch(audit, now_us);
         if (frame != NULL)
             handle_frame(audit, frame, now_us);

@@ -76,7 +76,10 @@ class ClusterCrashes(unittest.TestCase):
             for node in cluster.nodes:
                 node.start()
             cluster.wait_ready()
-            print(f"all nodes are ready after {time.monotonic() - began:.1f} s, with {bystander.revision} events")
+            print(
+                f"all nodes are ready after {time.monotonic() - began:.1f} s, with {bystander.revision} events",
+                flush=True,
+            )
         self.wait_for_records()
         for node in cluster.nodes:
             self.assertNotIn("audit records are lost", node.log())

@@ -58,6 +58,13 @@ class StorageFindings(unittest.TestCase):
         self.revoke()
         self.wait_for_culprits("audit_unwritable", 1, 2)
         self.assert_gate_fails("node 1 cannot write its audit records")
+
+        # A backup prefers the node that has all records, and does not mistake a failing node for another history.
+        backup = "operator", "audit", "backup", cluster.dir / "backup"
+        self.assertIn("has only records", cluster.output(*backup, node=cluster.nodes[0]))
+        self.assertIn("is complete", cluster.output(*backup))
+        self.assertIn("no responding node has written", cluster.output(*backup, node=cluster.nodes[0], code=4))
+
         for switch in self.switches[:2]:
             switch.unlink()
         self.wait_for_culprits("audit_unwritable")

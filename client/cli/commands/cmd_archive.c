@@ -69,6 +69,66 @@ struct archiving {
     uint64_t written;      /* Number of new files. */
 };
 
+/* --- The source node ---------------------------------------------------------------------------------------------- */
+
+/* Only a backup can free a full disk, so it must not wait for the records that a node cannot write. */
+static const struct lapse_audit_head_args stored_head = {.allow_unwritten = true};
+
+/* Makes `endpoint` the only node of this command, if it stores at least the records of `archiving->newest`. */
+static void consider_node(struct archiving *archiving, const char *endpoint)
+{
+    struct cli *cli = archiving->cli;
+    const struct lapse_client_options options = cli_node_options(cli, endpoint);
+    struct lapse_client *client = NULL;
+    struct lapse_audit_head head = {0};
+    if (lapse_is_ok(lapse_client_new(&options, &client, NULL)) &&
+        lapse_is_ok(lapse_audit_head(client, &stored_head, cli->timeout_ms, &head, NULL)) &&
+        head.head.epoch == archiving->newest.head.epoch && head.head.revision >= archiving->newest.head.revision) {
+        lapse_client_free(cli->client);
+        lapse_audit_head_free(&archiving->newest);
+        cli->client = client;
+        archiving->newest = head;
+    } else {
+        lapse_audit_head_free(&head);
+        lapse_client_free(client);
+    }
+}
+
+/* Sets `archiving->newest`. If the responding node cannot write its records, the node with the most records is used. */
+static lapse_result read_newest_head(struct archiving *archiving, struct lapse_error *error)
+{
+    struct cli *cli = archiving->cli;
+    struct lapse_audit_head *newest = &archiving->newest;
+    const lapse_result result = lapse_audit_head(cli->client, &stored_head, cli->timeout_ms, newest, error);
+    if (!lapse_is_ok(result))
+        return result;
+    char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
+    for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL && newest->unwritten_records > 0;
+         one = strtok_r(NULL, ", ", &rest))
+        consider_node(archiving, one);
+    free(endpoints);
+    if (newest->unwritten_records > 0)
+        fprintf(stderr,
+                "lapse: warning: audit records %" PRIu64 " to %" PRIu64 " are outstanding, because no responding node "
+                "can write them; free or repair the disks, and then run this command again\n",
+                newest->head.revision + 1, newest->head.revision + newest->unwritten_records);
+    return result;
+}
+
+/* Fails if the node has fewer records than `verify` has read. Unwritten records are no sign of another history. */
+static lapse_result require_saved_records(const struct archiving *archiving, const struct audit_verify *verify,
+                                          struct lapse_error *error)
+{
+    uint8_t hash[LAPSE_AUDIT_HASH_BYTES];
+    const uint64_t next = audit_verify_position(verify, hash), stored = archiving->newest.head.revision;
+    if (next > stored + 1 && next <= stored + 1 + archiving->newest.unwritten_records)
+        return lapse_fail(error, LAPSE_UNAVAILABLE,
+                          "cannot compare %s with the cluster: no responding node has written record %" PRIu64
+                          "; list all nodes in --endpoints, or use a new directory",
+                          archiving->directory, next - 1);
+    return audit_source_behind(verify, &archiving->newest.head, error);
+}
+
 /* ---- The directory */
 
 static lapse_result create_directory(const char *path, struct lapse_error *error)
@@ -133,7 +193,7 @@ static lapse_result verify_last_file(struct archiving *archiving, struct lapse_e
         return result;
     archiving->first = existing->files[0].first;
     result = verify_file(archiving, existing->n - 1, archiving->verify, &archiving->verdict, error);
-    return lapse_is_ok(result) ? audit_source_behind(archiving->verify, &archiving->newest.head, error) : result;
+    return lapse_is_ok(result) ? require_saved_records(archiving, archiving->verify, error) : result;
 }
 
 /* --- Scrubbing ---------------------------------------------------------------------------------------------------- */
@@ -314,6 +374,9 @@ static lapse_result find_begin(const struct archiving *archiving, uint64_t *from
 {
     const struct lapse_audit_head *newest = &archiving->newest;
     *from = archiving->verdict.records > 0 ? archiving->verdict.last + 1 : archiving->latest_first;
+    /* The query for the oldest record would wait for the unwritten records. */
+    if (*from == 0 && newest->unwritten_records > 0)
+        *from = newest->n_lost > 0 ? newest->lost[newest->n_lost - 1].last + 1 : newest->oldest_revision;
     /* An existing archive must not wait for older records that the node still lacks. */
     uint64_t oldest;
     lapse_result result = record_source_oldest(archiving->cli->client, archiving->cli->timeout_ms,
@@ -421,10 +484,11 @@ static void print_outcome(struct archiving *archiving)
     FILE *out = archiving->cli->out;
     char clock[AUDIT_CLOCK_SIZE];
     if (cli_output(archiving->cli) == CLI_JSON) {
-        output_json_line(out, json_pack("{s:I, s:I, s:I, s:I, s:I, s:o}", "files_written",
+        output_json_line(out, json_pack("{s:I, s:I, s:I, s:I, s:I, s:o, s:I}", "files_written",
                                         (json_int_t)archiving->written, "first_revision", (json_int_t)v->first,
                                         "last_revision", (json_int_t)v->last, "last_ms", (json_int_t)v->last_ms,
-                                        "signed_by", (json_int_t)v->signed_by, "lost", lost_ranges_json(archiving)));
+                                        "signed_by", (json_int_t)v->signed_by, "lost", lost_ranges_json(archiving),
+                                        "unwritten_records", (json_int_t)archiving->newest.unwritten_records));
         return;
     }
     if (v->records == 0)
@@ -434,8 +498,9 @@ static void print_outcome(struct archiving *archiving)
                 cli_number(archiving->cli, "records"));
     else
         fprintf(out, "%s %s records %" PRIu64 " to %" PRIu64 ", up to %s\n", archiving->directory,
-                count_lost_ranges(archiving) == 0 ? "is complete:" : "has only", v->first, v->last,
-                audit_clock(v->last_ms, clock));
+                count_lost_ranges(archiving) == 0 && archiving->newest.unwritten_records == 0 ? "is complete:"
+                                                                                              : "has only",
+                v->first, v->last, audit_clock(v->last_ms, clock));
     print_lost_ranges(archiving);
 }
 
@@ -456,7 +521,7 @@ static int cmd_audit_archive(struct cli *cli)
     struct lapse_error error;
     if (cli_number(cli, "records") == 0)
         return cli_usage_error(cli, "--records must be at least 1");
-    lapse_result result = lapse_audit_head(cli->client, NULL, cli->timeout_ms, &archiving.newest, &error);
+    lapse_result result = read_newest_head(&archiving, &error);
     if (lapse_is_ok(result))
         result = open_directory(&archiving, &error);
     if (lapse_is_ok(result))
@@ -533,7 +598,7 @@ static lapse_result check_history(const struct archiving *archiving, struct audi
     if (lapse_is_ok(result))
         result = audit_verify_end(verify, verdict, error);
     if (lapse_is_ok(result))
-        result = audit_source_behind(verify, &archiving->newest.head, error);
+        result = require_saved_records(archiving, verify, error);
     return lapse_is_ok(result) ? require_same_history(archiving, verify, error) : result;
 }
 
@@ -564,7 +629,7 @@ static lapse_result require_no_older_records(const struct archiving *archiving, 
                                              struct lapse_error *error)
 {
     struct lapse_audit_head own;
-    lapse_result result = lapse_audit_head(client, NULL, archiving->cli->timeout_ms, &own, error);
+    lapse_result result = lapse_audit_head(client, &stored_head, archiving->cli->timeout_ms, &own, error);
     if (!lapse_is_ok(result))
         return result;
     uint64_t oldest;
@@ -661,7 +726,7 @@ static int cmd_audit_backup(struct cli *cli)
         return cli_usage_error(cli, "--records must be at least 1");
     if (strlen(cli->operands[0]) > sizeof directory / 2)
         return cli_usage_error(cli, "the name of the directory is too long");
-    lapse_result result = lapse_audit_head(cli->client, NULL, cli->timeout_ms, &archiving.newest, &error);
+    lapse_result result = read_newest_head(&archiving, &error);
     (void)snprintf(directory, sizeof directory, "%s/epoch-%" PRIu64, cli->operands[0], archiving.newest.head.epoch);
     if (lapse_is_ok(result))
         result = create_directory(cli->operands[0], &error);
@@ -756,7 +821,8 @@ const struct cli_command command_audit_backup = {
     .details = "Updates the archive DIR/epoch-N, as `lapse audit archive` does. The records that do not fill a file "
                "yet are written to latest.jsonl.gz, and the nodes' public keys to keys/. A restore starts a new "
                "directory. Each run saves the new records first. Once a day, all files are then verified again, up to "
-               "64 in each run.\n\n"
+               "64 in each run. If no node can write its newest records, the command saves the stored records, warns "
+               "about the others, and exits with code 0.\n\n"
                "Copy DIR to another site, and then run the command with --confirm. For the next hour, the nodes apply "
                "audit.keep-days and audit.keep-bytes to the records in the full files. During the daily "
                "verification, only the files that it has reached are confirmed. --confirm requires the operator "

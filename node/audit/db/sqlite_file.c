@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 
 #include "base/check.h"
 #include "base/clock.h"
@@ -16,6 +17,8 @@
 /* Virtual machine steps between two checks of the clock (50 us). */
 #define STEPS_PER_CHECK 10000
 #define BUSY_MS 5000
+/* Free space below which a file is closed without a checkpoint. */
+#define CHECKPOINT_SPACE_BYTES (2u * 1024 * 1024)
 #define PATH_SIZE 640
 
 static const char *const parts[] = {"", "-wal", "-shm", "-journal"};
@@ -113,8 +116,15 @@ lapse_result sqlite_file_open(const char *path, enum sqlite_use use, struct sqli
     return lapse_ok();
 }
 
+/* On a full disk, a checkpoint would use the space that retention needs. It would also delete the WAL's index, which
+ * could then not be created again. */
 void sqlite_file_close(struct sqlite_file *file)
 {
+    const char *path = file->sqlite != NULL ? sqlite3_db_filename(file->sqlite, "main") : NULL;
+    struct statvfs space;
+    if (path != NULL && statvfs(path, &space) == 0 &&
+        (uint64_t)space.f_bavail * space.f_frsize < CHECKPOINT_SPACE_BYTES)
+        (void)sqlite3_db_config(file->sqlite, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, (int *)NULL);
     CHECK(sqlite3_close(file->sqlite) == SQLITE_OK);
     file->sqlite = NULL;
 }

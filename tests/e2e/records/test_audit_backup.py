@@ -28,7 +28,7 @@ def read_files(directory):
 
 
 def read_oldest_revision(cluster, node):
-    return cluster.call("operator", "Audit", "Head", node).oldest_revision
+    return cluster.call("operator", "Audit", "Head", node, allow_unwritten=True).oldest_revision
 
 
 def start_with_small_segments(cluster, n_records):
@@ -225,7 +225,8 @@ class FullDisks(unittest.TestCase):
         """Writes about 10 MiB of records, and shrinks the file systems until they have no free space."""
         cluster = self.cluster
         client = cluster.leader().endpoint, *cluster.pki.files("dev1")
-        run(BUILD / "tests/e2e/request-grants", *client, "db/table", 6000, 3600000, "x" * 1000)
+        for prefix, count in ("db/table", 1500), ("ci/job", 4500):
+            run(BUILD / "tests/e2e/request-grants", *client, prefix, count, 3600000, "x" * 1000)
         for node in cluster.nodes:
             eventually("the segments are closed", lambda: len(list(node.dir.glob("audit/0*-wal"))) <= 1)
             size = lambda: f"remount,size={shutil.disk_usage(node.dir).used}"
@@ -233,21 +234,36 @@ class FullDisks(unittest.TestCase):
         for node in cluster.nodes:
             eventually("the node reports full disks", lambda: node.metric("lapse_disks_full") == 1)
 
-    def recover(self, apply_setting):
+    def use_up_reserves(self):
+        """Revokes so many grants that their records do not fit."""
+        cluster = self.cluster
+        cluster.lapse("operator", "revoke", "--resource", "db/*", "--reason", "incident")
+        for node in cluster.nodes:
+            eventually("the writes fail", lambda: "cannot write to the audit database" in node.log())
+
+    def recover(self, apply_setting, is_reserve_used_up=False):
         cluster, runbook = self.cluster, ("docs/operations/audit-storage.md", "bash", "## Free a full disk")
         first = cluster.request_active()
+        bystander = cluster.request_active(resource="web/wiki")
         self.fill_disks()
+        if is_reserve_used_up:
+            self.use_up_reserves()
         role = "cluster", "roles", "set", principal("outsider"), "operator", "--yes"
         self.assertIn("disk", cluster.lapse("operator", *role, code=None).stderr)
 
         save, confirm = map(str.strip, documents.blocks(*runbook))
         save += " --records 500"  # A file holds one segment, as with the default sizes.
-        run("bash", "-ec", save, env=cluster.environment("operator"), cwd=cluster.dir)
+        run_step = lambda command: run("bash", "-ec", command, env=cluster.environment("operator"), cwd=cluster.dir)
+        saved = run_step(save)
+        self.assertEqual("are outstanding" in saved.stderr, is_reserve_used_up, saved.stderr)
+        self.assertEqual("is complete" in saved.stdout, not is_reserve_used_up, saved.stdout)
+        if is_reserve_used_up:  # An export must never omit records.
+            cluster.lapse("auditor", "audit", "export", "--timeout", "500ms", code=4)
         self.config.write_text(documents.block(runbook[0], "keep-bytes", heading=runbook[2]).replace("5GiB", "1MiB"))
         for node in cluster.nodes:
             apply_setting(node)
         self.assertEqual([read_oldest_revision(cluster, node) for node in cluster.nodes], [1, 1, 1])
-        run("bash", "-ec", confirm, env=cluster.environment("operator"), cwd=cluster.dir)
+        run_step(confirm)
 
         for node in cluster.nodes:
             eventually("the oldest records are deleted", lambda: read_oldest_revision(cluster, node) > first.revision)
@@ -256,16 +272,30 @@ class FullDisks(unittest.TestCase):
         cluster.lapse("operator", *role)
         cluster.request_active()
         archive = cluster.dir / "audit-backup/epoch-1"
-        self.assertIn(first.id, cluster.output("auditor", "audit", "query", "--export", archive, "--grant", first.id))
+        self.assertIn("is complete: records 1 to", run_step(save).stdout)
+        records = cluster.output("auditor", "audit", "query", "--export", archive, "--grant", first.id)
+        self.assertIn(first.id, records)
+        self.assertEqual("REVOKED" in records, is_reserve_used_up)
+        self.assertIn("ACTIVE", cluster.output("dev1", "get", bystander.id))
+
+    def reload(self, node):
+        node.process.send_signal(signal.SIGHUP)
+
+    def restart(self, node):
+        """The Helm chart restarts the pods to change a setting, and waits until each is ready."""
+        self.assertEqual(node.kill(signal.SIGTERM), 0)
+        eventually(f"node {node.id} is ready", node.start().is_ready)
 
     def test_an_existing_operator_frees_the_disks_of_running_nodes(self):
-        self.recover(lambda node: node.process.send_signal(signal.SIGHUP))
+        self.recover(self.reload)
 
+    @pytest.mark.long
     def test_an_existing_operator_frees_the_disks_with_a_rolling_restart(self):
-        """The Helm chart restarts the pods to change a setting, and waits until each is ready."""
+        self.recover(self.restart)
 
-        def restart(node):
-            self.assertEqual(node.kill(signal.SIGTERM), 0)
-            eventually(f"node {node.id} is ready", node.start().is_ready)
+    @pytest.mark.long
+    def test_the_disks_of_running_nodes_are_freed_after_the_reserves_are_used_up(self):
+        self.recover(self.reload, is_reserve_used_up=True)
 
-        self.recover(restart)
+    def test_the_disks_are_freed_with_a_rolling_restart_after_the_reserves_are_used_up(self):
+        self.recover(self.restart, is_reserve_used_up=True)
