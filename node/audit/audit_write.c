@@ -318,6 +318,26 @@ static void prefetch_after(const struct audit_item *item)
         __builtin_prefetch(next->event.data + at);
 }
 
+/* Returns the first item of the batch after the replayed events that one segment already stores. Only the last of them
+ * is compared, because its hash covers the others, and the verification checks the chain. */
+static struct audit_item *skip_stored(struct audit_writer *writer)
+{
+    struct audit_item *first = STAILQ_FIRST(&writer->batch), *last = NULL;
+    struct chain_head stored;
+    struct lapse_error ignored; /* The comparison of the single records reports it. */
+    if (first == NULL || first->log_position.revision < writer->tracker.oldest)
+        return first;
+    const uint64_t from = first->log_position.revision;
+    const uint64_t to = min_u64(writer->tracker.newest, audit_db_last(writer->db, from));
+    for (struct audit_item *item = first; item != NULL && item->event.len > 0 && item->log_position.revision <= to;
+         item = STAILQ_NEXT(item, entry))
+        last = item;
+    const bool is_stored = last != NULL && !audit_gaps_overlap(&writer->tracker, from, last->log_position.revision) &&
+                           lapse_is_ok(audit_db_hash(writer->db, last->log_position.revision, &stored, &ignored)) &&
+                           chain_head_equal(&stored, &last->log_position.head);
+    return is_stored ? STAILQ_NEXT(last, entry) : first;
+}
+
 /* Writes items in one transaction. Sets `*end` to the first item that is not included. */
 static lapse_result write_items(struct audit *audit, struct audit_gaps *tracker, bool durable, struct audit_item **end,
                                 struct lapse_error *error)
@@ -325,6 +345,9 @@ static lapse_result write_items(struct audit *audit, struct audit_gaps *tracker,
     struct audit_db *db = audit->writer.db;
     struct audit_item *item = STAILQ_FIRST(&audit->writer.batch);
     lapse_result result = lapse_ok();
+    *end = skip_stored(&audit->writer);
+    if (*end != item)
+        return audit_commit(audit, tracker, durable, error);
     for (uint32_t n = 0; n < LIMIT_AUDIT_BATCH && item != NULL && lapse_is_ok(result);
          n++, item = STAILQ_NEXT(item, entry)) {
         if (item->event.len > 0 && !audit_db_takes(db, item->log_position.revision))

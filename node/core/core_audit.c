@@ -183,7 +183,7 @@ bool core_audit_may_drop(void *arg, uint64_t revision)
            !audit_may_have_gap(core->audit->audit, status.snapshot_revision + 1, revision);
 }
 
-/* The store replays events faster than the writer compares them, so an unpaced replay would drop the newest events on
+/* The store replays events faster than the writer stores them, so an unpaced replay would drop the newest events on
  * all nodes. A faulty writer must not keep the node from serving revocations, however. */
 bool core_audit_may_replay(void *arg)
 {
