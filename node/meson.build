@@ -29,10 +29,11 @@ node_lib = static_library('lapse-node', lease_sources, audit_codecs,
     'config/bootstrap.c', 'config/config.c', 'config/config_check.c', 'config/config_value.c', 'config/auxiliary_config.c'),
   files(
     'audit/db/audit_catalog.c', 'audit/db/audit_db.c', 'audit/db/audit_fields.c', 'audit/db/audit_segment.c',
-    'audit/db/audit_summary.c', 'audit/db/sqlite_file.c'),
+    'audit/db/audit_origin.c', 'audit/db/audit_summary.c', 'audit/db/sqlite_file.c'),
   files(
     'audit/audit.c', 'audit/audit_response.c', 'audit/audit_evidence.c', 'audit/audit_fetch.c', 'audit/audit_frame.c',
     'audit/audit_gaps.c', 'audit/audit_heads.c', 'audit/audit_in_force.c', 'audit/audit_query.c', 'audit/audit_read.c',
+    'audit/audit_records.c', 'audit/audit_refill.c', 'audit/audit_salvage.c',
     'audit/audit_segments.c', 'audit/audit_sign.c', 'audit/audit_verify.c', 'audit/audit_write.c'),
   files(
     'identity/login/oidc.c', 'identity/login/oidc_config.c', 'identity/login/oidc_queue.c', 'identity/login/provider.c', 'identity/login/provider_login.c', 'identity/login/token.c'),

@@ -331,6 +331,7 @@ lapse_result audit_open(const struct audit_options *options, const struct audit_
     audit->reserve_bytes = options->reserve_bytes;
     audit->gather_us = options->gather_us != 0 ? options->gather_us : AUDIT_GATHER_US;
     audit->tail_gather_us = options->tail_gather_us != 0 ? options->tail_gather_us : AUDIT_TAIL_GATHER_US;
+    audit->scrub_us = options->scrub_us != 0 ? options->scrub_us : AUDIT_SCRUB_US;
     audit->segment_records = options->segment_records != 0 ? options->segment_records : LIMIT_AUDIT_SEGMENT;
     audit_set_keep_from(audit, options->keep_from);
     audit_set_keep(audit, options->keep_ms, options->keep_bytes);

@@ -55,6 +55,7 @@ struct audit_options {
     uint64_t cache_bytes;     /* Cache limit for all SQLite databases of this process, or 0 for none. */
     int64_t gather_us;        /* Time for which records are batched into one transaction. 0 means 250 ms. */
     int64_t tail_gather_us;   /* The same time while an AUDIT_TAIL job waits for new records. 0 means 20 ms. */
+    int64_t scrub_us;         /* Interval between two steps of the scrub. 0 means 1 s. */
     uint64_t segment_records; /* For a new database. 0 means LIMIT_AUDIT_SEGMENT. */
     /* Retention by age: a closed segment is removed when all its records are older than this. 0 means no limit. */
     int64_t keep_ms;

@@ -102,8 +102,9 @@ struct search {
     const char *sql; /* %s is the table for grant lookups, ?1 is `grant` or `link`, and ?2 is `before`. */
     const uint8_t *grant;
     uint64_t link;
-    uint32_t type;   /* The event type that `sql` selects, if it selects neither a grant nor a link. */
-    uint64_t before; /* If not 0, only earlier revisions are searched. */
+    uint32_t type;    /* The event type that `sql` selects, if it selects neither a grant nor a link. */
+    uint64_t before;  /* If not 0, only earlier revisions are searched. */
+    bool reads_event; /* The columns start with the revision and the event, so the record must be checked. */
     row_cb each;
     void *arg;
 };
@@ -128,8 +129,14 @@ static lapse_result search_segment(struct finding *finding, struct audit_segment
         sqlite_bind_number(rows, 1, search->link);
     if (search->before != 0)
         sqlite_bind_number(rows, 2, search->before);
-    while (lapse_is_ok(result) && !*enough && sqlite_step(&segment->file, rows))
-        result = search->each(finding, rows, search->arg, enough);
+    while (lapse_is_ok(result) && !*enough && sqlite_step(&segment->file, rows)) {
+        struct audit_record record;
+        const uint64_t revision = sqlite_column_number(rows, 0);
+        if (search->reads_event && audit_is_stored(finding->tracker, revision))
+            result = audit_read_record(finding->db, finding->tracker, revision, &record, error);
+        if (lapse_is_ok(result))
+            result = search->each(finding, rows, search->arg, enough);
+    }
     return sqlite_end(&segment->file, rows, result, error);
 }
 
@@ -203,6 +210,7 @@ static lapse_result find_end(struct finding *finding, const uint8_t grant[16], s
         .sql = "SELECT revision, event FROM records WHERE revision = (SELECT revision FROM %s WHERE grant_id = ?1"
                " AND type BETWEEN 5 AND 11 LIMIT 1)",
         .grant = grant,
+        .reads_event = true,
         .each = take_end,
         .arg = ending};
     _Static_assert(STORE_EVENT_EXPIRED == 5 && STORE_EVENT_TIMED_OUT == 11, "the query hard-codes these event types");
@@ -259,6 +267,7 @@ static lapse_result note_bulk_revocations(struct finding *finding, const struct 
         .sql = "SELECT revision, event FROM records WHERE type = 20 AND revision < ?2 ORDER BY revision",
         .type = STORE_EVENT_BULK_REVOCATION_STARTED,
         .before = ending->revision,
+        .reads_event = true,
         .each = take_bulk,
         .arg = &bulk};
     lapse_result result = search_all(finding, finding->first, &search);
@@ -395,7 +404,7 @@ static lapse_result take_task_grant(struct finding *finding, struct sqlite3_stmt
 {
     (void)arg, (void)enough;
     struct audit_job *job = finding->job;
-    const struct slice event = sqlite_column_slice(row, 0), id = sqlite_column_slice(row, 1);
+    const struct slice event = sqlite_column_slice(row, 1), id = sqlite_column_slice(row, 2);
     struct audit_end request;
     struct grant_id task;
     audit_end_read(event, &request);
@@ -410,10 +419,11 @@ static lapse_result take_task_grant(struct finding *finding, struct sqlite3_stmt
 static lapse_result note_task(struct finding *finding)
 {
     const struct audit_evidence *evidence = finding->job->evidence;
-    const struct search search = {
-        .sql = "SELECT event, grant_id FROM records WHERE revision IN (SELECT revision FROM links WHERE id = ?1)",
-        .link = audit_task_link(finding->job->filter.grant),
-        .each = take_task_grant};
+    const struct search search = {.sql = "SELECT revision, event, grant_id FROM records"
+                                         " WHERE revision IN (SELECT revision FROM links WHERE id = ?1)",
+                                  .link = audit_task_link(finding->job->filter.grant),
+                                  .reads_event = true,
+                                  .each = take_task_grant};
     lapse_result result = search_all(finding, finding->first, &search);
     for (uint32_t i = 1; i < evidence->n_grants && lapse_is_ok(result); i++)
         result = note_ends(finding, evidence->grants[i].bytes);
@@ -508,27 +518,17 @@ static lapse_result find_in_next_segment(struct finding *finding)
     return result;
 }
 
-/* Appends the record of one revision, if it exists and the viewer may see it. */
-static lapse_result put_one(struct audit_db *db, struct audit_job *job, uint64_t revision)
+/* Appends the record of one revision, if the viewer may see it. */
+static lapse_result put_one(struct audit_db *db, const struct audit_gaps *tracker, struct audit_job *job,
+                            uint64_t revision)
 {
-    struct audit_segment *segment = NULL;
     struct audit_record record;
-    lapse_result result = audit_db_segment(db, revision, &segment, &job->error);
-    if (!lapse_is_ok(result) || segment == NULL)
+    lapse_result result = audit_require_records(tracker, revision, revision, job);
+    if (lapse_is_ok(result))
+        result = audit_read_record(db, tracker, revision, &record, &job->error);
+    if (!lapse_is_ok(result) || (job->viewer.len > 0 && audit_owner_of(record.event, job->viewer) == AUDIT_OTHERS))
         return result;
-    struct sqlite3_stmt *row =
-        sqlite_prepare(&segment->file, "SELECT " AUDIT_ROW " FROM records WHERE revision = ?", &job->error);
-    if (row == NULL)
-        return lapse_failed(job->error.code);
-    sqlite_bind_number(row, 1, revision);
-    if (sqlite_step(&segment->file, row)) {
-        result = audit_row_read(row, 0, &record, &job->error);
-        bool hidden =
-            lapse_is_ok(result) && job->viewer.len > 0 && audit_owner_of(record.event, job->viewer) == AUDIT_OTHERS;
-        if (lapse_is_ok(result) && !hidden)
-            result = audit_put_record(&record, &job->response);
-    }
-    return sqlite_end(&segment->file, row, result, &job->error);
+    return audit_put_record(&record, &job->response);
 }
 
 /* Appends a record between two signed heads, of the previous revision and of its own, which together prove the record.
@@ -543,7 +543,7 @@ static lapse_result put_proven(struct audit *audit, struct audit_db *db, const s
         result = audit_put_head_of(audit, db, tracker, revision - 1, job);
     size_t at = job->response.len;
     if (lapse_is_ok(result))
-        result = put_one(db, job, revision);
+        result = put_one(db, tracker, job, revision);
     if (lapse_is_ok(result) && job->response.len > at) {
         job->evidence->signed_revision = revision;
         return audit_put_head_of(audit, db, tracker, revision, job);
@@ -572,7 +572,7 @@ static lapse_result put_records(struct audit *audit, struct finding *finding)
         if (revision < finding->tracker->oldest) /* The record was removed after it was found. */
             return audit_fail_not_retained(finding->tracker, &job->error);
         result = job->viewer.len > 0 ? put_proven(audit, finding->db, finding->tracker, job, revision)
-                                     : put_one(finding->db, job, revision);
+                                     : put_one(finding->db, finding->tracker, job, revision);
     }
     return result;
 }
@@ -581,11 +581,9 @@ static lapse_result find_times(struct finding *finding, struct grant_id id)
 {
     int64_t time_ms = grant_id_time_ms(id), day_ms = INT64_C(24) * 3600 * 1000;
     struct lapse_error *error = &finding->job->error;
-    uint64_t end = 0;
     lapse_result result = audit_find_time(finding->db, time_ms - day_ms, finding->tracker, &finding->first, error);
     if (lapse_is_ok(result))
-        result = audit_find_time(finding->db, time_ms + TIMELINE_MS, finding->tracker, &end, error);
-    finding->last = end - 1;
+        result = audit_find_last_before(finding->db, time_ms + TIMELINE_MS, finding->tracker, &finding->last, error);
     return result;
 }
 
@@ -609,7 +607,7 @@ static lapse_result find_span(struct finding *finding)
 static lapse_result take_owner(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
 {
     bool *owns = arg;
-    *owns = audit_owner_of(sqlite_column_slice(row, 0), finding->job->viewer) == AUDIT_OWN;
+    *owns = audit_owner_of(sqlite_column_slice(row, 1), finding->job->viewer) == AUDIT_OWN;
     *enough = *owns;
     return lapse_ok();
 }
@@ -617,11 +615,13 @@ static lapse_result take_owner(struct finding *finding, struct sqlite3_stmt *row
 lapse_result audit_owns_grant(struct audit_db *db, const struct audit_gaps *tracker, struct audit_job *job, bool *owns)
 {
     struct finding finding = {.db = db, .job = job, .tracker = tracker};
-    const struct search search = {
-        .sql = "SELECT event FROM records WHERE revision IN (SELECT revision FROM %s WHERE grant_id = ?1 AND type = 1)",
-        .grant = job->filter.grant,
-        .each = take_owner,
-        .arg = owns};
+    const struct search search = {.sql =
+                                      "SELECT revision, event FROM records"
+                                      " WHERE revision IN (SELECT revision FROM %s WHERE grant_id = ?1 AND type = 1)",
+                                  .grant = job->filter.grant,
+                                  .reads_event = true,
+                                  .each = take_owner,
+                                  .arg = owns};
     *owns = job->viewer.len == 0;
     if (*owns)
         return lapse_ok();

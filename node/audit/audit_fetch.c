@@ -160,6 +160,20 @@ static lapse_result write_piece(struct audit *audit, struct audit_gaps *tracker,
     return audit_commit(audit, tracker, false, error);
 }
 
+void audit_adopt_filled(struct audit *audit, const struct audit_gaps *tracker)
+{
+    struct audit_writer *writer = &audit->writer;
+    writer->tracker = *tracker;
+    writer->segments.first = 0; /* An older segment may now be ready to close. */
+    if (tracker->newest < writer->core_position.revision && tracker->n_gaps < LIMIT_AUDIT_GAPS)
+        /* Records after this gap may be missing without being listed as a gap, because the number of gaps was at its
+         * limit. */
+        audit_requeue_position(audit);
+    audit_publish(audit);
+    if (tracker->n_gaps == 0)
+        log_info("the audit database is complete", LOG_U64("revision", tracker->newest));
+}
+
 static void take_piece(struct audit *audit, const struct audit_frame_records *frame, int64_t now_us)
 {
     struct audit_writer *writer = &audit->writer;
@@ -174,15 +188,7 @@ static void take_piece(struct audit *audit, const struct audit_frame_records *fr
         audit_write_failed(audit, &error);
         return;
     }
-    writer->tracker = tracker;
-    writer->segments.first = 0; /* An older segment may now be ready to close. */
-    if (tracker.newest < writer->core_position.revision && tracker.n_gaps < LIMIT_AUDIT_GAPS)
-        /* Records after this gap may be missing without being listed as a gap, because the number of gaps was at its
-         * limit. */
-        audit_requeue_position(audit);
-    audit_publish(audit);
-    if (tracker.n_gaps == 0)
-        log_info("the audit database is complete", LOG_U64("revision", tracker.newest));
+    audit_adopt_filled(audit, &tracker);
 }
 
 /* Handles a gap whose records no node retains, so that this node's records start where the others' do. This node's
@@ -231,10 +237,9 @@ void audit_fetch_handle_response(struct audit *audit, uint64_t from, const struc
                             (gap->last < writer->loss.deleted_before && gap->first == writer->tracker.oldest);
     if (is_forgotten && is_deleted && audit_stop_reader(audit)) {
         lapse_result result = forget_gap(audit, gap, &error);
+        audit_publish(audit);
         audit_resume_reader(audit);
-        if (lapse_is_ok(result))
-            audit_publish(audit);
-        else
+        if (!lapse_is_ok(result))
             audit_write_failed(audit, &error);
         return;
     }

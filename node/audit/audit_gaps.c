@@ -2,8 +2,6 @@
  * in a gap. Each gap has the hash of its last record, against which fetched records are verified, from the end of the
  * gap backwards. A new gap is written at once, but a gap is shortened only after its records were committed
  * (audit_commit). */
-#include <inttypes.h>
-
 #include "base/check.h"
 #include "node/audit/audit_internal.h"
 #include "node/audit/limits.h"
@@ -47,15 +45,14 @@ lapse_result audit_gaps_load(struct audit_db *db, struct audit_gaps *tracker, st
     if (!lapse_is_ok(result))
         return result;
     const struct audit_gap *gap = read.n_gaps > 0 ? &read.gaps[read.n_gaps - 1] : NULL;
-    if (gap != NULL && gap->last > newest) {
+    if (gap != NULL && gap->last >= newest) {
         read.newest = gap->last;
         read.head = gap->head;
     } else if (newest > 0) {
         read.newest = newest;
         result = audit_db_hash(db, newest, &read.head, error);
         if (result.code == LAPSE_NOT_FOUND) /* The record is lost, although the disk had reported it as synced. */
-            result = audit_db_record_damage(
-                db, newest, true, lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " is missing", newest));
+            result = audit_fail_missing(db, newest, error);
     }
     if (lapse_is_ok(result))
         *tracker = read;
@@ -93,13 +90,6 @@ bool audit_gaps_equal(const struct audit_gaps *a, const struct audit_gaps *b)
 }
 
 /* --- Input from the core ------------------------------------------------------------------------------------------ */
-
-static lapse_result report_contradiction(struct audit_db *db, uint64_t revision, struct lapse_error *error)
-{
-    return audit_db_record_damage(
-        db, revision, true,
-        lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " does not match this node's Raft log", revision));
-}
 
 static lapse_result add_record(struct audit_db *db, const struct audit_item *item, struct lapse_error *error)
 {
@@ -153,11 +143,11 @@ static lapse_result compare_hash(const struct audit_gaps *tracker, struct audit_
     else {
         lapse_result result = audit_db_hash(db, revision, &ours, error);
         if (result.code == LAPSE_NOT_FOUND)
-            return report_contradiction(db, revision, error);
+            return audit_db_contradict(db, revision, head, error);
         if (!lapse_is_ok(result))
             return result;
     }
-    return !known || chain_head_equal(&ours, head) ? lapse_ok() : report_contradiction(db, revision, error);
+    return !known || chain_head_equal(&ours, head) ? lapse_ok() : audit_db_contradict(db, revision, head, error);
 }
 
 static uint32_t gap_of(const struct audit_gaps *tracker, uint64_t revision)
@@ -179,7 +169,7 @@ static lapse_result split_gap(struct audit_gaps *tracker, struct audit_db *db, u
     if (both && tracker->n_gaps == LIMIT_AUDIT_GAPS)
         return lapse_ok();
     if (revision == gap.last && !chain_head_equal(&gap.head, &item->log_position.head))
-        return report_contradiction(db, revision, error);
+        return audit_db_contradict(db, revision, &item->log_position.head, error);
     lapse_result result = add_record(db, item, error);
     if (!lapse_is_ok(result))
         return result;
@@ -202,7 +192,7 @@ static lapse_result take_next(struct audit_gaps *tracker, struct audit_db *db, c
                               struct lapse_error *error)
 {
     if (!chain_head_equal(&tracker->head, &item->before))
-        return report_contradiction(db, tracker->newest, error);
+        return audit_db_contradict(db, tracker->newest, &item->before, error);
     lapse_result result = add_record(db, item, error);
     if (lapse_is_ok(result)) {
         tracker->newest = item->log_position.revision;

@@ -58,8 +58,8 @@ lapse_result audit_in_force_sift(struct audit_in_force *in_force, struct audit_d
     lapse_result result = lapse_ok();
     while (lapse_is_ok(result) && first < begin) {
         struct audit_segment *segment = NULL;
-        result = audit_db_segment(db, first, &segment, error);
-        if (lapse_is_ok(result) && segment != NULL)
+        result = audit_db_require_segment(db, first, &segment, error);
+        if (lapse_is_ok(result))
             result = sift_segment(in_force, segment, begin, error);
         first = audit_db_last(db, first) + 1;
     }

@@ -3,7 +3,10 @@
  *   audit.c          the handle: queue, status, jobs, startup and shutdown
  *   audit_write.c    the writer thread: its loop, batches, gaps, full disks
  *   audit_gaps.c     the writer's state: the newest record, and the missing ones
- *   audit_verify.c   the writer incrementally verifies the records that existed at startup
+ *   audit_verify.c   the writer verifies recent records at startup, and scrubs all records continuously
+ *   audit_salvage.c  the writer replaces a damaged segment with its intact records and gaps
+ *   audit_refill.c   the writer fills gaps from files that were moved aside
+ *   audit_records.c  both threads check each record that they read
  *   audit_segments.c the writer closes full segments and removes expired ones
  *   audit_fetch.c    the writer fetches missing records from other nodes and verifies them
  *   audit_heads.c    every 5 s, the writer signs and sends its head; it also compares those of other nodes
@@ -54,6 +57,7 @@ struct audit_gaps {
     struct audit_gap gaps[LIMIT_AUDIT_GAPS];
     uint32_t n_gaps;
     /* Set only in the reader's copy. */
+    bool is_checked; /* No verification is pending that could find further gaps. */
     uint64_t epoch;
     const struct audit_loss *loss;
 };
@@ -77,15 +81,52 @@ void audit_gaps_shrink(struct audit_gaps *tracker, uint32_t i, uint64_t last, co
 /* Returns whether both trackers have the same gaps. */
 bool audit_gaps_equal(const struct audit_gaps *a, const struct audit_gaps *b);
 
+/* audit_records.c. These functions return DATA_LOSS for a missing or damaged record, and set db->damage. */
+
+/* Returns the first revision from `revision` on that is in no gap. It may be later than the newest record. */
+uint64_t audit_next_stored(const struct audit_gaps *tracker, uint64_t revision);
+/* Returns whether the database must have the record. */
+bool audit_is_stored(const struct audit_gaps *tracker, uint64_t revision);
+lapse_result audit_fail_missing(struct audit_db *db, uint64_t revision, struct lapse_error *error) LAPSE_MUST_USE;
+/* Gets the unchecked hash of a stored record, of a gap's last record, or of the last record that retention deleted. */
+lapse_result audit_find_hash(struct audit_db *db, const struct audit_gaps *tracker, uint64_t revision,
+                             struct chain_head *head, struct lapse_error *error) LAPSE_MUST_USE;
+/* If `revision` is the last of a closed segment, checks that the segment and the catalog have the same hash for it. */
+lapse_result audit_check_closing_hash(struct audit_db *db, uint64_t revision, struct lapse_error *error) LAPSE_MUST_USE;
+/* These two functions check a record against its predecessor's hash, which audit_check_record looks up. */
+lapse_result audit_check_link(struct audit_db *db, const struct chain_head *before, const struct audit_record *record,
+                              struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result audit_check_record(struct audit_db *db, const struct audit_gaps *tracker,
+                                const struct audit_record *record, struct lapse_error *error) LAPSE_MUST_USE;
+/* These two functions read and check a record. The event is valid until the next use of `db`. */
+lapse_result audit_read_record(struct audit_db *db, const struct audit_gaps *tracker, uint64_t revision,
+                               struct audit_record *record, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result audit_read_time(struct audit_db *db, const struct audit_gaps *tracker, uint64_t revision, int64_t *time_ms,
+                             struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Each depth includes the checks of the previous one. */
+enum audit_verify_depth {
+    AUDIT_VERIFY_FILES,   /* Each segment's file must exist. */
+    AUDIT_VERIFY_RECENT,  /* The open and the recently closed segments are read. */
+    AUDIT_VERIFY_RECORDS, /* All segments are read. */
+    AUDIT_VERIFY_PAGES    /* SQLite checks the structure of each file. */
+};
+
 struct audit_verify_progress {
+    enum audit_verify_depth depth;
     /* The range of revisions that remain to be verified. The verification is complete when next > end. */
     uint64_t next, end;
-    /* The segment in which a reader found damage, or 0. Its indexes are checked in addition to its records. */
-    uint64_t suspect;
-    /* True if `head` is the hash of record next - 1. If false, the stored hash of record `next` is trusted. */
-    bool anchored;
-    struct chain_head head;
+    struct audit_index_sums sums; /* Covers the verified records since the last gap or the start of the segment. */
 };
+
+#define AUDIT_SCRUB_US (1000ll * 1000)
+struct audit_scrub {
+    int64_t next_us;  /* Time of the next step. */
+    uint64_t n_steps; /* Steps since the last pass through the records. */
+    struct audit_verify_progress files, records;
+};
+/* The value of audit.suspect if no segment is suspect, but the catalog is. */
+#define AUDIT_SUSPECT_CATALOG UINT64_MAX
 
 struct audit_fetch {
     uint64_t sequence; /* Identifies the pending request. 0 if there is none. */
@@ -130,6 +171,10 @@ struct audit_writer {
     struct audit_position core_position;
     struct audit_items batch; /* Items taken from the queue but not written yet. */
     struct audit_verify_progress verify;
+    int64_t verify_retry_us; /* Earliest retry after a failed verification or repair. */
+    struct audit_scrub scrub;
+    int64_t quarantine_ms; /* The TIME in the last FILE.bad-TIME. It increases, so that no such file is overwritten. */
+    bool should_refill;    /* The files that were moved aside are due to be searched for missing records. */
     struct audit_fetch fetch;
     struct audit_heads heads;
     struct audit_segments segments;
@@ -165,7 +210,7 @@ struct audit {
     char dir[512];
     char cluster[LIMIT_CLUSTER + 1];
     uint64_t node_id, reserve_bytes;
-    int64_t gather_us, tail_gather_us;
+    int64_t gather_us, tail_gather_us, scrub_us;
     uint64_t segment_records;
     _Atomic(int64_t) keep_ms;
     _Atomic(uint64_t) keep_bytes, keep_from;
@@ -214,7 +259,7 @@ struct audit {
     _Atomic(uint64_t) whole, newest, head_revision;
     _Atomic(uint64_t) gaps_total, corrupt, iterations;
     _Atomic(int64_t) time_ms;
-    /* A revision in a segment that the reader found damaged, or 0. */
+    /* A revision in a segment that the reader or the scrub found damaged, or 0. */
     _Atomic(uint64_t) suspect;
     _Atomic(bool) gives_back; /* `written` is not empty. */
     _Atomic(bool) full;
@@ -249,7 +294,7 @@ void audit_publish(struct audit *audit);
 lapse_result audit_commit(struct audit *audit, const struct audit_gaps *tracker, bool durable,
                           struct lapse_error *error) LAPSE_MUST_USE;
 /* Between audit_stop_reader and audit_resume_reader, the reader has no file open. audit_stop_reader returns false if
- * the reader is busy. */
+ * the reader is busy. If records are removed, call audit_publish before audit_resume_reader. */
 bool audit_stop_reader(struct audit *audit);
 void audit_resume_reader(struct audit *audit);
 /* On a full disk, audit_lend_reserve frees the rest of the file audit.reserve, and audit_reclaim_reserve takes back as
@@ -259,14 +304,22 @@ void audit_reclaim_reserve(const struct audit *audit);
 void audit_segments_step(struct audit *audit, int64_t now_us);
 /* Returns whether a full segment waits to be covered by a signed head. */
 bool audit_segments_want_head(const struct audit_writer *writer);
-/* Starts a verification. `before` is the hash before the oldest record. */
-void audit_verify_begin(struct audit_verify_progress *verify, const struct audit_gaps *tracker,
-                        const struct chain_head *before);
+/* Starts the verification and the scrub of a database that was just opened. */
+void audit_verify_begin(struct audit_writer *writer);
 bool audit_verify_is_over(const struct audit_verify_progress *verify);
-/* Verifies the segment of `revision` again, even if it was already verified and closed. */
-lapse_result audit_verify_again(struct audit *audit, uint64_t revision, struct lapse_error *error) LAPSE_MUST_USE;
-/* Verifies the next batch of records. Returns DATA_LOSS with a message that names the first bad record. */
-lapse_result audit_verify_step(struct audit *audit, struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns whether audit_verify_step has no immediate work. */
+bool audit_verify_is_idle(const struct audit *audit);
+void audit_verify_step(struct audit *audit, int64_t now_us);
+/* Repairs the damage that `cause` describes and db->damage locates. On success, the database is closed, so that the
+ * writer opens and verifies it again. It can also be closed after a failure. */
+lapse_result audit_repair(struct audit *audit, const struct lapse_error *cause,
+                          struct lapse_error *error) LAPSE_MUST_USE;
+/* Replaces the segment that db->damage locates, and renames the old file to FILE.bad-`stamp`. The reader must be
+ * stopped. Returns DATA_LOSS if the catalog is damaged. */
+lapse_result audit_salvage(struct audit_db *db, int64_t stamp, struct lapse_error *error) LAPSE_MUST_USE;
+void audit_refill_step(struct audit *audit, int64_t now_us);
+/* Adopts and publishes a committed tracker in which a gap was shortened. */
+void audit_adopt_filled(struct audit *audit, const struct audit_gaps *tracker);
 void audit_fetch_step(struct audit *audit, int64_t now_us);
 void audit_fetch_handle_response(struct audit *audit, uint64_t from, const struct audit_frame_records *frame,
                                  int64_t now_us);
@@ -279,8 +332,8 @@ void audit_heads_receive(struct audit *audit, uint64_t from, struct slice head);
  * hold. */
 #define AUDIT_PIECE_BYTES (64u * 1024)
 /* The following functions run on the reader thread. `tracker` is the state that was published when the job started. */
-void audit_serve_range(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker, uint64_t from,
-                       const struct audit_frame_range *requested_range);
+lapse_result audit_serve_range(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
+                               uint64_t from, const struct audit_frame_range *requested_range) LAPSE_MUST_USE;
 lapse_result audit_query_run(struct audit_db *db, const struct audit_gaps *tracker,
                              struct audit_job *job) LAPSE_MUST_USE;
 /* Sets `*owns` to whether the grant in the job's filter belongs to the job's viewer. It is true if the job has no
@@ -299,6 +352,9 @@ lapse_result audit_fail_not_retained(const struct audit_gaps *tracker, struct la
 /* Finds the first record at or after `time_ms`. If there is none, `*revision` is the newest plus one. */
 lapse_result audit_find_time(struct audit_db *db, int64_t time_ms, const struct audit_gaps *tracker, uint64_t *revision,
                              struct lapse_error *error) LAPSE_MUST_USE;
+/* Finds the last revision whose record may be earlier than `time_ms`. It can be in a gap. */
+lapse_result audit_find_last_before(struct audit_db *db, int64_t time_ms, const struct audit_gaps *tracker,
+                                    uint64_t *revision, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_tail_run(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                             struct audit_job *job) LAPSE_MUST_USE;
 lapse_result audit_evidence_run(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,

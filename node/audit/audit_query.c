@@ -61,13 +61,10 @@ static bool is_indexed(const struct audit_job *job)
            (filter->resource.len > 0 && !filter->covering && !is_subtree(filter->resource));
 }
 
-#define COLUMNS AUDIT_ROW ", resource, grant_id"
-enum { COLUMN_RESOURCE = 4, COLUMN_GRANT };
-
 static void write_sql(const struct audit_job *job, struct event_types types, char sql[SQL_SIZE])
 {
     const struct audit_filter *filter = &job->filter;
-    (void)snprintf(sql, SQL_SIZE, "SELECT " COLUMNS " FROM records WHERE revision BETWEEN ?1 AND ?2");
+    (void)snprintf(sql, SQL_SIZE, "SELECT " AUDIT_ROW " FROM records WHERE revision BETWEEN ?1 AND ?2");
     if (job->viewer.len > 0 && !has_grant(filter))
         cstr_append(sql, SQL_SIZE, " AND (subject = ?8 OR actor = ?8)");
     if (has_grant(filter))
@@ -90,16 +87,16 @@ static void write_sql(const struct audit_job *job, struct event_types types, cha
 static void bind_text(sqlite3_stmt *statement, int at, struct slice text)
 {
     if (text.len > 0)
-        CHECK(sqlite3_bind_text(statement, at, (const char *)text.data, (int)text.len, SQLITE_TRANSIENT) == SQLITE_OK);
+        sqlite_bind_text(statement, at, text);
 }
 
-static void bind_filter(sqlite3_stmt *statement, const struct audit_job *job)
+/* `after` is a buffer that must outlive the statement. */
+static void bind_filter(sqlite3_stmt *statement, const struct audit_job *job, char after[LIMIT_RESOURCE + 1])
 {
     const struct audit_filter *filter = &job->filter;
-    char after[LIMIT_RESOURCE + 1];
     struct slice resource = filter->resource;
     if (has_grant(filter))
-        CHECK(sqlite3_bind_blob(statement, 3, filter->grant, sizeof filter->grant, SQLITE_TRANSIENT) == SQLITE_OK);
+        sqlite_bind_blob(statement, 3, slice_of(filter->grant, sizeof filter->grant));
     else
         bind_text(statement, 8, job->viewer);
     bind_text(statement, 4, filter->subject);
@@ -109,7 +106,7 @@ static void bind_filter(sqlite3_stmt *statement, const struct audit_job *job)
     if (is_subtree(resource)) {
         /* For the subtree below "db/prod", search from "db/prod/" to "db/prod0", because "0" follows "/" in ASCII. */
         resource.len--;
-        CHECK(slice_to_cstr(resource, after, sizeof after));
+        CHECK(slice_to_cstr(resource, after, LIMIT_RESOURCE + 1));
         after[resource.len - 1]++;
         bind_text(statement, 6, slice_str(after));
     }
@@ -118,44 +115,18 @@ static void bind_filter(sqlite3_stmt *statement, const struct audit_job *job)
 
 /* --- Times -------------------------------------------------------------------------------------------------------- */
 
-/* Finds the first record at or after `revision`. Sets `*found` to 0 if there is none up to `newest`. */
-static lapse_result next_record(struct audit_db *db, uint64_t revision, uint64_t newest, uint64_t *found,
-                                int64_t *time_ms, struct lapse_error *error)
-{
-    lapse_result result = lapse_ok();
-    *found = 0;
-    while (lapse_is_ok(result) && *found == 0 && revision <= newest) {
-        struct audit_segment *segment = NULL;
-        result = audit_db_segment(db, revision, &segment, error);
-        if (lapse_is_ok(result) && segment != NULL) {
-            struct sqlite3_stmt *row = sqlite_prepare(
-                &segment->file, "SELECT revision, time_ms FROM records WHERE revision >= ? ORDER BY revision LIMIT 1",
-                error);
-            if (row == NULL)
-                return lapse_failed(error->code);
-            sqlite_bind_number(row, 1, revision);
-            if (sqlite_step(&segment->file, row)) {
-                *found = sqlite_column_number(row, 0);
-                *time_ms = sqlite3_column_int64(row, 1);
-            }
-            result = sqlite_done(&segment->file, row, error);
-        }
-        revision = audit_db_last(db, revision) + 1;
-    }
-    return result;
-}
-
 lapse_result audit_find_time(struct audit_db *db, int64_t time_ms, const struct audit_gaps *tracker, uint64_t *revision,
                              struct lapse_error *error)
 {
     uint64_t low = tracker->oldest, high = tracker->newest + 1;
     while (low < high) {
-        uint64_t middle = low + (high - low) / 2, found = 0;
-        int64_t its_ms = 0;
-        lapse_result result = next_record(db, middle, tracker->newest, &found, &its_ms, error);
+        const uint64_t middle = low + (high - low) / 2, found = audit_next_stored(tracker, middle);
+        int64_t its_ms = INT64_MAX;
+        lapse_result result =
+            found > tracker->newest ? lapse_ok() : audit_read_time(db, tracker, found, &its_ms, error);
         if (!lapse_is_ok(result))
             return result;
-        if (found == 0 || its_ms >= time_ms)
+        if (its_ms >= time_ms)
             high = middle;
         else
             low = found + 1;
@@ -164,17 +135,25 @@ lapse_result audit_find_time(struct audit_db *db, int64_t time_ms, const struct 
     return lapse_ok();
 }
 
+lapse_result audit_find_last_before(struct audit_db *db, int64_t time_ms, const struct audit_gaps *tracker,
+                                    uint64_t *revision, struct lapse_error *error)
+{
+    uint64_t end = 0;
+    lapse_result result = audit_find_time(db, time_ms, tracker, &end, error);
+    if (lapse_is_ok(result))
+        *revision = min_u64(audit_next_stored(tracker, end) - 1, tracker->newest);
+    return result;
+}
+
 static lapse_result find_range(struct audit_db *db, const struct audit_filter *filter, const struct audit_gaps *tracker,
                                struct revision_range *range, struct lapse_error *error)
 {
-    uint64_t end = tracker->newest + 1;
     lapse_result result = lapse_ok();
-    range->first = tracker->oldest;
+    *range = (struct revision_range){tracker->oldest, tracker->newest};
     if (filter->from_ms > 0)
         result = audit_find_time(db, filter->from_ms, tracker, &range->first, error);
     if (lapse_is_ok(result) && filter->to_ms > 0)
-        result = audit_find_time(db, filter->to_ms, tracker, &end, error);
-    range->last = end - 1;
+        result = audit_find_last_before(db, filter->to_ms, tracker, &range->last, error);
     return result;
 }
 
@@ -182,6 +161,7 @@ static lapse_result find_range(struct audit_db *db, const struct audit_filter *f
 
 struct page {
     struct audit_job *job;
+    const struct audit_gaps *tracker;
     /* First revision of the requested time range. Of the earlier records, only the activations of grants that were
      * still active at this revision are returned. */
     uint64_t begin;
@@ -213,18 +193,22 @@ static lapse_result put_record(struct page *page, const struct audit_record *rec
     return result;
 }
 
-static lapse_result take_row(struct page *page, struct sqlite3_stmt *row, bool is_before)
+static lapse_result take_row(struct audit_db *db, struct page *page, struct sqlite3_stmt *row, bool is_before)
 {
     struct audit_record record;
-    lapse_result result = audit_row_read(row, 0, &record, &page->job->error);
+    struct audit_fields fields;
+    lapse_result result = audit_row_read(row, &record, &fields, &page->job->error);
+    if (lapse_is_ok(result))
+        result = audit_check_record(db, page->tracker, &record, &page->job->error);
     if (!lapse_is_ok(result))
         return result;
     page->at = record.revision;
-    if (!is_wanted(page, &record, sqlite_column_slice(row, COLUMN_RESOURCE)))
+    if (!is_wanted(page, &record, fields.resource))
         return lapse_ok();
     if (!is_before)
         return put_record(page, &record);
-    page->full = !audit_in_force_add(page->in_force, &record, sqlite_column_slice(row, COLUMN_GRANT));
+    page->full = !audit_in_force_add(page->in_force, &record,
+                                     slice_of(fields.grant, fields.has_grant ? sizeof fields.grant : 0));
     return lapse_ok();
 }
 
@@ -241,9 +225,9 @@ static lapse_result read_slice(struct audit_db *db, struct page *page, const str
 {
     struct audit_job *job = page->job;
     struct audit_segment *segment = NULL;
-    char sql[SQL_SIZE];
-    lapse_result result = audit_db_segment(db, slice->first, &segment, &job->error);
-    if (!lapse_is_ok(result) || segment == NULL)
+    char sql[SQL_SIZE], after[LIMIT_RESOURCE + 1];
+    lapse_result result = audit_db_require_segment(db, slice->first, &segment, &job->error);
+    if (!lapse_is_ok(result))
         return result;
     write_sql(job, select_types(job, is_before), sql);
     struct sqlite3_stmt *rows = sqlite_prepare(&segment->file, sql, &job->error);
@@ -251,10 +235,23 @@ static lapse_result read_slice(struct audit_db *db, struct page *page, const str
         return lapse_failed(job->error.code);
     sqlite_bind_number(rows, 1, slice->first);
     sqlite_bind_number(rows, 2, slice->last);
-    bind_filter(rows, job);
-    while (lapse_is_ok(result) && !page->full && sqlite_step(&segment->file, rows))
-        result = take_row(page, rows, is_before);
-    return sqlite_end(&segment->file, rows, result, &job->error);
+    bind_filter(rows, job, after);
+    /* The rows must be in order, and must be consecutive unless the search has a filter. */
+    const bool is_filtered =
+        is_indexed(job) || job->filter.resource.len > 0 || event_types_count(select_types(job, is_before)) > 0;
+    struct revision_range rest = *slice;
+    uint64_t *next = job->descending ? &rest.last : &rest.first;
+    while (lapse_is_ok(result) && !page->full && sqlite_step(&segment->file, rows)) {
+        result = take_row(db, page, rows, is_before);
+        if (lapse_is_ok(result) &&
+            (page->at < rest.first || page->at > rest.last || (!is_filtered && page->at != *next)))
+            result = audit_fail_missing(db, slice->first, &job->error);
+        *next = job->descending ? page->at - 1 : page->at + 1;
+    }
+    if (lapse_is_ok(result) && !page->full && !is_filtered && rest.first <= rest.last)
+        result = audit_fail_missing(db, *next, &job->error);
+    result = sqlite_end(&segment->file, rows, result, &job->error);
+    return db->damage.revision != 0 ? result : audit_db_record_damage(db, slice->first, result);
 }
 
 /* --- Slices ------------------------------------------------------------------------------------------------------- */
@@ -477,7 +474,7 @@ static lapse_result find_query_range(struct audit_db *db, const struct audit_gap
 lapse_result audit_query_run(struct audit_db *db, const struct audit_gaps *tracker, struct audit_job *job)
 {
     struct audit_in_force in_force = {.at_ms = job->filter.from_ms};
-    struct page page = {.job = job, .put = put_in_response, .in_force = &in_force};
+    struct page page = {.job = job, .tracker = tracker, .put = put_in_response, .in_force = &in_force};
     struct revision_range rest;
     lapse_result result = find_query_range(db, tracker, &page, &rest);
     if (!lapse_is_ok(result))
@@ -496,7 +493,7 @@ lapse_result audit_query_run(struct audit_db *db, const struct audit_gaps *track
     const struct revision_range needed = {rest.first, rest.last < page.begin ? page.begin - 1 : rest.last};
     if (rest.first <= rest.last)
         result = audit_require_records(tracker, needed.first, needed.last, job);
-    bool is_next_gone = job->cursor != 0 && !job->descending && job->cursor < tracker->oldest;
+    bool is_next_gone = job->cursor != 0 && job->cursor < tracker->oldest;
     if (lapse_is_ok(result) && (is_next_gone || is_forgotten(tracker, &job->filter, begin)))
         result = audit_fail_not_retained(tracker, &job->error);
     if (lapse_is_ok(result))
@@ -535,7 +532,7 @@ static lapse_result put_new_head(struct audit *audit, struct audit_job *job)
 lapse_result audit_tail_run(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                             struct audit_job *job)
 {
-    struct page page = {.job = job, .put = audit_put_record};
+    struct page page = {.job = job, .tracker = tracker, .put = audit_put_record};
     struct revision_range rest;
     (void)audit;
     lapse_result result = find_range(db, &job->filter, tracker, &rest, &job->error);
@@ -569,12 +566,12 @@ lapse_result audit_tail_run(struct audit *audit, struct audit_db *db, const stru
     }
     if (lapse_is_ok(result) && rest.first <= rest.last)
         result = fill_page(db, &page, &rest);
+    if (!lapse_is_ok(result))
+        return result; /* The cursor stays, so that a retry omits no record. */
     bool is_through = rest.first > last;
     uint64_t end = job->last != 0 && job->last < tracker->newest ? job->last : tracker->newest;
     job->cursor = is_through && end >= job->cursor ? end + 1 : rest.first;
     job->revision = job->cursor - 1;
-    if (!lapse_is_ok(result))
-        return result;
     if (job->last == 0 || job->cursor <= job->last)
         return put_new_head(audit, job);
     /* End with a head of the last revision, so that the output verifies by itself. */

@@ -38,19 +38,26 @@ uint64_t audit_job_needed_revision(const struct audit_job *job)
     return job->op == AUDIT_CHECK ? min_u64(job->up_to, max_u64(job->claim.revision, job->seen.revision)) : job->up_to;
 }
 
+/* Returns whether the database has the records that the job needs. A search also waits for a pending verification,
+ * because it would omit records that are missing but are not listed as a gap yet. */
+static bool has_records(const struct audit_gaps *tracker, const struct audit_job *job)
+{
+    return tracker->newest >= audit_job_needed_revision(job) &&
+           (tracker->is_checked || job->op == AUDIT_CHECK || job->op == AUDIT_HEAD);
+}
+
 /* The caller must hold the lock. */
 static bool is_runnable(const struct audit *audit, const struct audit_job *job, int64_t now_us)
 {
     const struct audit_gaps *tracker = &audit->published;
     if (should_abort(audit, job, now_us))
         return true;
-    if (job->op == AUDIT_HEAD)
-        return tracker->newest > 0 && tracker->newest >= audit_job_needed_revision(job) && audit->head != NULL;
-    if (job->op == AUDIT_TAIL) {
-        bool is_idle = job->idle_us != 0 && now_us > job->idle_us;
-        return (tracker->newest >= job->cursor || is_new_head(audit, job) || is_idle) && tracker->newest >= job->up_to;
-    }
-    return tracker->newest >= audit_job_needed_revision(job) && tracker->newest > 0;
+    if (!has_records(tracker, job))
+        return false;
+    if (job->op == AUDIT_TAIL)
+        return tracker->newest >= job->cursor || is_new_head(audit, job) ||
+               (job->idle_us != 0 && now_us > job->idle_us);
+    return tracker->newest > 0 && (job->op != AUDIT_HEAD || audit->head != NULL);
 }
 
 static struct audit_job *take_job(struct audit *audit, int64_t now_us)
@@ -70,8 +77,6 @@ static struct audit_job *take_job(struct audit *audit, int64_t now_us)
 struct reader_work {
     struct audit_inbox_frame *frame;
     struct audit_job *job;
-    struct audit_gaps tracker;
-    struct audit_loss loss;
 };
 
 /* Waits for a frame or a runnable job. Returns false at shutdown. */
@@ -88,9 +93,6 @@ static bool wait_for_work(struct audit *audit, struct reader_work *work)
                                                : pthread_cond_timedwait(&audit->reader_work, &audit->lock, &until);
         CHECK(status == 0 || status == ETIMEDOUT);
     }
-    work->tracker = audit->published;
-    work->loss = audit->loss;
-    work->tracker.loss = &work->loss;
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
     return work->frame != NULL || work->job != NULL;
 }
@@ -116,6 +118,11 @@ static lapse_result run_job(struct audit *audit, struct audit_db *db, const stru
     return lapse_failed(LAPSE_INTERNAL);
 }
 
+static lapse_result fail_unreadable(struct lapse_error *error)
+{
+    return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read this node's audit database at present: use another node");
+}
+
 /* Replaces an internal error with one that gives the client a next step. */
 static lapse_result translate_error(lapse_result result, struct lapse_error *error)
 {
@@ -123,9 +130,41 @@ static lapse_result translate_error(lapse_result result, struct lapse_error *err
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                           "the audit query timed out: use a shorter time range, or filter by grant or subject");
     if (result.code == LAPSE_DATA_LOSS || (result.code == LAPSE_RESOURCE_EXHAUSTED && error->message[0] == '\0'))
-        return lapse_fail(error, LAPSE_UNAVAILABLE,
-                          "cannot read this node's audit database at present: use another node");
+        return fail_unreadable(error);
     return result;
+}
+
+/* The caller must hold `file`, so that neither a repair nor retention can remove records that the tracker lists. */
+static lapse_result run_work(struct audit *audit, const struct reader_work *work, struct lapse_error *error)
+{
+    struct audit_frame frame;
+    CHECK(pthread_mutex_lock(&audit->lock) == 0);
+    struct audit_gaps tracker = audit->published;
+    const struct audit_loss loss = audit->loss;
+    const bool is_ready = work->job == NULL || work->job->op == AUDIT_CHECK || has_records(&tracker, work->job);
+    CHECK(pthread_mutex_unlock(&audit->lock) == 0);
+    tracker.loss = &loss;
+    if (!is_ready) /* A repair has started since the job left the queue. */
+        return fail_unreadable(error);
+    audit->reading->damage = (struct audit_damage){0};
+    audit->reading->limit =
+        (struct sqlite_limit){clock_boot_us() + LIMIT_AUDIT_STATEMENT_MS * 1000, &audit->reader_stops};
+    if (work->job != NULL)
+        return run_job(audit, audit->reading, &tracker, work->job);
+    CHECK(lapse_is_ok(audit_frame_decode(slice_of(work->frame->bytes, work->frame->len), &frame, NULL)));
+    return audit_serve_range(audit, audit->reading, &tracker, work->frame->from, &frame.range);
+}
+
+/* Wakes the writer, which verifies and repairs the segment. The handle is closed, because it may cache damaged pages. */
+static void report_damage(struct audit *audit)
+{
+    const uint64_t revision = audit->reading != NULL ? audit_db_suspect(audit->reading) : 0;
+    audit_db_close(audit->reading);
+    audit->reading = NULL;
+    atomic_store(&audit->suspect, revision != 0 ? revision : AUDIT_SUSPECT_CATALOG);
+    CHECK(pthread_mutex_lock(&audit->lock) == 0);
+    CHECK(pthread_cond_signal(&audit->work) == 0);
+    CHECK(pthread_mutex_unlock(&audit->lock) == 0);
 }
 
 static lapse_result with_database(struct audit *audit, const struct reader_work *work, struct lapse_error *error)
@@ -134,26 +173,17 @@ static lapse_result with_database(struct audit *audit, const struct reader_work 
     CHECK(pthread_mutex_lock(&audit->file) == 0);
     if (audit->reading == NULL)
         result = audit_db_open(audit->dir, AUDIT_DB_READ, audit->segment_records, &audit->reading, error);
-    if (lapse_is_ok(result)) {
-        audit->reading->limit =
-            (struct sqlite_limit){clock_boot_us() + LIMIT_AUDIT_STATEMENT_MS * 1000, &audit->reader_stops};
-        if (work->job != NULL) {
-            result = run_job(audit, audit->reading, &work->tracker, work->job);
-            /* The writer verifies a damaged segment and fetches it again. */
-            if (result.code == LAPSE_DATA_LOSS && !work->job->needs_lost_records)
-                atomic_store(&audit->suspect, audit_db_suspect(audit->reading));
-        } else {
-            struct audit_frame frame;
-            CHECK(lapse_is_ok(audit_frame_decode(slice_of(work->frame->bytes, work->frame->len), &frame, NULL)));
-            audit_serve_range(audit, audit->reading, &work->tracker, work->frame->from, &frame.range);
-        }
-    } else if (work->job != NULL) {
-        (void)lapse_fail(error, LAPSE_UNAVAILABLE,
-                         "cannot open this node's audit database at present: use another node");
-        result = lapse_failed(LAPSE_UNAVAILABLE);
-    }
+    const bool is_open = lapse_is_ok(result);
+    if (is_open)
+        result = run_work(audit, work, error);
+    if (result.code == LAPSE_DATA_LOSS && (work->job == NULL || !work->job->needs_lost_records))
+        report_damage(audit);
+    if (result.code == LAPSE_DEADLINE_EXCEEDED && atomic_load(&audit->reader_stops))
+        result = fail_unreadable(error);
     CHECK(pthread_mutex_unlock(&audit->file) == 0);
-    return result;
+    return is_open ? result
+                   : lapse_fail(error, LAPSE_UNAVAILABLE,
+                                "cannot open this node's audit database at present: use another node");
 }
 
 static lapse_result fail_aborted_job(const struct audit *audit, struct audit_job *job)
@@ -192,7 +222,7 @@ void *audit_read_main(void *arg)
     thread_set_name("audit-read");
     while (wait_for_work(audit, &work)) {
         if (work.frame != NULL) {
-            const struct reader_work serve = {.frame = work.frame, .tracker = work.tracker};
+            const struct reader_work serve = {.frame = work.frame};
             struct lapse_error error;
             (void)with_database(audit, &serve, &error).code;
             free(work.frame);

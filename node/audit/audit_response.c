@@ -1,11 +1,11 @@
 /* The reader thread's jobs other than queries: sending ranges of records to other nodes, signing heads on demand, and
  * checking signed heads that were stored outside the cluster. */
 #include <inttypes.h>
-#include <sqlite3.h>
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "base/wire.h"
 #include "node/audit/audit_internal.h"
 #include "node/audit/limits.h"
@@ -29,49 +29,33 @@ struct piece {
     struct chain_head head; /* The hash of the record before `first`. */
 };
 
-/* Finds a record's hash. The hash of a gap's last record is known although the record is missing, so two nodes with
- * adjacent gaps can fill each other's gaps. */
-static lapse_result find_hash(struct audit_db *db, const struct audit_gaps *tracker, uint64_t revision,
-                              struct chain_head *head, struct lapse_error *error)
-{
-    const struct audit_gap *gap = audit_gaps_find_end(tracker, revision);
-    if (gap == NULL)
-        return audit_db_hash(db, revision, head, error);
-    *head = gap->head;
-    return lapse_ok();
-}
-
-/* Reads the requested records that are in the same segment as the last record of the range. Returns false if none is
- * available. */
-static bool read_piece(struct audit_db *db, const struct audit_gaps *tracker,
-                       const struct audit_frame_range *requested_range, struct piece *piece)
+/* Reads the requested records backwards, until the piece is full, the segment starts or a record is not intact. The hash
+ * of a gap's last record is known, so two nodes with adjacent gaps can fill each other's gaps. */
+static lapse_result read_piece(struct audit_db *db, const struct audit_gaps *tracker,
+                               const struct audit_frame_range *requested_range, struct piece *piece)
 {
     struct lapse_error error;
     struct audit_record record;
     struct audit_segment *segment = NULL;
-    uint64_t expected = requested_range->last;
-    if (!lapse_is_ok(audit_db_segment(db, requested_range->last, &segment, &error)) || segment == NULL)
-        return false;
-    struct sqlite3_stmt *rows = sqlite_prepare(
-        &segment->file, "SELECT " AUDIT_ROW " FROM records WHERE revision BETWEEN ? AND ? ORDER BY revision DESC",
-        &error);
-    if (rows == NULL)
-        return false;
-    sqlite_bind_number(rows, 1, requested_range->first);
-    sqlite_bind_number(rows, 2, requested_range->last);
-    while (sqlite_step(&segment->file, rows) && lapse_is_ok(audit_row_read(rows, 0, &record, &error)) &&
-           record.revision == expected && piece->bytes < PIECE_BYTES &&
-           piece->bytes + record.event.len + 32 + AUDIT_FRAME_REST <= AUDIT_FRAME_MAX) {
+    const uint64_t first = max_u64(requested_range->first, audit_db_first(db, requested_range->last));
+    uint64_t revision = requested_range->last;
+    lapse_result result = audit_db_require_segment(db, revision, &segment, &error);
+    if (!lapse_is_ok(result))
+        return audit_is_stored(tracker, revision) ? result : lapse_ok();
+    result = sqlite_execute(&segment->file, "BEGIN", &error); /* Lock the file only once. */
+    for (; lapse_is_ok(result) && revision >= first && piece->bytes < PIECE_BYTES; revision--) {
+        result = audit_read_record(db, tracker, revision, &record, &error);
+        if (!lapse_is_ok(result) || piece->bytes + record.event.len + 32 + AUDIT_FRAME_REST > AUDIT_FRAME_MAX)
+            break;
         ARRAY_GROW(piece->records, piece->n, piece->capacity);
         piece->records[piece->n].epoch = record.epoch;
         piece->records[piece->n++].event = blob_new(record.event);
         piece->first = record.revision;
         /* Add 32 bytes for the record's encoding in the frame: two field tags, their lengths and an epoch. */
         piece->bytes += record.event.len + 32;
-        expected--;
     }
-    return lapse_is_ok(sqlite_done(&segment->file, rows, &error)) && piece->n > 0 &&
-           lapse_is_ok(find_hash(db, tracker, piece->first - 1, &piece->head, &error));
+    audit_segment_rollback(segment);
+    return audit_is_stored(tracker, revision) ? result : lapse_ok();
 }
 
 static void encode_piece(const struct piece *piece, const struct audit_frame_range *requested_range, bool found,
@@ -92,48 +76,38 @@ static void encode_piece(const struct piece *piece, const struct audit_frame_ran
         CHECK(lapse_is_ok(audit_frame_add(piece->records[i - 1].epoch, blob_slice(piece->records[i - 1].event), out)));
 }
 
-void audit_serve_range(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker, uint64_t from,
-                       const struct audit_frame_range *requested_range)
+lapse_result audit_serve_range(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
+                               uint64_t from, const struct audit_frame_range *requested_range)
 {
     struct piece piece = {.n = 0};
     struct buf frame;
     buf_init(&frame, AUDIT_FRAME_MAX);
-    bool found = read_piece(db, tracker, requested_range, &piece);
-    encode_piece(&piece, requested_range, found, db->catalog.oldest, &frame);
+    struct lapse_error error;
+    const lapse_result result = read_piece(db, tracker, requested_range, &piece);
+    const bool found = piece.n > 0 && lapse_is_ok(audit_find_hash(db, tracker, piece.first - 1, &piece.head, &error));
+    encode_piece(&piece, requested_range, found, tracker->oldest, &frame);
     audit->handler.send(audit->handler_arg, from, buf_slice(&frame));
     buf_free(&frame);
     for (uint32_t i = 0; i < piece.n; i++)
         blob_unref(piece.records[i].event);
     free(piece.records);
+    return result;
 }
 
 /* --- Heads -------------------------------------------------------------------------------------------------------- */
 
-static lapse_result read_epoch(struct audit_db *db, uint64_t revision, struct chain_statement *statement,
-                               struct lapse_error *error)
+static lapse_result read_epoch(struct audit_db *db, const struct audit_gaps *tracker, uint64_t revision,
+                               struct chain_statement *statement, struct lapse_error *error)
 {
     struct audit_record record;
-    struct audit_segment *segment = NULL;
-    lapse_result result = revision == 0 ? lapse_ok() : audit_db_segment(db, revision, &segment, error);
-    if (lapse_is_ok(result) && segment == NULL)
+    if (!audit_is_stored(tracker, revision))
         return lapse_fail(error, LAPSE_UNAVAILABLE, "audit record %" PRIu64 " does not exist yet", revision);
-    struct sqlite3_stmt *row =
-        lapse_is_ok(result)
-            ? sqlite_prepare(&segment->file, "SELECT " AUDIT_ROW " FROM records WHERE revision = ?", error)
-            : NULL;
-    if (row == NULL)
-        return lapse_failed(error->code);
-    sqlite_bind_number(row, 1, revision);
-    result = sqlite_step(&segment->file, row)
-                 ? audit_row_read(row, 0, &record, error)
-                 : lapse_fail(error, LAPSE_UNAVAILABLE, "audit record %" PRIu64 " does not exist yet", revision);
+    lapse_result result = audit_read_record(db, tracker, revision, &record, error);
     if (lapse_is_ok(result)) {
         statement->epoch = record.epoch;
         statement->head = record.head;
     }
-    struct lapse_error other;
-    lapse_result done = sqlite_done(&segment->file, row, &other);
-    return lapse_is_ok(done) ? result : done;
+    return result;
 }
 
 lapse_result audit_sign_at(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
@@ -149,9 +123,9 @@ lapse_result audit_sign_at(struct audit *audit, struct audit_db *db, const struc
         (revision > 0 && revision + 1 == db->catalog.oldest) || audit_gaps_find_end(tracker, revision) != NULL;
     lapse_result result = lapse_ok();
     if (!is_gone || revision != tracker->newest)
-        result = read_epoch(db, is_gone ? revision + 1 : revision, &statement, error);
+        result = read_epoch(db, tracker, is_gone ? revision + 1 : revision, &statement, error);
     if (lapse_is_ok(result) && is_gone)
-        result = find_hash(db, tracker, revision, &statement.head, error);
+        result = audit_find_hash(db, tracker, revision, &statement.head, error);
     return lapse_is_ok(result) ? audit_head_sign(audit->key, &statement, out) : result;
 }
 
@@ -236,6 +210,9 @@ static lapse_result judge_position(struct audit_db *db, const struct audit_gaps 
     if (claim->revision > tracker->newest || audit_gaps_overlap(tracker, claim->revision, claim->revision))
         return lapse_ok();
     lapse_result result = audit_db_hash(db, claim->revision, &ours, &error);
+    /* A damaged hash must not look like a rollback, because the enforcement point would deny all access. */
+    if (lapse_is_ok(result) && !chain_head_equal(&ours, &claim->head) && audit_is_stored(tracker, claim->revision))
+        result = audit_read_record(db, tracker, claim->revision, &(struct audit_record){0}, &error);
     if (lapse_is_ok(result))
         job->verdict = chain_head_equal(&ours, &claim->head) ? AUDIT_AGREES : AUDIT_ROLLBACK;
     return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;

@@ -3,8 +3,6 @@
  *   full, without gaps, covered by a signed head --> indexed, one index at a time --> closed --> summarized --> removed
  *
  * The work is done in small steps, so that new events are written in between. */
-#include <sqlite3.h>
-
 #include "base/clock.h"
 #include "base/log.h"
 #include "node/audit/audit_internal.h"
@@ -98,6 +96,8 @@ static lapse_result close_full(struct audit *audit, int64_t now_us, struct lapse
     struct audit_writer *writer = &audit->writer;
     uint32_t left = 0;
     writer->segments.has_more_work = false;
+    if (!audit_verify_is_over(&writer->verify))
+        return lapse_ok(); /* The segment may have gaps that are not listed yet. */
     /* A gap may never be filled, so it must not keep the later segments open. */
     if (writer->segments.first != 0 && has_gap(writer, writer->segments.first) &&
         audit_db_last(writer->db, writer->segments.first) <= writer->tracker.newest)
@@ -126,17 +126,6 @@ static lapse_result summarize_closed(struct audit *audit, int64_t now_us, struct
 
 /* --- Retention ---------------------------------------------------------------------------------------------------- */
 
-static lapse_result time_of_last(struct audit_db *db, uint64_t first, int64_t *time_ms, struct lapse_error *error)
-{
-    struct audit_segment *segment = NULL;
-    lapse_result result = audit_db_segment(db, first, &segment, error);
-    if (!lapse_is_ok(result) || segment == NULL)
-        return result;
-    result =
-        sqlite_number(&segment->file, "SELECT time_ms FROM records ORDER BY revision DESC LIMIT 1", time_ms, error);
-    return audit_db_record_damage(db, first, false, result);
-}
-
 /* Returns whether `time_ms` is older than the retention period, by both cluster time and this node's wall clock. The
  * wall clock is included so that a leader whose clock is years ahead cannot make all nodes remove their records. */
 static bool is_too_old(const struct audit *audit, int64_t time_ms)
@@ -157,9 +146,10 @@ static lapse_result remove_segment(struct audit *audit, const struct audit_catal
     audit_lend_reserve(audit);
     lapse_result result = audit_db_forget(writer->db, oldest, &segment->head, error);
     audit_reclaim_reserve(audit);
-    audit_resume_reader(audit);
-    if (!lapse_is_ok(result))
+    if (!lapse_is_ok(result)) {
+        audit_resume_reader(audit);
         return result;
+    }
     log_info("deleted audit records that exceeded the retention limit", LOG_U64("before", oldest));
     struct audit_gaps *tracker = &writer->tracker;
     tracker->oldest = oldest;
@@ -168,6 +158,7 @@ static lapse_result remove_segment(struct audit *audit, const struct audit_catal
     writer->segments.first = 0;
     writer->segments.has_more_work = true;
     audit_publish(audit);
+    audit_resume_reader(audit);
     return lapse_ok();
 }
 
@@ -199,9 +190,10 @@ static lapse_result forget_oldest(struct audit *audit, int64_t now_us, struct la
     lapse_result result = audit_catalog_first_closed(&writer->db->catalog, &segment, error);
     if (!lapse_is_ok(result) || !is_next_to_expire(writer, segment.first))
         return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
-    if (keep_from != 0 && audit_db_last(writer->db, segment.first) >= keep_from)
+    const uint64_t last = audit_db_last(writer->db, segment.first);
+    if ((keep_from != 0 && last >= keep_from) || audit_gaps_overlap(&writer->tracker, last, last))
         return result;
-    result = time_of_last(writer->db, segment.first, &time_ms, error);
+    result = audit_read_time(writer->db, &writer->tracker, last, &time_ms, error);
     bool too_many = keep_bytes > 0 && audit_db_bytes(writer->db) > keep_bytes;
     if (!lapse_is_ok(result) || (!too_many && !is_too_old(audit, time_ms)))
         return result;

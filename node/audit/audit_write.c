@@ -144,6 +144,7 @@ void audit_publish(struct audit *audit)
         visible.newest = audit->writer.core_position.revision;
     while (visible.n_gaps > 0 && visible.gaps[visible.n_gaps - 1].first > visible.newest)
         visible.n_gaps--;
+    visible.is_checked = audit->writer.db != NULL && audit_verify_is_over(&audit->writer.verify);
     visible.epoch = audit->writer.core_position.epoch;
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     audit->published = visible;
@@ -155,40 +156,68 @@ void audit_publish(struct audit *audit)
     atomic_store(&audit->newest, tracker->newest);
 }
 
-static lapse_result quarantine_files(struct audit *audit, int64_t stamp, struct lapse_error *error)
+/* The copy of a damaged segment must not use the space that is reserved for the records of revocations. */
+static lapse_result check_repair_space(const struct audit *audit, struct lapse_error *error)
 {
-    struct audit_writer *writer = &audit->writer;
-    if (writer->db != NULL && writer->db->damage.revision != 0)
-        return audit_db_quarantine(writer->db, stamp, error);
-    audit_db_close(writer->db);
-    writer->db = NULL;
-    return audit_db_quarantine_catalog(audit->dir, stamp, error);
+    const struct audit_db *db = audit->writer.db;
+    char path[AUDIT_DB_PATH_SIZE];
+    struct statvfs space;
+    struct stat file;
+    if (statvfs(audit->dir, &space) != 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot access %s: %s", audit->dir, strerror(errno));
+    if (db == NULL || db->damage.revision == 0)
+        return lapse_ok();
+    audit_db_path(db, audit_db_first(db, db->damage.revision), path);
+    if (stat(path, &file) != 0 ||
+        (uint64_t)space.f_bavail * space.f_frsize >= (uint64_t)file.st_size + audit->reserve_bytes)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_UNAVAILABLE,
+                      "there is no space to repair %s: free disk space, or move the file to another disk", path);
 }
 
-static void quarantine(struct audit *audit, const struct lapse_error *cause)
+static lapse_result repair_files(struct audit *audit, int64_t stamp, struct lapse_error *error)
+{
+    struct audit_db *db = audit->writer.db;
+    lapse_result result = db != NULL ? audit_db_check_catalog(db, error) : lapse_ok();
+    const bool is_segment = db != NULL && db->damage.revision >= db->catalog.oldest;
+    const bool is_origin_wrong = db != NULL && !is_segment && db->damage.kind != AUDIT_DAMAGE_FILE;
+    if (result.code != LAPSE_DATA_LOSS)
+        result = is_segment ? audit_salvage(db, stamp, error) : lapse_failed(LAPSE_DATA_LOSS);
+    audit_db_close(db);
+    audit->writer.db = NULL;
+    return result.code == LAPSE_DATA_LOSS ? audit_db_quarantine_catalog(audit->dir, is_origin_wrong, stamp, error)
+                                          : result;
+}
+
+lapse_result audit_repair(struct audit *audit, const struct lapse_error *cause, struct lapse_error *error)
 {
     struct audit_writer *writer = &audit->writer;
-    struct lapse_error error;
-    int64_t stamp = clock_wall_ms();
-    log_error(
-        "the audit database failed verification: moving the damaged part aside and fetching it again from other nodes",
-        LOG_STR("error", cause->message), LOG_I64("aside", stamp), LOG_STR("directory", audit->dir));
+    const int64_t stamp = writer->quarantine_ms = max_i64(clock_wall_ms(), writer->quarantine_ms + 1);
+    const uint64_t revision = writer->db != NULL ? writer->db->damage.revision : 0;
+    lapse_result result = check_repair_space(audit, error);
+    if (!lapse_is_ok(result))
+        return result;
     /* Interrupt the reader, which may be reading damaged data. */
     atomic_store(&audit->reader_stops, true);
     CHECK(pthread_mutex_lock(&audit->file) == 0);
     close_reader(audit);
-    if (!lapse_is_ok(quarantine_files(audit, stamp, &error)))
-        log_error("audit", LOG_STR("error", error.message));
-    audit_db_close(writer->db);
-    writer->db = NULL;
-    audit_resume_reader(audit);
+    result = repair_files(audit, stamp, error);
     writer->tracker = (struct audit_gaps){.oldest = 1};
     writer->fetch = (struct audit_fetch){.sequence = 0};
     writer->segments.first = 0;
     writer->heads.signed_until = 0;
     atomic_store(&audit->durable, 0);
     audit_publish(audit);
+    audit_resume_reader(audit);
+    if (!lapse_is_ok(result)) {
+        atomic_store(&audit->suspect, revision);
+        return result;
+    }
+    log_error(
+        "the audit database failed verification: moving the damaged part aside and fetching it again from other nodes",
+        LOG_STR("error", cause->message), LOG_I64("aside", stamp), LOG_STR("directory", audit->dir));
     atomic_fetch_add(&audit->corrupt, 1);
+    return result;
 }
 
 static void report_failure(struct audit *audit, const struct lapse_error *cause)
@@ -208,7 +237,9 @@ void audit_write_failed(struct audit *audit, const struct lapse_error *cause)
     if (writer->db != NULL)
         audit_db_rollback(writer->db);
     if (cause->code == LAPSE_DATA_LOSS) {
-        quarantine(audit, cause);
+        struct lapse_error error;
+        if (!lapse_is_ok(audit_repair(audit, cause, &error)))
+            report_failure(audit, &error);
     } else if (cause->code == LAPSE_RESOURCE_EXHAUSTED) {
         if (!release_reserve(audit))
             report_failure(audit, cause);
@@ -254,11 +285,13 @@ static void open_database(struct audit *audit)
     if (lapse_is_ok(result))
         result = audit_gaps_load(writer->db, &writer->tracker, &error);
     if (lapse_is_ok(result)) {
-        audit_verify_begin(&writer->verify, &writer->tracker, &writer->db->catalog.before);
+        audit_verify_begin(writer);
         if (writer->core_position.revision > 0) /* If files were lost, the earlier records must be fetched. */
             audit_requeue_position(audit);
     } else if (result.code == LAPSE_DATA_LOSS) {
-        quarantine(audit, &error);
+        audit_write_failed(audit, &error);
+        audit_db_close(writer->db);
+        writer->db = NULL;
     } else {
         audit_db_close(writer->db);
         writer->db = NULL;
@@ -427,9 +460,8 @@ static bool is_idle(const struct audit *audit, bool gathering)
     bool broken = writer->db == NULL || writer->retry_us > clock_boot_us();
     if (audit->for_writer.n > 0)
         return false;
-    return broken ||
-           ((gathering || STAILQ_EMPTY(&audit->queue)) && STAILQ_EMPTY(&writer->batch) && !wants_durable(audit) &&
-            audit_verify_is_over(&writer->verify) && !writer->segments.has_more_work);
+    return broken || ((gathering || STAILQ_EMPTY(&audit->queue)) && STAILQ_EMPTY(&writer->batch) &&
+                      !wants_durable(audit) && audit_verify_is_idle(audit) && !writer->segments.has_more_work);
 }
 
 /* Waits for work and takes it from the queues. Returns false at shutdown, once everything is written or cannot be
@@ -459,25 +491,6 @@ static bool wait_for_work(struct audit *audit, struct audit_inbox_frame **frame)
                                    writer->db == NULL || writer->retry_us > clock_boot_us());
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
     return !over;
-}
-
-static void verify_next_slice(struct audit *audit)
-{
-    struct lapse_error error;
-    lapse_result result = lapse_ok();
-    if (audit->writer.db == NULL)
-        return;
-    uint64_t suspect = atomic_exchange(&audit->suspect, 0);
-    if (suspect != 0)
-        result = audit_verify_again(audit, suspect, &error);
-    if (lapse_is_ok(result) && audit_verify_is_over(&audit->writer.verify))
-        return;
-    if (lapse_is_ok(result))
-        result = audit_verify_step(audit, &error);
-    if (!lapse_is_ok(result))
-        audit_write_failed(audit, &error);
-    else if (audit_verify_is_over(&audit->writer.verify))
-        audit_publish(audit);
 }
 
 static void save_loss(struct audit *audit, int64_t now_us)
@@ -515,7 +528,8 @@ void *audit_write_main(void *arg)
         write_batch(audit, now_us);
         if (frame != NULL)
             handle_frame(audit, frame, now_us);
-        verify_next_slice(audit);
+        audit_verify_step(audit, now_us);
+        audit_refill_step(audit, now_us);
         save_loss(audit, now_us);
         audit_fetch_step(audit, now_us);
         audit_heads_step(audit, now_us);

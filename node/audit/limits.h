@@ -8,6 +8,8 @@
 #define LIMIT_AUDIT_QUEUE_BYTES (64u * 1024 * 1024)
 /* Maximum number of audit records in one transaction (50 ms). */
 #define LIMIT_AUDIT_BATCH 4096u
+/* Maximum number of audit records that one step of a verification reads. The scrub makes one step per second. */
+#define LIMIT_AUDIT_SCRUB_RECORDS 2048u
 /* Maximum number of gaps (ranges of missing records) in a node's audit log. At the limit, the node stores no new events
  * until it has filled a gap. */
 #define LIMIT_AUDIT_GAPS 64u

@@ -106,6 +106,22 @@ void audit_catalog_close(struct audit_catalog *catalog)
     sqlite_file_close(&catalog->file);
 }
 
+lapse_result audit_catalog_check(struct audit_catalog *catalog, struct lapse_error *error)
+{
+    int64_t n_invalid = 0;
+    lapse_result result = sqlite_check_integrity(&catalog->file, "segments", error);
+    if (lapse_is_ok(result))
+        result = sqlite_number(&catalog->file,
+                               "SELECT count(*) FROM segments, about WHERE (first - 1) % segment_records != 0"
+                               " OR first + segment_records <= oldest OR length(hash) != 32"
+                               " OR (is_closed AND hash = zeroblob(32))",
+                               &n_invalid, error);
+    if (lapse_is_ok(result) &&
+        (n_invalid > 0 || catalog->oldest == 0 || catalog->oldest > INT64_MAX || catalog->segment_records == 0))
+        return lapse_fail(error, LAPSE_DATA_LOSS, "%s: its list of segments is damaged", catalog->file.name);
+    return result;
+}
+
 /* --- Segments ----------------------------------------------------------------------------------------------------- */
 
 static lapse_result read_segment(struct audit_catalog *catalog, struct sqlite3_stmt *row,

@@ -42,6 +42,8 @@ struct audit_catalog {
 lapse_result audit_catalog_open(const char *path, enum sqlite_use use, uint64_t segment_records,
                                 struct audit_catalog *catalog, struct lapse_error *error) LAPSE_MUST_USE;
 void audit_catalog_close(struct audit_catalog *catalog);
+/* Returns DATA_LOSS if the list of segments is damaged, or contradicts `segment_records` or `oldest`. */
+lapse_result audit_catalog_check(struct audit_catalog *catalog, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* The next four functions find a segment, and return NOT_FOUND if there is none. */
 lapse_result audit_catalog_next(struct audit_catalog *catalog, uint64_t min_revision,

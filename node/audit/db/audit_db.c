@@ -2,6 +2,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,12 +11,16 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
+#include "base/replace_file.h"
+#include "node/audit/db/audit_origin.h"
 #include "node/audit/db/audit_summary.h"
 #include "node/audit/limits.h"
 
 #define CATALOG_NAME "catalog.db"
+#define COPY_SUFFIX ".new"
 
-static void path_of(const struct audit_db *db, uint64_t first, char path[AUDIT_DB_PATH_SIZE])
+void audit_db_path(const struct audit_db *db, uint64_t first, char path[AUDIT_DB_PATH_SIZE])
 {
     (void)snprintf(path, AUDIT_DB_PATH_SIZE, "%s/%012" PRIu64 ".db", db->dir, first);
 }
@@ -34,10 +39,62 @@ uint64_t audit_db_last(const struct audit_db *db, uint64_t revision)
 
 /* --- Damage ------------------------------------------------------------------------------------------------------- */
 
-lapse_result audit_db_record_damage(struct audit_db *db, uint64_t revision, bool affects_later, lapse_result result)
+lapse_result audit_db_record_damage(struct audit_db *db, uint64_t revision, lapse_result result)
 {
     if (result.code == LAPSE_DATA_LOSS)
-        db->damage = (struct audit_damage){revision, affects_later};
+        db->damage = (struct audit_damage){.revision = max_u64(revision, db->catalog.oldest)};
+    return result;
+}
+
+lapse_result audit_db_contradict(struct audit_db *db, uint64_t revision, const struct chain_head *head,
+                                 struct lapse_error *error)
+{
+    db->damage = (struct audit_damage){revision, AUDIT_DAMAGE_HISTORY, *head};
+    return lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " does not match this node's Raft log", revision);
+}
+
+static lapse_result fail_unlisted(struct audit_db *db, uint64_t revision, struct lapse_error *error)
+{
+    return audit_db_record_damage(
+        db, revision,
+        lapse_fail(error, LAPSE_DATA_LOSS, "audit segment %" PRIu64 " is missing", audit_db_first(db, revision)));
+}
+
+/* Gets the catalog's entry of the segment of `revision`. Returns NOT_FOUND if there is none. */
+static lapse_result find_entry(struct audit_db *db, uint64_t revision, struct audit_catalog_segment *known,
+                               struct lapse_error *error)
+{
+    const uint64_t first = audit_db_first(db, revision);
+    lapse_result result = audit_catalog_next(&db->catalog, first, known, error);
+    return lapse_is_ok(result) && known->first != first ? lapse_failed(LAPSE_NOT_FOUND) : result;
+}
+
+lapse_result audit_db_check_file(struct audit_db *db, uint64_t revision, struct audit_catalog_segment *known,
+                                 struct lapse_error *error)
+{
+    char path[AUDIT_DB_PATH_SIZE];
+    lapse_result result = find_entry(db, revision, known, error);
+    if (!lapse_is_ok(result))
+        return result.code == LAPSE_NOT_FOUND ? fail_unlisted(db, revision, error) : result;
+    audit_db_path(db, known->first, path);
+    return audit_db_record_damage(db, revision, sqlite_file_check(path, error));
+}
+
+lapse_result audit_db_check_catalog(struct audit_db *db, struct lapse_error *error)
+{
+    char path[AUDIT_DB_PATH_SIZE];
+    struct audit_catalog stored;
+    (void)snprintf(path, sizeof path, "%s/" CATALOG_NAME, db->dir);
+    (void)mkdir(db->dir, 0700);
+    audit_origin_save(db->dir, &db->catalog);
+    lapse_result result = audit_catalog_open(path, SQLITE_FILE_READ, 0, &stored, error);
+    if (!lapse_is_ok(result))
+        return result;
+    result = audit_catalog_check(&stored, error);
+    if (stored.segment_records != db->catalog.segment_records || stored.oldest != db->catalog.oldest ||
+        !chain_head_equal(&stored.before, &db->catalog.before))
+        result = lapse_fail(error, LAPSE_DATA_LOSS, CATALOG_NAME " was modified");
+    audit_catalog_close(&stored);
     return result;
 }
 
@@ -63,22 +120,27 @@ lapse_result audit_db_expect(struct audit_db *db, uint64_t revision, const struc
     }
     if (!lapse_is_ok(result) && result.code != LAPSE_NOT_FOUND)
         return result;
-    return audit_db_record_damage(
-        db, revision, false,
-        lapse_fail(error, LAPSE_DATA_LOSS,
-                   "audit record %" PRIu64 " does not match the hash chain of the records after it", revision));
+    db->damage = (struct audit_damage){revision, AUDIT_DAMAGE_CHAIN, *head};
+    return lapse_fail(error, LAPSE_DATA_LOSS,
+                      "audit record %" PRIu64 " does not match the hash chain of the records after it", revision);
 }
 
-static void close_segment(struct audit_db *db, uint32_t at)
+/* Removes a segment from the handle, and returns it. */
+static struct audit_segment *detach_segment(struct audit_db *db, uint32_t at)
 {
     struct audit_segment *segment = db->open[at];
-    if (segment == NULL)
-        return;
     memmove(&db->open[at], &db->open[at + 1], (AUDIT_DB_OPEN - 1 - at) * sizeof db->open[0]);
     db->open[AUDIT_DB_OPEN - 1] = NULL;
     if (db->writing == segment)
         db->writing = NULL;
-    audit_segment_close(segment);
+    return segment;
+}
+
+static void close_segment(struct audit_db *db, uint32_t at)
+{
+    struct audit_segment *segment = detach_segment(db, at);
+    if (segment != NULL)
+        audit_segment_close(segment);
     free(segment);
 }
 
@@ -91,7 +153,7 @@ static void close_all(struct audit_db *db)
 static lapse_result quarantine_segment(struct audit_db *db, uint64_t first, int64_t stamp, struct lapse_error *error)
 {
     char path[AUDIT_DB_PATH_SIZE];
-    path_of(db, first, path);
+    audit_db_path(db, first, path);
     lapse_result result = sqlite_file_quarantine(path, stamp, error);
     return lapse_is_ok(result) ? audit_catalog_remove(&db->catalog, first, error) : result;
 }
@@ -107,9 +169,10 @@ static lapse_result truncate_gaps(struct audit_db *db, uint64_t first, struct la
     return lapse_is_ok(result) ? audit_catalog_set_gaps(&db->catalog, gaps, n, error) : result;
 }
 
-static lapse_result quarantine_rest(struct audit_db *db, uint64_t first, int64_t stamp, struct lapse_error *error)
+lapse_result audit_db_quarantine_rest(struct audit_db *db, uint64_t first, int64_t stamp, struct lapse_error *error)
 {
     struct audit_catalog_segment segment;
+    close_all(db);
     lapse_result result = truncate_gaps(db, first, error);
     while (lapse_is_ok(result)) {
         result = audit_catalog_next(&db->catalog, first, &segment, error);
@@ -121,55 +184,13 @@ static lapse_result quarantine_rest(struct audit_db *db, uint64_t first, int64_t
     return result;
 }
 
-/* Returns whether the first record after the segment follows from the catalog's hash of the segment's last record. That
- * hash must be correct, because a refetched segment is verified against it. */
-static bool is_followed(struct audit_db *db, const struct audit_catalog_segment *segment)
-{
-    struct audit_segment *next = NULL;
-    struct audit_record record;
-    struct lapse_error error;
-    struct chain_head head = segment->head;
-    uint64_t revision = audit_db_last(db, segment->first) + 1;
-    if (!lapse_is_ok(audit_db_segment(db, revision, &next, &error)) || next == NULL)
-        return true; /* Nothing contradicts the hash. */
-    struct sqlite3_stmt *row =
-        sqlite_prepare(&next->file, "SELECT " AUDIT_ROW " FROM records WHERE revision = ?", &error);
-    if (row == NULL)
-        return true;
-    sqlite_bind_number(row, 1, revision);
-    bool follows = true;
-    if (sqlite_step(&next->file, row) && lapse_is_ok(audit_row_read(row, 0, &record, &error))) {
-        chain_extend(&head, record.epoch, record.event);
-        follows = chain_head_equal(&head, &record.head);
-    }
-    return lapse_is_ok(sqlite_done(&next->file, row, &error)) && follows;
-}
-
-lapse_result audit_db_quarantine(struct audit_db *db, int64_t stamp, struct lapse_error *error)
-{
-    struct audit_catalog_segment segment;
-    uint64_t first = audit_db_first(db, db->damage.revision);
-    close_all(db);
-    db->unsynced = 0;
-    lapse_result result = audit_catalog_next(&db->catalog, first, &segment, error);
-    if (result.code == LAPSE_NOT_FOUND || (lapse_is_ok(result) && segment.first != first))
-        return quarantine_rest(db, first, stamp, error);
-    if (!lapse_is_ok(result))
-        return result;
-    bool is_alone = !db->damage.affects_later && segment.is_closed && is_followed(db, &segment);
-    close_all(db);
-    if (!is_alone)
-        return quarantine_rest(db, first, stamp, error);
-    const struct audit_gap gap = {.first = first > db->catalog.oldest ? first : db->catalog.oldest,
-                                  .last = audit_db_last(db, first),
-                                  .head = segment.head};
-    result = audit_catalog_add_gap(&db->catalog, &gap, error);
-    return lapse_is_ok(result) ? quarantine_segment(db, first, stamp, error) : result;
-}
-
-lapse_result audit_db_quarantine_catalog(const char *dir, int64_t stamp, struct lapse_error *error)
+lapse_result audit_db_quarantine_catalog(const char *dir, bool is_origin_wrong, int64_t stamp,
+                                         struct lapse_error *error)
 {
     char path[AUDIT_DB_PATH_SIZE];
+    (void)snprintf(path, sizeof path, "%s/" AUDIT_DB_DIR "/" AUDIT_ORIGIN_NAME, dir);
+    if (is_origin_wrong)
+        (void)unlink(path);
     (void)snprintf(path, sizeof path, "%s/" AUDIT_DB_DIR "/" CATALOG_NAME, dir);
     return sqlite_file_quarantine(path, stamp, error);
 }
@@ -196,9 +217,7 @@ static lapse_result open_segment(struct audit_db *db, const struct audit_catalog
     enum sqlite_use use = known->is_closed            ? SQLITE_FILE_FIXED
                           : db->use == AUDIT_DB_WRITE ? SQLITE_FILE_WRITE
                                                       : SQLITE_FILE_READ;
-    path_of(db, known->first, path);
-    if (known->is_closed && access(path, F_OK) != 0)
-        return lapse_fail(error, LAPSE_DATA_LOSS, "%s is missing: %s", path, strerror(errno));
+    audit_db_path(db, known->first, path);
     struct audit_segment *segment = mem_calloc(1, sizeof *segment);
     struct sqlite_limit *limit = db->use == AUDIT_DB_READ ? &db->limit : NULL;
     lapse_result result = audit_segment_open(path, known->first, use, limit, segment, error);
@@ -224,12 +243,37 @@ lapse_result audit_db_segment(struct audit_db *db, uint64_t revision, struct aud
     *segment = use_again(db, first);
     if (*segment != NULL)
         return lapse_ok();
-    lapse_result result = audit_catalog_next(&db->catalog, first, &known, error);
-    if (result.code == LAPSE_NOT_FOUND || (lapse_is_ok(result) && known.first != first))
-        return lapse_ok();
+    lapse_result result = find_entry(db, first, &known, error);
+    if (!lapse_is_ok(result))
+        return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
+    return audit_db_record_damage(db, revision, open_segment(db, &known, segment, error));
+}
+
+lapse_result audit_db_require_segment(struct audit_db *db, uint64_t revision, struct audit_segment **segment,
+                                      struct lapse_error *error)
+{
+    lapse_result result = audit_db_segment(db, revision, segment, error);
+    return lapse_is_ok(result) && *segment == NULL ? fail_unlisted(db, revision, error) : result;
+}
+
+void audit_db_release(struct audit_db *db, uint64_t first)
+{
+    if (use_again(db, first) != NULL)
+        close_segment(db, 0);
+}
+
+lapse_result audit_db_closing_hash(struct audit_db *db, uint64_t revision, struct chain_head *head,
+                                   struct lapse_error *error)
+{
+    struct audit_catalog_segment known;
+    if (revision < db->catalog.oldest || revision != audit_db_last(db, revision))
+        return lapse_failed(LAPSE_NOT_FOUND);
+    lapse_result result = find_entry(db, revision, &known, error);
+    if (lapse_is_ok(result) && !known.is_closed)
+        return lapse_failed(LAPSE_NOT_FOUND);
     if (lapse_is_ok(result))
-        result = open_segment(db, &known, segment, error);
-    return audit_db_record_damage(db, revision, false, result);
+        *head = known.head;
+    return result;
 }
 
 lapse_result audit_db_newest(struct audit_db *db, uint64_t *revision, struct lapse_error *error)
@@ -243,11 +287,15 @@ lapse_result audit_db_newest(struct audit_db *db, uint64_t *revision, struct lap
         return lapse_ok();
     }
     if (lapse_is_ok(result))
-        result = audit_db_segment(db, last.first, &segment, error);
+        result = audit_db_require_segment(db, last.first, &segment, error);
     if (lapse_is_ok(result))
-        result = audit_db_record_damage(db, last.first, false, audit_segment_newest(segment, &newest, error));
+        result = audit_db_record_damage(db, last.first, audit_segment_newest(segment, &newest, error));
+    if (lapse_is_ok(result) && newest != 0 && audit_db_first(db, newest) != last.first)
+        return audit_db_record_damage(
+            db, last.first,
+            lapse_fail(error, LAPSE_DATA_LOSS, "%s has a record of another segment", segment->file.name));
     if (lapse_is_ok(result))
-        *revision = newest == 0 ? last.first - 1 : newest;
+        *revision = max_u64(newest, max_u64(last.first, db->catalog.oldest) - 1);
     return result;
 }
 
@@ -266,7 +314,7 @@ lapse_result audit_db_hash(struct audit_db *db, uint64_t revision, struct chain_
         return result;
     if (segment == NULL)
         return lapse_fail(error, LAPSE_NOT_FOUND, "audit record %" PRIu64 " not found", revision);
-    return audit_db_record_damage(db, revision, false, audit_segment_hash(segment, revision, head, error));
+    return audit_db_record_damage(db, revision, audit_segment_hash(segment, revision, head, error));
 }
 
 /* --- Writing ------------------------------------------------------------------------------------------------------ */
@@ -284,7 +332,7 @@ static lapse_result sync_last_written(struct audit_db *db, struct lapse_error *e
         return lapse_ok();
     lapse_result result = audit_db_segment(db, db->unsynced, &segment, error);
     if (lapse_is_ok(result) && segment != NULL)
-        result = audit_db_record_damage(db, db->unsynced, true, audit_segment_commit(segment, true, error));
+        result = audit_db_record_damage(db, db->unsynced, audit_segment_commit(segment, true, error));
     if (lapse_is_ok(result))
         db->unsynced = 0;
     return result;
@@ -315,14 +363,16 @@ lapse_result audit_db_add(struct audit_db *db, const struct audit_record *record
     lapse_result result = db->writing != NULL ? lapse_ok() : begin_transaction(db, record->revision, error);
     if (!lapse_is_ok(result))
         return result;
-    return audit_db_record_damage(db, record->revision, true, audit_segment_add(db->writing, record, fields, error));
+    result = audit_segment_add(db->writing, record, fields, error);
+    return result.code == LAPSE_ALREADY_EXISTS ? audit_db_contradict(db, record->revision, &record->head, error)
+                                               : audit_db_record_damage(db, record->revision, result);
 }
 
 lapse_result audit_db_commit(struct audit_db *db, bool durable, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     if (db->writing != NULL)
-        result = audit_db_record_damage(db, db->writing->first, true, audit_segment_commit(db->writing, false, error));
+        result = audit_db_record_damage(db, db->writing->first, audit_segment_commit(db->writing, false, error));
     if (!lapse_is_ok(result))
         return result;
     db->writing = NULL;
@@ -338,35 +388,27 @@ void audit_db_rollback(struct audit_db *db)
 
 /* --- Closing and removal ------------------------------------------------------------------------------------------ */
 
-/* A segment that is being closed must exist, because the caller has seen its records. */
-static lapse_result find_written(struct audit_db *db, uint64_t first, struct audit_segment **segment,
-                                 struct lapse_error *error)
-{
-    lapse_result result = audit_db_segment(db, first, segment, error);
-    if (lapse_is_ok(result) && *segment == NULL)
-        result = lapse_fail(error, LAPSE_DATA_LOSS, "audit segment %" PRIu64 " is missing", first);
-    return audit_db_record_damage(db, first, false, result);
-}
-
 lapse_result audit_db_index_segment(struct audit_db *db, uint64_t first, uint32_t *left, struct lapse_error *error)
 {
     struct audit_segment *segment = NULL;
-    lapse_result result = find_written(db, first, &segment, error);
-    return lapse_is_ok(result) ? audit_db_record_damage(db, first, false, audit_segment_index(segment, left, error))
-                               : result;
+    lapse_result result = audit_db_require_segment(db, first, &segment, error);
+    return lapse_is_ok(result) ? audit_db_record_damage(db, first, audit_segment_index(segment, left, error)) : result;
 }
 
 lapse_result audit_db_close_segment(struct audit_db *db, uint64_t first, struct lapse_error *error)
 {
     struct audit_catalog_segment known = {.first = first, .is_closed = true};
+    struct audit_record last;
     struct audit_segment *segment = NULL;
-    lapse_result result = find_written(db, first, &segment, error);
+    lapse_result result = audit_db_require_segment(db, first, &segment, error);
     if (lapse_is_ok(result))
-        result = audit_segment_hash(segment, audit_db_last(db, first), &known.head, error);
-    if (lapse_is_ok(result))
+        result = audit_segment_read(segment, audit_db_last(db, first), &last, error);
+    if (lapse_is_ok(result)) {
+        known.head = last.head;
         result = audit_segment_fix(segment, error);
+    }
     if (!lapse_is_ok(result))
-        return audit_db_record_damage(db, first, false, result);
+        return audit_db_record_damage(db, first, result);
     close_segment(db, 0); /* The segment to close is at index 0, because it was used most recently. */
     if (db->unsynced == first)
         db->unsynced = 0;
@@ -381,10 +423,10 @@ lapse_result audit_db_summarize(struct audit_db *db, bool *is_complete, struct l
     lapse_result result = audit_summary_find_missing(&db->catalog, &first, error);
     *is_complete = lapse_is_ok(result) && first == 0;
     if (lapse_is_ok(result) && first != 0)
-        result = find_written(db, first, &segment, error);
+        result = audit_db_require_segment(db, first, &segment, error);
     if (!lapse_is_ok(result) || first == 0)
         return result;
-    result = audit_db_record_damage(db, first, false, audit_summary_read(segment, &summary, error));
+    result = audit_db_record_damage(db, first, audit_summary_read(segment, &summary, error));
     close_segment(db, 0); /* Release the page cache that the scan has filled. */
     if (lapse_is_ok(result))
         result = audit_summary_put(&db->catalog, &summary, error);
@@ -394,17 +436,20 @@ lapse_result audit_db_summarize(struct audit_db *db, bool *is_complete, struct l
 
 typedef void (*file_cb)(const struct audit_db *db, uint64_t first, const char *path, void *arg);
 
-static void for_each_file(const struct audit_db *db, file_cb each, void *arg)
+/* Returns false and sets errno if the directory cannot be opened. */
+static bool for_each_file(const struct audit_db *db, file_cb each, void *arg)
 {
     DIR *dir = opendir(db->dir);
     const struct dirent *entry;
-    while (dir != NULL && (entry = readdir(dir)) != NULL) {
+    if (dir == NULL)
+        return false;
+    while ((entry = readdir(dir)) != NULL) {
         char path[AUDIT_DB_PATH_SIZE + sizeof entry->d_name];
         (void)snprintf(path, sizeof path, "%s/%s", db->dir, entry->d_name);
         each(db, strtoull(entry->d_name, NULL, 10), path, arg);
     }
-    if (dir != NULL)
-        (void)closedir(dir);
+    (void)closedir(dir);
+    return true;
 }
 
 static bool is_quarantined(const char *path)
@@ -441,7 +486,7 @@ lapse_result audit_db_quarantine_old(struct audit_db *db, uint64_t oldest, int64
     close_all(db);
     lapse_result result = audit_catalog_next(&db->catalog, 0, &segment, error);
     while (lapse_is_ok(result) && audit_db_last(db, segment.first) < oldest) {
-        path_of(db, segment.first, path);
+        audit_db_path(db, segment.first, path);
         result = sqlite_file_quarantine(path, stamp, error);
         if (lapse_is_ok(result))
             result = audit_catalog_next(&db->catalog, segment.first + 1, &segment, error);
@@ -457,8 +502,75 @@ lapse_result audit_db_forget(struct audit_db *db, uint64_t oldest, const struct 
     CHECK(oldest > db->catalog.oldest);
     close_all(db);
     lapse_result result = audit_catalog_forget(&db->catalog, oldest, before, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result)) {
         for_each_file(db, remove_if_forgotten, NULL);
+        audit_origin_save(db->dir, &db->catalog);
+    }
+    return result;
+}
+
+/* --- Replacing a segment ------------------------------------------------------------------------------------------ */
+
+static void format_copy_path(const struct audit_db *db, uint64_t revision, char path[AUDIT_DB_PATH_SIZE])
+{
+    audit_db_path(db, audit_db_first(db, revision), path);
+    CHECK(cstr_append(path, AUDIT_DB_PATH_SIZE, COPY_SUFFIX));
+}
+
+lapse_result audit_db_take_damaged(struct audit_db *db, uint64_t revision, struct audit_segment **out,
+                                   struct lapse_error *error)
+{
+    char path[AUDIT_DB_PATH_SIZE];
+    const uint64_t first = audit_db_first(db, revision);
+    audit_db_path(db, first, path);
+    if (!lapse_is_ok(sqlite_file_check(path, error)) && use_again(db, first) != NULL) {
+        *out = detach_segment(db, 0);
+        return lapse_ok();
+    }
+    audit_db_release(db, first);
+    struct audit_segment *segment = mem_calloc(1, sizeof *segment);
+    lapse_result result = audit_segment_open(path, first, SQLITE_FILE_DAMAGED, NULL, segment, error);
+    if (lapse_is_ok(result))
+        *out = segment;
+    else
+        free(segment);
+    return result;
+}
+
+void audit_db_delete_copy(const struct audit_db *db, uint64_t revision)
+{
+    char path[AUDIT_DB_PATH_SIZE];
+    format_copy_path(db, revision, path);
+    sqlite_file_delete(path);
+}
+
+lapse_result audit_db_create_copy(struct audit_db *db, uint64_t revision, struct audit_segment *copy,
+                                  struct lapse_error *error)
+{
+    char path[AUDIT_DB_PATH_SIZE];
+    format_copy_path(db, revision, path);
+    sqlite_file_delete(path);
+    return audit_segment_open(path, audit_db_first(db, revision), SQLITE_FILE_WRITE, NULL, copy, error);
+}
+
+/* After a crash between the two renames, list_file completes the replacement. */
+lapse_result audit_db_install_copy(struct audit_db *db, uint64_t revision, int64_t stamp, struct lapse_error *error)
+{
+    char path[AUDIT_DB_PATH_SIZE], copy[AUDIT_DB_PATH_SIZE];
+    const struct audit_catalog_segment entry = {.first = audit_db_first(db, revision)};
+    audit_db_path(db, entry.first, path);
+    format_copy_path(db, revision, copy);
+    close_all(db);
+    const int fd = open(copy, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return errno == ENOENT ? quarantine_segment(db, entry.first, stamp, error)
+                               : lapse_fail(error, LAPSE_UNAVAILABLE, "cannot open %s: %s", copy, strerror(errno));
+    lapse_result result = audit_catalog_put(&db->catalog, &entry, error);
+    if (lapse_is_ok(result))
+        result = sqlite_file_quarantine(path, stamp, error);
+    if (lapse_is_ok(result) && !replace_file_commit(fd, copy, path))
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot rename %s: %s", copy, strerror(errno));
+    (void)close(fd);
     return result;
 }
 
@@ -466,6 +578,7 @@ lapse_result audit_db_forget(struct audit_db *db, uint64_t oldest, const struct 
 
 struct listing {
     struct audit_db *db;
+    uint64_t last_listed; /* First revision of the catalog's last segment, or 0. */
     lapse_result result;
     struct lapse_error *error;
 };
@@ -474,29 +587,57 @@ static void list_file(const struct audit_db *db, uint64_t first, const char *pat
 {
     struct listing *listing = arg;
     const struct audit_catalog_segment segment = {.first = first};
-    char expected[AUDIT_DB_PATH_SIZE];
-    path_of(db, first, expected);
-    if (first != 0 && first == audit_db_first(db, first) && strcmp(path, expected) == 0 && lapse_is_ok(listing->result))
+    char expected[AUDIT_DB_PATH_SIZE], copy[AUDIT_DB_PATH_SIZE];
+    if (first == 0 || first != audit_db_first(db, first) || audit_db_last(db, first) < db->catalog.oldest ||
+        !lapse_is_ok(listing->result))
+        return;
+    audit_db_path(db, first, expected);
+    format_copy_path(db, first, copy);
+    if (strcmp(path, copy) == 0) {
+        if (access(expected, F_OK) != 0 && errno == ENOENT && rename(copy, expected) == 0)
+            path = expected;
+        sqlite_file_delete(copy);
+    }
+    if (strcmp(path, expected) == 0 && first > listing->last_listed)
         listing->result = audit_catalog_put(&listing->db->catalog, &segment, listing->error);
 }
 
-/* Rebuilds a lost catalog from the existing segments. The segments are trusted only if their hash chain leads to the
+/* Adds the segments that a new or outdated catalog lacks. The segments are trusted only if their hash chain leads to the
  * hash from the Raft log, so all of them are verified and closed again. */
-static lapse_result list_again(struct audit_db *db, struct lapse_error *error)
+static lapse_result list_again(struct audit_db *db, uint64_t last_listed, struct lapse_error *error)
 {
-    struct listing listing = {.db = db, .result = lapse_ok(), .error = error};
-    for_each_file(db, list_file, &listing);
-    return listing.result;
+    struct listing listing = {db, last_listed, sqlite_execute(&db->catalog.file, "BEGIN", error), error};
+    if (!for_each_file(db, list_file, &listing))
+        listing.result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot list %s: %s", db->dir, strerror(errno));
+    return sqlite_end_transaction(&db->catalog.file, listing.result, error);
 }
 
-/* The commits of an earlier process may not be on disk yet, so the last segment counts as unsynced. */
-static lapse_result begin_writing(struct audit_db *db, struct lapse_error *error)
+/* Retention changes `oldest` and `before` together, so a difference in only one of them is damage. */
+static lapse_result apply_origin(struct audit_catalog *catalog, const struct audit_origin *origin, bool has_segments,
+                                 struct lapse_error *error)
 {
-    struct audit_catalog_segment last;
+    if ((catalog->oldest == origin->oldest) != chain_head_equal(&catalog->before, &origin->before) ||
+        (has_segments && catalog->segment_records != origin->segment_records))
+        return lapse_fail(error, LAPSE_DATA_LOSS, CATALOG_NAME " does not match the file " AUDIT_ORIGIN_NAME);
+    return origin->oldest > catalog->oldest ? audit_catalog_forget(catalog, origin->oldest, &origin->before, error)
+                                            : lapse_ok();
+}
+
+/* The catalog is checked first, because a damaged `oldest` would delete segments. `origin` may be NULL. The commits of
+ * an earlier process may not be on disk yet, so the last segment counts as unsynced. */
+static lapse_result begin_writing(struct audit_db *db, const struct audit_origin *origin, struct lapse_error *error)
+{
+    struct audit_catalog_segment last = {.first = 0};
+    lapse_result result = audit_catalog_check(&db->catalog, error);
+    if (lapse_is_ok(result))
+        result = audit_catalog_last(&db->catalog, &last, error);
+    if (lapse_is_ok(result) || result.code == LAPSE_NOT_FOUND)
+        result = origin != NULL ? apply_origin(&db->catalog, origin, last.first != 0, error) : lapse_ok();
+    if (!lapse_is_ok(result))
+        return result;
     for_each_file(db, remove_if_forgotten, NULL);
-    lapse_result result = lapse_ok();
-    if (audit_catalog_last(&db->catalog, &last, error).code == LAPSE_NOT_FOUND)
-        result = list_again(db, error);
+    audit_origin_save(db->dir, &db->catalog);
+    result = list_again(db, last.first, error);
     if (!lapse_is_ok(result))
         return result;
     result = audit_catalog_last(&db->catalog, &last, error);
@@ -520,14 +661,17 @@ lapse_result audit_db_open(const char *dir, enum audit_db_use use, uint64_t segm
         free(db);
         return failed;
     }
-    lapse_result result = audit_catalog_open(path, use == AUDIT_DB_WRITE ? SQLITE_FILE_WRITE : SQLITE_FILE_READ,
-                                             segment_records, &db->catalog, error);
+    struct audit_origin origin = {.segment_records = segment_records};
+    lapse_result result = use == AUDIT_DB_WRITE ? audit_origin_read(db->dir, &origin, error) : lapse_ok();
+    if (lapse_is_ok(result) || result.code == LAPSE_NOT_FOUND)
+        result = audit_catalog_open(path, use == AUDIT_DB_WRITE ? SQLITE_FILE_WRITE : SQLITE_FILE_READ,
+                                    origin.segment_records, &db->catalog, error);
     if (!lapse_is_ok(result)) {
         free(db);
         return result;
     }
     if (use == AUDIT_DB_WRITE)
-        result = begin_writing(db, error);
+        result = begin_writing(db, origin.oldest != 0 ? &origin : NULL, error);
     if (lapse_is_ok(result))
         *out = db;
     else

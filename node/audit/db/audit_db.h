@@ -1,4 +1,4 @@
-/* The audit's database consists of DIR/audit/catalog.db and one file per segment of records,
+/* The audit's database consists of DIR/audit/catalog.db, DIR/audit/origin and one file per segment of records,
  * DIR/audit/FIRST-REVISION.db.
  *
  *   catalog ----> 000000000001.db   000000065537.db   000000131073.db
@@ -20,15 +20,21 @@
 
 enum audit_db_use { AUDIT_DB_WRITE /* creates it if necessary */, AUDIT_DB_READ };
 
+/* Where DATA_LOSS was found. */
+struct audit_damage {
+    uint64_t revision; /* A revision in the damaged segment, or 0 for the catalog. */
+    enum audit_damage_kind {
+        AUDIT_DAMAGE_FILE,
+        AUDIT_DAMAGE_CHAIN,  /* The later records require another hash, so the earlier records may be wrong too. */
+        AUDIT_DAMAGE_HISTORY /* The Raft log requires another hash, so the later records may be wrong too. */
+    } kind;
+    struct chain_head expected; /* The required hash of `revision`, except for AUDIT_DAMAGE_FILE. */
+};
+
 struct audit_db {
     struct audit_catalog catalog;
     struct sqlite_limit limit;
-    /* Where DATA_LOSS was last found. `revision` is in the damaged segment, or 0 for the catalog. `affects_later` means
-     * that all later segments are affected too. */
-    struct audit_damage {
-        uint64_t revision;
-        bool affects_later;
-    } damage;
+    struct audit_damage damage;
     /* Private. */
     char dir[AUDIT_DB_DIR_SIZE];
     enum audit_db_use use;
@@ -51,6 +57,17 @@ uint64_t audit_db_last(const struct audit_db *db, uint64_t revision);
  * other segments have been requested. */
 lapse_result audit_db_segment(struct audit_db *db, uint64_t revision, struct audit_segment **segment,
                               struct lapse_error *error) LAPSE_MUST_USE;
+/* Like audit_db_segment, for a segment that must exist. Returns DATA_LOSS if it does not. */
+lapse_result audit_db_require_segment(struct audit_db *db, uint64_t revision, struct audit_segment **segment,
+                                      struct lapse_error *error) LAPSE_MUST_USE;
+/* Closes this handle's connection to the segment that starts at `first`, which must have no transaction. */
+void audit_db_release(struct audit_db *db, uint64_t first);
+/* Writes the path of the segment that starts at `first`. */
+void audit_db_path(const struct audit_db *db, uint64_t first, char path[AUDIT_DB_PATH_SIZE]);
+/* Gets the catalog's hash of the last record of a closed segment. Returns NOT_FOUND, without a message, for any other
+ * revision. */
+lapse_result audit_db_closing_hash(struct audit_db *db, uint64_t revision, struct chain_head *head,
+                                   struct lapse_error *error) LAPSE_MUST_USE;
 /* Gets the revision of the newest record, or 0 if there has never been one. */
 lapse_result audit_db_newest(struct audit_db *db, uint64_t *revision, struct lapse_error *error) LAPSE_MUST_USE;
 /* Gets the hash of a record, or of the one before the oldest that is retained. Returns NOT_FOUND if there is no such
@@ -91,7 +108,15 @@ uint64_t audit_db_bytes(const struct audit_db *db);
 /* --- Damage ------------------------------------------------------------------------------------------------------- */
 
 /* Records the damage at `revision` if `result` is DATA_LOSS. Returns `result`. */
-lapse_result audit_db_record_damage(struct audit_db *db, uint64_t revision, bool affects_later, lapse_result result);
+lapse_result audit_db_record_damage(struct audit_db *db, uint64_t revision, lapse_result result);
+/* Records that the Raft log requires the hash `head` for `revision`, which the database lacks. Returns DATA_LOSS. */
+lapse_result audit_db_contradict(struct audit_db *db, uint64_t revision, const struct chain_head *head,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
+/* Gets the catalog's entry of the segment of `revision`. Returns DATA_LOSS if the entry or the file is missing. */
+lapse_result audit_db_check_file(struct audit_db *db, uint64_t revision, struct audit_catalog_segment *known,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
+/* Checks the catalog on a new connection, and restores the file `origin` if necessary. Only for the writer. */
+lapse_result audit_db_check_catalog(struct audit_db *db, struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns a revision in the segment in which a reader has just got DATA_LOSS, or 0 if it was in the catalog. */
 uint64_t audit_db_suspect(const struct audit_db *db);
 /* Reports that record `revision` is damaged, because the later records require it to have the hash `head`. Returns
@@ -99,12 +124,27 @@ uint64_t audit_db_suspect(const struct audit_db *db);
  * it is fetched again. */
 lapse_result audit_db_expect(struct audit_db *db, uint64_t revision, const struct chain_head *head,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Renames the files that `damage` identifies to FILE.bad-`stamp`. A damaged closed segment becomes a gap, because its
- * last hash is known, and all other segments stay. For any other damage, the database is truncated where the damage
- * starts. */
-lapse_result audit_db_quarantine(struct audit_db *db, int64_t stamp, struct lapse_error *error) LAPSE_MUST_USE;
+
+/* The next four functions replace the segment of `revision`, which no other handle may have open. */
+
+/* Opens the damaged file, or takes over this handle's connection if the file was deleted or has become unreadable. The
+ * caller closes and frees `*segment`. */
+lapse_result audit_db_take_damaged(struct audit_db *db, uint64_t revision, struct audit_segment **segment,
+                                   struct lapse_error *error) LAPSE_MUST_USE;
+/* Creates the empty segment FILE.new. The caller fills it, and calls audit_segment_fix and audit_segment_close. */
+lapse_result audit_db_create_copy(struct audit_db *db, uint64_t revision, struct audit_segment *copy,
+                                  struct lapse_error *error) LAPSE_MUST_USE;
+void audit_db_delete_copy(const struct audit_db *db, uint64_t revision);
+/* Renames the damaged file to FILE.bad-`stamp`. The copy, if there is one, becomes an open segment. */
+lapse_result audit_db_install_copy(struct audit_db *db, uint64_t revision, int64_t stamp,
+                                   struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Truncates the database before the segment that starts at `first`. The files are renamed to FILE.bad-`stamp`. */
+lapse_result audit_db_quarantine_rest(struct audit_db *db, uint64_t first, int64_t stamp,
+                                      struct lapse_error *error) LAPSE_MUST_USE;
 /* Renames the catalog, which must be closed, to FILE.bad-`stamp`. A new catalog is then built from the existing
- * segments. */
-lapse_result audit_db_quarantine_catalog(const char *dir, int64_t stamp, struct lapse_error *error) LAPSE_MUST_USE;
+ * segments, and from the file `origin` unless `is_origin_wrong`. */
+lapse_result audit_db_quarantine_catalog(const char *dir, bool is_origin_wrong, int64_t stamp,
+                                         struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "base/hash_table.h"
 
 #define VERSION 1
 
@@ -35,12 +36,10 @@ static lapse_result set_up(struct audit_segment *segment, enum sqlite_use use, s
     struct sqlite_file *file = &segment->file;
     int64_t version = 0;
     lapse_result result = sqlite_number(file, "PRAGMA user_version", &version, error);
-    if (!lapse_is_ok(result) || version == VERSION)
+    if (!lapse_is_ok(result) || version == VERSION || use == SQLITE_FILE_DAMAGED)
         return result;
-    /* A reader must wait until the writer has created the schema. */
     if (version != 0 || use != SQLITE_FILE_WRITE)
-        return lapse_fail(error, version == 0 && use == SQLITE_FILE_READ ? LAPSE_UNAVAILABLE : LAPSE_DATA_LOSS,
-                          "%s: version %" PRId64, file->name, version);
+        return lapse_fail(error, LAPSE_DATA_LOSS, "%s: version %" PRId64, file->name, version);
     return sqlite_execute_transaction(file, schema, error);
 }
 
@@ -56,6 +55,7 @@ static lapse_result prepare_all(struct audit_segment *segment, struct lapse_erro
                         " resource, event, hash) VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"},
         {&segment->link, "INSERT INTO links(id, revision) VALUES(?, ?)"},
         {&segment->hash, "SELECT hash FROM records WHERE revision = ?"},
+        {&segment->read, "SELECT epoch, event, hash FROM records WHERE revision = ?"},
     };
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         if (sqlite3_prepare_v3(segment->file.sqlite, all[i].sql, -1, SQLITE_PREPARE_PERSISTENT, all[i].statement,
@@ -83,9 +83,11 @@ lapse_result audit_segment_open(const char *path, uint64_t first, enum sqlite_us
 
 void audit_segment_close(struct audit_segment *segment)
 {
-    struct sqlite3_stmt *all[] = {segment->begin, segment->commit, segment->add, segment->link, segment->hash};
+    struct sqlite3_stmt *all[] = {segment->begin, segment->commit, segment->add,
+                                  segment->link,  segment->hash,   segment->read};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         (void)sqlite3_finalize(all[i]);
+    blob_unref(segment->event);
     sqlite_file_close(&segment->file);
 }
 
@@ -103,15 +105,20 @@ static lapse_result add_links(struct audit_segment *segment, const struct audit_
     return result;
 }
 
+static lapse_result fail_missing(const struct audit_segment *segment, uint64_t revision, struct lapse_error *error)
+{
+    return lapse_fail(error, LAPSE_DATA_LOSS, "%s: record %" PRIu64 " is missing", segment->file.name, revision);
+}
+
 static lapse_result compare_record(struct audit_segment *segment, const struct audit_record *record,
                                    struct lapse_error *error)
 {
     struct chain_head head;
     lapse_result result = audit_segment_hash(segment, record->revision, &head, error);
     if (lapse_is_ok(result) && !chain_head_equal(&head, &record->head))
-        result = lapse_fail(error, LAPSE_DATA_LOSS, "%s: record %" PRIu64 " does not match the Raft log",
+        result = lapse_fail(error, LAPSE_ALREADY_EXISTS, "%s: record %" PRIu64 " does not match the Raft log",
                             segment->file.name, record->revision);
-    return result;
+    return result.code == LAPSE_NOT_FOUND ? fail_missing(segment, record->revision, error) : result;
 }
 
 static lapse_result begin_transaction(struct audit_segment *segment, struct lapse_error *error)
@@ -219,28 +226,122 @@ lapse_result audit_segment_fix(struct audit_segment *segment, struct lapse_error
     return result;
 }
 
-lapse_result audit_segment_check(struct audit_segment *segment, struct lapse_error *error)
+/* --- Checking indexes --------------------------------------------------------------------------------------------- */
+
+/* An entry without a value is in no index. */
+static uint64_t hash_entry(struct slice value, uint64_t revision)
+{
+    const uint64_t entry[] = {value.len == 0 ? 0 : hash_keyed(value), revision};
+    return value.len == 0 ? 0 : hash_keyed(slice_of(entry, sizeof entry));
+}
+
+static uint64_t hash_number_entry(uint64_t value, uint64_t revision)
+{
+    return hash_entry(slice_of(&value, sizeof value), revision);
+}
+
+static struct slice grant_of(const struct audit_fields *fields)
+{
+    return slice_of(fields->grant, fields->has_grant ? sizeof fields->grant : 0);
+}
+
+void audit_index_sums_add(struct audit_index_sums *sums, const struct audit_fields *fields)
+{
+    const struct slice columns[] = {grant_of(fields), fields->subject, fields->resource, fields->actor};
+    sums->last = fields->revision;
+    for (size_t i = 0; i < ARRAY_LEN(columns); i++)
+        sums->columns += hash_entry(columns[i], fields->revision);
+    if (fields->type == 20) /* The index records_bulk. */
+        sums->columns += hash_number_entry(fields->revision, fields->revision);
+    for (uint32_t i = 0; i < fields->n_links; i++)
+        sums->links += hash_number_entry(fields->links[i], fields->revision);
+}
+
+/* Compares the checksum of the rows of `sql`, which have a value and a revision, with `expected`. */
+static lapse_result check_entries(struct sqlite_file *file, const char *sql, const struct audit_index_sums *sums,
+                                  uint64_t expected, struct lapse_error *error)
+{
+    uint64_t sum = 0;
+    struct sqlite3_stmt *rows = sqlite_prepare(file, sql, error);
+    if (rows == NULL)
+        return lapse_failed(error->code);
+    while (sqlite_step(file, rows)) {
+        const uint64_t revision = sqlite_column_number(rows, 1);
+        if (revision >= sums->first && revision <= sums->last)
+            sum += sqlite3_column_type(rows, 0) == SQLITE_INTEGER
+                       ? hash_number_entry(sqlite_column_number(rows, 0), revision)
+                       : hash_entry(sqlite_column_slice(rows, 0), revision);
+    }
+    lapse_result result = sqlite_done(file, rows, error);
+    if (lapse_is_ok(result) && sum != expected)
+        return lapse_fail(error, LAPSE_DATA_LOSS, "%s: an index does not match the records", file->name);
+    return result;
+}
+
+lapse_result audit_segment_check_indexes(struct audit_segment *segment, const struct audit_index_sums *sums,
+                                         struct lapse_error *error)
 {
     struct sqlite_file *file = &segment->file;
-    struct sqlite3_stmt *row = sqlite_prepare(file, "PRAGMA integrity_check(1)", error);
-    if (row == NULL)
-        return lapse_failed(error->code);
-    bool is_sound = sqlite_step(file, row) && slice_equal(sqlite_column_slice(row, 0), slice_str("ok"));
-    lapse_result result = sqlite_done(file, row, error);
-    return lapse_is_ok(result) && !is_sound ? lapse_fail(error, LAPSE_DATA_LOSS, "%s is damaged", file->name) : result;
+    if (!segment->is_closed)
+        return check_entries(file, "SELECT id, revision FROM links", sums, sums->links, error);
+    /* The comparisons with x'' exclude a value whose type has changed, because a search would not find it. */
+    return check_entries(
+        file,
+        "SELECT id, revision FROM links INDEXED BY links_id WHERE id >= 0"
+        " UNION ALL SELECT grant_id, revision FROM records INDEXED BY records_grant WHERE grant_id > x''"
+        " AND +grant_id > x''"
+        " UNION ALL SELECT subject, revision FROM records INDEXED BY records_subject WHERE subject < x''"
+        " UNION ALL SELECT resource, revision FROM records INDEXED BY records_resource WHERE resource < x''"
+        " UNION ALL SELECT actor, revision FROM records INDEXED BY records_actor WHERE actor < x''"
+        " UNION ALL SELECT revision, revision FROM records INDEXED BY records_bulk WHERE type = 20",
+        sums, sums->links + sums->columns, error);
 }
 
 /* --- Reading ------------------------------------------------------------------------------------------------------ */
 
-lapse_result audit_row_read(struct sqlite3_stmt *statement, int column, struct audit_record *record,
+bool audit_record_follows(const struct audit_record *record, const struct chain_head *before)
+{
+    struct chain_head head = *before;
+    chain_extend(&head, record->epoch, record->event);
+    return chain_head_equal(&head, &record->head);
+}
+
+static bool has_value(struct sqlite3_stmt *row, int column, int type, struct slice value)
+{
+    return sqlite3_column_type(row, column) == (value.len == 0 ? SQLITE_NULL : type) &&
+           slice_equal(sqlite_column_slice(row, column), value);
+}
+
+lapse_result audit_row_read(struct sqlite3_stmt *row, struct audit_record *record, struct audit_fields *fields,
                             struct lapse_error *error)
 {
-    record->epoch = sqlite_column_number(statement, column);
-    record->revision = sqlite_column_number(statement, column + 1);
-    record->event = sqlite_column_slice(statement, column + 2);
-    if (!sqlite_column_head(statement, column + 3, &record->head))
-        return lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " has no hash", record->revision);
-    return lapse_ok();
+    record->epoch = sqlite_column_number(row, 0);
+    record->revision = sqlite_column_number(row, 1);
+    record->event = sqlite_column_slice(row, 2);
+    if (sqlite_column_head(row, 3, &record->head) && lapse_is_ok(audit_fields_read(record->event, fields, NULL)) &&
+        fields->revision == record->revision && sqlite3_column_int64(row, 4) == fields->time_ms &&
+        sqlite_column_number(row, 5) == fields->type && has_value(row, 6, SQLITE_TEXT, fields->actor) &&
+        has_value(row, 7, SQLITE_BLOB, grant_of(fields)) && has_value(row, 8, SQLITE_TEXT, fields->subject) &&
+        has_value(row, 9, SQLITE_TEXT, fields->resource))
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_DATA_LOSS, "audit record %" PRIu64 " was modified", record->revision);
+}
+
+lapse_result audit_segment_read(struct audit_segment *segment, uint64_t revision, struct audit_record *record,
+                                struct lapse_error *error)
+{
+    struct sqlite3_stmt *row = segment->read;
+    sqlite_bind_number(row, 1, revision);
+    const bool is_found = sqlite_step(&segment->file, row) && sqlite_column_head(row, 2, &record->head);
+    if (is_found) {
+        blob_unref(segment->event);
+        segment->event = blob_new(sqlite_column_slice(row, 1));
+        record->epoch = sqlite_column_number(row, 0);
+        record->revision = revision;
+        record->event = blob_slice(segment->event);
+    }
+    lapse_result result = sqlite_rewind(&segment->file, row, error);
+    return lapse_is_ok(result) && !is_found ? fail_missing(segment, revision, error) : result;
 }
 
 lapse_result audit_segment_newest(struct audit_segment *segment, uint64_t *revision, struct lapse_error *error)

@@ -77,7 +77,8 @@ static struct revision_range block_of(const struct audit_catalog *catalog, uint6
 
 static uint64_t read_grant_key(struct sqlite3_stmt *row)
 {
-    return audit_summary_grant_key(sqlite_column_slice(row, 0).data);
+    const struct slice grant = sqlite_column_slice(row, 0);
+    return grant.len == 16 ? audit_summary_grant_key(grant.data) : 0; /* An allocation may have failed. */
 }
 
 static uint64_t read_link_key(struct sqlite3_stmt *row)
@@ -171,6 +172,28 @@ lapse_result audit_summary_put(struct audit_catalog *catalog, const struct audit
     if (lapse_is_ok(result))
         result = put_entries(catalog, summary, error);
     return sqlite_end_transaction(&catalog->file, result, error);
+}
+
+lapse_result audit_summary_check(struct audit_catalog *catalog, const struct audit_summary *summary,
+                                 struct lapse_error *error)
+{
+    struct sqlite_file *file = &catalog->file;
+    struct sqlite3_stmt *row = sqlite_prepare(file,
+                                              "SELECT 1 FROM summaries WHERE span = ? AND key = ? AND first = ?"
+                                              " UNION ALL SELECT 1" WITHOUT_SUMMARY " AND first = ?",
+                                              error);
+    if (row == NULL)
+        return lapse_failed(error->code);
+    sqlite_bind_number(row, 1, span_of(catalog, summary->first).first);
+    sqlite_bind_number(row, 4, summary->first);
+    lapse_result result = sqlite_execute(file, "BEGIN", error);
+    for (size_t i = 0; i < summary->n && lapse_is_ok(result); i++) {
+        sqlite_bind_number(row, 2, summary->entries[i].key);
+        sqlite_bind_number(row, 3, summary->entries[i].first);
+        result = sqlite_step(file, row) ? sqlite_rewind(file, row, error)
+                                        : lapse_fail(error, LAPSE_DATA_LOSS, "%s: a summary is damaged", file->name);
+    }
+    return sqlite_end_transaction(file, sqlite_end(file, row, result, error), error);
 }
 
 /* --- Searching ---------------------------------------------------------------------------------------------------- */

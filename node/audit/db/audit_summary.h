@@ -31,6 +31,9 @@ lapse_result audit_summary_find_missing(struct audit_catalog *catalog, uint64_t 
 /* Stores a summary, and deletes those of removed segments. */
 lapse_result audit_summary_put(struct audit_catalog *catalog, const struct audit_summary *summary,
                                struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns DATA_LOSS if the catalog has a summary of the segment that lacks an entry of `summary`. */
+lapse_result audit_summary_check(struct audit_catalog *catalog, const struct audit_summary *summary,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Narrows `range`, which must not be empty, to its first part that may have a record with one of the `n_keys` keys, or
  * to its last such part if `descending`. The part is within one segment. If there is none, `range` becomes {1, 0}. */

@@ -3,6 +3,7 @@
 #include "node/audit/db/sqlite_file.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <sqlite3.h>
@@ -10,6 +11,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/clock.h"
@@ -25,8 +27,20 @@ static const char *const parts[] = {"", "-wal", "-shm", "-journal"};
 
 /* --- Errors ------------------------------------------------------------------------------------------------------- */
 
+/* Returns whether an errno value of opening or reading a file is caused by that file, and not by the process. */
+static bool is_unreadable(int cause)
+{
+    return cause == EIO || cause == EACCES || cause == EISDIR || cause == EBADMSG || cause == EUCLEAN;
+}
+
 static enum lapse_code code_of(sqlite3 *sqlite, int status)
 {
+    if (status == SQLITE_IOERR_CORRUPTFS || status == SQLITE_IOERR_SHORT_READ ||
+        ((status == SQLITE_IOERR_READ || (status & 0xff) == SQLITE_CANTOPEN) &&
+         is_unreadable(sqlite3_system_errno(sqlite))))
+        return LAPSE_DATA_LOSS;
+    if (status == SQLITE_READONLY && sqlite3_db_readonly(sqlite, "main") == 1)
+        return LAPSE_DATA_LOSS; /* The file was opened for writing, so its header has a damaged version number. */
     switch (status & 0xff) {
     case SQLITE_FULL:
         return LAPSE_RESOURCE_EXHAUSTED;
@@ -35,12 +49,12 @@ static enum lapse_code code_of(sqlite3 *sqlite, int status)
     case SQLITE_ERROR: /* The SQL statements are correct, so the file must lack the schema. */
     case SQLITE_CONSTRAINT:
     case SQLITE_MISMATCH:
+    case SQLITE_TOOBIG:
         return LAPSE_DATA_LOSS;
     case SQLITE_INTERRUPT:
         return LAPSE_DEADLINE_EXCEEDED;
     case SQLITE_NOMEM:
-        CHECK(!"SQLite is out of memory");
-        return LAPSE_INTERNAL;
+        return LAPSE_UNAVAILABLE;
     default:
         return sqlite3_system_errno(sqlite) == ENOSPC || sqlite3_system_errno(sqlite) == EDQUOT
                    ? LAPSE_RESOURCE_EXHAUSTED
@@ -72,7 +86,7 @@ static void tune_sqlite(void)
 
 static int flags_of(enum sqlite_use use)
 {
-    int mode = use == SQLITE_FILE_FIXED ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE;
+    int mode = use == SQLITE_FILE_FIXED || use == SQLITE_FILE_DAMAGED ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE;
     return SQLITE_OPEN_NOMUTEX | mode | (use == SQLITE_FILE_WRITE ? SQLITE_OPEN_CREATE : 0);
 }
 
@@ -99,10 +113,15 @@ lapse_result sqlite_file_open(const char *path, enum sqlite_use use, struct sqli
     const char *slash = strrchr(path, '/');
     *file = (struct sqlite_file){.sqlite = NULL};
     (void)snprintf(file->name, sizeof file->name, "%s", slash == NULL ? path : slash + 1);
-    lapse_result result = lapse_ok();
-    if (sqlite3_open_v2(path, &file->sqlite, flags_of(use), NULL) != SQLITE_OK)
+    lapse_result result = use == SQLITE_FILE_WRITE ? lapse_ok() : sqlite_file_check(path, error);
+    if (lapse_is_ok(result) && sqlite3_open_v2(path, &file->sqlite, flags_of(use), NULL) != SQLITE_OK)
         result = file->sqlite == NULL ? lapse_fail(error, LAPSE_UNAVAILABLE, "cannot open %s: out of memory", path)
                                       : sqlite_failed(file, error);
+    /* SQLite falls back to reading if its first attempt fails, even for a lack of descriptors. */
+    if (lapse_is_ok(result) && use == SQLITE_FILE_WRITE && sqlite3_db_readonly(file->sqlite, "main") == 1)
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot open %s for writing", path);
+    if (lapse_is_ok(result) && use == SQLITE_FILE_DAMAGED) /* SQLite then ignores the size in the file's header. */
+        result = sqlite_execute(file, "PRAGMA writable_schema = ON", error);
     if (lapse_is_ok(result))
         result = set_up(file, use, error);
     if (!lapse_is_ok(result)) {
@@ -139,6 +158,38 @@ lapse_result sqlite_file_quarantine(const char *path, int64_t stamp, struct laps
             return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot move %s aside: %s", from, strerror(errno));
     }
     return lapse_ok();
+}
+
+void sqlite_file_delete(const char *path)
+{
+    for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
+        char part[PATH_SIZE];
+        (void)snprintf(part, sizeof part, "%s%s", path, parts[i]);
+        (void)unlink(part);
+    }
+}
+
+lapse_result sqlite_file_check(const char *path, struct lapse_error *error)
+{
+    struct stat about;
+    if (stat(path, &about) != 0 || faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) != 0)
+        return lapse_fail(error, errno == ENOENT || is_unreadable(errno) ? LAPSE_DATA_LOSS : LAPSE_UNAVAILABLE,
+                          "cannot read %s: %s", path, strerror(errno));
+    if (!S_ISREG(about.st_mode) || about.st_size == 0)
+        return lapse_fail(error, LAPSE_DATA_LOSS, "%s is empty or is not a regular file", path);
+    return lapse_ok();
+}
+
+lapse_result sqlite_check_integrity(struct sqlite_file *file, const char *table, struct lapse_error *error)
+{
+    char sql[64];
+    (void)snprintf(sql, sizeof sql, "PRAGMA integrity_check(%s)", table != NULL ? table : "1");
+    struct sqlite3_stmt *row = sqlite_prepare(file, sql, error);
+    if (row == NULL)
+        return lapse_failed(error->code);
+    bool is_sound = sqlite_step(file, row) && slice_equal(sqlite_column_slice(row, 0), slice_str("ok"));
+    lapse_result result = sqlite_done(file, row, error);
+    return lapse_is_ok(result) && !is_sound ? lapse_fail(error, LAPSE_DATA_LOSS, "%s is damaged", file->name) : result;
 }
 
 /* --- Statements --------------------------------------------------------------------------------------------------- */
@@ -229,7 +280,7 @@ lapse_result sqlite_end(struct sqlite_file *file, struct sqlite3_stmt *statement
 {
     struct lapse_error at_end;
     lapse_result done = sqlite_done(file, statement, &at_end);
-    if (!lapse_is_ok(result) || lapse_is_ok(done))
+    if (lapse_is_ok(done) || (!lapse_is_ok(result) && result.code != LAPSE_DATA_LOSS))
         return result;
     *error = at_end;
     return done;
@@ -268,7 +319,7 @@ uint64_t sqlite_column_number(struct sqlite3_stmt *statement, int column)
 struct slice sqlite_column_slice(struct sqlite3_stmt *statement, int column)
 {
     const void *data = sqlite3_column_blob(statement, column);
-    return slice_of(data, (size_t)sqlite3_column_bytes(statement, column));
+    return slice_of(data, data == NULL ? 0 : (size_t)sqlite3_column_bytes(statement, column));
 }
 
 bool sqlite_column_head(struct sqlite3_stmt *statement, int column, struct chain_head *head)

@@ -1,9 +1,9 @@
 /* A connection to one SQLite file, used by one thread at a time. All functions translate SQLite's errors into these
  * codes:
- * - DATA_LOSS: the file is not a database, is damaged, or has unexpected content.
+ * - DATA_LOSS: the file is missing, unreadable or damaged, or has unexpected content.
  * - RESOURCE_EXHAUSTED: the disk is full.
  * - DEADLINE_EXCEEDED: the statement was interrupted by its limit.
- * - UNAVAILABLE: any other disk failure. */
+ * - UNAVAILABLE: any other failure, such as a failed write or a lack of descriptors or memory. */
 #ifndef LAPSE_NODE_AUDIT_DB_SQLITE_FILE_H
 #define LAPSE_NODE_AUDIT_DB_SQLITE_FILE_H
 
@@ -29,9 +29,10 @@ struct sqlite_file {
 };
 
 enum sqlite_use {
-    SQLITE_FILE_WRITE, /* In WAL mode. Created with mode 0600 if necessary. */
-    SQLITE_FILE_READ,  /* Read-only, while another connection may be writing. */
-    SQLITE_FILE_FIXED  /* The file is no longer written. */
+    SQLITE_FILE_WRITE,  /* In WAL mode. Created with mode 0600 if necessary. */
+    SQLITE_FILE_READ,   /* Read-only, while another connection may be writing. */
+    SQLITE_FILE_FIXED,  /* The file is no longer written. */
+    SQLITE_FILE_DAMAGED /* Read-only. A truncated file can be read as far as it reaches. */
 };
 
 /* Opens a file. `limit` may be NULL, and is borrowed while the file is open. On failure the file is closed. */
@@ -41,6 +42,14 @@ lapse_result sqlite_file_open(const char *path, enum sqlite_use use, struct sqli
 void sqlite_file_close(struct sqlite_file *file);
 /* Renames a file that is not open, and its auxiliary files, to PATH.bad-`stamp`. A missing file is not an error. */
 lapse_result sqlite_file_quarantine(const char *path, int64_t stamp, struct lapse_error *error) LAPSE_MUST_USE;
+/* Deletes a file that is not open, and its auxiliary files. */
+void sqlite_file_delete(const char *path);
+/* Returns DATA_LOSS if the file is missing or empty, or if this process may not read it. Needs no descriptor. */
+lapse_result sqlite_file_check(const char *path, struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns DATA_LOSS unless the pages and the indexes of `table` are intact. NULL selects the whole file, which takes a
+ * second for a full segment. */
+lapse_result sqlite_check_integrity(struct sqlite_file *file, const char *table,
+                                    struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Runs one or more statements that have no parameters and return no rows. */
 lapse_result sqlite_execute(struct sqlite_file *file, const char *sql, struct lapse_error *error) LAPSE_MUST_USE;
@@ -66,7 +75,8 @@ bool sqlite_step(struct sqlite_file *file, struct sqlite3_stmt *statement);
 bool sqlite_was_last(const struct sqlite_file *file);
 lapse_result sqlite_done(struct sqlite_file *file, struct sqlite3_stmt *statement,
                          struct lapse_error *error) LAPSE_MUST_USE;
-/* Like sqlite_done(), but keeps `result`, the outcome of processing the rows, if that is already an error. */
+/* Like sqlite_done(), but keeps `result`, the outcome of processing the rows, if that is already an error. The
+ * statement's error replaces DATA_LOSS, because a failed step or allocation makes a row appear missing or empty. */
 lapse_result sqlite_end(struct sqlite_file *file, struct sqlite3_stmt *statement, lapse_result result,
                         struct lapse_error *error) LAPSE_MUST_USE;
 /* Like sqlite_done(), but the statement can be reused. */

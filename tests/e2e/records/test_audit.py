@@ -1,6 +1,7 @@
 """Tests guarantee G9 on the nodes. Every change has an audit record, all nodes have identical audit databases, and a
 modified database is detected and repaired."""
 
+import contextlib
 import hashlib
 import shutil
 import sqlite3
@@ -229,13 +230,15 @@ class Audit(unittest.TestCase):
         with Cluster() as cluster:
             node = cluster.followers()[0]
             wait_for_complete_audit(node)
-            with sqlite3.connect(node.dir / "audit/000000000001.db", timeout=WAIT_TIMEOUT_S) as db:
-                db.execute(
-                    "CREATE TRIGGER forge AFTER INSERT ON records"
-                    " BEGIN UPDATE records SET hash = randomblob(32) WHERE revision = new.revision; END"
-                )
+            segment = f"file:{node.dir}/audit/000000000001.db?mode=rw"
 
             def is_reported():
+                # The scrub may replace the file before another node has signed a head.
+                with contextlib.suppress(sqlite3.Error), contextlib.closing(sqlite3.connect(segment, uri=True)) as db:
+                    db.execute(
+                        "CREATE TRIGGER IF NOT EXISTS forge AFTER INSERT ON records"
+                        " BEGIN UPDATE records SET hash = randomblob(32) WHERE revision = new.revision; END"
+                    )
                 cluster.request_active()
                 findings = cluster.call("operator", "Cluster", "Status", cluster.leader()).findings
                 return any(finding.name == "audit_disputed" for finding in findings)

@@ -9,7 +9,7 @@ import signal
 import sqlite3
 import unittest
 
-from tests.support.harness import Cluster, eventually, grpc, principal, refused
+from tests.support.harness import WAIT_TIMEOUT_S, Cluster, eventually, grpc, principal, refused
 
 SMALL_SNAPSHOTS = {"raft-snapshot-bytes": "1MiB"}
 
@@ -38,14 +38,14 @@ class Replacement(unittest.TestCase):
 
     def leave_one_copy(self, cluster):
         """Erases the audit databases of two nodes, and returns the third. That node cannot send its records until
-        `release` is called, because its reader cannot open the catalog."""
+        `release` is called, because its reader waits for a catalog that appears to be under construction."""
         self.take_snapshots(cluster)
         holder, *others = cluster.nodes
         for node in cluster.nodes:
             node.kill(signal.SIGTERM)
         holder.start()
         eventually("the audit database is open", lambda: holder.metric("lapse_audit_revision"))
-        (holder.dir / "audit/catalog.db").rename(holder.dir / "catalog.db")
+        self.set_catalog_version(holder, 0)
         for node in others:
             shutil.rmtree(node.dir / "audit")
             node.start()
@@ -53,8 +53,12 @@ class Replacement(unittest.TestCase):
         eventually("the verdict names a node", lambda: "still has to fetch" in self.read_status(cluster))
         return holder
 
+    def set_catalog_version(self, node, version):
+        with contextlib.closing(sqlite3.connect(node.dir / "audit/catalog.db", timeout=WAIT_TIMEOUT_S)) as catalog:
+            catalog.execute(f"PRAGMA user_version = {version}")
+
     def release(self, holder):
-        (holder.dir / "catalog.db").rename(holder.dir / "audit/catalog.db")
+        self.set_catalog_version(holder, 3)
 
     def read_status(self, cluster):
         return cluster.output("operator", "cluster", "status")

@@ -79,6 +79,7 @@ struct audit_world *audit_world_new(void)
     CHECK(mkdtemp(world->dir) != NULL);
     CHECK(pthread_mutex_init(&world->lock, NULL) == 0);
     world->segment_records = 1000;
+    world->scrub_us = AUDIT_NO_SCRUB;
     for (uint32_t i = 0; i < AUDIT_NODES; i++) {
         world->nodes[i] = (struct audit_node){.world = world, .id = i + 1};
         (void)snprintf(world->nodes[i].dir, sizeof world->nodes[i].dir, "%s/%u", world->dir, i + 1);
@@ -144,6 +145,7 @@ void audit_node_start(struct audit_world *world, uint32_t i, uint64_t revision)
                                           .reserve_bytes = world->reserve_bytes,
                                           .gather_us = world->gather_us,
                                           .tail_gather_us = world->tail_gather_us,
+                                          .scrub_us = world->scrub_us,
                                           .segment_records = world->segment_records,
                                           .keep_ms = world->keep_ms,
                                           .keep_bytes = world->keep_bytes,

@@ -10,6 +10,7 @@
 #include "proto/command/event.h"
 
 #define AUDIT_NODES 3u
+#define AUDIT_NO_SCRUB INT64_C(3600000000)
 #define AUDIT_EPOCH 7
 #define AUDIT_TIME_MS INT64_C(1700000000000)
 
@@ -46,6 +47,7 @@ struct audit_world {
     void (*puppet)(struct audit_node *asker, uint64_t asked_id, const struct audit_frame_range *asked);
     uint64_t reserve_bytes;
     int64_t gather_us, tail_gather_us;
+    int64_t scrub_us;         /* AUDIT_NO_SCRUB by default, so that a test shows which check has found its damage. */
     uint64_t segment_records; /* Records per segment. The value is small, so that most tests span several segments. */
     int64_t keep_ms;
     uint64_t keep_bytes, keep_from;

@@ -484,8 +484,7 @@ Test(audit, a_full_segment_is_closed_with_its_indexes_and_is_one_file)
     audit_world_free(world);
 }
 
-/* A segment is verified once after it is closed. */
-Test(audit, a_closed_segment_that_was_verified_is_not_hashed_again)
+Test(audit, a_closed_segment_that_was_verified_is_not_hashed_again_at_a_start)
 {
     struct audit_world *world = world_with_closed(1);
     struct audit_node *node = &world->nodes[0];
@@ -500,7 +499,7 @@ Test(audit, a_closed_segment_that_was_verified_is_not_hashed_again)
     audit_world_free(world);
 }
 
-static void expect_one_fetched(const char *command_format)
+static void expect_one_fetched(const char *command_format, uint64_t first, uint64_t last)
 {
     struct audit_world *world = world_with_closed(2);
     struct audit_node *node = &world->nodes[0];
@@ -511,8 +510,8 @@ static void expect_one_fetched(const char *command_format)
     audit_node_start(world, 0, 3500);
     AUDIT_EVENTUALLY(audit_now(node).corrupt == 1);
     AUDIT_EVENTUALLY(audit_now(node).newest == 3500);
-    expect_eq(audit_now(node).revision, 1000, "only that segment is missing");
-    expect_eq(audit_count(node), 2500);
+    expect_eq(audit_now(node).revision, first - 1, "only the damaged records are missing");
+    expect_eq(audit_count(node), 3500 - (int64_t)(last - first + 1));
     audit_connect(world);
     AUDIT_EVENTUALLY(has_all(node, 3500));
     AUDIT_EVENTUALLY(n_closed(node) == 3);
@@ -522,20 +521,20 @@ static void expect_one_fetched(const char *command_format)
     audit_world_free(world);
 }
 
-Test(audit, only_the_damaged_closed_segment_is_fetched_again)
+Test(audit, only_the_damaged_record_of_a_closed_segment_is_fetched_again)
 {
     expect_one_fetched(
-        "cd %s/audit && sqlite3 000000001001.db \"UPDATE records SET subject = 'x' WHERE revision = 1500\"");
+        "cd %s/audit && sqlite3 000000001001.db \"UPDATE records SET event = 'x' WHERE revision = 1500\"", 1500, 1500);
 }
 
 Test(audit, a_truncated_closed_segment_is_fetched_again)
 {
-    expect_one_fetched("truncate -s 20000 %s/audit/000000001001.db");
+    expect_one_fetched("truncate -s 20000 %s/audit/000000001001.db", 1001, 2000);
 }
 
 Test(audit, a_missing_closed_segment_is_fetched_again)
 {
-    expect_one_fetched("rm %s/audit/000000001001.db");
+    expect_one_fetched("rm %s/audit/000000001001.db", 1001, 2000);
 }
 
 /* The segment and its catalog entry are changed together. The following segment reveals the change. */
@@ -544,8 +543,8 @@ Test(audit, a_rehashed_closed_segment_does_not_verify)
     struct audit_world *world = world_with_closed(2);
     struct audit_node *node = &world->nodes[0];
     audit_node_stop(node);
-    audit_execute(node, 2000, "UPDATE records SET hash = zeroblob(32) WHERE revision = 2000");
-    audit_execute(node, AUDIT_CATALOG, "UPDATE segments SET hash = zeroblob(32) WHERE first = 1001");
+    audit_execute(node, 2000, "UPDATE records SET hash = CAST(hex(zeroblob(16)) AS BLOB) WHERE revision = 2000");
+    audit_execute(node, AUDIT_CATALOG, "UPDATE segments SET hash = CAST(hex(zeroblob(16)) AS BLOB) WHERE first = 1001");
     audit_node_start(world, 0, 3500);
     audit_connect(world);
     AUDIT_EVENTUALLY(audit_now(node).corrupt >= 1 && has_all(node, 3500));
