@@ -1,17 +1,16 @@
 """Tests `lapse audit backup`, and that nodes delete only the audit records whose backup was confirmed."""
 
 import concurrent.futures
-import contextlib
 import os
 import shutil
 import signal
-import sqlite3
 import subprocess
 import unittest
 
 import pytest
 
 from tests.support import documents
+from tests.support.audit_segments import read_oldest_revision, start_with_small_segments
 from tests.support.harness import BUILD, LAPSE, LAPSED, Cluster, eventually, grpc, principal, refused, run
 
 METRIC = "lapse_last_audit_backup_timestamp_seconds"
@@ -25,29 +24,6 @@ def back_up(cluster, *args, code=0, node=None, user="operator"):
 
 def read_files(directory):
     return {path.name: path.read_bytes() for path in directory.glob("*.gz")}
-
-
-def read_oldest_revision(cluster, node):
-    return cluster.call("operator", "Audit", "Head", node, allow_unwritten=True).oldest_revision
-
-
-def start_with_small_segments(cluster, n_records):
-    """Starts a new cluster. Only the catalog has the size of the segments, so it is changed after a first start, and
-    the nodes rebuild their records from the Raft log."""
-    cluster.make()
-    cluster.start()
-    for node in cluster.nodes:
-        read_oldest_revision(cluster, node)  # Waits until the catalog exists.
-    for node in cluster.nodes:
-        node.kill()
-        for file in node.dir.glob("audit/0*"):
-            file.unlink()
-        with contextlib.closing(sqlite3.connect(node.dir / "audit/catalog.db")) as catalog:
-            catalog.executescript(f"UPDATE about SET segment_records = {n_records}; DELETE FROM segments")
-    for node in cluster.nodes:
-        node.start()
-        cluster.renew("operator", node)
-    cluster.wait_ready()
 
 
 class AuditBackup(unittest.TestCase):
