@@ -175,13 +175,27 @@ static lapse_result check_repair_space(const struct audit *audit, struct lapse_e
                       "there is no space to repair %s: free disk space, or move the file to another disk", path);
 }
 
+/* If the newest segment was deleted together with the catalog, copies its records while the file is still open. */
+static void rescue_newest(struct audit_writer *writer, int64_t stamp)
+{
+    struct audit_catalog_segment known;
+    struct lapse_error ignored;
+    writer->db->damage = (struct audit_damage){0};
+    if (audit_is_stored(&writer->tracker, writer->tracker.newest) &&
+        audit_db_check_file(writer->db, writer->tracker.newest, &known, &ignored).code == LAPSE_DATA_LOSS &&
+        writer->db->damage.revision != 0)
+        (void)audit_salvage(writer->db, stamp, &ignored).code;
+}
+
 static lapse_result repair_files(struct audit *audit, int64_t stamp, struct lapse_error *error)
 {
     struct audit_db *db = audit->writer.db;
     lapse_result result = db != NULL ? audit_db_check_catalog(db, error) : lapse_ok();
     const bool is_segment = db != NULL && db->damage.revision >= db->catalog.oldest;
     const bool is_origin_wrong = db != NULL && !is_segment && db->damage.kind != AUDIT_DAMAGE_FILE;
-    if (result.code != LAPSE_DATA_LOSS)
+    if (result.code == LAPSE_DATA_LOSS)
+        rescue_newest(&audit->writer, stamp);
+    else
         result = is_segment ? audit_salvage(db, stamp, error) : lapse_failed(LAPSE_DATA_LOSS);
     audit_db_close(db);
     audit->writer.db = NULL;

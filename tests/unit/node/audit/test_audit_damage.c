@@ -289,6 +289,9 @@ Test(audit_damage, G9_a_file_that_is_deleted_from_a_running_node_becomes_a_gap)
     run_shell(node, "rm 000000000601.db");
     AUDIT_EVENTUALLY(audit_now(node).corrupt == 2);
     expect_only_gap(node, 1, 200);
+    run_shell(node, "mv ../audit ../deleted && rm -r ../deleted");
+    AUDIT_EVENTUALLY(audit_now(node).corrupt >= 3);
+    expect_only_gap(node, 1, 601);
     expect_restored(node, "the records");
     audit_world_free(world);
 }
