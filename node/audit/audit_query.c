@@ -167,7 +167,8 @@ struct page {
     uint64_t begin;
     lapse_result (*put)(const struct audit_record *record, struct buf *out);
     uint32_t n;
-    uint64_t at; /* The last revision examined. */
+    uint64_t at;                   /* The last revision examined. */
+    struct audit_position checked; /* The last record that was checked. Its successor needs no lookup. */
     bool full;
     /* Grants activated before `begin`, for which it is not known yet whether they had ended by `begin`. */
     struct audit_in_force *in_force;
@@ -198,10 +199,13 @@ static lapse_result take_row(struct audit_db *db, struct page *page, struct sqli
     struct audit_record record;
     struct audit_fields fields;
     lapse_result result = audit_row_read(row, &record, &fields, &page->job->error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result) && record.revision == page->checked.revision + 1)
+        result = audit_check_link(db, &page->checked.head, &record, &page->job->error);
+    else if (lapse_is_ok(result))
         result = audit_check_record(db, page->tracker, &record, &page->job->error);
     if (!lapse_is_ok(result))
         return result;
+    page->checked = (struct audit_position){record.epoch, record.revision, record.head};
     page->at = record.revision;
     if (!is_wanted(page, &record, fields.resource))
         return lapse_ok();
