@@ -155,7 +155,7 @@ static lapse_result run_work(struct audit *audit, const struct reader_work *work
     return audit_serve_range(audit, audit->reading, &tracker, work->frame->from, &frame.range);
 }
 
-/* Wakes the writer, which verifies and repairs the segment. The handle is closed, because it may cache damaged pages. */
+/* Wakes the writer, which repairs the segment. The handle is closed, because it may cache damaged pages. */
 static void report_damage(struct audit *audit)
 {
     const uint64_t revision = audit->reading != NULL ? audit_db_suspect(audit->reading) : 0;

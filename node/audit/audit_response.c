@@ -29,7 +29,7 @@ struct piece {
     struct chain_head head; /* The hash of the record before `first`. */
 };
 
-/* Reads the requested records backwards, until the piece is full, the segment starts or a record is not intact. The hash
+/* Reads the requested records backwards, until the piece is full, the segment starts or a record is damaged. The hash
  * of a gap's last record is known, so two nodes with adjacent gaps can fill each other's gaps. */
 static lapse_result read_piece(struct audit_db *db, const struct audit_gaps *tracker,
                                const struct audit_frame_range *requested_range, struct piece *piece)

@@ -602,7 +602,7 @@ static void list_file(const struct audit_db *db, uint64_t first, const char *pat
         listing->result = audit_catalog_put(&listing->db->catalog, &segment, listing->error);
 }
 
-/* Adds the segments that a new or outdated catalog lacks. The segments are trusted only if their hash chain leads to the
+/* Adds the segments that a new or outdated catalog lacks. They are trusted only if their hash chain leads to the
  * hash from the Raft log, so all of them are verified and closed again. */
 static lapse_result list_again(struct audit_db *db, uint64_t last_listed, struct lapse_error *error)
 {
