@@ -101,7 +101,10 @@ static void check_space(struct audit *audit, int64_t now_us)
         return;
     writer->space_us = now_us + SPACE_US;
     struct statvfs space;
-    uint64_t free_bytes = statvfs(audit->dir, &space) == 0 ? (uint64_t)space.f_bavail * space.f_frsize : 0;
+    const bool is_measured = statvfs(audit->dir, &space) == 0;
+    if (!is_measured && errno == ENOENT)
+        return; /* A deleted directory must not count as a full disk, because the node would refuse a backup. */
+    uint64_t free_bytes = is_measured ? (uint64_t)space.f_bavail * space.f_frsize : 0;
     if (writer->reserve_there && free_bytes < audit->reserve_bytes)
         (void)release_reserve(audit);
     else if (!writer->reserve_there && free_bytes >= 3 * audit->reserve_bytes)

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -19,6 +20,7 @@
 #include "base/private_file.h"
 #include "base/thread.h"
 #include "raft/log/disk.h"
+#include "raft/log/log_internal.h"
 
 struct disk_posix {
     struct disk base;
@@ -49,6 +51,14 @@ static lapse_result io_fail(struct lapse_error *error, const char *verb, const c
                       reason);
 }
 
+static struct disk_file *wrap_descriptor(int fd, const char *name)
+{
+    struct disk_file *opened = mem_calloc(1, sizeof *opened);
+    opened->fd = fd;
+    (void)snprintf(opened->name, sizeof opened->name, "%s", name);
+    return opened;
+}
+
 static lapse_result posix_open(struct disk *disk, const char *name, bool create, struct disk_file **file,
                                struct lapse_error *error)
 {
@@ -59,10 +69,7 @@ static lapse_result posix_open(struct disk *disk, const char *name, bool create,
     } while (fd < 0 && errno == EINTR);
     if (fd < 0)
         return io_fail(error, create ? "create" : "open", name, errno);
-    struct disk_file *opened = mem_calloc(1, sizeof *opened);
-    opened->fd = fd;
-    (void)snprintf(opened->name, sizeof opened->name, "%s", name);
-    *file = opened;
+    *file = wrap_descriptor(fd, name);
     return lapse_ok();
 }
 
@@ -253,6 +260,18 @@ static const struct disk_ops posix_ops = {
     .free_bytes = posix_free_bytes,
     .destroy = posix_destroy,
 };
+
+lapse_result disk_posix_create_in_memory(struct disk *disk, const char *name, struct disk_file **file,
+                                         struct lapse_error *error)
+{
+    if (disk->ops != &posix_ops)
+        return io_fail(error, "create", name, ENOENT);
+    const int fd = memfd_create(name, MFD_CLOEXEC);
+    if (fd < 0)
+        return io_fail(error, "create", name, errno);
+    *file = wrap_descriptor(fd, name);
+    return lapse_ok();
+}
 
 /* Requires that only this user can access the directory, because write access would allow forging a vote. */
 static lapse_result check_private(int fd, const char *path, struct lapse_error *error)

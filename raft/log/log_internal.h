@@ -155,10 +155,19 @@ lapse_result unsynced_watermark_write(struct log *log, struct lapse_error *error
 bool unsynced_watermark_read(struct disk *disk, struct disk_file *file, uint64_t sequence,
                              struct unsynced_watermark *unsynced);
 
+/* disk_posix.c: creates a file in memory, for use with the operations of `disk`. `name` appears only in messages.
+ * Returns NOT_FOUND if `disk` is not a real directory. */
+lapse_result disk_posix_create_in_memory(struct disk *disk, const char *name, struct disk_file **file,
+                                         struct lapse_error *error) LAPSE_MUST_USE;
+
 /* log_snapshot_file.c */
 /* Writes and syncs a snapshot file. `checksum`, which may be NULL, receives the CRC-32 of the whole file. */
 lapse_result snapshot_file_write(struct disk *disk, const char *name, const struct snapshot_meta *meta,
                                  struct store_view *view, uint32_t *checksum, struct lapse_error *error) LAPSE_MUST_USE;
+/* Works like snapshot_file_write, but on an open file, which stays open. */
+lapse_result snapshot_file_overwrite(struct disk *disk, struct disk_file *file, const struct snapshot_meta *meta,
+                                     struct store_view *view, uint32_t *checksum,
+                                     struct lapse_error *error) LAPSE_MUST_USE;
 /* snapshot_file_read reads and verifies a whole snapshot file. `feed` receives the store's bytes and may be NULL.
  * `meta`, which may also be NULL, is set only on success, and the caller then owns its configuration. */
 typedef lapse_result (*snapshot_feed_cb)(void *arg, struct slice bytes, struct lapse_error *error);

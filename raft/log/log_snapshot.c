@@ -129,11 +129,18 @@ static lapse_result check_free_space(struct log *log, uint64_t bytes, uint64_t s
 static lapse_result backup_write(struct log *log, struct storage_job *job, struct lapse_error *error)
 {
     struct snapshot_reading *backup = &log->snapshot_queue.backup;
-    lapse_result result = snapshot_file_write(log->disk, NAME_BACKUP_TMP, &job->meta, job->view, &job->checksum, error);
+    lapse_result result = log->disk->ops->open(log->disk, NAME_BACKUP_TMP, true, &backup->file, error);
+    /* If the data directory was deleted, this process may have the last copy of the state. */
+    if (result.code == LAPSE_NOT_FOUND) {
+        *error = (struct lapse_error){0};
+        result = disk_posix_create_in_memory(log->disk, NAME_BACKUP_TMP, &backup->file, error);
+    }
     if (lapse_is_ok(result))
-        result = log->disk->ops->open(log->disk, NAME_BACKUP_TMP, false, &backup->file, error);
+        result = snapshot_file_overwrite(log->disk, backup->file, &job->meta, job->view, &job->checksum, error);
     if (lapse_is_ok(result))
         result = reading_begin(log, backup, NAME_BACKUP_TMP, error);
+    else
+        close_file(log, &backup->file);
     job->size = backup->size;
     return result;
 }
@@ -150,7 +157,7 @@ static lapse_result job_backup_save(struct log *log, struct storage_job *job, st
     if (!lapse_is_ok(result))
         return result;
     result = backup_write(log, job, error);
-    lapse_result unlinked = log->disk->ops->unlink(log->disk, NAME_BACKUP_TMP, &unlinking);
+    lapse_result unlinked = file_remove(log->disk, NAME_BACKUP_TMP, &unlinking);
     if (lapse_is_ok(result) && !lapse_is_ok(unlinked))
         return lapse_fail(error, unlinked.code, "%s", unlinking.message);
     return result;

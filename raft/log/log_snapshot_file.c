@@ -73,21 +73,29 @@ static lapse_result write_whole(struct snapshot_writer *writer, const struct sna
     return result;
 }
 
-lapse_result snapshot_file_write(struct disk *disk, const char *name, const struct snapshot_meta *meta,
-                                 struct store_view *view, uint32_t *checksum, struct lapse_error *error)
+lapse_result snapshot_file_overwrite(struct disk *disk, struct disk_file *file, const struct snapshot_meta *meta,
+                                     struct store_view *view, uint32_t *checksum, struct lapse_error *error)
 {
-    struct snapshot_writer writer = {.disk = disk};
-    lapse_result result = disk->ops->open(disk, name, true, &writer.file, error);
-    if (!lapse_is_ok(result))
-        return result;
+    struct snapshot_writer writer = {.disk = disk, .file = file};
     buf_init(&writer.out, FRAME_BODY_MAX);
-    result = disk->ops->truncate(disk, writer.file, 0, error);
+    lapse_result result = disk->ops->truncate(disk, file, 0, error);
     if (lapse_is_ok(result))
         result = write_whole(&writer, meta, view, error);
     buf_free(&writer.out);
-    disk->ops->close(disk, writer.file);
     if (lapse_is_ok(result) && checksum != NULL)
         *checksum = writer.checksum;
+    return result;
+}
+
+lapse_result snapshot_file_write(struct disk *disk, const char *name, const struct snapshot_meta *meta,
+                                 struct store_view *view, uint32_t *checksum, struct lapse_error *error)
+{
+    struct disk_file *file = NULL;
+    lapse_result result = disk->ops->open(disk, name, true, &file, error);
+    if (!lapse_is_ok(result))
+        return result;
+    result = snapshot_file_overwrite(disk, file, meta, view, checksum, error);
+    disk->ops->close(disk, file);
     return result;
 }
 

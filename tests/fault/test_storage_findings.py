@@ -5,7 +5,7 @@ import unittest
 
 import pytest
 
-from tests.support.harness import BUILD, Cluster, eventually
+from tests.support.harness import BUILD, LAPSED, Cluster, eventually, run
 
 pytestmark = pytest.mark.no_sanitizer
 
@@ -40,16 +40,19 @@ class StorageFindings(unittest.TestCase):
         return revoked
 
     def test_deleted_files_fail_the_gate_and_the_nodes_still_serve_a_backup(self):
-        cluster, (emptied, restored, _) = self.cluster, self.cluster.nodes
+        cluster, (emptied, restored, removed) = self.cluster, self.cluster.nodes
         for path in [path for path in emptied.dir.rglob("*") if path.is_file()]:
             path.unlink(missing_ok=True)
-        self.wait_for_culprits("files_missing", 1)
+        eventually("the directory is gone", lambda: shutil.rmtree(removed.dir, True) or not removed.dir.exists())
+        self.wait_for_culprits("files_missing", 1, 3)
         shutil.move(shutil.copy(restored.dir / "vote-0", cluster.dir), restored.dir / "vote-0")
-        self.wait_for_culprits("files_missing", 1, 2)
+        self.wait_for_culprits("files_missing", 1, 2, 3)
         self.assert_gate_fails("node 1 has lost files")
         self.assertIn("files of the Raft log were deleted", emptied.log())
         self.revoke()
-        cluster.output("operator", "cluster", "backup", cluster.dir / "state.backup", node=emptied)
+        for node in emptied, removed:
+            cluster.output("operator", "cluster", "backup", cluster.dir / f"{node.id}.backup", node=node)
+            run(LAPSED, "inspect", cluster.dir / f"{node.id}.backup")
 
     def test_failing_audit_writes_fail_the_gate_until_they_succeed(self):
         cluster = self.cluster
