@@ -1,8 +1,9 @@
 /* A library that tests preload into a node to simulate a faulty disk. While the file $HUNG_DISK exists, every sync call
  * blocks. While the file $SLOW_DISK exists, each sync call takes $SLOW_DISK_MS milliseconds, by default 300.
  *
- * Two further switches affect only the thread that writes the audit database. While the file $FAILING_AUDIT exists,
- * every write fails with EIO. While the file $HUNG_AUDIT exists, every write blocks. */
+ * Further switches affect only the thread that writes the audit database. While the file $FAILING_AUDIT exists,
+ * every write fails with EIO. While the file $HUNG_AUDIT exists, every write blocks. While the file
+ * $UNREADABLE_AUDIT exists, every read fails with EIO. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdbool.h>
@@ -41,6 +42,15 @@ static bool applies_to_audit(const char *variable)
     const char *path = getenv(variable);
     return path != NULL && prctl(PR_GET_NAME, thread) == 0 && strcmp(thread, "audit-write") == 0 &&
            access(path, F_OK) == 0;
+}
+
+ssize_t pread64(int fd, void *data, size_t len, off64_t offset)
+{
+    if (applies_to_audit("UNREADABLE_AUDIT")) {
+        errno = EIO;
+        return -1;
+    }
+    return ((ssize_t(*)(int, void *, size_t, off64_t))dlsym(RTLD_NEXT, "pread64"))(fd, data, len, offset);
 }
 
 ssize_t pwrite64(int fd, const void *data, size_t len, off64_t offset)

@@ -54,6 +54,19 @@ class StorageFindings(unittest.TestCase):
             cluster.output("operator", "cluster", "backup", cluster.dir / f"{node.id}.backup", node=node)
             run(LAPSED, "inspect", cluster.dir / f"{node.id}.backup")
 
+    def test_failing_audit_reads_are_reported_and_cause_only_one_repair(self):
+        cluster, node, switch = self.cluster, self.cluster.followers()[0], self.cluster.dir / "unreadable"
+        node.kill()
+        switch.touch()
+        node.place.append(f"UNREADABLE_AUDIT={switch}")
+        eventually("the node is ready", node.start().is_ready)
+        cluster.renew("operator", node)
+        self.wait_for_culprits("audit_unwritable", node.id)
+        self.assertEqual(len(list(node.dir.glob("audit/*.bad-*[0-9]"))), 1)
+        switch.unlink()
+        self.wait_for_culprits("audit_unwritable")
+        cluster.lapse("operator", *GATE)
+
     def test_failing_audit_writes_fail_the_gate_until_they_succeed(self):
         cluster = self.cluster
         for switch in self.switches[:2]:

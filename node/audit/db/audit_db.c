@@ -648,6 +648,16 @@ static lapse_result begin_writing(struct audit_db *db, const struct audit_origin
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
+/* A new catalog that appears damaged indicates a failing disk. A repair would move new catalogs aside indefinitely. */
+static lapse_result fail_new_catalog(const char *path, lapse_result result, struct lapse_error *error)
+{
+    if (result.code != LAPSE_DATA_LOSS)
+        return result;
+    sqlite_file_delete(path);
+    error->code = LAPSE_UNAVAILABLE;
+    return lapse_failed(error->code);
+}
+
 lapse_result audit_db_open(const char *dir, enum audit_db_use use, uint64_t segment_records, struct audit_db **out,
                            struct lapse_error *error)
 {
@@ -661,6 +671,7 @@ lapse_result audit_db_open(const char *dir, enum audit_db_use use, uint64_t segm
         free(db);
         return failed;
     }
+    const bool is_new = use == AUDIT_DB_WRITE && access(path, F_OK) != 0 && errno == ENOENT;
     struct audit_origin origin = {.segment_records = segment_records};
     lapse_result result = use == AUDIT_DB_WRITE ? audit_origin_read(db->dir, &origin, error) : lapse_ok();
     if (lapse_is_ok(result) || result.code == LAPSE_NOT_FOUND)
@@ -668,7 +679,7 @@ lapse_result audit_db_open(const char *dir, enum audit_db_use use, uint64_t segm
                                     origin.segment_records, &db->catalog, error);
     if (!lapse_is_ok(result)) {
         free(db);
-        return result;
+        return is_new ? fail_new_catalog(path, result, error) : result;
     }
     if (use == AUDIT_DB_WRITE)
         result = begin_writing(db, origin.oldest != 0 ? &origin : NULL, error);
