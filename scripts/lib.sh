@@ -17,8 +17,7 @@ no_integrations=(-D{console,proxy,provisioner,mcp,pam,probe}"=disabled")
 all_features=(-D{console,proxy,provisioner,mcp,pam,probe,postgresql,mariadb,systemd,bench}"=enabled")
 sanitizer_options=(-Dwerror=true -Dtests=enabled "${all_features[@]}" '-Db_sanitize=address,undefined' -Db_lundef=false -Doptimization=0)
 # These four checks take a fifth of the build time, and the address sanitizer finds most of the same faults. The build with clang includes them.
-# Local variables start with a nonzero pattern, so that a test that reads one too early behaves the same in every run.
-gcc_sanitizer_args='-Dc_args=-g1 -ftrivial-auto-var-init=pattern -fno-sanitize=alignment,null,object-size,pointer-overflow'
+gcc_sanitizer_args='-Dc_args=-g1 -fno-sanitize=alignment,null,object-size,pointer-overflow'
 
 # The packages that the core needs, without optional features. scripts/setup adds libraft-dev.
 core_packages=(
