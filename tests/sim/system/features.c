@@ -22,6 +22,10 @@ static void draw_for_ageing(void)
         enabled |= FEATURE_BIT(WITH_REVOKE_TICKET) | FEATURE_BIT(WITH_PACED_REVOCATIONS) | FEATURE_BIT(WITH_EXTENSIONS);
     if (sim_chance(40))
         enabled |= FEATURE_BIT(sim_chance(50) ? WITH_OLD_GUARDS : WITH_OLD_NODES);
+    /* Only an exposure with a window that stays open for hours fills the summary of removed grants. */
+    if (sim_chance(30))
+        enabled =
+            (enabled | FEATURE_BIT(WITH_LOW_LIMITS) | FEATURE_BIT(WITH_POINT_KILL)) & ~FEATURE_BIT(WITH_ATTESTATIONS);
 }
 
 void features_draw(feature_set with, feature_set without)
