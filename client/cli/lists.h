@@ -27,8 +27,8 @@ typedef lapse_result (*cli_list_visit)(void *arg, const void *item, int64_t now_
 lapse_result cli_list_each(struct cli *cli, const struct cli_list *list, const void *args, cli_list_visit visit,
                            void *arg, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Reads the lock on `target`, a canonical name. On success, `list->n_locks` is 1, or 0 if there is no such lock, and the
- * caller frees `list`. Returns INVALID_ARGUMENT if `target` exceeds LIMIT_RESOURCE, or the error of Locks.List. */
+/* Reads the lock on `target`, a canonical name. On success, `list->n_locks` is 1, or 0 if there is no such lock, and
+ * the caller frees `list`. Returns INVALID_ARGUMENT if `target` exceeds LIMIT_RESOURCE, or the error of Locks.List. */
 lapse_result cli_find_lock(struct cli *cli, enum lapse_lock_kind kind, const char *target, struct lapse_lock_list *list,
                            struct lapse_error *error) LAPSE_MUST_USE;
 

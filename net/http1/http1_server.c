@@ -75,7 +75,8 @@ static void *run_epoll_thread(void *arg)
     const int epoll_fd = MHD_get_daemon_info(server->daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
     thread_set_name(server->thread);
     while (!atomic_load(&server->is_stopping)) {
-        /* A daemon that was out of connections or descriptors polls its listener again only in the run after a close. */
+        /* A daemon that was out of connections or descriptors polls its listener again only in the run after a
+         * close. */
         if (!server->has_closed_connection)
             wait_for_work(server, epoll_fd);
         server->has_closed_connection = false;

@@ -69,7 +69,8 @@ struct statement_author {
 struct statement_lines *statement_lines_new(struct statement_log *log, const struct statement_author *author);
 /* Returns true if the session may send a statement now. Otherwise fills `refusal`. */
 bool statement_lines_admit(struct statement_lines *lines, struct statement_refusal *refusal) LAPSE_MUST_USE;
-/* Returns true if the session's user has no credit, and logs a rate-limited warning. statement_logs_tick adds credit. */
+/* Returns true if the session's user has no credit, and logs a rate-limited warning. statement_logs_tick adds
+ * credit. */
 bool statement_lines_must_wait(struct statement_lines *lines);
 /* Reserves space for the line that a client message can cause. `front` is the start of the message's body. */
 void statement_lines_reserve(struct statement_lines *lines, char type, struct slice front);
