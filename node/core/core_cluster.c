@@ -354,6 +354,71 @@ void core_cluster_resume_change(struct core *core)
     core_call_run_now(call);
 }
 
+/* The voters that remain if a node is removed, or is unreachable at its new address. */
+struct remaining_voters {
+    bool is_reduced; /* The node is a voter, and the cluster is large enough to have a quorum without it. */
+    uint32_t all;    /* The voters of the new configuration. */
+    uint32_t reachable;
+    uint32_t writing; /* The reachable voters that have stored the change's empty entry. */
+    uint64_t lagging; /* The id of a reachable voter that has not stored that entry, or 0. */
+};
+
+static struct remaining_voters count_remaining_voters(const struct core *core, const struct core_node *change)
+{
+    const struct replica_member *members = NULL;
+    const uint32_t n = replica_members(core->replica, &members);
+    struct remaining_voters voters = {0};
+    for (uint32_t i = 0; i < n; i++) {
+        const uint64_t id = members[i].id;
+        struct log_position stored;
+        if (members[i].role != REPLICA_VOTER)
+            continue;
+        voters.is_reduced |= id == change->id;
+        voters.all += id != change->id || change->update_address;
+        if (id == change->id || (id != core->config.node_id && !peers_is_up(core->peers, id, true)))
+            continue;
+        voters.reachable++;
+        if (replica_acknowledged(core->replica, id, &stored) && stored.term == change->noop_term &&
+            stored.index >= change->noop_index)
+            voters.writing++;
+        else
+            voters.lagging = id;
+    }
+    voters.is_reduced &= voters.all > (change->update_address ? 2 : 0);
+    return voters;
+}
+
+/* Fails unless a majority of the remaining voters has stored an entry that was appended during this call. A change
+ * takes effect when it is appended, so without that majority it could be neither committed nor undone. A connection is
+ * not sufficient evidence, and an idle node cannot detect that its disk hangs. */
+static lapse_result check_remaining_majority(struct core_call *call)
+{
+    struct core_node *change = &call->state.node;
+    const struct remaining_voters voters = count_remaining_voters(call->core, change);
+    struct replica_status status;
+    if (!voters.is_reduced || 2 * voters.writing > voters.all)
+        return lapse_ok();
+    if (2 * voters.reachable <= voters.all)
+        return lapse_fail(
+            &call->error, LAPSE_FAILED_PRECONDITION,
+            "without node %" PRIu64 ", only %" PRIu32 " of %" PRIu32
+            " voters would be reachable and the cluster would lose its quorum: recover an unreachable node first",
+            change->id, voters.reachable, voters.all);
+    replica_get_status(call->core->replica, &status);
+    if (change->noop_term == status.term)
+        return lapse_fail(&call->error, may_wait(call) ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION,
+                          "without node %" PRIu64 ", the cluster would lose its quorum, because node %" PRIu64
+                          " has not stored a new log entry: recover or remove that node first",
+                          change->id, voters.lagging);
+    struct log_position noop;
+    const lapse_result result = replica_append_noop(call->core->replica, &noop, &call->error);
+    if (!lapse_is_ok(result))
+        return result;
+    change->noop_term = noop.term;
+    change->noop_index = noop.index;
+    return lapse_fail(&call->error, LAPSE_UNAVAILABLE, "the remaining voters are not verified yet; try again later");
+}
+
 static bool is_member_at(const struct core *core, uint64_t id, const char *address)
 {
     const struct replica_member *members = NULL;
@@ -362,6 +427,12 @@ static bool is_member_at(const struct core *core, uint64_t id, const char *addre
         if (members[i].id == id && strcmp(members[i].address, address) == 0)
             return true;
     return false;
+}
+
+static lapse_result move_node(struct core_call *call, const char *address)
+{
+    const lapse_result result = check_remaining_majority(call);
+    return lapse_is_ok(result) ? replica_move(call->core->replica, call->state.node.id, address, &call->error) : result;
 }
 
 void core_cluster_add_node(struct core_call *call)
@@ -373,7 +444,7 @@ void core_cluster_add_node(struct core_call *call)
     if (is_member_at(call->core, call->state.node.id, address))
         begun = lapse_ok(); /* The change has already started. */
     else if (call->state.node.update_address)
-        begun = replica_move(call->core->replica, call->state.node.id, address, &call->error);
+        begun = move_node(call, address);
     else if (core_was_removed(call->core, call->state.node.id, 0))
         begun = lapse_fail(&call->error, LAPSE_FAILED_PRECONDITION,
                            "cannot add node %" PRIu64
@@ -385,70 +456,6 @@ void core_cluster_add_node(struct core_call *call)
     if (lapse_is_ok(begun) && !core_is_committed_member(call->core, call->state.node.id, address))
         begun = lapse_fail(&call->error, LAPSE_UNAVAILABLE, "the change is not committed yet; try again later");
     respond_or_wait(call, begun, lapse_v1_AddNodeResponse_fields, &message);
-}
-
-/* The voters that remain after a removal. */
-struct remaining_voters {
-    bool is_reduced; /* The removed node is a voter, and not the last one. */
-    uint32_t all, reachable;
-    uint32_t writing; /* The reachable voters that have stored the removal's empty entry. */
-    uint64_t lagging; /* The id of a reachable voter that has not stored that entry, or 0. */
-};
-
-static struct remaining_voters count_remaining_voters(const struct core *core, const struct core_node *removal)
-{
-    const struct replica_member *members = NULL;
-    const uint32_t n = replica_members(core->replica, &members);
-    struct remaining_voters voters = {0};
-    for (uint32_t i = 0; i < n; i++) {
-        const uint64_t id = members[i].id;
-        struct log_position stored;
-        if (members[i].role != REPLICA_VOTER)
-            continue;
-        voters.is_reduced |= id == removal->id;
-        voters.all += id != removal->id;
-        if (id == removal->id || (id != core->config.node_id && !peers_is_up(core->peers, id, true)))
-            continue;
-        voters.reachable++;
-        if (replica_acknowledged(core->replica, id, &stored) && stored.term == removal->noop_term &&
-            stored.index >= removal->noop_index)
-            voters.writing++;
-        else
-            voters.lagging = id;
-    }
-    voters.is_reduced &= voters.all > 0;
-    return voters;
-}
-
-/* Fails unless a majority of the remaining voters has stored an entry that was appended during this call. A removal
- * takes effect when it is appended, so without that majority it could be neither committed nor undone. A connection is
- * not sufficient evidence, and an idle node cannot detect that its disk hangs. */
-static lapse_result check_remaining_majority(struct core_call *call)
-{
-    struct core_node *removal = &call->state.node;
-    const struct remaining_voters voters = count_remaining_voters(call->core, removal);
-    struct replica_status status;
-    if (!voters.is_reduced || 2 * voters.writing > voters.all)
-        return lapse_ok();
-    if (2 * voters.reachable <= voters.all)
-        return lapse_fail(
-            &call->error, LAPSE_FAILED_PRECONDITION,
-            "without node %" PRIu64 ", only %" PRIu32 " of %" PRIu32
-            " voters would be reachable and the cluster would lose its quorum: recover an unreachable node first",
-            removal->id, voters.reachable, voters.all);
-    replica_get_status(call->core->replica, &status);
-    if (removal->noop_term == status.term)
-        return lapse_fail(&call->error, may_wait(call) ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION,
-                          "without node %" PRIu64 ", the cluster would lose its quorum, because node %" PRIu64
-                          " has not stored a new log entry: recover or remove that node first",
-                          removal->id, voters.lagging);
-    struct log_position noop;
-    const lapse_result result = replica_append_noop(call->core->replica, &noop, &call->error);
-    if (!lapse_is_ok(result))
-        return result;
-    removal->noop_term = noop.term;
-    removal->noop_index = noop.index;
-    return lapse_fail(&call->error, LAPSE_UNAVAILABLE, "the remaining voters are not verified yet; try again later");
 }
 
 void core_cluster_remove_node(struct core_call *call)

@@ -60,7 +60,7 @@ class MemberChanges(unittest.TestCase):
         commands = [
             add,
             ["remove-node", 9, "--discard-audit-records"],
-            ["set-address", survivor.id, f"localhost:{survivor.peer_port}"],
+            ["set-address", self.leader.id, f"localhost:{self.leader.peer_port}"],
             ["transfer"],
             ["prefer", "--clear"],
             ["upgrade"],
@@ -83,8 +83,8 @@ class MemberChanges(unittest.TestCase):
         grant = self.cluster.request_active()
         self.cluster.assert_one_history()
         self.hung_disk(hung).touch()  # The cluster is idle, so no node can have detected this fault.
-        refusal = self.command("remove-node", healthy.id, code=5)
-        self.assertIn(f"node {hung.id} has not stored a new log entry", refusal)
+        for change in ["remove-node", healthy.id], ["set-address", healthy.id, "127.0.0.1:1"]:
+            self.assertIn(f"node {hung.id} has not stored a new log entry", self.command(*change, code=5))
         self.cluster.grants("operator", "Revoke", healthy, grant_id=grant.id, reason="the quorum is intact")
         self.command("remove-node", hung.id)
         self.assertEqual(set(self.roles(self.leader)), {self.leader.id, healthy.id})
