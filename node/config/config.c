@@ -1,5 +1,6 @@
 #include "node/config/config.h"
 
+#include <fnmatch.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
@@ -163,6 +164,20 @@ static const struct setting *find_setting(const char *name, struct suggestion *n
     return NULL;
 }
 
+/* Returns whether `entry` (NAME=VALUE) has the form of a variable that Kubernetes defines for each Service, such as
+ * "lapsed" or "lapsed-peers". LAPSED_PORT=7400 does not have that form, and is a mistaken setting. */
+static bool is_service_link(const char *entry)
+{
+    static const char *const patterns[] = {
+        "*_SERVICE_HOST=*",       "*_SERVICE_PORT=*",       "*_SERVICE_PORT_*=*",
+        "*_PORT=tcp://*",         "*_PORT=udp://*",         "*_PORT=sctp://*",
+        "*_PORT_[0-9]*_TCP[_=]*", "*_PORT_[0-9]*_UDP[_=]*", "*_PORT_[0-9]*_SCTP[_=]*"};
+    for (size_t i = 0; i < ARRAY_LEN(patterns); i++)
+        if (fnmatch(patterns[i], entry, 0) == 0)
+            return true;
+    return false;
+}
+
 static lapse_result read_variable(const char *entry, struct config *config, struct lapse_error *error)
 {
     const char *equals = strchr(entry, '=');
@@ -174,6 +189,8 @@ static lapse_result read_variable(const char *entry, struct config *config, stru
         return lapse_ok();
     (void)snprintf(name, sizeof name, "%.*s", (int)(equals - entry), entry);
     const struct setting *setting = find_setting(name, &nearest);
+    if (setting == NULL && is_service_link(entry))
+        return lapse_ok();
     if (setting == NULL)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "environment: unknown setting %s%s (see lapsed --help)",
                           name, suggest_text(&nearest, hint));

@@ -293,6 +293,44 @@ Test(config, wrong_variables_are_refused_by_name)
     expect_not_null(strstr(error.message, "LAPSED_NODE_ID: \"x\""), "%s", error.message);
 }
 
+Test(config, variables_of_kubernetes_services_are_ignored)
+{
+    static const char *const services[] = {"LAPSED", "LAPSED_PEERS", "LAPSED_LISTEN",
+                                           "LAPSED_WITH_A_NAME_OF_63_CHARACTERS_WHICH_IS_THE_LONGEST_IN_DNS"};
+    static const struct {
+        const char *suffix;
+        bool is_ignored;
+    } cases[] = {
+        {"SERVICE_HOST=192.0.2.1", true},
+        {"SERVICE_PORT=7400", true},
+        {"SERVICE_PORT_GRPC_API=7400", true},
+        {"PORT=tcp://[2001:db8::1]:7400", true},
+        {"PORT=udp://192.0.2.1:53", true},
+        {"PORT=sctp://192.0.2.1:9", true},
+        {"PORT_7400_TCP=tcp://192.0.2.1:7400", true},
+        {"PORT_7400_TCP_PROTO=tcp", true},
+        {"PORT_53_UDP_PORT=53", true},
+        {"PORT_9_SCTP_ADDR=192.0.2.1", true},
+        {"PORT=7400", false},
+        {"PORT_CLIENT=7400", false},
+        {"HOST=192.0.2.1", false},
+        {"SERVICE=lapsed", false},
+        {"CLEINT=tcp://192.0.2.1:7400", false},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(services); i++) {
+        for (size_t j = 0; j < ARRAY_LEN(cases); j++) {
+            struct config config;
+            struct lapse_error error;
+            /* The error names the second variable only if the first one was ignored. */
+            char entry[128], misspelt[] = "LAPSED_NODE_IDS=1", *environment[] = {entry, misspelt, NULL};
+            (void)snprintf(entry, sizeof entry, "%s_%s", services[i], cases[j].suffix);
+            expect_eq(config_load(&config, NULL, environment, NULL, &error).code, LAPSE_FAILED_PRECONDITION);
+            const bool is_ignored = strstr(error.message, "LAPSED_NODE_IDS") != NULL;
+            expect_eq(is_ignored, cases[j].is_ignored, "%s: %s", entry, error.message);
+        }
+    }
+}
+
 Test(config, invalid_flags_are_a_usage_error)
 {
     struct config config;
