@@ -127,9 +127,10 @@ static lapse_result begin_epoch(struct disk *disk, struct epoch_base *base, cons
         return result;
     printf("\nThis is now cluster %s, with node %" PRIu64 " as its only member. %s\n"
            "1. Ensure that no node of the previous cluster starts again.\n"
-           "2. Start this node. It serves only operators. Review the policies, roles and locks, and recreate any\n"
-           "   locks that were added since %s.\n"
-           "3. lapse cluster open --old-nodes-stopped --recovery-key FILE\n"
+           "2. Start this node. It serves only operators. Review the policies, roles and locks.\n"
+           "3. lapse cluster open --export DIR --old-nodes-stopped --recovery-key FILE\n"
+           "   DIR is the directory of `lapse audit backup`. Without it, the locks, offboardings, revocations and\n"
+           "   removals since %s are lost. First repeat any that DIR does not contain.\n"
            "4. Add more nodes: lapsed join --cluster %s ...\n",
            cluster, base->state.identity.node_id,
            plan->keep_grants ? "Existing grants remain active." : "All grants are revoked when the node starts.",

@@ -1,12 +1,17 @@
 #include "client/cli/restore_replay.h"
 
+#include <dirent.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <jansson.h>
+#include <limits.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/minmax.h"
+#include "client/audit/auditor/audit_archive.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/cli/flags.h"
 #include "client/cli/lists.h"
@@ -540,41 +545,101 @@ static void print_report(FILE *out, const struct since *since, const struct audi
     print_names(out, "other changes, which you must reapply manually:", since->known[BY_HAND]);
 }
 
-/* Fails if a change since the backup is still missing, because it may have restricted access. */
-static lapse_result check_complete(const struct since *since, struct lapse_error *error)
+struct replay {
+    struct cli *cli;
+    const struct lapse_cluster_status *status;
+    bool acts;
+    size_t n_histories; /* Number of sources that continue the restored state. */
+    size_t n_missing;   /* Number of changes that an operator must reapply. */
+};
+
+/* Reports and reapplies the changes of one history. With `may_skip`, a history of this cluster that does not lead
+ * through the restored state is reported instead of rejected. */
+static lapse_result replay_history(struct replay *replay, const struct audit_source *source, bool may_skip,
+                                   struct lapse_error *error)
 {
-    const size_t n = json_object_size(since->known[BY_HAND]) + since->n_rejected;
-    if (n == 0)
+    struct audit_proof proof;
+    struct since since = {.status = replay->status};
+    for (size_t i = 0; i < KNOWN; i++)
+        since.known[i] = json_object();
+    lapse_result result = audit_source_read(source, on_record, &since, &proof, error);
+    if (lapse_is_ok(result) && may_skip && strcmp(proof.verdict.cluster, since.status->cluster) == 0 &&
+        (since.other_history || proof.verdict.last < since.status->epoch_start.revision)) {
+        fprintf(stderr, "The archive is skipped, because it %s.\n",
+                since.other_history ? "belongs to another history of this cluster"
+                                    : "ends before the restored revision");
+    } else if (lapse_is_ok(result)) {
+        result = check_export(&since, &proof.verdict, error);
+        if (lapse_is_ok(result))
+            result = compare_with_cluster(replay->cli, &since, error);
+        if (lapse_is_ok(result))
+            print_report(stderr, &since, &proof.verdict);
+        if (lapse_is_ok(result) && replay->acts)
+            result = repeat_removals(replay->cli, &since, error);
+        replay->n_histories++;
+        replay->n_missing += json_object_size(since.known[BY_HAND]) + since.n_rejected;
+    }
+    for (size_t i = 0; i < KNOWN; i++)
+        json_decref(since.known[i]);
+    return result;
+}
+
+static int is_epoch_archive(const struct dirent *entry)
+{
+    return fnmatch(AUDIT_ARCHIVE_EPOCH_PREFIX "[0-9]*", entry->d_name, 0) == 0;
+}
+
+/* Replays the exports as one history, or each former epoch if `source` is the directory of an audit backup. The newest
+ * epoch alone would not suffice, because it may be an abandoned restore of the same backup. */
+static lapse_result replay_source(struct replay *replay, const struct audit_source *source, struct lapse_error *error)
+{
+    struct dirent **epochs = NULL;
+    const int n = source->n_files == 1 ? scandir(source->files[0], &epochs, is_epoch_archive, versionsort) : 0;
+    lapse_result result = n > 0 ? lapse_ok() : replay_history(replay, source, false, error);
+    for (int i = 0; i < n; i++) {
+        char path[PATH_MAX + NAME_MAX + 1], *files[] = {path};
+        const struct audit_source archive = {.files = files, .n_files = 1, .keys = source->keys};
+        const uint64_t epoch = strtoull(epochs[i]->d_name + strlen(AUDIT_ARCHIVE_EPOCH_PREFIX), NULL, 10);
+        (void)snprintf(path, sizeof path, "%s/%s", source->files[0], epochs[i]->d_name);
+        if (lapse_is_ok(result) && epoch != replay->status->epoch_start.epoch) {
+            fprintf(stderr, "Reading %s.\n", path);
+            result = replay_history(replay, &archive, true, error);
+        }
+        free(epochs[i]);
+    }
+    free(epochs);
+    return result;
+}
+
+/* Fails if a change since the backup is still missing, because it may have restricted access. */
+static lapse_result check_complete(const struct replay *replay, struct lapse_error *error)
+{
+    if (replay->n_missing == 0)
         return lapse_ok();
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                      "the cluster was not opened, because %zu of the changes listed above could not be reapplied "
-                      "automatically; reapply or review each one, and then add --accept-missing-changes",
-                      n);
+                      "%s %zu of the changes listed above could not be reapplied automatically; reapply or review "
+                      "each one, and then add --accept-missing-changes",
+                      replay->status->epoch_start.opened_ms == 0 ? "the cluster was not opened, because"
+                                                                 : "the cluster is open, but",
+                      replay->n_missing);
 }
 
 int restore_replay(struct cli *cli, const struct lapse_cluster_status *status, bool acts)
 {
     struct lapse_error error;
     struct audit_source source;
-    struct audit_proof proof;
-    struct since since = {.status = status};
-    for (size_t i = 0; i < KNOWN; i++)
-        since.known[i] = json_object();
+    struct replay replay = {.cli = cli, .status = status, .acts = acts};
     lapse_result result = record_flags_parse(cli, &source, &error);
-    if (lapse_is_ok(result))
-        result = audit_source_read(&source, on_record, &since, &proof, &error);
-    if (lapse_is_ok(result))
-        result = check_export(&since, &proof.verdict, &error);
-    if (lapse_is_ok(result))
-        result = compare_with_cluster(cli, &since, &error);
-    if (lapse_is_ok(result))
-        print_report(stderr, &since, &proof.verdict);
-    if (lapse_is_ok(result) && acts)
-        result = repeat_removals(cli, &since, &error);
+    if (lapse_is_ok(result) && cli_given(cli, "export"))
+        result = replay_source(&replay, &source, &error);
+    if (lapse_is_ok(result) && replay.n_histories == 0)
+        fprintf(stderr,
+                "lapse: warning: any locks, offboardings, logouts, revocations and changes of roles or policies after "
+                "revision %" PRIu64 " are lost, so the affected users can obtain access again. Repeat those changes, "
+                "or specify an audit backup that contains them with --export DIR\n",
+                status->epoch_start.revision);
     if (lapse_is_ok(result) && acts && !cli_given(cli, "accept-missing-changes"))
-        result = check_complete(&since, &error);
+        result = check_complete(&replay, &error);
     record_flags_free(&source);
-    for (size_t i = 0; i < KNOWN; i++)
-        json_decref(since.known[i]);
     return lapse_is_ok(result) ? CLI_OK : cli_fail_records(&error);
 }

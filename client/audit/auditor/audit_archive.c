@@ -51,7 +51,10 @@ static lapse_result directory_open(struct directory *directory, const char *path
     if (directory->n > 0)
         return lapse_ok();
     free(directory->files);
-    return lapse_fail(error, LAPSE_NOT_FOUND, "there are no archives in %s; `lapse audit archive` writes them", path);
+    return lapse_fail(error, LAPSE_NOT_FOUND,
+                      "there are no archives in %s; specify a directory of `lapse audit archive`, or a "
+                      "subdirectory " AUDIT_ARCHIVE_EPOCH_PREFIX "N of `lapse audit backup`",
+                      path);
 }
 
 static void directory_close(struct directory *directory)

@@ -13,6 +13,8 @@
 
 #define AUDIT_ARCHIVE_NAME_SIZE 64
 #define AUDIT_ARCHIVE_LATEST "latest.jsonl.gz"
+/* An audit backup is a directory with one archive for each epoch, whose name is this prefix and the decimal epoch. */
+#define AUDIT_ARCHIVE_EPOCH_PREFIX "epoch-"
 
 /* Writes the file name for the revisions from `first` to `last`, and returns `name`. */
 const char *audit_archive_name(uint64_t first, uint64_t last, char name[AUDIT_ARCHIVE_NAME_SIZE]);

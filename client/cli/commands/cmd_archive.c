@@ -727,7 +727,8 @@ static int cmd_audit_backup(struct cli *cli)
     if (strlen(cli->operands[0]) > sizeof directory / 2)
         return cli_usage_error(cli, "the name of the directory is too long");
     lapse_result result = read_newest_head(&archiving, &error);
-    (void)snprintf(directory, sizeof directory, "%s/epoch-%" PRIu64, cli->operands[0], archiving.newest.head.epoch);
+    (void)snprintf(directory, sizeof directory, "%s/" AUDIT_ARCHIVE_EPOCH_PREFIX "%" PRIu64, cli->operands[0],
+                   archiving.newest.head.epoch);
     if (lapse_is_ok(result))
         result = create_directory(cli->operands[0], &error);
     if (lapse_is_ok(result))

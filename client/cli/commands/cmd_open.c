@@ -3,7 +3,7 @@
  * The operator first sees which grants would be active, and confirms that the old nodes are stopped. The cluster then
  * waits until the last leases that the old nodes gave to enforcement points have expired. Given an audit export that is
  * newer than the backup, the command first repeats the revocations and removals made since the backup
- * (restore_replay.h). */
+ * (restore_replay.h). It also does so for a cluster that was already opened without the export. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -34,11 +34,12 @@ static lapse_result check_preconditions(const struct cli *cli, const struct laps
                                         struct lapse_error *error)
 {
     bool has_key = status->recovery_key.len > 0, signs = cli_given(cli, "recovery-key");
-    if (status->epoch_start.epoch == 0 || (status->epoch_start.opened_ms != 0 && !signs))
+    const bool is_open = status->epoch_start.opened_ms != 0;
+    if (status->epoch_start.epoch == 0 || (is_open && !signs && !cli_given(cli, "export")))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the cluster is already open");
     if (signs && !has_key)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the cluster has no recovery key; omit --recovery-key");
-    if (has_key && !signs && !cli_given(cli, "unsigned"))
+    if (has_key && !signs && !is_open && !cli_given(cli, "unsigned"))
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
             "enforcement points accept a restored cluster only if the recovery key has signed it; specify "
@@ -64,7 +65,17 @@ static lapse_result open_cluster(struct cli *cli, const struct lapse_cluster_sta
             result = sign_epoch(status, cli_text(cli, "recovery-key"), passphrase, signature, error);
         args.signature = (struct lapse_bytes){signature, sizeof signature};
     }
-    return lapse_is_ok(result) ? lapse_open(cli->client, &args, cli->timeout_ms, change, error) : result;
+    if (!lapse_is_ok(result))
+        return result;
+    const struct lapse_epoch_start *start = &status->epoch_start;
+    const bool adds_signature =
+        args.signature.len > 0 &&
+        !slice_equal(slice_of(signature, sizeof signature), slice_of(start->signature.data, start->signature.len));
+    if (start->opened_ms == 0 || adds_signature || !cli_given(cli, "export"))
+        return lapse_open(cli->client, &args, cli->timeout_ms, change, error);
+    /* Only the export was new, and it has been reapplied. */
+    *change = (struct lapse_roles_change){.revision = status->revision};
+    return result;
 }
 
 static int open_and_report(struct cli *cli, const struct lapse_cluster_status *status)
@@ -75,6 +86,9 @@ static int open_and_report(struct cli *cli, const struct lapse_cluster_status *s
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON)
         output_json_response(cli->out, &schema_roles_change, &change, cli_request_id());
+    else if (status->epoch_start.opened_ms != 0 && cli_given(cli, "export"))
+        fputs("The cluster was already open. Any locks, revocations and removals listed above are committed.\n",
+              cli->out);
     else
         fprintf(cli->out, "The cluster is open. Revocations can be confirmed after about 90 seconds, when the old "
                           "leases have expired.\nLocks and offboardings exit with code 7 until the restore's exposures "
@@ -98,7 +112,7 @@ static int cmd_open(struct cli *cli)
     }
     bool opens = lapse_is_ok(check_preconditions(cli, &status, &error));
     int code = CLI_OK;
-    if (status.epoch_start.epoch != 0 && cli_given(cli, "export"))
+    if (status.epoch_start.epoch != 0 && (status.epoch_start.opened_ms == 0 || cli_given(cli, "export")))
         code = restore_replay(cli, &status, opens);
     if (code == CLI_OK && !opens)
         code = cli_fail(&error);
@@ -124,10 +138,11 @@ static const struct cli_flag open_flags[] = {
     },
     {
         .name = "export",
-        .value = "FILE,...",
+        .value = "PATH,...",
         .kind = CLI_LIST,
-        .help = "audit exports that are newer than the backup; the revocations, removals and locks in them are "
-                "reapplied",
+        .help =
+            "the directory of `lapse audit backup`, or audit exports; their revocations, removals and locks since the "
+            "backup are reapplied, even if the cluster is already open",
     },
     {
         .name = "accept-missing-changes",
@@ -155,7 +170,7 @@ EXAMPLES(open_examples) = {
     },
     {
         .what = "open the cluster to all users",
-        .text = "lapse cluster open --recovery-key recovery/recovery.key --old-nodes-stopped",
+        .text = "lapse cluster open --export audit --recovery-key recovery/recovery.key --old-nodes-stopped",
         .as = OPERATOR,
         .exit = -1,
     },

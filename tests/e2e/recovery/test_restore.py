@@ -148,3 +148,77 @@ class Restore(unittest.TestCase):
             # The evidence is not confirmed yet, because leases that the lost nodes issued may still be valid.
             evidence = cluster.lapse("auditor", "evidence", grant.id, code=None)
             self.assertIn("the cluster was recovered from one node", evidence.stdout + evidence.stderr)
+
+
+class AuditBackup(unittest.TestCase):
+    """The user dev2 is locked after the backup of the state, so only the audit backup contains the lock."""
+
+    WARNING = "can obtain access again"
+
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(nodes=1, recovery_key=True))
+        self.backup, self.audit = self.cluster.dir / "lapse.backup", self.cluster.dir / "audit-backup"
+        self.signed = "--recovery-key", self.cluster.pki.dir / "recovery.key"
+        self.lapse("cluster", "backup", self.backup)
+        self.lapse("lock", "subject", principal("dev2"), "--reason", "laptop stolen")
+        self.back_up_audit_log()
+
+    def lapse(self, *arguments, code=0):
+        result = self.cluster.lapse("operator", *arguments, code=code)
+        return result.stdout + result.stderr
+
+    def back_up_audit_log(self):
+        self.lapse("audit", "backup", self.audit)
+
+    def restore(self):
+        (node,) = self.cluster.nodes
+        node.kill()
+        shutil.rmtree(node.dir)
+        flags = "--node-id", 1, "--address", f"127.0.0.1:{node.peer_port}", "--data-dir", node.dir
+        steps = run(LAPSED, "restore", "--from", self.backup, *flags).stdout
+        node.start()
+        self.cluster.wait_ready()
+        return steps
+
+    def open(self, *flags, code=0):
+        return self.lapse("cluster", "open", "--old-nodes-stopped", *flags, code=code)
+
+    def assert_locked_users(self, *locked):
+        request = "request", "--resource", "db/x", "--action", "read", "--duration", "1m", "--reason", "test"
+        for user in "dev1", "dev2":
+            result = self.cluster.lapse(user, *request, code=None)
+            self.assertEqual((result.returncode != 0, "locked" in result.stderr), (user in locked,) * 2, result.stderr)
+
+    def test_printed_step_reapplies_the_lock_despite_an_abandoned_restore(self):
+        for _ in range(2):
+            steps = self.restore()
+            self.back_up_audit_log()  # The timer adds an epoch that lacks the lock.
+        command = re.search(r"lapse (cluster open .*)", steps)[1].split()
+        output = self.lapse(*({"DIR": self.audit, "FILE": self.signed[1]}.get(word, word) for word in command))
+        self.assert_locked_users("dev2")
+        self.assertNotIn(self.WARNING, output)
+
+    def test_forgotten_export_is_reported_and_can_be_applied_later(self):
+        self.restore()
+        self.assertIn(self.WARNING, self.open(*self.signed))
+        self.assertIn("nothing was changed", self.lapse("cluster", "open", "--export", self.audit, code=5))
+        for flags in self.signed, ():
+            self.assert_locked_users()
+            self.open("--export", self.audit, *flags)
+            self.assert_locked_users("dev2")
+            self.lapse("unlock", f"subject:{principal('dev2')}")
+        self.assertIn("already open", self.open(code=5))
+
+    def test_outdated_backup_is_reported_and_a_damaged_one_is_rejected(self):
+        self.cluster.request_active()
+        self.backup.unlink()
+        self.lapse("cluster", "backup", self.backup)
+        self.restore()
+        file = self.audit / "epoch-1/latest.jsonl.gz"
+        content = file.read_bytes()
+        file.write_bytes(content[: len(content) // 2])
+        self.assertIn(file.name, self.open("--export", self.audit, *self.signed, code=2))
+        self.assertIn("lapse cluster open", self.cluster.output("dev1", "list", code=5))
+        file.write_bytes(content)
+        self.assertIn(self.WARNING, self.open("--export", self.audit, *self.signed))
+        self.assert_locked_users("dev2")
