@@ -53,6 +53,7 @@ suite archive    --all   'root build'  'The relocatable archive on Debian 13 and
 suite restarts   --all   'root build'  'Which failed starts systemd retries, and a plan under systemd' tests/machines/test_restarts.sh
 suite packages   --all   'root debs'   'Packages, apt repository and tutorial on a fresh machine' tests/machines/test_packages.sh
 suite shells     --all   'root debs'   'ssh and sudo with pam_lapse under systemd' tests/machines/test_shells.sh
-suite runbooks   --all   'root debs'   'The runbooks of docs/operations/ on several machines' tests/machines/test_runbooks.sh
+suite manual     --all   'root debs'   'The runbooks without a plan, from installation to restore' tests/machines/test_manual.sh
+suite runbooks   --all   'root debs'   'The runbooks with a plan, on several machines under load' tests/machines/test_runbooks.sh
 suite incidents  --all   'root debs'   'The incident and restore procedures on several machines' tests/machines/test_incidents.sh
 suite first-day  --all   'root debs'   'Installation, from fresh machines to the first query' tests/machines/test_first_day.sh

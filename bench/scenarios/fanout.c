@@ -62,7 +62,7 @@ static void cpu_used(const struct bench *bench, uint64_t us[2])
     bench_loop_call(bench->watchers, note_thread_cpu, &us[1]);
 }
 
-/* Reports the CPU time per delivery, for capacity planning (docs/operations/scale.md). */
+/* Reports the CPU time per delivery, for capacity planning (docs/operations/topology.md). */
 static void note_cpu(struct bench *bench, const uint64_t before[2])
 {
     uint64_t after[2];

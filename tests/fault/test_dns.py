@@ -1,5 +1,5 @@
 """Nodes, enforcement points and commands while DNS is slow or silent, with the C library's own resolver
-(docs/operations/dns.md)."""
+(docs/concepts/node-discovery.md)."""
 
 import math
 import signal

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: tests/machines/test_first_day.sh [DIR [ROUND...]]
 #
-# Runs the commands of docs/operations/install.md unchanged, from fresh Debian machines (tests/machines/machines.sh) to the first user's SELECT. DIR
+# Runs the commands of docs/operations/plan.md unchanged, from fresh Debian machines (tests/machines/machines.sh) to the first user's SELECT. DIR
 # has the packages (default: build-packages). The script requires root and takes several minutes. The rounds are:
 #
 #    straight     Installs on a terminal, and counts commands and minutes. Then replaces lost disks and changes settings.
@@ -17,7 +17,7 @@ set -euo pipefail
 case ${1:-} in
 --help | -h) usage; exit 0 ;;
 esac
-page=docs/operations/install.md
+page=docs/operations/plan.md old_page=docs/operations/install.md
 nodes=(lapse1 lapse2 lapse3)
 before_plans=47df7c6c # The last commit whose documents did not use a plan.
 
@@ -32,7 +32,7 @@ count_commands() {
 # Includes only the printed commands. The old documents described copying signers and editing lapsed.conf in prose.
 commands_before() {
   sed -i 's/```sh$/```bash/' "$old/docs/login.md"
-  root=$old runbook $page "Do it"
+  root=$old runbook $old_page "Do it"
   root=$old runbook docs/operations/backup.md "Do it"
   root=$old runbook docs/login.md "Set it up"
   root=$old runbook docs/databases.md "With a cluster of three nodes"
@@ -84,7 +84,7 @@ as_person() {
 
 first_select() {
   local asking grant=
-  say "install.md: Give users access"
+  say "plan.md: Give users access"
   runbook $page "Give users access" 1 | sed 's/login.corp.example/admin.example.net/' | on_machine admin
   runbook $page "Give users access" 2 | on_machine laptop >"$work/log" 2>&1 || die "$(tail -n 5 "$work/log")"
   : >"$work/dev1"
@@ -126,7 +126,7 @@ node_pids() {
 round_straight() {
   local began n name pids typed="a passphrase for tests"
   company_before_lapse
-  say "install.md: Install the nodes"
+  say "plan.md: Install the nodes"
   began=$SECONDS
   runbook $page "Install the nodes" >"$work/admin/disk/root/commands"
   # The passphrase is typed only at its prompt, because apt would consume earlier input.
@@ -204,7 +204,7 @@ END
   # Also kills apt between unpacking and configuring.
   echo 'post-invoke=if [ $DPKG_HOOK_ACTION = unpack ] && mkdir /root/apt-killed; then echo dpkg --configure >/root/interrupted; pkill -KILL apt-get; fi' \
     >"$work/lapse1/disk/etc/dpkg/dpkg.cfg.d/interrupt"
-  say "install.md: Install the nodes, with interruptions"
+  say "plan.md: Install the nodes, with interruptions"
   runbook $page "Install the nodes" 1 2 | on_machine admin >"$work/log" 2>&1 || die "$(tail -n 5 "$work/log")"
   : >"$work/kills"
   until { echo 'cd; . ./.bashrc'; echo "$(runbook $page "Install the nodes" 3) $steps"; } | in_plan >"$work/printed" 2>&1; do
@@ -252,8 +252,8 @@ round_adopted() {
   local began pids
   fresh admin "${nodes[@]}"
   began=$SECONDS
-  root=$old runbook $page "Do it" | on_machine admin >"$work/log" 2>&1 || die "$(tail -n 5 "$work/log")"
-  say "manual installation of only the three nodes: $(root=$old runbook $page "Do it" | count_commands) commands, $((SECONDS - began)) s"
+  root=$old runbook $old_page "Do it" | on_machine admin >"$work/log" 2>&1 || die "$(tail -n 5 "$work/log")"
+  say "manual installation of only the three nodes: $(root=$old runbook $old_page "Do it" | count_commands) commands, $((SECONDS - began)) s"
   pids=$(node_pids)
   on_machine admin <<<'apt-get install --yes openssl' >"$work/log" 2>&1
   runbook $page "Adopt a manually installed cluster" | in_plan
@@ -266,7 +266,7 @@ trap '[ -z "${provider:-}" ] || kill "$provider"; machines_end' EXIT
 old=$work/before
 mkdir "$old"
 git -C "$root" archive $before_plans docs | tar -x -C "$old"
-sed -i 's/lapse_[*]/lapse-client_*/' "$old/$page" # The command's package has been renamed.
+sed -i 's/lapse_[*]/lapse-client_*/' "$old/$old_page" # The command's package has been renamed.
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=provider -addext subjectAltName=DNS:admin.example.net \
   -keyout "$work/provider.key" -out "$work/provider.pem" 2>/dev/null
 [ $# -gt 1 ] || set -- "" straight interrupted company adopted

@@ -13,7 +13,7 @@ case ${1:-} in
 --help | -h) usage; exit 0 ;;
 esac
 
-incidents=docs/operations/incidents.md restore=docs/operations/restore.md
+incidents=docs/operations/incidents.md restore=docs/operations/restore.md plan=docs/operations/plan.md
 
 admin() { in_plan; }
 
@@ -47,7 +47,7 @@ say "installing a cluster of three nodes"
 machines_start admin backup lapse1 lapse2 lapse3
 # The file system is small, so that the test can fill it.
 on_machine lapse1 <<<'install -d /var/lib/lapse; mount -t tmpfs -o size=400m tmpfs /var/lib/lapse'
-runbook docs/operations/install.md "Install the nodes" | sed 's/--backup .* --packages/--packages/' | admin >"$work/log"
+runbook $plan "Install the nodes" | sed 's/--backup .* --packages/--packages/' | admin >"$work/log"
 admin <<'END'
 for user in dev1 oncall; do
   lapse pki issue user/$user
@@ -121,9 +121,9 @@ machine_kill lapse2
 machine_kill lapse3
 runbook $incidents "A majority is gone" | admin | tee "$work/printed"
 [ "$(grep -cE 'voter +unreachable' "$work/printed")" = 2 ] || die "the status does not show the lost nodes"
-runbook $restore "Restore from a surviving node" | admin
+runbook $plan "Restore the cluster" 1 | admin
 ! admin <<<./run.sh || die "run.sh has continued although the restore awaits its review"
-! runbook $restore "Review and open the cluster" | admin || die "it opened although old nodes may be running"
+! runbook $plan "Restore the cluster" 3 | admin || die "it opened although old nodes may be running"
 refused_with "lapse cluster open" || die "the cluster is open before the review"
 ! admin <<<'./run.sh open --old-nodes-stopped' || die "run.sh has succeeded although two nodes are missing"
 resolve_exposures
@@ -143,19 +143,19 @@ lapse cluster roles set user:operator --remove --cert pki/oncall-new.pem --key p
 END
 ! admin <<<'./run.sh restore survivor' || die "a running cluster was restored because its status was denied"
 runbook $incidents "All operators are locked out" | admin
-runbook $restore "Review and open the cluster" | admin
+runbook $plan "Restore the cluster" 3 | admin
 resolve_exposures
 admin <<<'lapse cluster roles set user:operator operator approver'
 ask
 until_true may
 
 say "All nodes are lost: from a backup"
-runbook docs/operations/backup.md "Schedule nightly backups" | admin
-runbook docs/operations/backup.md "Verify the backups" | admin | tee "$work/printed"
+runbook $plan "Schedule nightly backups" | admin
+runbook docs/operations/backup.md "Verify the backups" | on_machine backup | tee "$work/printed"
 grep -q '^grants .* 1 in force' "$work/printed" || die "the backup lacks dev1's grant"
 for node in lapse1 lapse2 lapse3; do machine_wipe "$node"; done
-runbook $restore "Restore from a backup" | admin
-runbook $restore "Review and open the cluster" | admin
+runbook $plan "Restore the cluster" 2 | admin
+runbook $plan "Restore the cluster" 3 | admin
 resolve_exposures
 ask
 until_true may

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: tests/machines/test_runbooks.sh [DIR]
 #
-# Runs the commands of the runbooks in docs/operations/ unchanged on Debian machines (tests/machines/machines.sh).
+# Runs the commands of docs/operations/plan.md and its runbooks unchanged on Debian machines (machines.sh).
 # Meanwhile, one user works in a database, five agents check that user's access to a web service, and other grants are
 # issued and revoked. The cluster is installed from the packages of the previous release, which the script builds from
 # the Git history. It is then upgraded to the packages in DIR (default: build-packages, the output of scripts/package),
@@ -161,9 +161,11 @@ END
 copy_backups() {
   local confirmed='exec 3<>/dev/tcp/lapse3/7402; printf "GET /metrics HTTP/1.0\r\n\r\n" >&3
     grep "^lapse_last_audit_backup.* [1-9]" <&3'
-  say "backup.md: Copy the backups to another site"
-  runbook docs/operations/backup.md "Copy the backups to another site" |
-    sed 's,^exec rsync .*,exec cp -a "$1/." /srv/offsite/prod,' | leaves backup
+  say "the plan installs a program that copies the backups"
+  leaves backup <<'END'
+printf '#!/bin/sh\nexec cp -a "$1/." /srv/offsite/prod\n' >backup/copy-backups
+./run.sh
+END
   ! on_machine admin <<<"$confirmed" || die "a failed copy was confirmed"
   on_machine backup <<'END'
 install -d -o lapse-backup /srv/offsite /etc/systemd/system/lapse-audit-backup.service.d
@@ -195,10 +197,10 @@ restore_cluster() {
   ! in_plan <<<'./run.sh restore backup' || die "a working cluster was restored"
   on_machine backup <<<'systemctl start lapse-audit-backup'
   for node in lapse1 lapse3 lapse5; do machine_wipe "$node"; done
-  follow restore.md "Restore from a backup"
+  follow plan.md "Restore the cluster" 2
   printed 'subject:user:dev1'
   in_plan <<<'lapse cluster status' | grep -q 'for operators only' || die "the cluster is open before the review"
-  follow restore.md "Review and open the cluster"
+  follow plan.md "Restore the cluster" 3
   id=$(in_plan <<<'lapse exposures' | awk '/ RESTORE / { print $1 }')
   runbook $page "Resolve the exposures" | sed "s/ 4711 / $id /" | in_plan
   in_plan <<<'lapse cluster status --voters 5; lapse locks | grep subject:user:dev1' || die "the offboarding was lost"
@@ -234,11 +236,11 @@ find_a_revocation() {
 
 move_to_other_addresses() {
   local node names="Change IP addresses"
-  say "move.md: $names"
+  say "replace-node.md: $names"
   for node in lapse1 lapse2 lapse3; do
-    runbook docs/operations/move.md "$names" 1 | sed "s/lapse1/$node/" | in_plan
+    runbook docs/operations/replace-node.md "$names" 1 | sed "s/lapse1/$node/" | in_plan
     machine_move "$node"
-    runbook docs/operations/move.md "$names" 3 | sed "s/lapse1/$node/" | in_plan
+    runbook docs/operations/replace-node.md "$names" 3 | sed "s/lapse1/$node/" | in_plan
   done
 }
 
@@ -265,7 +267,8 @@ upgrade_and_roll_back() {
   nodes_run "$old"
   while_revoking follow upgrade.md "Upgrade the packages" 1
   in_plan <<<'scp -r new backup:; ssh backup "apt-get install --yes --only-upgrade --no-remove ./new/*.deb"'
-  while_revoking follow upgrade.md "Upgrade the packages" 3
+  while_revoking follow plan.md "Update the plan after an upgrade"
+  follow upgrade.md "Upgrade the packages" 3
   printed '^3 .* voter +(self|connected)'
   nodes_run "$new"
   follow upgrade.md "Upgrade the packages" 2
@@ -282,12 +285,12 @@ machine_gets_database db1
 # The current `lapse` creates the plan, whichever release the machines install. The backup and database machines are added later.
 # Its package must not be below /root, where the plan searches for the packages of the machines.
 cp "$new"/lapse-client_*.deb "$work/admin/disk/opt"
-say "install.md: Install the nodes"
-runbook docs/operations/install.md "Install the nodes" | sed 's,\./lapse-client_,/opt/lapse-client_,; s/--backup .* --packages/--packages/' | in_plan
+say "plan.md: Install the nodes"
+runbook docs/operations/plan.md "Install the nodes" | sed 's,\./lapse-client_,/opt/lapse-client_,; s/--backup .* --packages/--packages/' | in_plan
 follow users.md "Add a user"
 printed '^user:oncall +approver,operator'
-follow backup.md "Schedule nightly backups"
-follow backup.md "Verify the backups"
+follow plan.md "Schedule nightly backups"
+runbook docs/operations/backup.md "Verify the backups" | on_machine backup
 
 say "starting a database with a proxy and a session of dev1"
 runbook docs/guides/databases.md "Deploy the proxy with a cluster plan" | in_plan
@@ -308,15 +311,17 @@ upgrade_and_roll_back
 while_revoking add_agents
 copy_backups
 while_revoking renew_without_lapse1
-follow certificates.md "Replace the CA" 1 2
-while_revoking follow certificates.md "Renew certificates"
+follow certificates.md "Replace the CA" 1
+follow plan.md "Distribute the CA file"
+while_revoking follow plan.md "Renew certificates"
 in_plan <<'END'
 for who in dev1 oncall; do
   mv pki/$who.* pki/before
   lapse pki issue user/$who
 done
 END
-while_revoking follow certificates.md "Replace the CA" 4
+follow certificates.md "Replace the CA" 4
+while_revoking follow plan.md "Distribute the CA file"
 on_machine backup <<<'systemctl start lapse-backup' || die "the backup no longer works"
 in_plan <<'END' || die "the old CA is still trusted"
 lapse whoami --profile oncall
@@ -329,13 +334,16 @@ exit 1
 END
 
 while_revoking move_to_other_addresses
-while_revoking follow move.md "Change host names"
+while_revoking follow plan.md "Change host names" 1
+while_revoking follow replace-node.md "Change host names" 2
+while_revoking follow plan.md "Change host names" 3
+follow replace-node.md "Verify the replacement"
 printed '^3 +lapse3.example.net.* voter +(self|connected)'
 
 say "lapse2 is lost"
 machine_kill lapse2
 machines_start lapse4 lapse5 lapse6
-runbook docs/operations/replace-node.md "Replace a node" | sed 's/lapse2.example.org/lapse2.example.net/' >"$work/replace" # The new machine has another host name.
+runbook docs/operations/plan.md "Replace a node" | sed 's/lapse2.example.org/lapse2.example.net/' >"$work/replace" # The new machine has another host name.
 while_revoking eval 'in_plan <"$work/replace"'
 follow replace-node.md "Verify the replacement"
 for file in lapse1:/etc/lapse/authorities.pem lapse4:/etc/lapse/authorities.pem db1:/etc/lapse/ca.pem backup:/etc/lapse/ca.pem; do
@@ -344,7 +352,7 @@ scp $file ../installed.pem
 [ "\$(openssl verify -crl_check -CAfile ../installed.pem pki/node2.pem pki/login-signer-2.pem 2>&1 | grep -c 'certificate revoked')" = 2 ]
 END
 done
-while_revoking follow replace-node.md "Add nodes"
+while_revoking follow plan.md "Add nodes"
 in_plan <<<'lapse cluster status --voters 5'
 while_revoking remove_agent
 

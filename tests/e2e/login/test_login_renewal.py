@@ -9,6 +9,7 @@ from tests.support.harness import DOMAIN, FAKETIME, LAPSE, eventually, run
 from tests.support.login_cluster import Issuer, LoginCluster, Person
 
 PAGE = "docs/operations/certificates.md"
+PLAN = "docs/operations/plan.md"
 # Substitutes for the commands that the page runs on other machines. Each machine is a directory in this test.
 REMOTE = {
     # Installs the files that a plan's run.sh puts on the machines, with new keys for `renew`.
@@ -130,21 +131,24 @@ class Renewal(unittest.TestCase):
             cluster.output("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/workload/backup", "operator")
             old, logins = cluster.certificates("ca.pem")
 
-            cluster.follow("## Replace the CA", 1, 2)
+            cluster.follow("## Replace the CA", 1)
+            cluster.follow("## Distribute the CA file", page=PLAN)
             new = cluster.certificates("ca.pem")[0]
             self.wait_given(cluster, new, old, logins)
-            cluster.follow("## Renew certificates")
+            cluster.follow("## Renew certificates", page=PLAN)
             self.wait_given(cluster, new, old, logins)
-            cluster.follow("## Replace the CA", 3)
+            cluster.follow("## Replace the CA", 2)
+            cluster.follow("## Distribute the CA file", page=PLAN)
             self.wait_given(cluster, new, logins)
 
             cluster.follow("## Replace the login CA")
             fresh = cluster.certificates("login-ca.pem")[0]
+            cluster.follow("## Distribute the CA file", page=PLAN)
+            self.wait_given(cluster, new, logins, fresh)
+            cluster.follow("## Renew certificates", page=PLAN)
+            self.wait_given(cluster, new, logins, fresh)
             cluster.follow("## Replace the CA", 2)
-            self.wait_given(cluster, new, logins, fresh)
-            cluster.follow("## Renew certificates", 1)
-            self.wait_given(cluster, new, logins, fresh)
-            cluster.follow("## Replace the CA", 3)
+            cluster.follow("## Distribute the CA file", page=PLAN)
             self.wait_given(cluster, new, fresh)
 
             for path in cluster.pki.files("oncall")[:2]:

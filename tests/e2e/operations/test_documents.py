@@ -242,6 +242,7 @@ class DocumentsTest(unittest.TestCase):
         reader.grant("dev1", "db/prod/orders")
         reader.shell("operator", f"lapse revoke {reader.grant('dev1', 'db/prod/stock')} --reason 'no longer needed'")
         reader.run_command("lapse cluster backup lapse.backup")
+        reader.run_command("lapse audit backup audit")
         self.assertIn(
             "1 in force",
             harness.run(harness.LAPSED, *reader.take("lapsed inspect").split()[1:], cwd=reader.work).stdout,

@@ -1,4 +1,4 @@
-"""Tests docs/operations/vault.md with a real Vault server, and a Vault Agent for each node and for Lapse's agent.
+"""Tests docs/operations/certificates.md with a real Vault, and a Vault Agent for each node and for Lapse's agent.
 Debian does not have Vault, so it is taken from PATH."""
 
 import concurrent.futures
@@ -21,7 +21,7 @@ from tests.support.proxies import Process
 
 pytestmark = [pytest.mark.external, pytest.mark.skipif(shutil.which("vault") is None, reason="vault is not in PATH")]
 
-PAGE = "docs/operations/vault.md"
+PAGE = "docs/operations/certificates.md"
 LIFETIME_S = 40
 POINT = "proxy1"
 
@@ -109,7 +109,7 @@ class VaultCluster(Cluster):
     def add_machine(self, name, principal):
         # By default, Vault backdates a certificate by 30 s, which Vault Agent counts as a part of the lifetime.
         short_lived = {"ttl=2160h max_ttl=2160h": f"ttl={LIFETIME_S}s not_before_duration=1s"}
-        function = replace_all(block(PAGE, "add_machine()", heading="## Set up a machine"), short_lived)
+        function = replace_all(block(PAGE, "add_machine()", heading="## Renew certificates with Vault"), short_lived)
         run("bash", "-c", f"{function}\nadd_machine {name} {principal} {name}.example.org", cwd=self.pki.dir)
         changes = {
             "https://vault.example.org:8200": os.environ["VAULT_ADDR"],
@@ -120,7 +120,7 @@ class VaultCluster(Cluster):
             '"1m"': '"2s"',
         }
         config = self.pki.dir / name / "agent.hcl"
-        config.write_text(replace_all(block(PAGE, "auto_auth", heading="## Set up a machine"), changes))
+        config.write_text(replace_all(block(PAGE, "auto_auth", heading="## Renew certificates with Vault"), changes))
         command = "env", "--unset=VAULT_TOKEN", "vault", "agent", "-config", config
         self.vault_agents[name] = Process(f"vault-{name}", self.dir, *command).start()
 

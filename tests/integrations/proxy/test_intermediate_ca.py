@@ -28,7 +28,7 @@ class IntermediateCa(unittest.TestCase):
         )
         proxy = Proxy(self).start()
         self.addCleanup(proxy.stop)
-        # Create libpq's CA file as docs/operations/intermediate-ca.md describes.
+        # Create libpq's CA file as docs/operations/certificates.md describes.
         trusted = self.cluster.dir / "libpq-ca.pem"
         run("openssl", "x509", "-in", self.cluster.pki.dir / "ca.pem", "-addtrust", "serverAuth", "-out", trusted)
 

@@ -22,8 +22,8 @@
     (FEATURE_BIT(WITH_NODE_KILL) | FEATURE_BIT(WITH_NODE_STOP) | FEATURE_BIT(WITH_NODE_POWER_LOSS) |                   \
      FEATURE_BIT(WITH_NODE_PAUSE) | FEATURE_BIT(WITH_NODE_PARTITION) | FEATURE_BIT(WITH_QUORUM_LOSS))
 
-/* The table in docs/operations/topology.md#choose-a-lease. Each row also covers the subsets of its conditions, and has
- * tests in meson.build. */
+/* docs/operations/topology.md#choose-a-lease summarizes this table. Each row also covers the subsets of its conditions,
+ * and has tests in meson.build. */
 static const struct {
     uint32_t lease_ms;
     feature_set conditions;
