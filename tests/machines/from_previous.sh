@@ -1,5 +1,4 @@
-# The part of test_packages.sh that upgrades from the packages of 0.6.0, whose programs have moved to new packages. Source this file after
-# machines.sh.
+# The part of test_packages.sh that upgrades from the packages of the previous release. Source this file after machines.sh.
 # shellcheck shell=bash disable=SC2016,SC2154
 . "$root/tests/releases/previous.sh"
 
@@ -8,14 +7,15 @@ on_old() {
   { echo '. ./functions; set -x'; cat; } | on_machine old1 >"$work/log" 2>&1 || die "$(tail -n 40 "$work/log")"
 }
 
-# Starts a node from the old packages. /root has the old package files, /root/new has the new ones, and apt has the new repository.
+# Starts a node from the old packages. /root and /root/old have the old package files, /root/new has the new ones, and apt has the new repository.
 # from_previous_install DIR
 from_previous_install() {
   local home=$work/old1/disk/root
   machines_start old1
-  mkdir "$home/new"
+  mkdir "$home"/{new,old}
   mv "$home"/*.deb "$home/new"
   cp "$previous-packages"/*.deb "$home"
+  cp "$previous-packages"/*.deb "$home/old"
   cp -r "$1/apt" "$home"
   cat >"$home/functions" <<'END'
 export LAPSE_PROFILE=operator
@@ -28,9 +28,8 @@ main_pid() { systemctl show --value -p MainPID "$@"; }
 # Prints the packages and the processes of Lapse.
 describe() { dpkg-query -W -f '${db:Status-Abbrev}${Package} ${Version}\n' '*lapse*' | grep -v '^.n'; pgrep -a ^lapse; }
 autoremove() { apt-get autoremove --yes --purge -o APT::AutoRemove::SuggestsImportant=false; }
-install_old() { apt-get install --yes --allow-downgrades -o Dpkg::Options::=--force-confold ./lapse_*.deb "$@"; }
-# Restores the state after an installation from the old repository: apt has its default settings, and lapse is only a dependency.
-reset_apt() { rm -f /etc/apt/apt.conf.d/*lapse; dpkg --install ./lapse_*.deb; apt-mark auto lapse; }
+# Installs these packages of the old release. Without their files, apt would select the new release.
+install_old() { apt-get install --yes $(printf './%s_*.deb ' "$@"); }
 responds() { [ "$(curl --silent --output /dev/null --write-out '%{http_code}' "${@:2}")" = "$1" ]; }
 sql() { (cd / && runuser -u postgres -- psql -Atc "$1"); }
 has_sessions() { [ "$(sql "SELECT count(*) FROM pg_stat_activity WHERE usename = '$1' AND wait_event = 'PgSleep'")" = "$2" ]; }
@@ -77,14 +76,17 @@ cp apt/lapse.sources /etc/apt/sources.list.d
 apt-get update
 # The upgrades below concern only Lapse, because Debian's mirror is unreachable.
 apt list --upgradable 2>/dev/null | sed -n 's,/.*,,p' | xargs --no-run-if-empty apt-mark hold
-install_old ./lapse-server_*.deb curl
+apt-get install --yes curl
+# A machine that was installed before 0.7.0 has the transitional package, and the others as its dependencies.
+install_old lapse lapse-{agent,client,console,mcp,probe,provisioner,proxy,server}
+apt-mark auto lapse lapse-{agent,client,console,mcp,probe,provisioner,proxy}
 END
   printed_commands "$previous/docs/guides/tutorial-node.md" | on_old
 }
 
 # Starts every service of the old release, and a database session that does not use Lapse.
 from_previous_start_services() {
-  on_old <<<'useradd --create-home dev1'
+  on_old <<<'useradd --create-home dev1; install_old lapse-{agent,console,mcp,probe,provisioner,proxy}'
   { echo 'unset LAPSE_PROFILE'; printed_commands <(cat "$previous"/docs/guides/tutorial-{postgresql,nginx,ssh}.md); } | on_old
   sed -n '/^\[cluster\]/,/^\.Ed/{/^\.Ed/q;p}' "$previous/docs/man/lapse-mcp.5" >"$work/old1/disk/etc/lapse/mcp-tickets.conf"
   sed -n '/^cat >probe.conf/,/^END/p' "$previous/docs/guides/probe.md" | on_old
@@ -121,63 +123,59 @@ touch /var/lib/lapse-{agent,mcp-stdio,probe,provisioner,proxy}/mine
 systemd-run --uid postgres psql -c 'SELECT pg_sleep(3600)'
 eventually has_sessions postgres 1
 main_pid lapse-mcp-stdio@tickets nginx own-console >bystanders
-has_release 0.6.0
-enforces
 END
+  on_old <<<"has_release $previous_version; enforces"
 }
 
-# Prints the command with which the runbook upgrades a machine.
-documented_upgrade() {
-  runbook docs/operations/upgrade.md "Upgrade the packages" 2 | sed -n "s/^ssh db1 '\(.*\)'$/\1/p" | grep .
+# documented_command HEADING [STEP]: prints the command that this section of the upgrade runbook runs on a machine.
+documented_command() {
+  runbook docs/operations/upgrade.md "$@" | sed -n "s/^ *ssh [^ ]* '\(.*\)'$/\1/p" | grep .
 }
 
 # test_upgrade_from_previous DIR
 test_upgrade_from_previous() {
-  local command documented version roll_back='install_old ./lapse-{agent,server}_*.deb ./libpam-lapse_*.deb'
-  local answers='--yes -o Dpkg::Options::=--force-confold' # dpkg prompts for a modified lapsed.conf, because the example has changed.
+  local command documented version roll_back
+  local answers='--yes -o Dpkg::Options::=--force-confold' # dpkg prompts for a modified lapsed.conf if the example has changed.
   version=$(dpkg-deb -f "$1"/lapse-client_*.deb Version)
-  documented=$(documented_upgrade)
-  say "an upgrade from 0.6.0 keeps the console on a machine that has only a node"
+  documented=$(documented_command "Upgrade the packages" 2)
+  roll_back=$(documented_command "Roll back")
+  say "an upgrade from $previous_version keeps the console on a machine with the transitional package"
   from_previous_install "$1"
   on_old <<END
 systemd-run --unit own-console --setenv HOME=/root lapse console --profile operator --no-browser --listen 127.0.0.1:7415
 eventually responds 200 http://127.0.0.1:7415/
 pid=\$(main_pid own-console)
-reset_apt
 $documented
 autoremove
 [ "\$(main_pid own-console)" = "\$pid" ]
 systemctl restart own-console
 eventually responds 200 http://127.0.0.1:7415/
 lapse-console --version | grep -F '$version'
-$(runbook docs/operations/upgrade.md "Packages of 0.6.0")
+$(runbook docs/operations/upgrade.md "Remove unused packages")
 autoremove
 [ "\$(ls -d /usr/*bin/lapse* | xargs)" = '/usr/bin/lapse /usr/bin/lapse-login /usr/sbin/lapsed' ]
 lapse cluster status
-install_old ./lapse-server_*.deb
+$roll_back
 END
 
   say "commands that cannot upgrade every program change nothing"
   from_previous_start_services
   on_old <<END
 describe >before
-apt-get upgrade --yes
-! apt-get install --yes ./new/lapse_*.deb ./new/lapse-agent_*.deb -o Dir::Etc::SourceParts=/nonexistent || exit 1
+! apt-get install --yes ./new/lapse-agent_*.deb -o Dir::Etc::SourceParts=/nonexistent || exit 1
 ! $(runbook docs/getting-started/install.md "Install without the repository" | sed -n '/install/s,\./,./new/,gp') -o Dir::Etc::SourceParts=/nonexistent || exit 1
 describe | diff before -
 END
 
-  for command in "$documented -o Dir::Etc::SourceParts=/nonexistent" "apt upgrade $answers" \
+  for command in "$documented -o Dir::Etc::SourceParts=/nonexistent" "apt-get upgrade $answers" \
     "apt full-upgrade $answers --autoremove --no-install-recommends" "apt-get install $answers lapse-server"; do
     say "all services run after \"$command\", and after a rollback"
-    on_old <<<"reset_apt; : >/var/log/dpkg.log; $command; autoremove; ! grep ' remove .*lapse' /var/log/dpkg.log || exit 1; has_release $version; enforces"
-    # The removed packages are purged, which must not affect the services of the old ones.
-    on_old <<<"$roll_back; apt-get purge --yes '?config-files?name(^lapse)'; has_release 0.6.0; enforces"
+    on_old <<<": >/var/log/dpkg.log; $command; autoremove; ! grep ' remove .*lapse' /var/log/dpkg.log || exit 1; has_release $version; enforces"
+    on_old <<<"$roll_back; has_release $previous_version; enforces"
   done
 
   say "all services run after another upgrade, and at the new feature level"
   on_old <<END
-reset_apt
 $documented -o Dir::Etc::SourceParts=/nonexistent
 has_release $version
 ! lapse cluster upgrade >refused 2>&1 || exit 1

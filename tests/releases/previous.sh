@@ -1,7 +1,9 @@
 # Provides the sources of the previous release for upgrade tests. Source this file after scripts/lib.sh.
 # shellcheck shell=bash disable=SC2154
 
-previous_commit=7d5f142f45592cb1464834ab033cd4278baa280a # Release 0.7.0.
+previous_commit=7d5f142f45592cb1464834ab033cd4278baa280a
+# shellcheck disable=SC2034 # The tests read it.
+previous_version=0.7.0
 previous=$root/build-previous/$previous_commit
 
 # Copies the sources from the Git history to $previous, unless they are there. Exits with 77 (skipped) if the history lacks them.
