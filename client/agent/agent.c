@@ -19,6 +19,7 @@
 #include "client/agent/limits.h"
 #include "client/agent/sessions/local.h"
 #include "client/agent/sessions/pam_services.h"
+#include "client/point/file_owner.h"
 #include "client/point/location.h"
 #include "client/point/private_directory.h"
 #include "client/point/point.h"
@@ -41,8 +42,9 @@ struct agent {
     _Atomic(bool) is_scan_requested;
     /* The directory for programs or connections, below point.state-directory; "" if there is none. */
     char directory[AGENT_PATH_SIZE + sizeof "/connections"];
-    /* The lock on `directory`, or -1. An agent that closes connections holds the lock until its process exits. */
-    int directory_lock;
+    /* The locks on point.state-directory and on the directory for connections, or -1. The agent holds them until its
+     * process exits. An agent of release 0.7.0 takes only the second lock. */
+    int state_lock, directory_lock;
     /* The network namespace and the ports, which are a part of the location of connections. */
     char ports_detail[sizeof "net:18446744073709551615" + LIMIT_AGENT_PORTS * sizeof ",65535"];
     /* No connection that this agent or a predecessor has admitted is open. It is valid at the start and at the exit. */
@@ -162,10 +164,40 @@ static void write_metrics(void *point, struct exposition *page)
 
 /* --- Startup ------------------------------------------------------------------------------------------------------ */
 
+/* Creates and locks a directory, and stores the descriptor that holds the lock. */
+static lapse_result lock_directory(const char *path, int *lock, struct lapse_error *error)
+{
+    if (!private_directory_create(path))
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot create %s: %s", path,
+                          strerror(errno));
+    *lock = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (*lock >= 0 && flock(*lock, LOCK_EX | LOCK_NB) == 0)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot lock %s: %s", path,
+                      errno == EWOULDBLOCK
+                          ? "another agent is using it. Stop that agent, or use another directory and another point.id"
+                          : strerror(errno));
+}
+
+/* Excludes other agents from the state directory, and keeps it usable for its owner. No thread may have started. */
+static lapse_result claim_state_directory(struct agent *agent, struct lapse_error *error)
+{
+    const char *path = agent->config->point.state_directory;
+    if (path[0] == '\0')
+        return lapse_ok();
+    /* The owner of the sessions' records and cgroups could exempt a session from its termination. */
+    if (agent->config->local[0] != '\0' && file_owner_differs(path))
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "point.state-directory: root cannot use %s with local.listen, because it belongs to another "
+                          "user; run the agent as that user, or use another directory",
+                          path);
+    lapse_result result = lock_directory(path, &agent->state_lock, error);
+    return lapse_is_ok(result) ? file_owner_adopt(path, error) : result;
+}
+
 static void name_directory(struct agent *agent, const char *kind)
 {
     const char *parent = agent->config->point.state_directory;
-    (void)private_directory_create(parent); /* a failure is reported when the directory is used */
     (void)snprintf(agent->directory, sizeof agent->directory, "%s/%s", parent, kind);
 }
 
@@ -179,12 +211,9 @@ static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCA
         return lapse_ok();
     }
     name_directory(agent, "connections");
-    if (private_directory_create(agent->directory))
-        agent->directory_lock = open(agent->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (agent->directory_lock < 0 || flock(agent->directory_lock, LOCK_EX | LOCK_NB) != 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot lock %s: %s", agent->directory,
-                          errno == EWOULDBLOCK ? "another agent is using it. Stop that agent, or use another directory"
-                                               : strerror(errno));
+    lapse_result result = lock_directory(agent->directory, &agent->directory_lock, error);
+    if (!lapse_is_ok(result))
+        return result;
     (void)snprintf(detail, sizeof agent->ports_detail, "net:%" PRIu64, point_namespace("net"));
     for (uint32_t i = 0; i < ports->n; i++)
         cstr_append(detail, sizeof agent->ports_detail, ",%u", ports->ports[i]);
@@ -391,7 +420,7 @@ static void log_fault(void *arg, const char *where, const char *fault)
 lapse_result agent_run(const char *file, struct agent_config *config, bool accept_new_history,
                        struct lapse_error *error)
 {
-    struct agent agent = {.file = file, .config = config, .directory_lock = -1};
+    struct agent agent = {.file = file, .config = config, .state_lock = -1, .directory_lock = -1};
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     (void)umask(0117); /* Sockets are accessible to their owner and group only. */
@@ -404,6 +433,8 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
     const bool has_helper_failed = ports->n > 0 && !lapse_is_ok(helper_start(ports, &agent.helper, &helper_error));
     /* Capabilities belong to a thread, so drop this one before the log's thread can inherit it. */
     lapse_result result = helper_drop_capability(error);
+    if (lapse_is_ok(result))
+        result = claim_state_directory(&agent, error);
     log_queue_start();
     if (has_helper_failed)
         log_warn("the agent cannot close client connections when a grant is revoked or expires",

@@ -245,8 +245,11 @@ lapse_result point_begin(struct enforcement_point *point, const struct point_opt
     static const int signals[] = {SIGTERM, SIGINT, SIGHUP};
     const struct point_config *config = options->config;
     const struct tls_files files = get_certificate_files(config);
-    const struct guard_traits traits = {options->is_confined, options->supervised_unit, options->lists_each_session,
-                                        options->starts_sessions};
+    const struct guard_traits traits = {.is_confined = options->is_confined,
+                                        .supervised_units = options->supervised_unit,
+                                        .lists_each_session = options->lists_each_session,
+                                        .starts_sessions = options->starts_sessions,
+                                        .defers_registration = true};
     *point = (struct enforcement_point){.config = config,
                                         .callbacks = options->callbacks,
                                         .certificate_use = options->serves_tls ? TLS_USE_SERVER : TLS_USE_FIXED_CLIENT,
@@ -290,6 +293,7 @@ lapse_result point_serve(struct enforcement_point *point, struct lapse_error *er
 {
     const char *id = point->config->id;
     struct lapse_guard_status status;
+    guard_register(point->guard);
     update_problems(point);
     notify_ready();
     (void)uv_run(&point->loop, UV_RUN_DEFAULT);

@@ -92,7 +92,8 @@ struct enforcement_point {
  * point_end after a failure. */
 lapse_result point_begin(struct enforcement_point *point, const struct point_options *options,
                          struct lapse_error *error) LAPSE_MUST_USE;
-/* Runs the loop until a callback calls uv_stop. Returns FAILED_PRECONDITION if `is_fenced` is set. */
+/* Registers the point, which fences any other process with its ID, so open all listeners first. Then runs the loop
+ * until a callback calls uv_stop. Returns FAILED_PRECONDITION if `is_fenced` is set. */
 lapse_result point_serve(struct enforcement_point *point, struct lapse_error *error) LAPSE_MUST_USE;
 /* Shuts the point down. Call uv_close on the program's own handles first. Free the data that the guard's callbacks use
  * only afterwards. */

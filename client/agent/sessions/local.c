@@ -385,13 +385,16 @@ lapse_result agent_local_start(const struct agent_local_options *options, struct
     CHECK(pthread_mutex_init(&local->lock, NULL) == 0);
     CHECK((local->epoll = epoll_create1(EPOLL_CLOEXEC)) >= 0);
     CHECK((local->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) >= 0);
-    lapse_result result =
-        local_sessions_init(&local->sessions, agent_decider_guard(options->decider), options->config->local_state,
-                            options->config->point.lease_ms * 1000LL, local->epoll, local->wake, error);
-    local->sessions.is_check_only = options->config->ends == LAPSE_TERMINATION_NONE;
+    /* Listen first, because the sessions' records belong to the running agent if the socket is in use. */
+    lapse_result result = open_listener(options->config, &local->listener, error);
     if (lapse_is_ok(result))
-        result = open_listener(options->config, &local->listener, error);
+        result =
+            local_sessions_init(&local->sessions, agent_decider_guard(options->decider), options->config->local_state,
+                                options->config->point.lease_ms * 1000LL, local->epoll, local->wake, error);
+    local->sessions.is_check_only = options->config->ends == LAPSE_TERMINATION_NONE;
     if (!lapse_is_ok(result)) {
+        if (local->listener >= 0)
+            listen_remove(options->config->local);
         agent_local_free(local);
         return result;
     }

@@ -24,6 +24,7 @@
 #include "client/integrations/mcp/relay.h"
 #include "client/integrations/mcp/stdio_front.h"
 #include "client/integrations/mcp/stdio_server.h"
+#include "client/lib/guard/guard_thread.h"
 #include "client/point/location.h"
 #include "client/point/private_directory.h"
 
@@ -328,8 +329,10 @@ static lapse_result serve_agents(struct gateway *gateway, struct lapse_error *er
     } else {
         result = stdio_front_open(&gateway->point.loop, gateway->core, &gateway->agent, stop_gateway, gateway,
                                   &gateway->stdio_front, error);
-        if (lapse_is_ok(result))
+        if (lapse_is_ok(result)) {
+            guard_register(gateway->point.guard);
             result = lapse_guard_wait_ready(gateway->point.guard, READY_MS, error);
+        }
     }
     if (lapse_is_ok(result))
         return point_serve(&gateway->point, error);

@@ -13,6 +13,7 @@
 #include "base/thread.h"
 #include "client/integrations/common/catalog.h"
 #include "client/limits.h"
+#include "client/point/file_owner.h"
 #include "client/point/point.h"
 #include "client/integrations/provisioner/database.h"
 #include "client/integrations/provisioner/followers.h"
@@ -234,6 +235,9 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
                              struct lapse_error *error)
 {
     struct provisioner provisioner = {.file = file, .config = config};
+    lapse_result result = file_owner_adopt(config->point.state_directory, error);
+    if (!lapse_is_ok(result))
+        return result;
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
     log_queue_start();
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
@@ -242,7 +246,7 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
     for (uint32_t i = 0; i < config->n_databases; i++)
         if (config->databases[i].kind != PROVISIONER_EXEC)
             provisioner.scanners[i] = scanner_start(provisioner_standing_target(config, i));
-    lapse_result result = start_point(&provisioner, accept_new_history, error);
+    result = start_point(&provisioner, accept_new_history, error);
     if (lapse_is_ok(result)) {
         for (uint32_t i = 0; i < config->n_databases; i++) {
             const struct database_options options = {.config = &config->databases[i],

@@ -16,6 +16,7 @@
 #include "client/integrations/proxy/limits.h"
 #include "client/integrations/proxy/scan.h"
 #include "client/integrations/proxy/session.h"
+#include "client/point/file_owner.h"
 #include "client/point/limits.h"
 #include "client/point/private_directory.h"
 #include "net/host_port.h"
@@ -429,7 +430,7 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
     char application[sizeof WATCHDOG_APPLICATION + 2 * sizeof id] = WATCHDOG_APPLICATION;
     random_bytes(id, sizeof id);
     slice_to_hex(slice_of(id, sizeof id), application + strlen(WATCHDOG_APPLICATION));
-    lapse_result result = lapse_ok();
+    lapse_result result = file_owner_adopt(config->point.state_directory, error);
     /* Fork the watchdogs before any thread starts. */
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++)
         result = watchdog_start(&config->databases[i], application, &upstreams[i].watchdog, error);

@@ -571,17 +571,40 @@ static void on_standby(void *guard)
     guard_wake(guard);
 }
 
-static void run_start(struct client_task *task)
+static void attach_to_loop(struct lapse_guard *guard)
 {
-    struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, start_task);
     CHECK(uv_timer_init(client_thread_loop(guard->client->thread), &guard->timer) == 0);
     guard->timer.data = guard;
     guard->client->on_move = guard_failover_on_move;
     guard->client->on_hedge = guard_hedge_start;
     guard->client->on_standby = on_standby;
     guard->client->on_move_arg = guard;
+}
+
+static void run_register(struct client_task *task)
+{
+    struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, register_task);
     guard_failover_start(guard);
     run_iteration(guard);
+}
+
+static void run_start_unregistered(struct client_task *task)
+{
+    attach_to_loop(CONTAINER_OF(task, struct lapse_guard, start_task));
+}
+
+static void run_start(struct client_task *task)
+{
+    struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, start_task);
+    attach_to_loop(guard);
+    run_register(&guard->register_task);
+}
+
+void guard_register(struct lapse_guard *guard)
+{
+    if (guard->awaits_register_call)
+        (void)client_post(guard->client, &guard->register_task);
+    guard->awaits_register_call = false;
 }
 
 /* Validates and copies the termination options, which also determine how long a revocation may wait for this point. */
@@ -707,7 +730,7 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
     guard_retainers_init(&guard->retainers);
     guard->tokens_us = guard_now_us(guard);
     guard->tokens = LIMIT_GUARD_MESSAGES_PER_SECOND / 10;
-    guard->start_task.run = run_start;
+    guard->register_task.run = run_register;
     guard->wake_task.run = run_iteration_task;
     guard->reload_task.run = run_reload;
     guard->failover.pending.deadline_ms = INT64_MAX;
@@ -802,6 +825,8 @@ static lapse_result open_guard(struct client_thread *thread, struct guard_traits
     guard->cache = guard_cache_new(guard->reaper, settings.grants_max);
     guard_cache_share(guard->cache);
     atomic_store(&guard->view, view_new(guard));
+    guard->awaits_register_call = traits.defers_registration;
+    guard->start_task.run = traits.defers_registration ? run_start_unregistered : run_start;
     (void)client_post(guard->client, &guard->start_task);
     *out = guard;
     return result;
@@ -888,7 +913,7 @@ static bool may_flush(const struct lapse_guard *guard)
     const struct guard_view *view = guard_view(guard);
     const bool may_connect = !view->state.fenced && !view->failed;
     guard_read_end();
-    return may_connect;
+    return may_connect && !guard->awaits_register_call;
 }
 
 void lapse_guard_close(struct lapse_guard *guard)

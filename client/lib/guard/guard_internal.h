@@ -183,7 +183,8 @@ struct lapse_guard {
     bool closed;
 
     /* The remaining members belong to the guard's thread. */
-    struct client_task start_task, wake_task, reload_task, close_task;
+    struct client_task start_task, register_task, wake_task, reload_task, close_task;
+    bool awaits_register_call; /* See guard_register. The guard's thread does not use this member. */
     uv_timer_t timer;
     struct guard_state state;
     struct guard_locks *locks;

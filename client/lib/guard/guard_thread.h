@@ -11,13 +11,17 @@ struct guard_traits {
     uint32_t supervised_units; /* A set of enum lapse_supervised_unit. */
     /* Disables aggregates (guard_exposures.h), because a successor's scan reads the description of each exposure. */
     bool lists_each_session;
-    bool starts_sessions; /* A session can follow a use even if the point registers with LAPSE_TERMINATION_NONE. */
+    bool starts_sessions;     /* A session can follow a use even if the point registers with LAPSE_TERMINATION_NONE. */
+    bool defers_registration; /* The guard stays in the state STARTING until guard_register is called. */
 };
 
 /* Like lapse_guard_open, but also applies `traits`. */
 lapse_result guard_open_with_traits(const struct lapse_guard_options *options, struct guard_traits traits,
                                     const struct lapse_guard_callbacks *callbacks, void *arg,
                                     struct lapse_guard **guard, struct lapse_error *error) LAPSE_MUST_USE;
+/* Starts the registration of a guard with `defers_registration`, which fences any other process with the same ID.
+ * Further calls have no effect. Call it on the thread that closes the guard. */
+void guard_register(struct lapse_guard *guard);
 /* Keeps this guard from exhausting the session's grant until the session is closed. Call it for a session that starts
  * before its use is consumed. Any thread may call this function. */
 void guard_session_retain_grant(struct lapse_guard_session *session);

@@ -722,6 +722,17 @@ role.write = orders_write
         self.assertTrue(self.can_connect("dev1"))
         self.server.sql("SET ROLE lapse_provisioner; REVOKE orders_read FROM dev1")
 
+    @unittest.skipUnless(os.geteuid() == 0, "requires root")
+    @starts_own_provisioner
+    def test_a_run_as_root_leaves_only_files_of_the_service_user(self):
+        state = self.cluster.dir / "manual.state"
+        state.mkdir(0o700)
+        os.chown(state, 65534, 65534)
+        self.provisioner = self.start_provisioner("manual", f"[point]\nstate-directory = {state}").wait_settled()
+        eventually("the history is saved", (state / "history.json").exists)
+        self.assertEqual(self.provisioner.stop(), 0)
+        self.assertEqual({path.stat().st_uid for path in state.rglob("*")}, {65534})
+
     def start_at_moving_address(self, name, has_state):
         """Replaces the class's cluster and server, and starts a provisioner at an address that `move_address` moves.
         Returns a copy of the server, which differs only in its start time."""

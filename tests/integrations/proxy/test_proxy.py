@@ -50,6 +50,18 @@ class ProxyTest(ProxyCase):
             self.assertRegex(page, rf"\nlapse_guard_{re.escape(counted)} [1-9]")
         assert_conventional(self, page)
 
+    @pytest.mark.skipif(os.geteuid() != 0, reason="requires root")
+    def test_a_run_as_root_leaves_only_files_of_the_service_user(self):
+        state = self.cluster.dir / "manual.state"
+        state.mkdir(0o700)
+        os.chown(state, 65534, 65534)
+        proxy = Proxy(self, "manual", point=f"state-directory = {state}").start()
+        self.addCleanup(proxy.stop)
+        eventually("the proxy is ready", lambda: fetch(proxy.metrics_port, "/readyz")[0] == 200)
+        self.assertEqual(proxy.stop(), 0)
+        paths = proxy.statements, state / "history.json", *state.rglob("*")
+        self.assertEqual({path.stat().st_uid for path in paths}, {65534})
+
     def test_G11_a_second_user_of_the_same_role_and_another_tenant_have_no_errors(self):
         self.server.sql("create database billing")
         self.addCleanup(self.server.sql, "drop database billing with (force)")

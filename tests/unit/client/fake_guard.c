@@ -32,6 +32,11 @@ lapse_result guard_open_with_traits(const struct lapse_guard_options *options, s
     return lapse_guard_open(options, callbacks, arg, guard, error);
 }
 
+void guard_register(struct lapse_guard *guard)
+{
+    (void)guard;
+}
+
 /* Like the real guard, reports its position in the history when it is closed. */
 void lapse_guard_close(struct lapse_guard *guard)
 {

@@ -1,0 +1,16 @@
+/* Lets root run an enforcement point with the state directory of a service that runs as another user. */
+#ifndef LAPSE_CLIENT_POINT_FILE_OWNER_H
+#define LAPSE_CLIENT_POINT_FILE_OWNER_H
+
+#include <stdbool.h>
+
+#include "base/result.h"
+
+/* Returns true if this process runs as root, and `state_directory` exists and belongs to another user. */
+bool file_owner_differs(const char *state_directory);
+/* If file_owner_differs, gives every file and socket that this process creates from now on the directory's owner and
+ * group. The process keeps its privileges. Call it before any thread starts. Returns FAILED_PRECONDITION if the process
+ * lacks CAP_SETUID or CAP_SETGID. */
+lapse_result file_owner_adopt(const char *state_directory, struct lapse_error *error) LAPSE_MUST_USE;
+
+#endif
