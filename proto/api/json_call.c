@@ -256,9 +256,40 @@ lapse_result json_stream_begin(struct json_stream *stream, const struct schema_m
 }
 
 /* A message fits into one "data:" line, because compact JSON has no line breaks and those in strings are escaped. */
+/* Escapes the characters outside ASCII in the JSON that starts at offset `start`, and appends the end of the event.
+ * Some clients split lines at the byte 0x85 or at U+2028. */
+static lapse_result finish_event(struct buf *out, size_t start)
+{
+    struct buf rest;
+    while (start < out->len && out->data[start] < 0x80)
+        start++;
+    if (start == out->len)
+        return buf_append(out, "\n\n", 2);
+    buf_init(&rest, out->len - start);
+    lapse_result result = buf_append(&rest, out->data + start, out->len - start);
+    out->len = start;
+    for (size_t at = 0, n; at < rest.len && lapse_is_ok(result); at += n) {
+        uint32_t code = rest.data[at];
+        n = code < 0x80 ? 1 : utf8_decode(rest.data + at, rest.data + rest.len, &code);
+        if (n == 0) {
+            n = 1;
+            code = 0xfffd;
+        }
+        if (code < 0x80)
+            result = buf_append(out, rest.data + at, 1);
+        else if (code < 0x10000)
+            result = buf_printf(out, "\\u%04x", code);
+        else
+            result = buf_printf(out, "\\u%04x\\u%04x", 0xd800 + ((code - 0x10000) >> 10), 0xdc00 + (code & 0x3ff));
+    }
+    buf_free(&rest);
+    return lapse_is_ok(result) ? buf_append(out, "\n\n", 2) : result;
+}
+
 lapse_result json_stream_event(struct json_stream *stream, struct slice message, struct buf *out)
 {
     const struct resumable *resumable = find_resumable(stream->method);
+    const size_t start = out->len;
     char id[ID_SIZE];
     lapse_result result = lapse_ok();
     if (resumable != NULL && resumable->id(stream, message, id))
@@ -267,14 +298,15 @@ lapse_result json_stream_event(struct json_stream *stream, struct slice message,
         result = buf_append(out, "data: ", 6);
     if (lapse_is_ok(result))
         result = json_call_write(stream->method, message, out);
-    return lapse_is_ok(result) ? buf_append(out, "\n\n", 2) : result;
+    return lapse_is_ok(result) ? finish_event(out, start) : result;
 }
 
 lapse_result json_stream_end(enum lapse_code code, const char *message, struct buf *out)
 {
     static const char begin[] = "event: end\ndata: ";
+    const size_t start = out->len;
     lapse_result result = buf_append(out, begin, sizeof begin - 1);
     if (lapse_is_ok(result))
         result = json_call_status(code, message, out);
-    return lapse_is_ok(result) ? buf_append(out, "\n\n", 2) : result;
+    return lapse_is_ok(result) ? finish_event(out, start) : result;
 }

@@ -231,3 +231,13 @@ Test(json_call, a_stream_ends_with_its_status)
     expect(lapse_is_ok(json_stream_end(LAPSE_UNAVAILABLE, "this node is stopping", &out)));
     expect_out("event: end\ndata: {\"code\":\"unavailable\",\"message\":\"this node is stopping\"}\n\n");
 }
+
+Test(json_call, every_event_is_ascii)
+{
+    expect(lapse_is_ok(open_stream("/lapse.v1.Grants/Watch", "{}", "")));
+    expect_event("{\"epoch\":2,\"event\":{\"revision\":4,\"actor\":\"\u00c5 \U0001f4bb\"}}",
+                 "id: 2-4\ndata: {\"epoch\":\"2\",\"event\":{\"revision\":\"4\","
+                 "\"actor\":\"\\u00c5 \\ud83d\\udcbb\"}}\n\n");
+    expect(lapse_is_ok(json_stream_end(LAPSE_UNAVAILABLE, "\u2026", &out)));
+    expect_out("event: end\ndata: {\"code\":\"unavailable\",\"message\":\"\\u2026\"}\n\n");
+}
