@@ -106,18 +106,15 @@ type run struct {
 	isInterrupted bool     // The event stream is being resumed, so new sessions are denied.
 }
 
-// Connect registers the program at the agent. It retries until it succeeds or ctx is done.
-// Afterwards, the Agent reconnects automatically until Shutdown is called.
+// Connect registers the program at the agent. It retries until it succeeds or ctx is done, also while another process
+// has the program's name. Afterwards, the Agent reconnects automatically until Shutdown is called.
 func Connect(ctx context.Context, config Config) (*Agent, error) {
 	a, err := newAgent(config)
 	if err != nil {
 		return nil, err
 	}
-	// Registration confirms that the previous process has no connections. To prove that, bind a loopback address that
-	// is derived from the program's name. The kernel releases it only when its process exits.
-	hash := sha256.Sum256([]byte(a.config.Address + " " + config.Program))
-	if a.lock, err = net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, hash[0]&0x7f, hash[1], hash[2]|1), Port: lockPort}); err != nil {
-		return nil, fmt.Errorf("lapse: cannot reserve the program name %q; stop the process that uses it: %w", config.Program, err)
+	if a.lock, err = reserveName(ctx, a.config); err != nil {
+		return nil, fmt.Errorf("lapse: cannot reserve the program name %q: %w", config.Program, err)
 	}
 	a.stopping, a.stop = context.WithCancel(context.Background())
 	registered := make(chan struct{}, 1)
@@ -129,6 +126,23 @@ func Connect(ctx context.Context, config Config) (*Agent, error) {
 		a.stop()
 		<-a.stopped
 		return nil, fmt.Errorf("%w at %s: %v", ErrUnavailable, a.config.Address, ctx.Err())
+	}
+}
+
+// reserveName waits until it can bind a loopback address that is derived from the program's name. That proves that the
+// previous process has shut down or exited, which the registration then confirms.
+func reserveName(ctx context.Context, config Config) (io.Closer, error) {
+	hash := sha256.Sum256([]byte(config.Address + " " + config.Program))
+	address := &net.UDPAddr{IP: net.IPv4(127, hash[0]&0x7f, hash[1], hash[2]|1), Port: lockPort}
+	for isFirst := true; ; isFirst = false {
+		lock, err := net.ListenUDP("udp4", address)
+		if !errors.Is(err, syscall.EADDRINUSE) || ctx.Err() != nil {
+			return lock, err
+		}
+		if isFirst {
+			config.ErrorLog.Printf("lapse: waiting for another process to release the program name %q", config.Program)
+		}
+		sleep(ctx, retryInterval)
 	}
 }
 
@@ -395,6 +409,7 @@ func errorMessage(body []byte) string {
 }
 
 // An event is either the greeting, which has only Program and Version, or a request to terminate sessions.
+// A keepalive is such a request without any sessions.
 type event struct {
 	Program, Reason, Detail string
 	Version                 int

@@ -93,8 +93,10 @@ func (e *exchange) deny(err error) {
 	socket := socketOf(e.conn.Conn)
 	e.conn.SetWriteDeadline(time.Now().Add(denialTimeout))
 	if _, err := e.conn.Write([]byte(response)); err != nil {
-		resetOnClose(socket)
+		reset(socket)
+		return
 	}
+	control(socket, func(fd uintptr) { syscall.Shutdown(int(fd), syscall.SHUT_RDWR) }) // The socket may be shared.
 	socket.Close()
 }
 

@@ -123,6 +123,33 @@ func (f *fixture) expectResponse(response *http.Response, status int, body strin
 	}
 }
 
+func TestRevocationResetsSharedSocket(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	server := f.newServer(f.request, func(w http.ResponseWriter, r *http.Request) {
+		w.(http.Flusher).Flush()
+		<-r.Context().Done()
+	})
+	duplicates := make(chan *os.File, 1)
+	server.Config.ConnState = func(conn net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			duplicate, _ := conn.(*net.TCPConn).File()
+			duplicates <- duplicate
+		}
+	}
+	server.Start()
+	response := f.get(server, "")
+	duplicate := <-duplicates
+	defer duplicate.Close()
+	f.expectExit(0, "revoke", f.grant, "--reason", "laptop lost")
+	if _, err := duplicate.WriteString("late"); err == nil {
+		t.Fatal("the socket is still connected")
+	}
+	if _, err := io.ReadAll(response.Body); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("reading the response: %v, want a reset", err)
+	}
+}
+
 func TestRevocationWaitsForHandler(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"syscall"
+	"unsafe"
 )
 
 // A Request describes an access. The program must have authenticated everything that it states about the client.
@@ -278,6 +280,13 @@ func (s *Session) terminate(err *TerminatedError) {
 func reset(conn net.Conn) {
 	socket := socketOf(conn)
 	resetOnClose(socket)
+	// Close has no effect on the connection while another descriptor refers to the socket, for example in a child process.
+	control(socket, func(fd uintptr) {
+		address := syscall.RawSockaddr{Family: syscall.AF_UNSPEC}
+		if _, _, errno := syscall.Syscall(sysConnect, fd, uintptr(unsafe.Pointer(&address)), unsafe.Sizeof(address)); errno != 0 {
+			syscall.Shutdown(int(fd), syscall.SHUT_RDWR) // A Unix socket cannot be disconnected.
+		}
+	})
 	socket.Close()
 }
 

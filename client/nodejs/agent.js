@@ -32,7 +32,7 @@ export async function connect({
 }) {
   if (!program) throw new TypeError("the option program is required");
   const target = parseAddress(address);
-  const lock = await reserveName(program, address);
+  const lock = await reserveName(program, address, signal, onError);
   let agent;
   try {
     await new Promise((resolve, reject) => {
@@ -55,17 +55,23 @@ function parseAddress(address) {
 }
 
 // Registration confirms that the previous process has no connections. To prove that, bind a loopback address that is
-// derived from the program's name. The kernel releases it only when its process exits.
-async function reserveName(program, agentAddress) {
+// derived from the program's name. Wait while the previous process holds that address.
+async function reserveName(program, agentAddress, signal, onError) {
   const hash = createHash("sha256").update(`${agentAddress} ${program}`).digest();
-  const lock = dgram
-    .createSocket("udp4")
-    .bind({ address: `127.${hash[0] & 0x7f}.${hash[1]}.${hash[2] | 1}`, port: LOCK_PORT, exclusive: true });
-  await once(lock, "listening").catch((cause) => {
-    lock.close();
-    throw new Error(`cannot reserve the program name "${program}"; stop the process that uses it`, { cause });
-  });
-  return lock;
+  const address = `127.${hash[0] & 0x7f}.${hash[1]}.${hash[2] | 1}`;
+  for (let isFirst = true; ; isFirst = false) {
+    const lock = dgram.createSocket("udp4").bind({ address, port: LOCK_PORT, exclusive: true });
+    try {
+      await once(lock, "listening");
+      return lock;
+    } catch (cause) {
+      lock.close();
+      if (cause.code !== "EADDRINUSE" || signal?.aborted)
+        throw new Error(`cannot reserve the program name "${program}": ${cause.message}`, { cause });
+    }
+    if (isFirst) onError(new UnavailableError(`waiting for another process to release the program name "${program}"`));
+    await sleep(RETRY_INTERVAL_MS);
+  }
 }
 
 async function readBody(response) {

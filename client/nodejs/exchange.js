@@ -50,7 +50,8 @@ export class Exchange {
   fail() {
     if (this.#response?.writableEnded) return;
     if (this.#canRespond()) this.#respond(new Error("the handler has failed"));
-    else this.#socket.destroy();
+    else if (this.#request) this.#socket.destroy();
+    else reset(this.#socket); // Without HTTP's framing, a normal close would make truncated data look complete.
   }
 
   // Returns true if the client waits for the first byte of this request's response.

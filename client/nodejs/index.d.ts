@@ -9,7 +9,7 @@ export interface ConnectOptions {
   program: string;
   /** `http://HOST:PORT` or `unix:/PATH`. The default is `$LAPSE_AGENT`, or else `http://127.0.0.1:7480`. */
   address?: string;
-  /** Aborts the wait for the first registration. */
+  /** Aborts the wait for the first registration, which includes the wait for another process to release the name. */
   signal?: AbortSignal;
   /** Receives problems with the agent, and the errors of handlers. The default is `console.error`. */
   onError?: (error: Error) => void;
@@ -127,7 +127,7 @@ export function trackSocketIo<T extends object>(io: T): T;
 /**
  * Returns a connection listener for a `node:net` or `node:tls` server. A denied connection is closed. The session is
  * closed when the socket has closed and the handler has returned, so the handler must be an async function that awaits
- * all work that it starts.
+ * all work that it starts. If the handler fails, the socket and all attached sockets are reset.
  */
 export function protectConnections(
   agent: Agent,

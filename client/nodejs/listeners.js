@@ -237,6 +237,7 @@ async function serve(agent, socket, { request, response, describe, handle, deny 
       await handle(session);
     } catch (error) {
       failHandler(session, socket, error);
+      if (!request) session[resetSockets]();
     }
     await closed;
     warnIfUnfinished(session, request);

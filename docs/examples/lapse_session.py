@@ -1,4 +1,4 @@
-"""The reference client of Lapse's revocation stream, for Python 3.11 or later. Copy this file into your program.
+"""The reference client of Lapse's revocation stream, for Python 3.11 or later on Linux. Copy it into your program.
 
     async with lapse_session.Agent("gateway") as agent:
         async with agent.session(subject="user:dev1", resource="web/reports", action="read") as session:
@@ -14,6 +14,9 @@ Use it from the thread of one event loop.
 
 import asyncio
 import contextlib
+import ctypes
+import errno
+import hashlib
 import itertools
 import json
 import logging
@@ -32,6 +35,7 @@ IDLE_TIMEOUT_S = 30  # The agent closes an idle connection after 75 s.
 RETRY_INTERVAL_S = 0.2
 CONCURRENT_CHECKS = 32
 BATCH_SIZE = 200  # This many session names fit into the 16 KiB that the agent accepts.
+LOCK_PORT = 7480  # A UDP port, on which no data is exchanged.
 ADDRESS = re.compile(r"[0-9A-Fa-f.:]{1,45}")
 
 # The reasons for a denial that describe the state of Lapse, and not the client's access.
@@ -40,6 +44,7 @@ UNAVAILABLE_REASONS = {"STARTING", "STALE", "FENCED", "FAILED", "BUSY", "BEHIND"
 TRANSPORT_ERRORS = (OSError, EOFError, ValueError)
 
 log = logging.getLogger("lapse")
+_libc = ctypes.CDLL(None)
 
 
 class Error(Exception):
@@ -85,7 +90,9 @@ class Session:
             self._reset_sockets()
 
     async def relay(self, reader, writer, host, port, preface=b"", denial=None):
-        """Connects to an upstream server, sends `preface`, and copies data both ways until either side closes.
+        """Connects to an upstream server, sends `preface`, and copies data both ways until both sides have closed.
+
+        A half-close and a reset are passed on. asyncio cannot half-close TLS, so it closes both directions.
 
         If the session is terminated before the server has sent data, the client receives the bytes of `denial(error)`
         instead of a reset. Pass `denial` only if nothing has been written to the client yet.
@@ -93,10 +100,15 @@ class Session:
         if denial:
             self._denials[writer] = denial
         self.attach(writer)
+        # Rule "Cancel the upstream connect": a termination cancels this task.
         upstream_reader, upstream = await asyncio.open_connection(host, port)
         self.attach(upstream)
         upstream.write(preface)
-        await asyncio.gather(self._copy(reader, upstream), self._copy(upstream_reader, writer), return_exceptions=True)
+        # Rule "Track both directions": the session lasts until both directions are complete.
+        can_half_close = writer.can_write_eof()
+        await asyncio.gather(
+            self._copy(reader, upstream, can_half_close), self._copy(upstream_reader, writer, can_half_close)
+        )
 
     async def record(self):
         """Records the session in the audit log, however short it is. Raises Unavailable."""
@@ -105,14 +117,20 @@ class Session:
         if status != 200:
             raise Unavailable(response["code"], response["message"])
 
-    async def _copy(self, reader, writer):
+    async def _copy(self, reader, writer, can_half_close):
         try:
             while data := await reader.read(65536):
                 self._denials.pop(writer, None)
                 writer.write(data)
                 await writer.drain()
-        finally:
-            _close(writer)
+            self._denials.pop(writer, None)
+            if can_half_close:
+                writer.write_eof()
+            else:
+                await _flush_and_close(writer)
+        except OSError:  # After a normal close, the other side would accept truncated data as complete.
+            self._denials.clear()
+            self._reset_sockets()
 
     def _terminate(self, reason, detail):
         if self._termination:
@@ -126,15 +144,16 @@ class Session:
     def _reset_sockets(self):
         for writer, sock in self._sockets.items():
             if sock is not None and sock.fileno() != -1:
-                if writer in self._denials:  # The send buffer is empty, so the kernel accepts the denial at once.
+                if writer in self._denials and not writer.is_closing():
+                    # The send buffer is empty, so the kernel accepts the denial at once.
                     writer.write(self._denials[writer](self._termination))
+                    _shut_down(sock)
                 else:
-                    sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                    _reset(sock)
                 writer.transport.abort()
 
     async def _close_sockets(self):
-        for writer in self._sockets:
-            _close(writer)
+        await asyncio.gather(*map(_flush_and_close, self._sockets))
         await asyncio.gather(*(writer.wait_closed() for writer in self._sockets), return_exceptions=True)
 
 
@@ -143,7 +162,7 @@ class Agent:
 
     Entering it registers the program, and retries until that succeeds. Exiting it terminates and reports all sessions.
     `program` must be unique at the agent and stable across restarts. The registration confirms that the previous
-    process of that name has no connections, so bind the listening port first, as `serve` does.
+    process of that name has no connections, so it waits until that process has released the name.
     `address` is "http://HOST:PORT" or "unix:/PATH". The default is $LAPSE_AGENT, or else http://127.0.0.1:7480.
     """
 
@@ -153,6 +172,7 @@ class Agent:
         self._url = urllib.parse.urlsplit(self._address)
         if self._url.scheme != "unix" and (self._url.scheme != "http" or not self._url.port):
             raise ValueError(f"invalid agent address {self._address!r}; use http://HOST:PORT or unix:/PATH")
+        self._name_lock = None
         self._run_id = None
         self._stream = None  # The StreamWriter of the latest event stream.
         self._last_contact = time.monotonic()
@@ -167,6 +187,8 @@ class Agent:
         self._tasks = set()
 
     async def __aenter__(self):
+        self._name_lock = await self._reserve_name()
+        self._last_contact = time.monotonic()
         for task in (self._maintain_stream(), self._detect_silence(), self._send_reports()):
             self._spawn(task)
         try:
@@ -246,6 +268,23 @@ class Agent:
             session._terminate(reason, detail)
 
     # The event stream
+
+    async def _reserve_name(self):
+        """Returns a socket whose address is derived from the program's name, as in the Go and Node.js packages."""
+        # Rule "Start a new run only without connections". A child that inherits client sockets also inherits this one.
+        digest = hashlib.sha256(f"{self._address} {self._program}".encode()).digest()
+        for attempt in itertools.count():
+            lock = socket.socket(type=socket.SOCK_DGRAM)
+            try:
+                lock.bind((f"127.{digest[0] & 0x7F}.{digest[1]}.{digest[2] | 1}", LOCK_PORT))
+                return lock
+            except OSError as error:
+                lock.close()
+                if error.errno != errno.EADDRINUSE:
+                    raise
+            if attempt == 0:
+                log.warning('waiting for another process to release the program name "%s"', self._program)
+            await asyncio.sleep(RETRY_INTERVAL_S)
 
     async def _maintain_stream(self):
         logged = None
@@ -383,6 +422,7 @@ class Agent:
         await asyncio.gather(*self._tasks, return_exceptions=True)
         for _, writer, _ in self._idle_connections:
             writer.close()
+        self._name_lock.close()
 
 
 async def serve(program, handler, host, port, **options):
@@ -397,13 +437,13 @@ async def serve(program, handler, host, port, **options):
             await handler(agent, reader, writer)
         except (Error, OSError, EOFError) as error:
             log.warning("closed the connection of a client: %s: %s", type(error).__name__, error)
-        finally:
+        except BaseException:
             _close(writer)
+            raise
+        await _flush_and_close(writer)
 
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, asyncio.current_task().cancel)
-    # Rule "Start a new run only without connections": the bind fails until the previous process has reported its
-    # sessions or has exited.
     server = await asyncio.start_server(handle_client, host, port, start_serving=False, **options)
     with contextlib.suppress(asyncio.CancelledError), contextlib.closing(server):
         async with agent:
@@ -423,6 +463,34 @@ async def _read_body(reader, status, length):
     if status == 200 or body.startswith(b"{"):
         return json.loads(body)
     return {"code": "unknown", "message": body.decode().strip()}  # An agent of release 0.6.0 sends errors as text.
+
+
+# A forked child, such as the worker of a process pool, shares this process's sockets, and close() then has no effect on
+# the connection. The following functions therefore act on the socket itself.
+
+
+def _shut_down(sock):
+    with contextlib.suppress(OSError):
+        sock.shutdown(socket.SHUT_RDWR)
+
+
+def _reset(sock):
+    """Resets a connection, and discards its send buffer."""
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    unspecified = bytes(16)  # A struct sockaddr with the family AF_UNSPEC, which the module socket cannot express.
+    if _libc.connect(sock.fileno(), unspecified, len(unspecified)) != 0:
+        _shut_down(sock)  # A Unix socket cannot be disconnected.
+
+
+async def _flush_and_close(writer):
+    try:
+        if not writer.is_closing() and writer.can_write_eof():
+            with contextlib.suppress(OSError):
+                writer.write_eof()
+                writer.transport.set_write_buffer_limits(0)
+                await writer.drain()  # An earlier close() would cancel the pending shutdown.
+    finally:
+        _close(writer)
 
 
 def _close(writer):

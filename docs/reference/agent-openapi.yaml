@@ -34,7 +34,9 @@ paths:
           schema: { $ref: "#/components/schemas/RunId" }
       responses:
         "200":
-          description: Server-sent events. The data of the first is a Greeting, and that of the others a Termination.
+          description: >-
+            Server-sent events in ASCII. The data of the first is a Greeting, that of an event named keepalive is a
+            Keepalive, and that of the others is a Termination.
           content:
             text/event-stream:
               schema: { type: string }
@@ -129,6 +131,11 @@ components:
       properties:
         program: { $ref: "#/components/schemas/RunId" }
         version: { type: integer, const: 2 }
+    Keepalive:
+      type: object
+      required: [connections]
+      properties:
+        connections: { type: array, maxItems: 0 }
     Termination:
       type: object
       required: [connections, reason, detail, grant]

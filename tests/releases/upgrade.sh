@@ -2,8 +2,8 @@
 # Usage: tests/releases/upgrade.sh [--keep DIRECTORY]
 #
 # Builds the previous release from the Git history in build-previous/, and tests the rolling upgrade from it to the
-# programs in build/ (tests/chaos/upgrade.py), and the rollback of an agent (test_agent_rollback.py). The tests
-# require root and spare CPU, and take about six minutes.
+# programs in build/ (tests/chaos/upgrade.py), the rollback of an agent (test_agent_rollback.py), and the previous
+# clients (test_previous_clients.py). The tests require root and spare CPU, and take about eight minutes.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/previous.sh"
@@ -15,5 +15,5 @@ esac
 unpack_previous_release
 root=$previous configure "$previous/build" gcc -Dtests=disabled -Dauto_features=enabled
 run_step "$previous/build.log" 'Building the previous release' ninja -C "$previous/build"
-LAPSE_PREVIOUS_BUILD=$previous/build run_pytest "$root/tests/releases/test_agent_rollback.py"
+LAPSE_PREVIOUS_BUILD=$previous/build run_pytest "$root"/tests/releases/test_{agent_rollback,previous_clients}.py
 PYTHONPATH=$root exec /usr/bin/python3 -m tests.chaos.upgrade "$previous/build" "$@"

@@ -27,6 +27,13 @@
 #define DRAIN_TIMEOUT_US 3000000
 #define DRAIN_POLL_US 10000
 
+/* An EventSource hides comments, so the keepalive of version 2 is an event. The clients of release 0.7.0 ignore its
+ * name, and parse its data as a termination. */
+#define KEEPALIVE_V1 ":\n\n"
+#define KEEPALIVE_V2 "event: keepalive\ndata: {\"connections\":[]}\n\n"
+/* An EventSource's delay before it resumes, in milliseconds. Its default of 3 s would make a revocation fail. */
+#define RETRY_FIELD "retry: 200\n"
+
 #define UNKNOWN_ID "no program has this ID; open an event stream at /v1/connections"
 
 struct program;
@@ -313,10 +320,11 @@ lapse_result programs_attach(struct programs *programs, const char *name, const 
     return result;
 }
 
-/* Formats an event and releases `json`. The data is a single line, because JSON escapes line feeds. */
+/* Formats an event and releases `json`. The data is a single line, because JSON escapes line feeds. It is ASCII,
+ * because some clients also split lines at the byte 0x85 or at U+2028. */
 static char *format_event(json_t *json)
 {
-    char *object = json_dumps(json, JSON_COMPACT);
+    char *object = json_dumps(json, JSON_COMPACT | JSON_ENSURE_ASCII);
     CHECK(object != NULL);
     const size_t size = strlen(object) + sizeof "data: \n\n";
     char *event = mem_alloc(size);
@@ -353,19 +361,20 @@ static char *take_termination(struct program *program)
 
 static char *next_event(struct program *program)
 {
+    const bool is_version_2 = program->stream->is_batched;
     if (program->needs_id) {
         program->needs_id = false;
         char text[2 * AGENT_PROGRAM_ID_SIZE + 60];
         /* A program of version 1 may copy all members of this event into its checks. */
-        (void)snprintf(text, sizeof text, "id: %s\ndata: {\"program\":\"%s\"%s}\n\n", program->id, program->id,
-                       program->stream->is_batched ? ",\"version\":2" : "");
+        (void)snprintf(text, sizeof text, "id: %s\ndata: {\"program\":\"%s\"%s}\n%s\n", program->id, program->id,
+                       is_version_2 ? ",\"version\":2" : "", is_version_2 ? RETRY_FIELD : "");
         return mem_strdup(text);
     }
     if (program->next_unsent != NULL)
         return take_termination(program);
     bool pings = program->pings;
     program->pings = false;
-    return pings ? mem_strdup(":\n\n") : NULL;
+    return pings ? mem_strdup(is_version_2 ? KEEPALIVE_V2 : KEEPALIVE_V1) : NULL;
 }
 
 bool programs_next(struct programs *programs, struct program_stream *stream, char **event)

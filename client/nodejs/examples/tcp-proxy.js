@@ -4,7 +4,7 @@
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import net from "node:net";
-import { pipeline } from "node:stream/promises";
+import { finished } from "node:stream/promises";
 import tls from "node:tls";
 
 import { connect, protectConnections } from "@lapse/session";
@@ -14,11 +14,14 @@ const [cert, key, ca] = files.map((file) => readFileSync(file));
 
 const agent = await connect({ program: "tcp_proxy" });
 const listener = protectConnections(agent, { resource, action: "connect" }, async (client, session) => {
-  const target = session.attach(net.connect(targetPort, targetHost));
-  await Promise.allSettled([pipeline(client, target), pipeline(target, client)]);
-  target.destroy();
+  const target = session.attach(net.connect({ port: targetPort, host: targetHost, allowHalfOpen: true }));
+  client.pipe(target).pipe(client, { end: false }); // After an error, pipeline would close the other side normally.
+  // Node.js reports a reset that arrives together with data as an end of file. An empty write then fails.
+  target.on("end", () => (target.writable ? target.write("", (error) => error || client.end()) : client.end()));
+  await Promise.all([finished(client), finished(target)]); // A rejection resets both sides.
 });
 const server = tls.createServer({ cert, key, ca, requestCert: true }, listener).listen(port, "127.0.0.1");
+server.on("secureConnection", (client) => (client.allowHalfOpen = true));
 
 await Promise.race([once(process, "SIGTERM"), once(process, "SIGINT")]);
 server.close();

@@ -27,12 +27,13 @@ pytestmark = pytest.mark.no_sanitizer
 COMMAND, RULES = ROOT / "scripts/conformance", "docs/reference/agent-protocol.md"
 HTTP = "127.0.0.1:{port}", "127.0.0.1:{upstream}"
 TCP = "{port}", "127.0.0.1", "{upstream}", "db/orders", "{certificate}", "{key}", "{ca}"
-PASSED = "The program passed all 19 scenarios."
+PASSED = "The program passed all 23 scenarios."
 EXIT_FAILED, EXIT_UNTESTED, EXIT_USAGE = 1, 2, 64
 
 TERMINATE = 'self._sessions[name]._terminate(event["reason"], event["detail"])'
 REGISTER = "session = self._sessions[name] = Session(self, name)"
 REPORT = "if not isinstance(outcome, Denied):"
+CONNECT = "upstream_reader, upstream = await asyncio.open_connection(host, port)"
 CONTACT = "self._last_contact = time.monotonic()\n                if line"
 
 # Each defect has the rule that it breaks, and the replacements that plant it in the reference client.
@@ -53,8 +54,25 @@ DEFECTS = {
         "start-a-new-run-only-without-connections",
         {r'f"Last-Event-ID: {self._run_id}\r\n"': '""'},
     ),
+    "reports at a half-close": (
+        "track-both-directions",
+        {"if can_half_close:": "self._agent._queue_report(self.name)\n            if can_half_close:"},
+    ),
+    "attaches its sockets after the connect": (
+        "cancel-the-upstream-connect",
+        {CONNECT: "del self._agent._sessions[self.name]; " f"{CONNECT}; self._agent._sessions[self.name] = self"},
+    ),
 }
 FURTHER_DEFECTS = {
+    "checks only clients with a credential": (
+        "deny-requests-without-a-credential",
+        {"if status in (400, 413):": 'if not request["token"]:\n            return\n        if status in (400, 413):'},
+    ),
+    "skips long lines": (
+        "handle-large-events",
+        {'if line.startswith(b"data:")': 'if line.startswith(b"data:") and len(line) < 2048'},
+    ),
+    "sends oversized reports": ("handle-large-events", {"#{next(self._sequence)}": "#{next(self._sequence):0100}"}),
     "denies all users after a termination": (
         "keep-other-connections-open",
         {
@@ -63,7 +81,7 @@ FURTHER_DEFECTS = {
         },
     ),
     "ignores events": ("close-every-named-connection", {TERMINATE: "pass"}),
-    "closes gracefully": ("discard-buffered-data", {'struct.pack("ii", 1, 0)': 'struct.pack("ii", 0, 0)'}),
+    "closes gracefully": ("discard-buffered-data", {"  _reset(sock)": "  pass"}),
     "reports only terminations": ("report-every-closed-connection", {REPORT: "if session._termination:"}),
     "ignores unknown names": (
         "report-unknown-names",
@@ -98,7 +116,7 @@ FURTHER_DEFECTS = {
     ),
     "ignores keepalives": (
         "keep-other-connections-open",
-        {CONTACT: CONTACT.replace("\n", ' if line.startswith(b"data:") else self._last_contact\n')},
+        {CONTACT: CONTACT.replace("\n", ' if b"reason" in line or b"program" in line else self._last_contact\n')},
     ),
     "exits without reports": ("shut-down-cleanly", {"(signal.SIGTERM, signal.SIGINT)": "()"}),
 }

@@ -257,7 +257,7 @@ class Packages(AgentCase):
 
     def test_guide_quotes_the_examples(self):
         for language, example in ("go", GO / "examples/httpproxy/main.go"), ("js", NODEJS / "examples/http-proxy.js"):
-            (quoted,) = documents.blocks(GUIDE, language)
+            (quoted,) = documents.blocks(GUIDE, language, {"go": "### Go", "js": "### Node.js"}[language])
             self.assertIn(" ".join(quoted.split()), " ".join(example.read_text().split()))
 
 

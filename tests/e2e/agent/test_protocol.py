@@ -22,6 +22,7 @@ SPEC = yaml.safe_load((ROOT / "docs/reference/agent-openapi.yaml").read_text())
 CONNECTIONS, CHECK, EVALUATION = "/v1/connections", "/v1/check", "/access/v1/evaluation"
 ACCESS = {"subject": principal("dev1"), "resource": "db/prod/orders", "action": "read"}
 MAX_PROGRAMS = 64
+KEEPALIVE = b'data: {"connections":[]}\n'
 
 
 def resolve(node):
@@ -94,7 +95,7 @@ class Protocol(unittest.TestCase):
         return result
 
     def read_event(self, stream, schema):
-        line = next(line for line in stream if line.startswith(b"data: "))
+        line = next(line for line in stream if line.startswith(b"data: ") and line != KEEPALIVE)
         event = json.loads(line.removeprefix(b"data: "))
         jsonschema.validate(event, forbid_other_fields(SCHEMAS[schema]))
         return event
@@ -196,6 +197,6 @@ class Protocol(unittest.TestCase):
         self.assertEqual(self.errors, listed - {("503", "unavailable")})
 
         examples = [json.loads(line) for line in re.findall(r"^(?:data: )?(\{.*\})$", page, re.M)]
-        names = "Greeting", "Termination", "Check", "Decision", "Report", "Error"
+        names = "Greeting", "Keepalive", "Termination", "Check", "Decision", "Report", "Error"
         for example, name in zip(examples, names, strict=True):
             jsonschema.validate(example, forbid_other_fields(SCHEMAS[name]))

@@ -56,11 +56,22 @@ func forward(agent *lapse.Agent, conn net.Conn, resource, address string) error 
 	defer target.Close()
 	target.(*net.TCPConn).SetLinger(0) // The kernel must not send queued data after the session is closed.
 	client.Session().Attach(target)
+	// A failure resets both sides. After a normal close, the other side would accept truncated data as complete.
+	abort := func() {
+		socket := conn.(*tls.Conn).NetConn().(*net.TCPConn)
+		socket.SetLinger(0)
+		socket.Close()
+		target.Close()
+	}
 	go func() {
-		io.Copy(target, client)
+		if _, err := io.Copy(target, client); err != nil {
+			abort()
+		}
 		target.(*net.TCPConn).CloseWrite()
 	}()
-	_, err = io.Copy(client, target)
+	if _, err = io.Copy(client, target); err != nil {
+		abort()
+	}
 	return err
 }
 

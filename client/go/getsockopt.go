@@ -1,7 +1,0 @@
-//go:build !386
-
-package lapse
-
-import "syscall"
-
-const sysGetsockopt = syscall.SYS_GETSOCKOPT
