@@ -353,6 +353,17 @@ void tls_dial_free(struct tls_dial *dial)
     free(dial);
 }
 
+/* Sets the server name (SNI), by which a passthrough router selects the server. The name has no trailing dot (RFC 6066,
+ * section 3). An invalid length is left for the resolver to report. */
+static void set_server_name(struct tls_stream *stream, const char *host)
+{
+    char name[TLSEXT_MAXLEN_host_name + 1];
+    size_t len = strlen(host);
+    len -= host[len - 1] == '.';
+    if (len > 0 && slice_to_cstr(slice_of(host, len), name, sizeof name))
+        CHECK(SSL_set_tlsext_host_name(stream->ssl, name) == 1);
+}
+
 lapse_result tls_connect(uv_loop_t *loop, const char *host, uint16_t port, const char *expect,
                          struct tls_identity *identity, const struct tls_options *options,
                          struct stream_handler handler, void *owner, struct stream **stream, struct lapse_error *error)
@@ -378,6 +389,7 @@ lapse_result tls_connect(uv_loop_t *loop, const char *host, uint16_t port, const
         CHECK(slice_to_cstr(slice_str(host), dial->addresses.items[dial->addresses.count++], RESOLVER_ADDRESS_SIZE));
         start_next_attempt(dialled);
     } else {
+        set_server_name(dialled, host);
         result = begin_resolving(dialled, error);
     }
     if (!lapse_is_ok(result)) {

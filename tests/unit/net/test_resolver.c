@@ -175,6 +175,32 @@ static void connect_by_name(uint16_t port, const char *expected, struct end *cli
     tls_identity_unref(identity);
 }
 
+/* Connects to `host`, and checks the server name (SNI) that the server receives. "" stands for no name. */
+static void expect_server_name(const char *host, const char *expected)
+{
+    struct end client = {0};
+    struct tls_identity *identity = fixture_identity(dir, "user");
+    zone = "127.0.0.1";
+    listen_as("node", NULL);
+    expect(lapse_is_ok(tls_connect(&loop, host, tls_listener_port(listener), NULL, identity, &options, handler, &client,
+                                   &client.stream, NULL)));
+    tls_identity_unref(identity);
+    RUN_UNTIL(client.opened && server.opened);
+    const char *name = SSL_get_servername(((struct tls_stream *)server.stream)->ssl, TLSEXT_NAMETYPE_host_name);
+    expect_str_eq(name == NULL ? "" : name, expected);
+    close_both(&client);
+}
+
+Test(resolver, a_host_name_is_sent_as_the_server_name_without_a_trailing_dot)
+{
+    expect_server_name(NAME ".", NAME);
+}
+
+Test(resolver, an_address_is_not_sent_as_the_server_name)
+{
+    expect_server_name("127.0.0.1", "");
+}
+
 /* Opens a port at 127.0.0.2 that never accepts. The kernel completes one connection, and then drops every SYN. */
 static int listen_without_accepting(uint16_t port, struct sockaddr_in *address)
 {
