@@ -329,6 +329,27 @@ int64_t link_budget_wait_ms(const struct client_link *link)
     return max_i64(min_i64(wait_ms, handshake_cost_ms(link)), 0);
 }
 
+void link_set_lease(struct client_link *link, int64_t ttl_ms)
+{
+    link->lease_until_ms = clock_boot_ms() + ttl_ms;
+}
+
+bool link_has_lease(const struct client_link *link)
+{
+    return clock_boot_ms() < link->lease_until_ms;
+}
+
+/* Returns whether a closed connection is exempt from the retry budget, like a refused one. A TCP proxy that cannot
+ * reach its node accepts a connection, and closes it promptly without a TLS response. An overloaded node closes a
+ * connection after its response, or after a long wait. The exemption only serves to keep a lease, and expires with
+ * it. */
+static bool is_exempt_from_budget(const struct link_connection *connection, enum lapse_code code)
+{
+    const struct client_link *link = connection->link;
+    return link_has_lease(link) && code == LAPSE_UNAVAILABLE && !connection->has_opened && !connection->closing &&
+           clock_boot_ms() - connection->connected_ms < link->connect_timeout_ms;
+}
+
 /* Handles a node's closing of the current connection, after the next attempt was scheduled. Nodes that keep closing new
  * connections are overloaded, so the attempt waits for the retry budget. A call that has a deadline does not wait. */
 static void throttle_next_attempt(const struct link_connection *connection)
@@ -438,7 +459,7 @@ void link_reject(struct link_connection *connection, const char *format, ...)
 void link_verified(struct link_connection *connection)
 {
     struct client_link *link = connection->link;
-    connection->is_verified = true;
+    connection->is_verified = connection->endpoint->was_reached = true;
     link_near_opened(connection);
     if (connection->is_hedge)
         link_hedge_opened(connection);
@@ -450,7 +471,9 @@ void link_verified(struct link_connection *connection)
 
 static void on_channel_open(struct grpc_channel *channel, const struct stream_peer *peer)
 {
-    link_members_opened(grpc_channel_owner(channel), peer);
+    struct link_connection *connection = grpc_channel_owner(channel);
+    connection->has_opened = true;
+    link_members_opened(connection, peer);
 }
 
 static void on_channel_goaway(struct grpc_channel *channel)
@@ -489,6 +512,11 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
         cause = &connection->fault;
     if (connection->is_connected && !connection->is_verified && cause->code == LAPSE_DEADLINE_EXCEEDED)
         link->handshake_timeouts += link->handshake_timeouts < HANDSHAKE_DOUBLINGS_MAX;
+    if (!connection->is_verified && cause->code != LAPSE_OK && !connection->retired)
+        connection->endpoint->was_reached = false;
+    const bool is_exempt = is_exempt_from_budget(connection, cause->code);
+    if (is_exempt && connection->is_charged)
+        link_budget_charge(link, -1);
     if (connection->is_poll)
         link_poll_closed(connection, cause);
     if (connection == link->standby.connection)
@@ -498,7 +526,7 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
         link_near_failed(connection);
         link->current = NULL;
         note_failure(link, connection->endpoint, cause->code);
-        if (connection->fault.code == LAPSE_OK && !link_is_permanent_failure(cause->code))
+        if (connection->fault.code == LAPSE_OK && !link_is_permanent_failure(cause->code) && !is_exempt)
             throttle_next_attempt(connection);
         (void)lapse_fail(&error, cause->code == LAPSE_OK ? LAPSE_UNAVAILABLE : cause->code, "%s: %s",
                          connection->endpoint->text, cause->message);
@@ -550,7 +578,9 @@ static bool on_connected(void *arg)
 {
     struct link_connection *connection = arg;
     connection->is_connected = link_near_connected(connection);
-    if (connection->is_hedge)
+    connection->connected_ms = clock_boot_ms();
+    connection->is_charged = connection->is_hedge;
+    if (connection->is_charged)
         link_budget_charge(connection->link, 1);
     return connection->is_connected;
 }

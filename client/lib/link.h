@@ -93,6 +93,10 @@ const struct membership *link_membership(const struct client_link *link);
 /* Raises the base interval between searches for a nearer node to at least `ms`. */
 void link_set_search_interval(struct client_link *link, uint32_t ms);
 
+/* Reports that a guard's lease was renewed for about `ttl_ms`. For that time, the link hedges during its backoff, and
+ * does not charge the retry budget for connections that a proxy closes. The value affects no access decision. */
+void link_set_lease(struct client_link *link, int64_t ttl_ms);
+
 /* Configures the standby connection of a guard's link, which keeps one only if its node requests it. The link opens the
  * connection at a random time within `window_ms`; 0 closes it. `instance` identifies the enforcement point, and is
  * copied. */
@@ -119,6 +123,10 @@ bool link_adopt(struct link_connection *connection) LAPSE_MUST_USE;
 bool link_is_ready(const struct client_link *link);
 /* Returns whether the link can fail over to another endpoint. */
 bool link_has_others(const struct client_link *link);
+/* Returns whether the cluster has several members, but no endpoint other than the current one leads to another member.
+ * Returns false without evidence: while the link is not ready, or has other endpoints but needs no standby
+ * connection. */
+bool link_reaches_only_one_node(const struct client_link *link);
 /* Returns whether a call that has ended on `connection` can be retried on another connection that is already open.
  * Call it after link_call_ended. */
 bool link_has_replacement(const struct link_connection *connection);

@@ -40,7 +40,7 @@ static bool can_attempt(struct client_link *link, const struct link_endpoint *en
         return false;
     if (link->current != NULL && endpoint == link->current->endpoint)
         return link->confirms_nodes && link->current->is_verified;
-    return endpoint_is_candidate(endpoint);
+    return link_is_candidate(link, endpoint);
 }
 
 static void start_attempt(struct client_link *link)
@@ -85,9 +85,9 @@ static void on_interval(uv_timer_t *timer)
         return;
     }
     CHECK(uv_timer_start(timer, on_interval, link_jitter_ms(link->hedging.interval_ms) + 1, 0) == 0);
-    /* After its backoff or a membership poll, the link tries the next endpoint itself. It also has no current
-     * connection while a guard's stream continues after a GOAWAY. */
-    if (link->current != NULL || (!link->pausing && !link_needs_poll(link)))
+    /* After its backoff or a membership poll, the link tries the next endpoint itself, but a lease may not last
+     * that long. The link also has no current connection while a guard's stream continues after a GOAWAY. */
+    if (link->current != NULL || ((!link->pausing || link_has_lease(link)) && !link_needs_poll(link)))
         start_attempt(link);
 }
 

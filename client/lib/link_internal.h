@@ -24,12 +24,13 @@ struct link_endpoint {
     uint32_t bars; /* Number of consecutive moves to this endpoint that were followed by an early failure. */
     /* Time on the boot clock at which a connection to this endpoint last failed or was hedged; 0 if never. */
     int64_t failed_ms;
+    bool was_reached; /* The last completed connection attempt has reached a trusted node. */
 };
 
-/* Returns false for the second address of a member, and for an address at which a non-member was found. */
-static inline bool endpoint_is_candidate(const struct link_endpoint *endpoint)
+/* Returns whether the endpoint was tried, and is not known to lead to a trusted node. */
+static inline bool endpoint_is_unreachable(const struct link_endpoint *endpoint)
 {
-    return !endpoint->is_fallback || endpoint->node == 0;
+    return endpoint->failed_ms != 0 && !endpoint->was_reached;
 }
 
 struct link_connection {
@@ -45,7 +46,10 @@ struct link_connection {
     /* The connection only requests the membership. It never becomes the current connection or measures a distance. */
     bool is_poll;
     bool is_hedge;            /* The connection is an attempt in parallel to the current one (link_hedge.c). */
-    bool is_connected;        /* TCP has connected, so the connection has cost its node a handshake. */
+    bool is_connected;        /* TCP has connected, and the TLS handshake has started. */
+    int64_t connected_ms;     /* Time on the boot clock at which TCP connected. */
+    bool is_charged;          /* The handshake was charged to the retry budget when it started. */
+    bool has_opened;          /* The TLS handshake has completed. */
     bool has_succeeded;       /* The node has responded successfully on this connection. */
     bool is_verified;         /* The connection is open, and its node is trusted to receive calls. */
     uint64_t node;            /* The ID in the node's certificate. */
@@ -58,6 +62,7 @@ struct link_connection {
 
 struct link_vote {
     uint64_t node;
+    const struct link_endpoint *seed;
     struct membership membership;
 };
 
@@ -126,6 +131,7 @@ struct client_link {
     int64_t failed_ms;             /* Time of the last failed attempt. */
     uint32_t handshake_timeouts;   /* Number of handshakes that have timed out since the last success. */
     int64_t budget_full_ms;        /* Time on the boot clock at which the retry budget is full again. */
+    int64_t lease_until_ms;        /* Time on the boot clock at which a guard's lease expires; see link_set_lease. */
     uv_timer_t pause;
     bool pausing;
     bool closing;
@@ -154,6 +160,8 @@ lapse_result link_connect(struct client_link *link, struct link_endpoint *endpoi
 void link_budget_charge(struct client_link *link, int handshakes);
 /* Returns the time until the retry budget allows another handshake; 0 if it does now. */
 int64_t link_budget_wait_ms(const struct client_link *link);
+/* Returns whether the link belongs to a guard whose lease has not expired. */
+bool link_has_lease(const struct client_link *link);
 /* Returns whether the connection is open and may receive calls. Accepts NULL. */
 bool link_is_usable(struct client_link *link, const struct link_connection *connection);
 /* Returns whether `endpoint` should be tried before `than`: its last failure is older, or it is much nearer. */
@@ -179,6 +187,11 @@ bool link_is_permanent_failure(enum lapse_code code);
 
 /* --- link_members.c --- */
 void link_endpoint_unref(struct link_endpoint *endpoint); /* Accepts NULL. */
+/* Returns whether standby connections, hedges and scouts may use the endpoint. That excludes the second address of a
+ * member, and an address at which a non-member was found. However, every seed qualifies while a member is known only by
+ * an unreachable advertised address, because any seed may lead to that member by now. A candidate is not trusted until
+ * link_members_opened has checked its node. */
+bool link_is_candidate(const struct client_link *link, const struct link_endpoint *endpoint);
 /* Reads the stored membership, and adds its endpoints. */
 void link_members_load(struct client_link *link);
 /* Checks the node of a connection that has just opened. link_verified or link_reject follows, unless the connection

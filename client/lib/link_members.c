@@ -41,6 +41,18 @@ static struct link_endpoint *find_endpoint(const struct client_link *link, const
     return NULL;
 }
 
+bool link_is_candidate(const struct client_link *link, const struct link_endpoint *endpoint)
+{
+    if (!endpoint->is_fallback || endpoint->node == 0)
+        return true;
+    for (uint32_t i = 0; endpoint->is_seed && i < link->n_endpoints; i++) {
+        const struct link_endpoint *other = link->endpoints[i];
+        if (!other->is_seed && !other->is_fallback && endpoint_is_unreachable(other))
+            return true;
+    }
+    return false;
+}
+
 /* Returns a hash of the configured endpoints that does not depend on their order. */
 static uint64_t hash_seeds(const struct client_link *link)
 {
@@ -99,10 +111,9 @@ static void on_membership_changed(struct client_link *link)
 /* Records that a seed (a configured endpoint) leads to a member. The seed is known to be reachable from this client, so
  * it replaces the advertised address, which may be unreachable behind NAT or a load balancer. Returns whether the
  * membership has changed. */
-static bool record_seed(struct client_link *link, const struct link_connection *connection)
+static bool record_seed(struct client_link *link, const struct link_endpoint *endpoint, uint64_t node_id)
 {
-    struct membership_node *node = membership_find(&link->membership, connection->node);
-    const struct link_endpoint *endpoint = connection->endpoint;
+    struct membership_node *node = membership_find(&link->membership, node_id);
     if (node == NULL || !endpoint->is_seed || !endpoint->is_fallback || link->has_fixed_endpoints)
         return false;
     const struct link_endpoint *earlier = find_endpoint(link, node->seed);
@@ -123,7 +134,7 @@ static void adopt_membership(struct client_link *link, const struct link_connect
     }
     if (has_changed)
         update_endpoints(link);
-    if (record_seed(link, source) || has_changed)
+    if (record_seed(link, source->endpoint, source->node) || has_changed)
         on_membership_changed(link);
     link->handler.on_membership(link->arg);
 }
@@ -171,7 +182,7 @@ static void reject_other_cluster(struct link_connection *connection, const struc
                 received->cluster, connection->link->membership.cluster);
 }
 
-/* --- The request of a plain client --- */
+/* --- The request on a new connection --- */
 
 static void on_response(struct grpc_request *request, struct slice message)
 {
@@ -180,14 +191,17 @@ static void on_response(struct grpc_request *request, struct slice message)
     struct membership received;
     if (connection->closing || !membership_decode(message, &received))
         return;
+    const bool is_same_cluster = strcmp(received.cluster, link->membership.cluster) == 0;
     /* An advertised address is valid in the cluster's own network. From this client's network, it may lead to another
      * cluster. */
-    if (!connection->endpoint->is_seed && strcmp(received.cluster, link->membership.cluster) != 0) {
+    if (!connection->endpoint->is_seed && !is_same_cluster) {
         reject_other_cluster(connection, &received);
         return;
     }
     if (!link->confirms_nodes)
         adopt_membership(link, connection, &received);
+    else if (is_same_cluster && record_seed(link, connection->endpoint, connection->node))
+        on_membership_changed(link);
     if (membership_is_removed(&link->membership, connection->node))
         link_leave(connection);
     else if (!connection->is_verified)
@@ -247,6 +261,16 @@ static bool has_voted(const struct client_link *link, uint64_t node)
     return false;
 }
 
+/* Records the seeds whose votes agree with the membership that the poll has confirmed. */
+static void record_voting_seeds(struct client_link *link)
+{
+    for (uint32_t i = 0; i < link->poll.n_votes; i++) {
+        const struct link_vote *vote = &link->poll.votes[i];
+        if (membership_agrees(&vote->membership, &link->membership) && record_seed(link, vote->seed, vote->node))
+            on_membership_changed(link);
+    }
+}
+
 static void on_poll_response(struct grpc_request *request, struct slice message)
 {
     struct link_connection *connection = grpc_request_owner(request), *other;
@@ -264,7 +288,7 @@ static void on_poll_response(struct grpc_request *request, struct slice message)
                       strcmp(received.cluster, link->membership.cluster) == 0;
     if (!is_trusted && connection->endpoint->is_seed && !has_voted(link, connection->node)) {
         poll->votes = mem_realloc(poll->votes, (poll->n_votes + 1) * sizeof *poll->votes);
-        poll->votes[poll->n_votes++] = (struct link_vote){connection->node, received};
+        poll->votes[poll->n_votes++] = (struct link_vote){connection->node, connection->endpoint, received};
         const uint32_t votes = count_votes(link, &received);
         poll->most_votes = votes > poll->most_votes ? votes : poll->most_votes;
         is_trusted = votes > link->n_seeds / 2;
@@ -273,6 +297,7 @@ static void on_poll_response(struct grpc_request *request, struct slice message)
         return;
     poll->has_succeeded = true;
     adopt_membership(link, connection, &received);
+    record_voting_seeds(link);
     TAILQ_FOREACH (other, &link->connections, entry)
         if (other->is_poll)
             link_retire(other);
@@ -371,9 +396,9 @@ void link_members_opened(struct link_connection *connection, const struct stream
         /* The membership response arrives before the responses to later calls, so even a short command stores the
          * membership. */
         /* A configured endpoint is trusted. An advertised endpoint must first show that it belongs to the same
-         * cluster. */
+         * cluster. A fallback seed must show the same before it becomes the primary endpoint of a member. */
         connection->is_verified = is_seed;
-        if (!link->confirms_nodes || !is_seed)
+        if (!link->confirms_nodes || !is_seed || connection->endpoint->is_fallback)
             request_membership(connection);
         if (!link->confirms_nodes)
             CHECK(uv_timer_start(&link->refresh, on_refresh, REFRESH_MS, REFRESH_MS) == 0);

@@ -79,7 +79,7 @@ static void scout_for_current(struct client_link *link)
     link->has_scouted = true;
     for (uint32_t i = 0; i < link->n_endpoints; i++)
         if (!link->endpoints[i]->has_failed && !link->endpoints[i]->was_left &&
-            endpoint_is_candidate(link->endpoints[i]))
+            link_is_candidate(link, link->endpoints[i]))
             send_scout(link, link->endpoints[i]);
 }
 
@@ -218,7 +218,7 @@ static void on_search_timer(uv_timer_t *timer)
     for (uint32_t i = 0; i < link->n_endpoints && current_us > NEAR_US && link_has_others(link); i++) {
         struct link_endpoint *endpoint = link->endpoints[i];
         bool is_known = endpoint->trip_us != 0 && now_ms - endpoint->measured_ms < REMEASURE_INTERVAL_MS;
-        if (endpoint == link->current->endpoint || !endpoint_is_candidate(endpoint) ||
+        if (endpoint == link->current->endpoint || !link_is_candidate(link, endpoint) ||
             now_ms < endpoint->excluded_until_ms || (is_known && !is_much_nearer(endpoint->trip_us, current_us)))
             continue;
         link_refresh(link);

@@ -103,16 +103,33 @@ static void hedge_standby(uv_timer_t *timer)
         link_hedge(link, overdue_after_ms(link));
 }
 
+/* Returns whether the endpoint is a candidate that may lead to a node other than that of the current connection. */
+static bool is_alternative(const struct client_link *link, const struct link_endpoint *endpoint)
+{
+    const struct link_endpoint *current = link->current->endpoint;
+    return endpoint != current && (endpoint->node == 0 || endpoint->node != current->node) &&
+           link_is_candidate(link, endpoint);
+}
+
+bool link_reaches_only_one_node(const struct client_link *link)
+{
+    /* Only the attempts to open a standby connection keep the state of the other endpoints up to date. */
+    if (!link_is_ready(link) || link->membership.n_nodes < 2 || (link_has_others(link) && !is_wanted(link)))
+        return false;
+    for (uint32_t i = 0; i < link->n_endpoints; i++)
+        if (is_alternative(link, link->endpoints[i]) && !endpoint_is_unreachable(link->endpoints[i]))
+            return false;
+    return true;
+}
+
 /* Returns the endpoint for the standby connection, or NULL. It chooses the other node whose last failure is oldest, and
  * prefers a near node. */
 static struct link_endpoint *choose_endpoint(const struct client_link *link)
 {
-    const struct link_endpoint *current = link->current->endpoint;
     struct link_endpoint *best = NULL;
     for (uint32_t i = 0; i < link->n_endpoints; i++) {
         struct link_endpoint *endpoint = link->endpoints[i];
-        const bool is_current = endpoint == current || (endpoint->node != 0 && endpoint->node == current->node);
-        if (!is_current && endpoint_is_candidate(endpoint) && (best == NULL || endpoint_is_better(endpoint, best)))
+        if (is_alternative(link, endpoint) && (best == NULL || endpoint_is_better(endpoint, best)))
             best = endpoint;
     }
     return best;

@@ -19,6 +19,10 @@
 #define DNS_REFRESH_MS 30000
 /* A shorter problem, such as the first connection to a database server, is neither logged nor sent to the cluster. */
 #define PROBLEM_REPORT_DELAY_MS 3000
+/* Delay and interval of the warning that only one node is reachable. The delay exceeds a standby connection's
+ * backoff. */
+#define SINGLE_NODE_LOG_DELAY_MS 10000
+#define SINGLE_NODE_LOG_INTERVAL_MS (3600 * 1000)
 
 /* ---- The guard's thread */
 
@@ -215,6 +219,21 @@ static void update_problems(struct enforcement_point *point)
     report_problem(point, now_ms - point->problem_since_ms >= PROBLEM_REPORT_DELAY_MS ? found.text : "");
 }
 
+static void warn_about_single_node(struct enforcement_point *point, const struct lapse_guard_status *status)
+{
+    const int64_t now_ms = clock_boot_ms();
+    if (status->state != LAPSE_GUARD_DECIDING || !guard_reaches_only_one_node(point->guard)) {
+        point->single_node_log_ms = 0;
+    } else if (point->single_node_log_ms == 0) {
+        point->single_node_log_ms = now_ms + SINGLE_NODE_LOG_DELAY_MS;
+    } else if (now_ms >= point->single_node_log_ms) {
+        point->single_node_log_ms = now_ms + SINGLE_NODE_LOG_INTERVAL_MS;
+        log_warn("only one node is reachable, so its failure can interrupt access; list one address for each node in "
+                 "cluster.endpoints",
+                 LOG_STR("endpoint", status->endpoint));
+    }
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct enforcement_point *point = timer->data;
@@ -231,6 +250,7 @@ static void on_timer(uv_timer_t *timer)
         point->starting_log_ms = clock_boot_ms() + STARTING_LOG_INTERVAL_MS;
         log_warn("cannot start yet", LOG_STR("error", status.message));
     }
+    warn_about_single_node(point, &status);
     point->is_fenced = status.state == LAPSE_GUARD_FENCED;
     resolver_refresh(DNS_REFRESH_MS);
     point->callbacks.tick(point);

@@ -79,6 +79,7 @@ struct enforcement_point {
     struct point_problems problems;
     int64_t problem_since_ms; /* Boot time since which there has been a problem, or 0. */
     bool is_problem_reported;
+    int64_t single_node_log_ms; /* Boot time at which to warn that only one node is reachable, or 0. */
     _Atomic(bool) is_stopping;
     uv_loop_t loop;
     uv_signal_t signals[3];

@@ -39,6 +39,11 @@ void guard_wake(struct lapse_guard *guard)
     (void)client_post(guard->client, &guard->wake_task);
 }
 
+bool guard_reaches_only_one_node(const struct lapse_guard *guard)
+{
+    return guard->reaches_only_one_node;
+}
+
 void guard_defer(struct lapse_guard *guard, struct client_deferred *deferred)
 {
     client_thread_schedule(guard->client->thread, deferred);

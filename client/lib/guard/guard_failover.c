@@ -57,6 +57,8 @@ void guard_failover_on_pong(struct lapse_guard *guard, const struct guard_pong *
         failover->wait.step_us = guard->stream.last_contact_us;
         failover->wait.late_us = failover->timeouts.slow_starts = 0;
         guard_hedge_stop(guard);
+        link_set_lease(guard->client->link, pong->ttl_ms);
+        guard->reaches_only_one_node = link_reaches_only_one_node(guard->client->link);
     }
 }
 

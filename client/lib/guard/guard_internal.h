@@ -154,6 +154,7 @@ struct lapse_guard {
     uint32_t process; /* The value of guard_process() when the guard was opened. */
     _Atomic(struct guard_view *) view;
     _Atomic(int64_t) clock_shift_us; /* For tests: the duration of a simulated suspend. */
+    _Atomic(bool) reaches_only_one_node;
     struct guard_count counts[GUARD_THREAD_SLOTS];
     struct guard_refusals *refusals;
     struct guard_tally *tally;

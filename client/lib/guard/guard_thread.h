@@ -25,6 +25,9 @@ void guard_register(struct lapse_guard *guard);
 /* Keeps this guard from exhausting the session's grant until the session is closed. Call it for a session that starts
  * before its use is consumed. Any thread may call this function. */
 void guard_session_retain_grant(struct lapse_guard_session *session);
+/* Returns whether the guard could reach only one of several nodes at its last lease renewal. Any thread may call this
+ * function. */
+bool guard_reaches_only_one_node(const struct lapse_guard *guard);
 /* Schedules `deferred` on the guard's thread, like client_thread_schedule. `deferred` must stay valid until
  * lapse_guard_close has returned. Any thread may call this function. */
 void guard_defer(struct lapse_guard *guard, struct client_deferred *deferred);

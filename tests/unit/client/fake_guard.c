@@ -259,6 +259,12 @@ void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status
                                           .grants = guard->n_grants};
 }
 
+bool guard_reaches_only_one_node(const struct lapse_guard *guard)
+{
+    (void)guard;
+    return false;
+}
+
 void guard_defer(struct lapse_guard *guard, struct client_deferred *turn)
 {
     (void)guard;

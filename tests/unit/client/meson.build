@@ -10,7 +10,7 @@ unit_programs += {
     'lib/guard/test_guard_refusals.c', 'lib/guard/test_guard_second_stream.c',
     'lib/guard/test_guard_sessions.c', 'lib/guard/test_guard_state.c',
     'lib/guard/test_guard_tally.c', 'lib/postgres/test_pg_message.c', 'lib/test_client.c', 'lib/test_membership.c',
-    'lib/test_watch.c'),
+    'lib/test_link_budget.c', 'lib/test_watch.c'),
     [client_dep, cli_dep]],
   # The test controls the latency of each node.
   'nearest': [files('lib/fake_enforcement.c', 'lib/fake_node.c', 'lib/test_link_near.c'), [client_dep]],
