@@ -40,8 +40,10 @@ void guard_hedge_start(void *arg, struct link_connection *connection)
     *hedge = (struct guard_hedge){0};
     if (!guard_stream_register(guard, connection, &hedge->attempt))
         return;
-    /* A node that admits the point promptly responds to this ping, which saves a round trip. */
-    hedge->attempt.ping = guard_send_early_ping(guard, hedge->attempt.request, hedge->attempt.opened_us);
+    /* A node that admits the point promptly responds to this ping, which saves a round trip. That matters only while
+     * the lease is valid. */
+    if (guard->state.valid_until_us > hedge->attempt.opened_us)
+        hedge->attempt.ping = guard_send_early_ping(guard, hedge->attempt.request, hedge->attempt.opened_us);
     guard_wake(guard);
 }
 

@@ -187,6 +187,13 @@ static const char *describe_problem(struct lapse_guard *guard, int64_t now_us, c
     return buffer[0] == '\0' && is_stale ? "its lease has expired, so it denies all access" : buffer;
 }
 
+/* Returns when to ping again while the node refuses renewals. */
+static int64_t compute_retry_time(const struct lapse_guard *guard, int64_t now_us)
+{
+    return now_us + guard_ping_retry_us(guard_lease_us(guard), guard->state.valid_until_us - now_us,
+                                        guard->stream.sender.retries);
+}
+
 static void send_ping(struct lapse_guard *guard)
 {
     struct guard_sender *sender = &guard->stream.sender;
@@ -205,19 +212,19 @@ static void send_ping(struct lapse_guard *guard)
     const int64_t interval_us = guard_ping_interval_us(guard_lease_us(guard));
     uint32_t spread = (uint32_t)(guard->state.next_ping * 2654435761u ^ (uint32_t)guard->stream.attempt.opened_us);
     sender->ping_due_us = sent_us + interval_us - interval_us / 10 + spread % (interval_us / 5);
+    sender->retries = sender->was_refused ? sender->retries + 1 : 0;
     if (sender->was_refused)
-        sender->ping_due_us =
-            min_i64(sender->ping_due_us, sent_us + guard_ping_retry_us(guard->state.valid_until_us - sent_us));
+        sender->ping_due_us = min_i64(sender->ping_due_us, compute_retry_time(guard, sent_us));
 }
 
 void guard_send_on_pong(struct lapse_guard *guard, bool is_refused)
 {
     struct guard_sender *sender = &guard->stream.sender;
     const int64_t arrived_us = guard->stream.last_contact_us, left_us = guard->state.valid_until_us - arrived_us;
-    sender->was_refused = is_refused;
+    sender->was_refused = is_refused || left_us <= 0;
     /* A shortened renewal needs an earlier ping, so that the next renewal arrives before it is overdue. */
-    sender->ping_due_us =
-        min_i64(sender->ping_due_us, arrived_us + (is_refused ? guard_ping_retry_us(left_us) : left_us * 3 / 8));
+    sender->ping_due_us = min_i64(sender->ping_due_us, sender->was_refused ? compute_retry_time(guard, arrived_us)
+                                                                           : arrived_us + left_us * 3 / 8);
 }
 
 uint64_t guard_send_early_ping(struct lapse_guard *guard, struct grpc_request *request, int64_t now_us)

@@ -16,6 +16,7 @@
 #define GUARD_RESERVE_US 3500000
 #define GUARD_PING_INTERVAL_US_MIN 250000
 #define GUARD_PING_RETRY_US_MIN 100000
+#define GUARD_PROMPT_RETRIES 2u
 /* Bounds of the interval between attempts at further nodes. */
 #define GUARD_HEDGE_INTERVAL_US_MIN 100000
 #define GUARD_HEDGE_INTERVAL_US_MAX 1000000
@@ -34,9 +35,13 @@ static inline int64_t guard_ping_interval_us(int64_t lease_us)
 }
 
 /* Returns the interval between pings while the node refuses renewals. A busy node refuses all its points at the same
- * time. To reduce its load, points with a long remaining lease retry less often. */
-static inline int64_t guard_ping_retry_us(int64_t left_us)
+ * time. To reduce its load, points with a long remaining lease retry less often. A point without a lease has none to
+ * save, and pings at twice its usual rate. Its first `retries` are prompt, because a node often refuses the ping that
+ * precedes an activation or an acknowledgement. */
+static inline int64_t guard_ping_retry_us(int64_t lease_us, int64_t left_us, uint32_t retries)
 {
+    if (left_us <= 0 && retries >= GUARD_PROMPT_RETRIES)
+        return guard_ping_interval_us(lease_us) / 2;
     return max_i64(left_us / 12, GUARD_PING_RETRY_US_MIN);
 }
 
