@@ -51,7 +51,7 @@ node_lib = static_library('lapse-node', lease_sources, audit_codecs,
   files('identity/login_port/login_files.c', 'identity/login_port/login_port.c', 'identity/login_port/login_steps.c'),
   files(
     'edge/admission.c', 'edge/edge.c', 'edge/edge_slots.c', 'edge/event_filter.c', 'edge/event_index.c',
-    'edge/report_batch.c', 'edge/standby.c', 'edge/subscription.c', 'edge/subscription_scheduler.c'),
+    'edge/report_batch.c', 'edge/snapshot_slots.c', 'edge/standby.c', 'edge/subscription.c', 'edge/subscription_scheduler.c'),
   files(
     'api/point_heads.c', 'api/point_messages.c', 'api/point_writes.c', 'api/service_audit.c', 'api/service_cluster.c',
     'api/service_enforcement.c', 'api/service_follow.c', 'api/service_governance.c', 'api/service_grants.c',

@@ -255,6 +255,23 @@ bool grpc_call_send(struct grpc_call *call, struct blob *message)
     return more;
 }
 
+/* Submits the probe's PING. nghttp2 sends it before any DATA frame that is still queued. */
+static void submit_probe(struct grpc_call *call)
+{
+    const struct grpc_probe probe = {call->stream_id, call->probe_token};
+    if (is_usable(call))
+        check_submission(call,
+                         nghttp2_submit_ping(call->connection->h2.session, NGHTTP2_FLAG_NONE, (const uint8_t *)&probe));
+}
+
+void grpc_call_probe(struct grpc_call *call, uint32_t token)
+{
+    call->probe_token = token;
+    call->bytes_before_probe = call->outbox.bytes;
+    if (call->bytes_before_probe == 0)
+        submit_probe(call);
+}
+
 void grpc_call_flush(struct grpc_call *call)
 {
     h2_run_deferred(&call->connection->h2);
@@ -276,6 +293,12 @@ void grpc_call_on_data_sent(struct grpc_call *call, size_t len)
     struct grpc_connection *connection = call->connection;
     connection->queued_bytes -= len;
     call->progress_ms = h2_now(&connection->h2);
+    if (call->bytes_before_probe > len) {
+        call->bytes_before_probe -= len;
+    } else if (call->bytes_before_probe > 0) {
+        call->bytes_before_probe = 0;
+        submit_probe(call);
+    }
     if (!call->wants_writable || call->finished || call->outbox.bytes > connection->limits.call_queue_max / 2)
         return;
     call->wants_writable = false;

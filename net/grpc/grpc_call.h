@@ -39,6 +39,13 @@ struct grpc_connection {
 
 struct grpc_http;
 
+/* The payload of a PING from grpc_call_probe. Only this process interprets it, so it has the host's byte order. */
+struct grpc_probe {
+    int32_t stream_id;
+    uint32_t token;
+};
+_Static_assert(sizeof(struct grpc_probe) == 8, "a PING has a payload of 8 bytes");
+
 struct grpc_call {
     LIST_ENTRY(grpc_call) link;
     LIST_ENTRY(grpc_call) writable_link; /* Valid if `in_writable`. */
@@ -63,6 +70,8 @@ struct grpc_call {
     int64_t deadline_ms; /* INT64_MAX if there is no deadline. */
     struct grpc_inbox inbox;
     struct grpc_outbox outbox;
+    size_t bytes_before_probe; /* Number of queued bytes that the probe with `probe_token` waits for, or 0. */
+    uint32_t probe_token;
     struct grpc_http *http; /* State of a plain HTTP call (grpc_http.h), or NULL for gRPC. */
     enum lapse_code status;
     char *status_text;             /* Percent-encoded status message, or NULL. */

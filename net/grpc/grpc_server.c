@@ -64,11 +64,22 @@ static int on_invalid_header(nghttp2_session *session, const nghttp2_frame *fram
     return result == 0 ? NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE : result;
 }
 
+static void deliver_echo(nghttp2_session *session, const nghttp2_ping *ping)
+{
+    struct grpc_probe probe;
+    memcpy(&probe, ping->opaque_data, sizeof probe);
+    struct grpc_call *call = probe.stream_id > 0 ? call_of(session, probe.stream_id) : NULL;
+    if (call != NULL && call->needs_on_close && !call->finished && call->method->on_echo != NULL)
+        call->method->on_echo(call, probe.token);
+}
+
 static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, void *user_data)
 {
     struct grpc_connection *connection = user_data;
     if (frame->hd.type == NGHTTP2_SETTINGS && (frame->hd.flags & NGHTTP2_FLAG_ACK) == 0)
         connection->has_settings = true;
+    if (frame->hd.type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0)
+        deliver_echo(session, &frame->ping);
     if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA)
         return 0;
     struct grpc_call *call = call_of(session, frame->hd.stream_id);

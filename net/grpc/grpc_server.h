@@ -34,6 +34,8 @@ struct grpc_method {
     void *data; /* For use by the application. */
     /* A metadata key whose presence grpc_call_is_flagged reports, or NULL. */
     const char *flag;
+    /* Receives the echo of grpc_call_probe. The client can forge `token`. May be NULL. */
+    void (*on_echo)(struct grpc_call *call, uint32_t token);
 };
 
 struct grpc_server_limits {
@@ -109,6 +111,9 @@ void *grpc_call_data(const struct grpc_call *call);
  * Returns false if the queue is now full, in which case the message is still queued and the caller must wait for
  * on_writable. Does nothing if the call has finished. */
 bool grpc_call_send(struct grpc_call *call, struct blob *message);
+/* Sends an HTTP/2 PING after the messages that are queued now. Its echo shows that the client has read them from the
+ * connection. A probe replaces an earlier one that has not been sent yet. Does nothing if the call has finished. */
+void grpc_call_probe(struct grpc_call *call, uint32_t token);
 /* Sends the queued output immediately instead of in the next loop iteration. Call it only from the loop, outside all
  * callbacks of the connection. It may run callbacks and free the call. */
 void grpc_call_flush(struct grpc_call *call);

@@ -10,6 +10,7 @@
 #include "node/api/point_stream.h"
 #include "node/api/service_parse.h"
 #include "node/core/core_refusals.h"
+#include "node/limits.h"
 #include "proto/api/codec.h"
 #include "proto/preview.h"
 #include "store/operations/command_validate.h"
@@ -260,15 +261,22 @@ static void advance_sync(struct point_stream *stream)
     }
 }
 
+/* Responds to a ping during a snapshot, which may produce no message for a long time while it waits for a slot. A node
+ * without a quorum does not respond, so that the point tries other nodes. */
+static void send_keepalive(struct subscription *subscription, int64_t now_ms)
+{
+    if (subscription->stage == SUBSCRIPTION_SNAPSHOT && subscription->writable &&
+        now_ms < ring_confirmed_ms(core_ring(subscription->edge->core)) + LIMIT_WATCH_LAG_MS)
+        subscription_mark(subscription, subscription->sent_revision, proto_encode_watch_progress);
+}
+
 /* Renews the lease for a ping, or defers the ping. If the edge can renew the lease itself (the renewal gate is open),
  * no revocation waits for the revision that the ping confirms, so the core is not notified. */
 static void renew_lease(struct point_stream *stream, uint64_t sequence, uint64_t confirmed)
 {
     if (stream->sync.state != POINT_SYNC_COMPLETE) {
-        struct subscription *subscription = &stream->subscription;
-        /* A snapshot may produce no message for a while, which the point must not mistake for a failed node. */
-        if (stream->sync.ping_sequence != 0 && subscription->stage == SUBSCRIPTION_SNAPSHOT && subscription->writable)
-            subscription_mark(subscription, subscription->sent_revision, proto_encode_watch_progress);
+        if (stream->sync.ping_sequence != 0)
+            send_keepalive(&stream->subscription, stream->last_message_ms);
         stream->sync.ping_sequence = sequence;
         stream->sync.ping_ms = stream->last_message_ms;
         advance_sync(stream);

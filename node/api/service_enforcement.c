@@ -337,6 +337,12 @@ static void begin_sync(struct point_stream *stream)
     stream->sync.revision = instance->activation_revision;
 }
 
+/* Barriers wait for an activated instance, so only the snapshot of a synchronizing instance may be delayed (P10). */
+static bool needs_slot(struct subscription *subscription)
+{
+    return stream_of(subscription)->sync.state == POINT_SYNC_LOADING;
+}
+
 /* Sets the fields of the registration that depend on the cluster's feature level. */
 static void complete_registration(const struct point_stream *stream, struct point_write *registration)
 {
@@ -417,6 +423,7 @@ static const struct subscription_handler subscription_handler = {
     .wants = wants_event,
     .add_keys = add_keys,
     .pumped = on_pumped,
+    .needs_slot = needs_slot,
     .tick = on_tick,
     .ended = on_ended,
     .free = free_stream,
@@ -481,6 +488,13 @@ static void on_writable(struct grpc_call *grpc)
     subscription_pump(&stream->subscription);
 }
 
+static void on_echo(struct grpc_call *grpc, uint32_t token)
+{
+    struct point_stream *stream = grpc_call_data(grpc);
+    if (stream != NULL)
+        subscription_echoed(&stream->subscription, token);
+}
+
 static void on_close(struct grpc_call *grpc)
 {
     struct point_stream *stream = grpc_call_data(grpc);
@@ -495,6 +509,7 @@ const struct grpc_method *service_enforcement_methods(size_t *n)
                                                   .on_message = on_message,
                                                   .on_half_close = on_half_close,
                                                   .on_writable = on_writable,
+                                                  .on_echo = on_echo,
                                                   .on_close = on_close}};
     *n = ARRAY_LEN(methods);
     return methods;

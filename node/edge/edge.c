@@ -301,6 +301,7 @@ static void on_tick(uv_timer_t *timer)
     int64_t now_ms = clock_boot_ms();
     liveness_record("edge", now_ms);
     subscription_scheduler_tick(&edge->scheduler, now_ms);
+    snapshot_slots_update(&edge->snapshot_slots, clock_boot_us());
     edge_slots_recheck(edge);
     standby_tick(edge);
     close_logins_of_removed_signers(edge);
@@ -356,6 +357,7 @@ lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, stru
     collect_methods(edge, options->services, options->n_services);
     mailbox_init(&edge->mailbox, edge->loop, EDGE_MAILBOX_MAX, METRIC_EDGE_MAIL);
     subscription_scheduler_open(edge);
+    snapshot_slots_init(&edge->snapshot_slots, &subscription_slots_io);
     standby_open(edge);
     report_batch_open(edge);
     CHECK(async_notify_init(&edge->ring_wake, edge->loop, on_ring_wake));

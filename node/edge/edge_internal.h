@@ -6,6 +6,7 @@
 #include "net/http2/h2_budget.h"
 #include "node/edge/edge.h"
 #include "node/edge/report_batch.h"
+#include "node/edge/snapshot_slots.h"
 #include "node/edge/standby.h"
 #include "node/edge/subscription_scheduler.h"
 #include "proto/api/health.h"
@@ -84,6 +85,7 @@ struct edge {
     int64_t next_refusal_log_ms;             /* No refused connection is logged before this time. */
     struct edge_connections with_slot;       /* Connections with a slot, least recently checked first. */
     struct subscription_scheduler scheduler; /* Watches and enforcement points. */
+    struct snapshot_slots snapshot_slots;
     struct standby_table standbys;
     struct point_window windows[POINT_PATHS];
     struct report_batch reports;
@@ -126,5 +128,7 @@ void edge_slots_recheck(struct edge *edge);
 
 /* subscription.c: closes all subscriptions at shutdown. */
 void subscription_end_all(struct edge *edge);
+/* Connects the edge's snapshot slots to its subscriptions. */
+extern const struct snapshot_slots_io subscription_slots_io;
 
 #endif

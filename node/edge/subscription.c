@@ -115,11 +115,78 @@ void subscription_stream(struct subscription *subscription)
     subscription->sent_ms = clock_boot_ms();
 }
 
+/* --- Snapshot slots ----------------------------------------------------------------------------------------------- */
+
+static void send_probe(void *owner, uint32_t token)
+{
+    const struct subscription *subscription = owner;
+    grpc_call_probe(subscription->grpc, token);
+}
+
+static void resume_snapshot(void *subscription)
+{
+    subscription_scheduler_resume(subscription);
+}
+
+const struct snapshot_slots_io subscription_slots_io = {.send_probe = send_probe, .resume = resume_snapshot};
+
+/* Returns whether a slice of `bytes` bytes may be sent. Opens the transfer if the slice makes the snapshot large. */
+static bool admit_slice(struct subscription *subscription, size_t bytes)
+{
+    subscription->snapshot_bytes += bytes;
+    if (subscription->transfer != NULL || !snapshot_is_large(subscription->snapshot_bytes) ||
+        subscription->handler->needs_slot == NULL || !subscription->handler->needs_slot(subscription))
+        return true;
+    const uint32_t principal = fair_queue_owner(slice_str(subscription->core_request->principal));
+    subscription->transfer =
+        snapshot_transfer_open(&subscription->edge->snapshot_slots, principal, subscription, clock_boot_us());
+    return snapshot_transfer_may_send(subscription->transfer);
+}
+
+static void close_transfer(struct subscription *subscription)
+{
+    if (subscription->transfer != NULL)
+        snapshot_transfer_close(subscription->transfer, clock_boot_us());
+    subscription->transfer = NULL;
+}
+
+/* Closes the transfer of a complete snapshot once the subscriber has read it. */
+static void finish_transfer(struct subscription *subscription)
+{
+    if (subscription->transfer == NULL || subscription->stage == SUBSCRIPTION_SNAPSHOT)
+        return;
+    snapshot_transfer_flush(subscription->transfer);
+    if (snapshot_transfer_is_drained(subscription->transfer))
+        close_transfer(subscription);
+}
+
+void subscription_echoed(struct subscription *subscription, uint32_t token)
+{
+    if (subscription->transfer != NULL)
+        snapshot_transfer_record_echo(subscription->transfer, token, clock_boot_us());
+    finish_transfer(subscription);
+}
+
 /* --- Snapshot ----------------------------------------------------------------------------------------------------- */
 
+/* Requests the next slice, or pauses the snapshot until its transfer resumes. */
 static void request_slice(struct subscription *subscription)
 {
-    submit_call(subscription, subscription->scans_locks ? CORE_SCAN_LOCKS : CORE_SCAN);
+    if (subscription->transfer == NULL || snapshot_transfer_may_send(subscription->transfer)) {
+        submit_call(subscription, subscription->scans_locks ? CORE_SCAN_LOCKS : CORE_SCAN);
+        return;
+    }
+    snapshot_transfer_flush(subscription->transfer);
+    if (subscription->has_events_in_snapshot)
+        subscription_scheduler_begin_idle(subscription);
+}
+
+/* Moves the current scan, of the grants or of the locks, to its start. */
+static void rewind_scan(struct subscription *subscription)
+{
+    subscription->snapshot_cursor = (struct store_scope_cursor){0};
+    subscription_state(subscription)->grant_cursor = &subscription->snapshot_cursor;
+    subscription_state(subscription)->last_lock.len = 0;
 }
 
 void subscription_snapshot(struct subscription *subscription, const char *reason)
@@ -138,10 +205,10 @@ void subscription_snapshot(struct subscription *subscription, const char *reason
     subscription->epoch = epoch;
     subscription->stage = SUBSCRIPTION_SNAPSHOT;
     subscription->since_us = INT64_MAX;
-    subscription->snapshot_cursor = (struct store_scope_cursor){0};
-    subscription_state(subscription)->grant_cursor = &subscription->snapshot_cursor;
-    subscription_state(subscription)->last_lock.len = 0;
     subscription->scans_locks = false;
+    subscription->snapshot_bytes = 0;
+    rewind_scan(subscription);
+    close_transfer(subscription);
     request_slice(subscription);
 }
 
@@ -149,13 +216,22 @@ static void send_slice(struct subscription *subscription)
 {
     struct wire_reader reader = wire_reader(buf_slice(&subscription->core_request->response));
     struct wire_field field;
+    const size_t bytes = subscription->core_request->response.len;
     CHECK(subscription->stage == SUBSCRIPTION_SNAPSHOT);
+    if (!admit_slice(subscription, bytes)) {
+        /* The slice cannot be kept, because it would be older than the events that are sent during the wait. */
+        buf_free(&subscription->core_request->response);
+        rewind_scan(subscription);
+        return;
+    }
     while (wire_next(&reader, &field)) {
         struct blob *message = blob_new(field.bytes);
         send_blob(subscription, message);
         blob_unref(message);
     }
     CHECK(!reader.failed);
+    if (subscription->transfer != NULL)
+        snapshot_transfer_record_slice(subscription->transfer, bytes, clock_boot_us());
     /* Most subscriptions never need this buffer again. */
     buf_free(&subscription->core_request->response);
     if (subscription_state(subscription)->has_more)
@@ -167,6 +243,7 @@ static void send_slice(struct subscription *subscription)
     subscription_mark(subscription, subscription->revision, proto_encode_watch_snapshot_end);
     subscription->stage = SUBSCRIPTION_STREAMING;
     subscription->since_us = clock_boot_us();
+    finish_transfer(subscription);
 }
 
 /* --- Responses from the core -------------------------------------------------------------------------------------- */
@@ -329,6 +406,7 @@ static void become_ended(struct subscription *subscription)
     if (subscription->stage == SUBSCRIPTION_ENDED)
         return;
     subscription->stage = SUBSCRIPTION_ENDED;
+    close_transfer(subscription);
     if (subscription->handler->ended != NULL)
         subscription->handler->ended(subscription);
 }

@@ -17,6 +17,8 @@
  * snapshot therefore gets the pending events before each slice, and snapshot_end carries the revision of the cursor. No
  * event is sent while a slice is requested, so a slice is never older than the events before it.
  *
+ * A large snapshot may have to wait for a slot between two slices (snapshot_slots.h). Events continue meanwhile.
+ *
  * No message is sent to a connection that is not writable. The subscription waits, and holds nothing but its cursor.
  *
  * In a snapshot, the locks are sent after the grants. A subscriber that receives them must ignore a lock's event if it
@@ -52,6 +54,8 @@ struct subscription_handler {
     /* Optional. Called when everything that can currently be sent has been sent. It may send more, and may end the
      * subscription. */
     void (*pumped)(struct subscription *subscription);
+    /* Optional. Returns whether a large snapshot needs a slot. The result must not change during a snapshot. */
+    bool (*needs_slot)(struct subscription *subscription);
     /* Optional. Called periodically until ENDED. */
     void (*tick)(struct subscription *subscription, int64_t now_ms);
     /* Optional. Called once when the subscription becomes ENDED, for any reason. */
@@ -84,6 +88,9 @@ struct subscription {
     /* The store's position when `opening_op` last succeeded. That check covers all role changes up to there. */
     uint64_t checked_epoch, checked_revision;
     struct store_scope_cursor snapshot_cursor;
+    size_t snapshot_bytes; /* Total size of the slices that were read for the latest snapshot. */
+    /* Set from the slice that makes a snapshot large until the subscriber has read the last slice. */
+    struct snapshot_transfer *transfer;
     uint32_t progress_ms; /* Interval between progress marks. For a point, each event restarts it. */
     /* When the stage STREAMING started, or INT64_MAX during a snapshot. Events applied before that time were
      * delayed by the subscriber rather than by this node. */
@@ -142,8 +149,9 @@ void subscription_pump(struct subscription *subscription);
 /* Ends the subscription with a status. Later calls do nothing. */
 void subscription_end(struct subscription *subscription, enum lapse_code code, const char *message);
 
-/* Call these from gRPC's on_writable and on_close. */
+/* Call these from gRPC's on_writable, on_echo and on_close. */
 void subscription_writable(struct subscription *subscription);
+void subscription_echoed(struct subscription *subscription, uint32_t token);
 void subscription_closed(struct subscription *subscription);
 
 /* The service holds, or releases, a reference to the subscription. */

@@ -66,7 +66,9 @@ void subscription_scheduler_leave(struct subscription_scheduler *scheduler, stru
 void subscription_scheduler_begin_idle(struct subscription *subscription)
 {
     struct subscription_scheduler *scheduler = &subscription->edge->scheduler;
-    CHECK(subscription->stage == SUBSCRIPTION_STREAMING && !subscription->waits);
+    CHECK(!subscription->waits);
+    CHECK(subscription->stage == SUBSCRIPTION_STREAMING ||
+          (subscription->stage == SUBSCRIPTION_SNAPSHOT && subscription->has_events_in_snapshot));
     /* If the epochs differ, the scheduler's next read of the ring fails and queues the subscription. */
     if (subscription->epoch != scheduler->epoch || subscription->revision < scheduler->revision)
         return;
@@ -253,6 +255,12 @@ void subscription_scheduler_ring_grew(struct edge *edge)
     if (first_due(scheduler) == NULL)
         (void)report_batch_submit(edge);
     run_if_due(scheduler);
+}
+
+void subscription_scheduler_resume(struct subscription *subscription)
+{
+    wake_subscription(subscription);
+    run_if_due(&subscription->edge->scheduler);
 }
 
 void subscription_scheduler_message_queued(struct subscription_scheduler *scheduler)

@@ -69,8 +69,10 @@ void subscription_scheduler_tick(struct subscription_scheduler *scheduler, int64
 /* Adds a subscription without making it due, because a new subscription catches up by itself. */
 void subscription_scheduler_join(struct subscription_scheduler *scheduler, struct subscription *subscription);
 void subscription_scheduler_leave(struct subscription_scheduler *scheduler, struct subscription *subscription);
-/* Makes a streaming subscription idle, unless its cursor is before the scheduler's cursor. Its `core_request` must not
- * be at the core. */
+/* Queues a subscription that can continue without a new event. */
+void subscription_scheduler_resume(struct subscription *subscription);
+/* Makes a subscription idle, unless its cursor is before the scheduler's cursor. It must be streaming, or in a paused
+ * snapshot with events. Its `core_request` must not be at the core. */
 void subscription_scheduler_begin_idle(struct subscription *subscription);
 /* Moves the cursor of an idle subscription past the events that did not match. Does nothing for other subscriptions. */
 void subscription_scheduler_advance_idle(struct subscription *subscription);

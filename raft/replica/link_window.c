@@ -48,16 +48,18 @@ static void adapt_size(struct link_window *window, int64_t bytes, int64_t took_u
         window->size_bytes = max_i64(window->size_bytes, size_bytes);
 }
 
-void link_window_record_echo(struct link_window *window, int64_t echo_us, int64_t round_trip_us, int64_t now_us)
+int64_t link_window_record_echo(struct link_window *window, int64_t echo_us, int64_t round_trip_us, int64_t now_us)
 {
     uint32_t n = 0;
     while (n < window->n_batches && window->batches[n].stamp_us <= echo_us)
         window->used_bytes -= window->batches[n++].bytes;
     if (n == 0)
-        return;
+        return -1;
     const struct link_batch *last = &window->batches[n - 1];
     adapt_size(window, last->queued_bytes, now_us - last->stamp_us, round_trip_us + LINK_WINDOW_QUEUE_US);
+    const int64_t bytes_per_second = last->queued_bytes * 1000000 / max_i64(now_us - last->stamp_us, 1);
     window->n_batches -= n;
     memmove(window->batches, window->batches + n, window->n_batches * sizeof *window->batches);
     window->is_draining &= window->n_batches > 0;
+    return bytes_per_second;
 }

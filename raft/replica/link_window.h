@@ -1,4 +1,5 @@
-/* Limits the entries and snapshot chunks that are in transit to one follower.
+/* Limits the entries and snapshot chunks that are in transit to one follower. node/edge/snapshot_slots.c also uses it
+ * for the snapshot of an enforcement point.
  *
  * All frames to a node share one connection, so heartbeats and lease frames wait behind any data that is queued on it.
  * The window keeps that queue at about LINK_WINDOW_QUEUE_US, whatever the link's bandwidth is.
@@ -38,7 +39,8 @@ struct link_window {
 uint32_t link_window_frame_bytes(const struct link_window *window);
 /* Records a sent frame, which may be larger than link_window_frame_bytes. Timestamps must increase. */
 void link_window_record_sent(struct link_window *window, int64_t stamp_us, int64_t bytes);
-/* Records that the follower has echoed the timestamp `echo_us`. `round_trip_us` is that of the idle link, or 0. */
-void link_window_record_echo(struct link_window *window, int64_t echo_us, int64_t round_trip_us, int64_t now_us);
+/* Records that the follower has echoed the timestamp `echo_us`. `round_trip_us` is that of the idle link, or 0.
+ * Returns the rate at which the link has delivered the data in bytes per second, or -1 if the echo covers no batch. */
+int64_t link_window_record_echo(struct link_window *window, int64_t echo_us, int64_t round_trip_us, int64_t now_us);
 
 #endif

@@ -1,14 +1,16 @@
 """Tests Enforcement.Subscribe with real processes: registration, snapshots, failover, fencing, deregistration and
 protocol violations."""
 
+import contextlib
 import os
 import queue
 import threading
 import time
 import unittest
 
-from tests.support.harness import Cluster, eventually, grpc, messages, principal, refused
+from tests.support.harness import LONG_LEASES, Cluster, eventually, grpc, messages, principal, refused
 from tests.support.point import EVERY_LEVEL
+from tests.support.subscriber import Link
 
 STOP = object()
 
@@ -94,6 +96,48 @@ class Point:
         self.words.put(STOP)
         self.call.cancel()
         self.reader.join()
+
+
+class SnapshotSlots(unittest.TestCase):
+    def start_point(self, cluster, node=None, scope="db/prod/*"):
+        point = Point(cluster, node, scope=[scope], synchronize_first=True, lease_ms=60_000)
+        self.enterContext(contextlib.closing(point)).wait("registered")
+        return point
+
+    def test_G11_slow_points_receive_events_while_they_wait_and_delay_no_nearby_point(self):
+        cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
+        rules = [dict(name="all", requesters=["user:*"], resources=["db/*"], automatic=True)]
+        cluster.call("operator", "Policies", "Apply", policy=dict(name="test", rules=rules))
+        terms = dict(subject=principal("dev1"), actions=["read"], justification="x" * 1000, duration_ms=600_000)
+        *kept, revoked = (cluster.grants("dev1", "Request", resource=f"db/prod/{n}", **terms).grant for n in range(600))
+        links = [self.enterContext(contextlib.closing(Link(cluster.nodes[0]))) for _ in range(5)]
+        for link in links:
+            link.ONE_WAY_S, link.rate = 0, 10_000  # A snapshot takes more than a minute.
+            link.id = link.endpoint  # The cluster keeps one channel for each ID.
+        slow = [self.start_point(cluster, link) for link in links]
+        for point in slow:
+            point.send(ping={"sequence": 1})
+            point.send(ping={"sequence": 2})
+        self.start_point(cluster, scope=kept[0].resource).wait_served()
+        self.start_point(cluster).wait_served()
+        for point in slow:
+            point.send(ping={"sequence": 3})
+        cluster.lapse("operator", "revoke", revoked.id, "--reason", "the work is done")
+
+        def list_states():
+            return {point.state for point in cluster.call("operator", "Enforcement", "ListPoints").points}
+
+        eventually("all points are shown as synchronizing", lambda: list_states() == {"synchronizing"})
+        for link in links:
+            link.rate = None
+        for point in slow:
+            end = point.wait_served()
+            kinds = [response.WhichOneof("kind") for response in point.responses]
+            self.assertLessEqual({"progress", "event"}, set(kinds[: kinds.index("snapshot_end")]))
+            self.assertLessEqual(point.wait_event(messages("grant").EVENT_REVOKED, revoked).revision, end.revision)
+            received = [grant.id for grant in point.all("snapshot_grant") if grant.id != revoked.id]
+            self.assertCountEqual(received, [grant.id for grant in kept])
+            self.assertFalse(point.all("pong") or point.all("resync"))
 
 
 class Enforcement(unittest.TestCase):

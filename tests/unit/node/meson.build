@@ -18,6 +18,7 @@ unit_programs += {
     'api/point_stream_fixture.c', 'api/test_point_heads.c', 'api/test_point_reports.c', 'api/test_point_stream.c'
     ) + stream_pair, node_dep],
   'subscription-scheduler': [files('edge/test_event_filter.c', 'edge/test_subscription_scheduler.c') + stream_pair, node_dep],
+  'snapshot-slots': [files('edge/test_snapshot_slots.c'), node_dep],
   'edge-reload': [files('edge/test_edge_reload.c'), node_dep],
   'visibility': [files('core/test_visibility.c') + store_fixture, node_dep],
   'core-barrier': [files(
