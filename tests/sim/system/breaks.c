@@ -1,6 +1,6 @@
 /* Plants the defects of --break, mostly by wrapping a function of the product. The other defects are in points.c,
- * history.c, renewals.c, second_streams.c and cluster.c. The features low-limits, false-hints, lost-hints,
- * slow-activation, paced-revocations, old-nodes and old-guards are implemented here, too, because they wrap
+ * history.c, renewals.c, second_streams.c, waiting_points.c and cluster.c. The features low-limits, false-hints,
+ * lost-hints, slow-activation, paced-revocations, old-nodes and old-guards are implemented here, too, because they wrap
  * functions. */
 #include "tests/sim/system/breaks.h"
 

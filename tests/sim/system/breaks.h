@@ -27,6 +27,7 @@
     X(BREAK_EARLY_EVIDENCE, "early-evidence", "P10: the report of a synchronizing point resolves exposures")           \
     X(BREAK_SNAPSHOT_EVENTS, "snapshot-events", "a node sends no events until a point's snapshot is complete")         \
     X(BREAK_PACING, "pacing", "the leader does not pace bulk revocations and mass expiries")                           \
+    X(BREAK_SNAPSHOT_SLOTS, "snapshot-slots", "a node sends all large snapshots at once")                              \
     X(BREAK_SECOND_GAP, "second-gap", "P11: a second stream omits events")                                             \
     X(BREAK_SECOND_SCOPE, "second-scope", "P11: a second stream uses only the first pattern of the scope")             \
     X(BREAK_SECOND_CONFIRM, "second-confirm", "P11: a second stream confirms while a session is still closing")        \

@@ -53,6 +53,7 @@
     X(WITH_INTERRUPTION, "interruption", 0)                                                                            \
     X(WITH_LOST_MINORITY, "lost-minority", 0)                                                                          \
     X(WITH_LOST_NODE, "lost-node", 0)                                                                                  \
+    X(WITH_SHARED_LINK, "shared-link", 0)                                                                              \
     X(WITH_SLOW_CATCH_UP, "slow-catch-up", 0)
 
 #define FEATURES(X)                                                                                                    \
@@ -105,6 +106,7 @@
     X(WITH_NO_SECOND_STREAMS, "no-second-streams", 0)                                                                  \
     X(WITH_DELAYED_REPORTS, "delayed-reports", 0)                                                                      \
     X(WITH_SLOW_ACTIVATION, "slow-activation", 0)                                                                      \
+    X(WITH_WAITING_POINTS, "waiting-points", 0)                                                                        \
     X(WITH_SLOW_SUBSCRIBER, "slow-subscriber", 0)
 
 #define FEATURE_IDENTIFIER(identifier, name, percent) identifier,

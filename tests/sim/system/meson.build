@@ -1,7 +1,7 @@
 # The whole-system simulation: world.h.
 system_sources = files(
   'runtime/loop.c', 'runtime/network.c', 'runtime/platform.c', 'runtime/scheduler.c', 'runtime/threads.c',
-  'burst.c', 'burst_table.c',
+  'burst.c', 'burst_table.c', 'shared_link.c', 'waiting_points.c',
   'ageing.c', 'availability.c', 'breaks.c', 'catch_up.c', 'cluster.c', 'commands.c', 'envelope.c', 'exposures.c', 'faults.c', 'features.c',
   'history.c', 'main.c', 'oracle.c', 'points.c', 'renewals.c', 'scenario.c', 'second_streams.c', 'workload.c', '../break_leases.c')
 system_wraps = custom_target('system simulation wraps', input: ['runtime/list_wraps.py', system_sources], output: 'wraps.rsp',
@@ -36,6 +36,8 @@ system_tests = {
                                      '--without', 'faults,restore,rollback,far-regions,transient-points,bursts'],
   'sim G5 with lost, late and false hints': ['--first', '11001', '--seeds', '12', '--with', 'false-hints,lost-hints,node-pause,node-partition', short_runs],
   'sim G5 while points are synchronizing': ['--first', '12001', '--seeds', '12', synchronizing_runs],
+  'sim of G5 while points wait for a slot': ['--first', '18001', '--seeds', '4', '--with', 'waiting-points', synchronizing_runs],
+  'sim G5 with waiting points and faults': ['--first', '19001', '--seeds', '6', '--with', 'waiting-points,point-kill,point-partition', short_runs],
   'sim G5 with second streams': ['--first', '16001', '--seeds', '20', second_stream_runs],
   'sim G5 without second streams': ['--first', '17001', '--seeds', '20', '--with', 'no-second-streams,single-paths', short_runs],
   'sim G5 ageing': ['--first', '14001', '--seeds', '20', '--with', 'ageing'],
@@ -53,6 +55,7 @@ system_tests = {
   'sim of G11 with a lost node': ['--seeds', '4', '--with', 'sustained-load,lost-node'],
   'sim of G11 with slow syncs': ['--seeds', '4', '--with', 'sustained-load,slow-syncs,lost-node'],
   'sim of G11 with a slow catch-up': ['--first', '2', '--seeds', '3', '--with', 'sustained-load,slow-catch-up'],
+  'sim of G11 with a shared link': ['--seeds', '1', '--with', 'shared-link'],
   'sim of G11 with an interruption': ['--seeds', '6', '--with', 'interruption'],
   'sim of G11 with a lost minority': ['--seeds', '6', '--with', 'lost-minority'],
   'sim of G11 with a lost minority and distant points': ['--seeds', '6', '--with', 'lost-minority,distant-points'],
@@ -62,6 +65,7 @@ system_tests = {
 foreach name, arguments : system_tests
   test(name, system_sim, args: arguments, suite: 'sim', timeout: 0)
 endforeach
+test('sim of G11 with a shared link, many seeds', system_sim, args: ['--seeds', '20', '--with', 'shared-link'], suite: ['sim', 'long'], timeout: 0)
 
 # Bursts of every command and expiry: burst.h. Every run of the simulator fails if the table of bursts is incomplete.
 foreach series : ['offboardings', 'logout', 'roles']
@@ -127,6 +131,7 @@ system_breaks = {
   'early-evidence': synchronizing_runs,
   'snapshot-events': ['--with', 'large-batch,sustained-load,distant-points'],
   'pacing': ['--with', 'large-batch,distant-points'],
+  'snapshot-slots': ['--with', 'shared-link'],
   'second-gap': second_stream_runs,
   'second-scope': second_stream_runs,
   'second-confirm': [stuck_runs, '--without', 'level-changes'],

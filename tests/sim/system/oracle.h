@@ -36,6 +36,7 @@
     X(COUNT_UNRECORDED, "short unrecorded sessions")                                                                   \
     X(COUNT_UNRECORDED_AT_CRASH, "unrecorded sessions in flight at a crash")                                           \
     X(COUNT_SNAPSHOTS, "installed snapshots")                                                                          \
+    X(COUNT_SNAPSHOT_PAUSES, "pauses of points' snapshots")                                                            \
     X(COUNT_RESYNCS, "watch resyncs")                                                                                  \
     X(COUNT_LOAD, "revocations of the load")                                                                           \
     X(COUNT_AVAILABLE_IN_FAULT, "checks of G11 during a fault")                                                        \

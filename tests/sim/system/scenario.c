@@ -13,6 +13,7 @@
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/points.h"
+#include "tests/sim/system/shared_link.h"
 #include "tests/sim/system/workload.h"
 
 #define OPERATORS 3u
@@ -211,6 +212,11 @@ static void run_scenario(void *series)
     workload_configure(operator);
     if (availability_has_profile())
         availability_prepare();
+    if (feature_is_enabled(WITH_SHARED_LINK)) {
+        shared_link_run();
+        sim_stop();
+        return;
+    }
     history_start_subscriber(process_current()->host);
     points_create();
     (void)thread_spawn(oracle_monitor, NULL);

@@ -62,7 +62,7 @@ struct socket {
     bool is_announced;        /* The accept or on_connected callback has run. */
     bool is_reading_paused, is_transmit_scheduled, is_drain_due;
     bool was_refused, has_sent_fin, has_received_fin;
-    uint32_t retransmissions; /* Number of consecutive transmissions that a partition has dropped. */
+    uint32_t retransmissions; /* Number of consecutive transmissions that were dropped. */
     bool is_gone;             /* The kernel has dropped the connection and answers with a reset. */
     int64_t arrival_us;       /* Arrival time of the latest segment; later segments must not overtake it. */
     int64_t progress_us;      /* Last time at which the remote host acknowledged everything. */
@@ -177,6 +177,17 @@ static void receive_segment(void *arg, uint64_t tag)
     free(segment);
 }
 
+static struct route *find_bottleneck(const struct socket *socket)
+{
+    struct route *route = network_route(socket->process->host, socket->remote_host);
+    return route->bottleneck != NULL ? route->bottleneck : route;
+}
+
+static bool is_queue_full(const struct route *route)
+{
+    return route->queue_us_max > 0 && route->busy_until_us - sim_now_us() > route->queue_us_max;
+}
+
 static void send_segment(struct socket *socket, size_t len)
 {
     struct segment *segment = mem_alloc(sizeof *segment + len);
@@ -187,8 +198,8 @@ static void send_segment(struct socket *socket, size_t len)
         memmove(socket->unsent.data, socket->unsent.data + len, socket->unsent.len);
     }
     const int64_t latency_us = draw_latency_us(socket->process->host, socket->remote_host);
-    struct route *route = network_route(socket->process->host, socket->remote_host);
-    route = route->bottleneck != NULL ? route->bottleneck : route;
+    struct route *route = find_bottleneck(socket);
+    route->sent_bytes += (int64_t)len;
     route->busy_until_us = max_i64(route->busy_until_us, sim_now_us());
     if (route->bytes_per_second > 0)
         route->busy_until_us += (int64_t)len * SECOND / route->bytes_per_second;
@@ -215,7 +226,13 @@ static void transmit_segment(void *arg, uint64_t tag)
     if (socket->is_gone || socket->remote == NULL || socket->has_sent_fin ||
         socket->remote->unread.len >= SOCKET_BUFFER_BYTES)
         return;
-    if (!network_is_open(host, socket->remote_host)) {
+    /* A sender with segments in flight detects a loss from their acknowledgements. Any other sender needs a timeout. */
+    const bool is_dropped = is_queue_full(find_bottleneck(socket));
+    if (is_dropped && socket->arrival_us > sim_now_us()) {
+        schedule_transmit(socket, socket->arrival_us - sim_now_us());
+        return;
+    }
+    if (is_dropped || !network_is_open(host, socket->remote_host)) {
         const int64_t timeout_us = RETRANSMIT_US + 2 * draw_latency_us(host, socket->remote_host);
         if (socket->unsent.len > 0)
             schedule_transmit(socket, timeout_us << min_i64(socket->retransmissions++, RETRANSMIT_DOUBLINGS_MAX));

@@ -16,7 +16,9 @@ struct route {
     int partitions;           /* Nothing passes while this is positive. */
     int congestions;          /* Bytes arrive slowly and in small segments while this is positive. */
     int64_t delay_us;         /* Added to the latency. */
-    int64_t bytes_per_second; /* The bandwidth, or 0 for no limit. Excess bytes wait in an unlimited buffer. */
+    int64_t bytes_per_second; /* The bandwidth, or 0 for no limit. Excess bytes wait in a buffer. */
+    int64_t queue_us_max;     /* A segment that would wait longer in that buffer is dropped; 0 for no limit. */
+    int64_t sent_bytes;       /* Total size of the segments that have entered that buffer. */
     int64_t busy_until_us;    /* When that buffer is empty. */
     struct route *bottleneck; /* The route whose bandwidth and buffer this one shares, or NULL. */
 };
