@@ -1,5 +1,5 @@
 /* lapse-bench SCENARIO: starts a cluster of real nodes on this machine (or uses a running one), measures, prints a
- * table, and writes JSON and plots. Code for one scenario or one system is in its own file. */
+ * table, and writes JSON. Code for one scenario or one system is in its own file. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -38,7 +38,6 @@ struct command_line {
     const struct scenario *scenario;
     struct bench bench;
     struct cli_flags flags;
-    const char *plots;
     char *node_flags[NODE_FLAGS_MAX + 1];
     int n_node_flags;
     char profiles[LIST_SIZE], faults[LIST_SIZE], command[COMMAND_SIZE];
@@ -314,7 +313,6 @@ static const struct cli_flag other_flags[] = {
         .kind = CLI_DIRECTORY,
         .help = "setup: the directory with ca.pem, ca.key, operator.pem and operator.key",
     },
-    {.name = "plots", .value = "DIR", .kind = CLI_DIRECTORY, .help = "write SVG plots (requires gnuplot)"},
     {.name = "list", .help = "list the systems, their tunings, and whether they are installed"},
     {.name = "version", .help = "print the version"},
     {.name = "help", .help = "print this help"},
@@ -445,7 +443,6 @@ static int read_flags(struct command_line *line)
     bench->markdown = cli_flags_text(flags, "markdown");
     bench->from = cli_flags_text(flags, "from");
     bench->pki = cli_flags_text(flags, "pki");
-    line->plots = cli_flags_text(flags, "plots");
     return 0;
 }
 
@@ -593,19 +590,13 @@ static lapse_result descriptors_raise(uint32_t need, struct lapse_error *error)
     return lapse_ok();
 }
 
-static bool outputs_write(struct command_line *line)
+static bool write_json(const struct bench *bench)
 {
     struct lapse_error error;
-    bool ok = true;
-    if (line->bench.json != NULL && !lapse_is_ok(report_write_json(line->bench.report, line->bench.json, &error))) {
-        fprintf(stderr, "lapse-bench: %s\n", error.message);
-        ok = false;
-    }
-    if (line->plots != NULL && !lapse_is_ok(report_write_plots(line->bench.report, line->plots, &error))) {
-        fprintf(stderr, "lapse-bench: %s\n", error.message);
-        ok = false;
-    }
-    return ok;
+    if (bench->json == NULL || lapse_is_ok(report_write_json(bench->report, bench->json, &error)))
+        return true;
+    fprintf(stderr, "lapse-bench: %s\n", error.message);
+    return false;
 }
 
 static int run_command_line(struct command_line *line)
@@ -626,7 +617,7 @@ static int run_command_line(struct command_line *line)
     if (lapse_is_ok(result) && !is_command) {
         result = bench_run_scenario(bench, line->scenario, &error);
         report_print(bench->report, line->bench.json != NULL && strcmp(line->bench.json, "-") == 0 ? stderr : stdout);
-        written = outputs_write(line);
+        written = write_json(bench);
     }
     bench_stop_system(bench);
     report_free(bench->report);

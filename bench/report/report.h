@@ -1,5 +1,5 @@
-/* The results of a run: sets of samples, values, and time series. They can be written as a table, as JSON
- * (docs/reference/benchmark-reports.md has the schema, "lapse-bench/1"), and as SVG plots.
+/* The results of a run: sets of samples, values, and time series. They can be written as a table and as JSON
+ * (docs/reference/benchmark-reports.md has the schema, "lapse-bench/1").
  *
  * A report can be written at any time. The results of a failed run are marked "partial", with the reason. Times are
  * nanoseconds of bench_now_ns(). Samples are durations in nanoseconds unless they have another unit. */
@@ -44,7 +44,7 @@ void report_value(struct bench_report *report, const char *name, const char *wha
 #define REPORT_BUCKETS (HISTOGRAM_BOUNDS + 1)
 void report_part(struct bench_report *report, const char *name, const char *what,
                  const uint64_t buckets[REPORT_BUCKETS]);
-/* Adds a point to a time series, for plots. `at_ns` is relative to the series' reference event, and is negative before
+/* Adds a point to a time series. `at_ns` is relative to the series' reference event, and is negative before
  * it. */
 void report_point(struct bench_report *report, const char *series, int64_t at_ns, int64_t latency_ns);
 /* Marks an event in a series, such as "first deadline". */
@@ -57,10 +57,5 @@ void report_partial(struct bench_report *report, const char *why);
 void report_print(struct bench_report *report, FILE *out);
 /* Writes the report as JSON to `path` ("-": standard output). Returns UNAVAILABLE with the path and the cause. */
 lapse_result report_write_json(struct bench_report *report, const char *path, struct lapse_error *error) LAPSE_MUST_USE;
-/* Plots the latency over time of each series, and the distribution (CDF) of each set of samples. The files are named
- * SCENARIO-SYSTEM-NAME.svg, and `directory` is created if it is missing. Returns NOT_FOUND, without writing anything,
- * if gnuplot is not installed. */
-lapse_result report_write_plots(struct bench_report *report, const char *directory,
-                                struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

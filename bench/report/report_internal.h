@@ -1,4 +1,4 @@
-/* The contents of a report, for the files that present it, such as report_table.c, report_json.c and plot.c. */
+/* The contents of a report, for the files that present it, such as report_table.c and report_json.c. */
 #ifndef LAPSE_BENCH_REPORT_REPORT_INTERNAL_H
 #define LAPSE_BENCH_REPORT_REPORT_INTERNAL_H
 

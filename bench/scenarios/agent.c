@@ -347,8 +347,8 @@ static lapse_result run_agent(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_agent = {
     .name = "agent",
     .summary = "requests per second through nginx and lapse agent",
-    .flags = "--connections --duration --plots",
-    .endpoint_flags = "--connections --duration --plots",
+    .flags = "--connections --duration",
+    .endpoint_flags = "--connections --duration",
     .needs = NEEDS_LAPSE,
     .check = validate_settings,
     .run = run_agent,

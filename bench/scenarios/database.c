@@ -174,7 +174,7 @@ static lapse_result run_database(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_database = {
     .name = "database",
     .summary = "pgbench throughput through lapse proxy, and the time until a revocation closes connections",
-    .flags = "--connections --rounds --duration --plots",
+    .flags = "--connections --rounds --duration",
     .needs = NEEDS_LAPSE,
     .check = validate_settings,
     .run = run_database,

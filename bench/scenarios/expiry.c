@@ -341,8 +341,8 @@ static lapse_result run_expiry(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_expiry = {
     .name = "expiry",
     .summary = "delay from a deadline to its expiry event, for single deadlines and for many in one second",
-    .flags = "--rounds --items --preload --rate --plots",
-    .endpoint_flags = "--rounds --items --preload --rate --plots",
+    .flags = "--rounds --items --preload --rate",
+    .endpoint_flags = "--rounds --items --preload --rate",
     .needs = NEEDS_EXPIRY,
     .check = validate_settings,
     .run = run_expiry,

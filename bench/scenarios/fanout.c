@@ -121,8 +121,8 @@ static lapse_result run_fanout(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_fanout = {
     .name = "fanout",
     .summary = "delivery time to thousands of watchers, latency of concurrent writes, and memory per connection",
-    .flags = "--subscribers --writes --warmup --rate --background --plots",
-    .endpoint_flags = "--subscribers --writes --warmup --rate --background --plots",
+    .flags = "--subscribers --writes --warmup --rate --background",
+    .endpoint_flags = "--subscribers --writes --warmup --rate --background",
     .check = validate_settings,
     .run = run_fanout,
 };

@@ -344,7 +344,7 @@ static lapse_result run_floor(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_floor = {
     .name = "floor",
     .summary = "this machine's lower bounds: disk sync, quorum sync, round trip, and fan-out with and without TLS",
-    .flags = "--connections --writes --plots",
+    .flags = "--connections --writes",
     .needs = NEEDS_NO_SYSTEM,
     .check = validate_settings,
     .run = run_floor,

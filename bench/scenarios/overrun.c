@@ -222,7 +222,7 @@ static lapse_result run_overrun(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_overrun = {
     .name = "overrun",
     .summary = "how long a grant or key outlives its deadline if the leader is killed just before the deadline",
-    .flags = "--items --rounds --plots",
+    .flags = "--items --rounds",
     .needs = NEEDS_EXPIRY | NEEDS_FAIL_OVER | NEEDS_THREE_NODES,
     .check = validate_settings,
     .run = run_overrun,

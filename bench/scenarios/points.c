@@ -228,8 +228,8 @@ static lapse_result run_points(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_points = {
     .name = "points",
     .summary = "CPU and memory cost of enforcement points with leases, and their recovery from a node failure",
-    .flags = "--points --lease --writes --duration --fault --victim --plots",
-    .endpoint_flags = "--points --lease --writes --duration --plots",
+    .flags = "--points --lease --writes --duration --fault --victim",
+    .endpoint_flags = "--points --lease --writes --duration",
     .needs = NEEDS_LAPSE | NEEDS_THREE_NODES,
     .check = validate_settings,
     .run = run_points,

@@ -93,7 +93,7 @@ static lapse_result run_restart(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_restart = {
     .name = "restart",
     .summary = "time until a killed node with many grants or keys serves again and has caught up",
-    .flags = "--items --rounds --writes --plots",
+    .flags = "--items --rounds --writes",
     .needs = NEEDS_FAIL_OVER | NEEDS_THREE_NODES,
     .check = validate_settings,
     .run = run_restart,

@@ -113,8 +113,8 @@ static lapse_result run_revocation(struct bench *bench, struct lapse_error *erro
 const struct scenario scenario_revocation = {
     .name = "revocation",
     .summary = "time from a revocation to its acknowledgement, and to the first, median and last watcher",
-    .flags = "--subscribers --writes --warmup --rate --background --until --plots",
-    .endpoint_flags = "--subscribers --writes --warmup --rate --background --until --metrics --plots",
+    .flags = "--subscribers --writes --warmup --rate --background --until",
+    .endpoint_flags = "--subscribers --writes --warmup --rate --background --until --metrics",
     .check = validate_settings,
     .run = run_revocation,
 };

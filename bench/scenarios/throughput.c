@@ -184,8 +184,8 @@ static lapse_result run_throughput(struct bench *bench, struct lapse_error *erro
 const struct scenario scenario_throughput = {
     .name = "throughput",
     .summary = "acknowledged writes per second at a fixed concurrency; half create a grant or key, and half revoke one",
-    .flags = "--in-flight --duration --preload --plots",
-    .endpoint_flags = "--in-flight --duration --preload --plots",
+    .flags = "--in-flight --duration --preload",
+    .endpoint_flags = "--in-flight --duration --preload",
     .needs = 0,
     .check = validate_settings,
     .run = run_throughput,

@@ -458,7 +458,7 @@ class BenchTest(unittest.TestCase):
             ("throughput", "--endpoints", "127.0.0.1:1", "--metrics", "127.0.0.1:2"): ["--metrics", "throughput"],
             ("expiry", "--rounds", "2", "--rate", "5"): ["--rate", "--items"],
             ("memory", "--endpoints", "127.0.0.1:1"): ["memory", "--endpoints"],
-            ("memory", "--plots", "plots"): ["--plots", "memory"],
+            ("memory", "--html", "page"): ["--html", "memory"],
             ("floor", "--system", "etcd"): ["--system", "floor"],
             ("report", "--fault", "kill"): ["--fault", "report"],
             ("memory", "--html", "page.html"): ["--html", "memory"],
