@@ -14,6 +14,7 @@
 #include "bench/lapse/cluster.h"
 #include "client/rpc.h"
 #include "net/pki/pki.h"
+#include "net/pki/pki_file.h"
 #include "net/tls/pem_file.h"
 #include "net/tls/tls.h"
 
@@ -76,12 +77,13 @@ static void remove_identity(const struct files *files)
     unlink(files->key);
 }
 
-static lapse_result issue_certificate(const char *pki, const char *directory, const struct member *member,
-                                      struct lapse_error *error)
+static lapse_result issue_certificate(const char *pki, const char *passphrase, const char *directory,
+                                      const struct member *member, struct lapse_error *error)
 {
     char path[NAME_SIZE];
     snprintf(path, sizeof path, "workload/bench-%s", member->role);
-    const struct pki_request request = {.principal = path, .name = strchr(path, '/') + 1, .days = CERTIFICATE_DAYS};
+    const struct pki_request request = {
+        .principal = path, .name = strchr(path, '/') + 1, .days = CERTIFICATE_DAYS, .passphrase = passphrase};
     const struct files issued = files_of(pki, request.name), files = files_of(directory, member->file);
     if (access(files.certificate, F_OK) == 0)
         return lapse_ok();
@@ -139,9 +141,12 @@ static lapse_result create_directory(const char *pki, const char *directory, str
     if (access(to.ca, F_OK) == 0 && access(files_of(directory, members[0].file).certificate, F_OK) != 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s contains other certificates: specify a separate directory with --credentials", directory);
-    lapse_result result = lapse_ok();
+    char line[PEM_BUFSIZE];
+    const char *passphrase;
+    lapse_result result = pki_read_passphrase(NULL, line, &passphrase, error);
     for (size_t i = 0; i < ARRAY_LEN(members) && lapse_is_ok(result); i++)
-        result = issue_certificate(pki, directory, &members[i], error);
+        result = issue_certificate(pki, passphrase, directory, &members[i], error);
+    OPENSSL_cleanse(line, sizeof line);
     if (lapse_is_ok(result) && access(to.certificate, F_OK) != 0)
         result = copy_identity(&from, &to, error);
     if (lapse_is_ok(result) && access(to.ca, F_OK) != 0)

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -110,4 +111,25 @@ lapse_result pki_key_write(const char *path, EVP_PKEY *key, const char *passphra
         result = pki_file_create(path, 0600, bio, error);
     BIO_free(bio);
     return result;
+}
+
+lapse_result pki_read_passphrase(const char *path, char line[PEM_BUFSIZE], const char **passphrase,
+                                 struct lapse_error *error)
+{
+    const char *variable = getenv("LAPSE_PASSPHRASE_FILE");
+    if (path == NULL && variable != NULL && *variable != '\0')
+        path = variable;
+    *passphrase = NULL;
+    if (path == NULL)
+        return lapse_ok();
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read the passphrase from %s: %s", path,
+                          strerror(errno));
+    if (fgets(line, PEM_BUFSIZE, file) == NULL)
+        line[0] = '\0';
+    (void)fclose(file);
+    line[strcspn(line, "\n")] = '\0';
+    *passphrase = line;
+    return lapse_ok();
 }

@@ -6,6 +6,7 @@
 
 #include <openssl/bio.h>
 #include <openssl/evp.h>
+#include <openssl/pem.h>
 
 #include "base/result.h"
 
@@ -28,5 +29,9 @@ lapse_result pki_file_write_server_cas(const char *dir, struct lapse_error *erro
 /* Like pki_file_create, but writes a private key with mode 0600. The key is encrypted unless `passphrase` is NULL. */
 lapse_result pki_key_write(const char *path, EVP_PKEY *key, const char *passphrase,
                            struct lapse_error *error) LAPSE_MUST_USE;
+/* Reads the first line of the file `path`, or of $LAPSE_PASSPHRASE_FILE if `path` is NULL, and points `*passphrase` at
+ * `line`. Sets it to NULL if neither names a file. Returns INVALID_ARGUMENT if the file cannot be opened. */
+lapse_result pki_read_passphrase(const char *path, char line[PEM_BUFSIZE], const char **passphrase,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif
