@@ -29,10 +29,12 @@ class Quickstart(unittest.TestCase):
             "XDG_CONFIG_HOME": str(work),
         }
         self.addCleanup(harness.run, DEV_CLUSTER, "stop", work / "cluster", env=env, check=False)
-        output = harness.run(ROOT / "scripts/quickstart", "--dir", work / "cluster", env=env).stdout
+        done = harness.run(ROOT / "scripts/quickstart", "--dir", work / "cluster", env=env)
+        output = done.stdout
+        self.assertNotIn("no enforcement point covers", done.stderr)
         self.assertRegex(
             output,
-            r"(?s)connections at the service: 1\n.*lapse revoke, which returns after.*connections at the service: 0\n",
+            r"(?s)connections at the service: 1\n.*is enforced in \d+ ms.*connections at the service: 0\n",
         )
         evidence = (work / "cluster/evidence.txt").read_text()
         self.assertRegex(evidence, r"(?s)orders-feed: ENFORCED.*Enforcement +PRESENT")
