@@ -188,8 +188,8 @@ static const struct cli_flag scenario_flags[] = {
         .name = "profiles",
         .value = "LIST",
         .kind = CLI_CHOICES,
-        .help = "report: the profiles to measure (default: production,idle)",
-        .choices = "production idle capacity peers",
+        .help = "report: the profiles to measure (default: production,agents)",
+        .choices = "production agents idle capacity peers",
     },
     {
         .name = "faults",
@@ -197,7 +197,7 @@ static const struct cli_flag scenario_flags[] = {
         .kind = CLI_CHOICES,
         .help = "report: the faults to inject (default: all)",
         .choices = "none leader-frozen leader-partitioned follower-frozen follower-partitioned follower-pauses "
-                   "path-cut leader-killed follower-killed rolling-restart slow-disk",
+                   "path-cut leader-killed follower-killed leader-unstable rolling-restart slow-disk",
     },
     {
         .name = "target-p50",
@@ -272,6 +272,12 @@ static const struct cli_flag other_flags[] = {
         .help = "report: a liblapse.so whose guard the enforcement points use, for example that of another version",
     },
     {
+        .name = "client",
+        .value = "FILE",
+        .kind = CLI_FILE,
+        .help = "the lapse command that runs the agents, for example that of another version",
+    },
+    {
         .name = "node-flag",
         .value = "FLAG",
         .kind = CLI_LIST,
@@ -304,6 +310,7 @@ static const struct cli_flag other_flags[] = {
         .help = "report: the HTML file to write; default lapse-bench-report.html, with lapse-bench-report.json",
     },
     {.name = "from", .value = "FILE", .kind = CLI_FILE, .help = "render: the JSON file of a report"},
+    {.name = "baseline", .value = "FILE", .kind = CLI_FILE, .help = "render: an earlier report to compare it with"},
     {.name = "svg", .value = "FILE", .kind = CLI_FILE, .help = "render: write the plot of the rows"},
     {.name = "timeline", .value = "FILE", .kind = CLI_FILE, .help = "render: write the plot of every revocation"},
     {.name = "markdown", .value = "FILE", .kind = CLI_FILE, .help = "render: write the tables"},
@@ -342,7 +349,7 @@ static void print_help(void)
           "/tmp), so the\nresults depend on that disk. Percentiles use the nearest-rank method. "
           "docs/guides/benchmark.md describes each scenario.\n\nExamples:\n  lapse-bench report\n  lapse-bench "
           "revocation --subscribers 300 --writes 500 --json revocation.json\n  lapse-bench revocation --system etcd "
-          "--subscribers 300 --writes 500\n  lapse-bench report --profiles capacity,peers\n",
+          "--subscribers 300 --writes 500\n  lapse-bench report --profiles idle,peers\n",
           stdout);
 }
 
@@ -390,6 +397,7 @@ static struct bench_settings read_settings(const struct cli_flags *flags)
                                    .brief = cli_flags_given(flags, "brief"),
                                    .tuning = cli_flags_text(flags, "tuning"),
                                    .library = cli_flags_text(flags, "library"),
+                                   .client = cli_flags_text(flags, "client"),
                                    .targets = {.p50_ms = (uint32_t)cli_flags_number(flags, "target-p50"),
                                                .p99_ms = (uint32_t)cli_flags_number(flags, "target-p99"),
                                                .kill_ms = (uint32_t)cli_flags_number(flags, "target-kill"),
@@ -442,6 +450,7 @@ static int read_flags(struct command_line *line)
     bench->timeline = cli_flags_text(flags, "timeline");
     bench->markdown = cli_flags_text(flags, "markdown");
     bench->from = cli_flags_text(flags, "from");
+    bench->baseline = cli_flags_text(flags, "baseline");
     bench->pki = cli_flags_text(flags, "pki");
     return 0;
 }
@@ -504,7 +513,7 @@ static int check_flags(const struct command_line *line)
                                : has_endpoints                               ? " with --endpoints"
                                                                              : " without --endpoints");
         if (line->bench.kind != system_kinds[0] &&
-            (lists_flag("--until --points --lease --credentials --metrics --profiles --library", name) ||
+            (lists_flag("--until --points --lease --credentials --metrics --profiles --library --client", name) ||
              strncmp(name, "target-", strlen("target-")) == 0))
             return usage_error("--%s applies only to Lapse, not to %s", name, line->bench.kind->name);
     }
@@ -655,6 +664,8 @@ int main(int argc, char **argv)
     for (int i = 0; i < argc; i++)
         cstr_append(line.command, COMMAND_SIZE, "%s%s", i == 0 ? "" : " ", i == 0 ? "lapse-bench" : argv[i]);
     line.bench.command = line.command;
+    if (line.bench.options.endpoints == NULL && line.scenario != &scenario_check && line.scenario != &command_render)
+        report_warn_if_in_memory();
     bench_catch_signals();
     return run_command_line(&line);
 }

@@ -11,13 +11,13 @@ bench_deps = [audit_dep, client_dep, cc.find_library('m'), jansson_dep, uv_dep, 
 harness_sources = files('harness/disk_probe.c', 'harness/grpc_frames.c', 'harness/grpc_link.c', 'harness/loop.c',
   'harness/pacer.c', 'harness/process.c', 'harness/progress.c', 'harness/socket.c', 'harness/stall.c', 'harness/system.c',
   'harness/watcher_times.c', 'harness/writer_pool.c')
-report_sources = files('report/page.c', 'report/page_plot.c', 'report/report.c',
+report_sources = files('report/comparison.c', 'report/page.c', 'report/page_plot.c', 'report/report.c',
   'report/report_json.c', 'report/report_machine.c', 'report/report_table.c', 'report/result.c', 'report/svg.c',
   'report/timeline_plot.c')
 lapse_sources = files('lapse/backlog.c', 'lapse/cluster.c', 'lapse/cluster_items.c', 'lapse/cluster_metrics.c',
   'lapse/cluster_nodes.c', 'lapse/cluster_setup.c', 'lapse/cluster_watchers.c', 'lapse/cluster_writer.c',
   'lapse/credentials.c', 'lapse/fleet.c', 'lapse/monitor.c', 'lapse/parts.c', 'lapse/points.c', 'lapse/points_host.c',
-  'lapse/slow_disk.c')
+  'lapse/sidecar.c', 'lapse/slow_disk.c', 'lapse/subscriber.c')
 scenario_sources = files('scenarios/agent.c', 'scenarios/check.c',
   'scenarios/downloads.c', 'scenarios/expiry.c', 'scenarios/fanout.c', 'scenarios/floor.c', 'scenarios/floor_fanout.c',
   'scenarios/http_load.c', 'scenarios/memory.c', 'scenarios/overrun.c', 'scenarios/points.c', 'scenarios/propagation.c',

@@ -32,12 +32,18 @@ struct library {
     LIBRARY_FUNCTIONS(DECLARE_FUNCTION)
 };
 
+/* An enforcement point. It is an agent if `guard` is NULL. */
+struct fleet_point {
+    struct lapse_guard *guard;
+    struct sidecar agent;
+};
+
 struct fleet_session {
     struct fleet_access *access;
-    struct lapse_guard_session *handle;
-    int point_fd, user_fd;     /* The ends of the socket pair. `user_fd` is -1 if there is none. */
-    atomic_bool is_open;       /* The thread that clears it closes `point_fd` and `handle`. */
-    _Atomic int64_t closed_ns; /* When `point_fd` was closed; 0 until then. */
+    struct lapse_guard_session *handle; /* NULL at an agent. */
+    int point_fd, user_fd;              /* The ends of the socket pair. `user_fd` is -1 if there is none. */
+    atomic_bool is_open;                /* The thread that clears it closes `point_fd` and `handle`. */
+    _Atomic int64_t closed_ns;          /* When `point_fd` was closed; 0 until then. */
 };
 
 struct fleet_access {
@@ -52,8 +58,8 @@ struct fleet {
     struct system *system;
     struct fleet_options options;
     struct library library;
-    struct lapse_guard **guards; /* The points of one group are adjacent, in the order of their distances. */
-    uint32_t n_guards;
+    struct fleet_point *points; /* The points of one group are adjacent, in the order of their distances. */
+    uint32_t n_points;
     struct fleet_access *accesses, **bystanders;
     uint32_t next_bystander; /* The position within each group of the bystander that is checked next. */
     _Atomic uint64_t checks, wrong_denials, wrong_terminations, omitted_sessions;
@@ -73,15 +79,24 @@ static void init_query(const struct fleet_access *access, struct item_query *out
         (struct lapse_guard_query){.subject = out->subject, .resource = out->resource, .action = CLUSTER_ACTION};
 }
 
-static struct lapse_guard *guard_of(const struct fleet_access *access, uint32_t distance)
+static const struct fleet_point *point_of(const struct fleet_access *access, uint32_t distance)
 {
-    return access->fleet->guards[access->item % access->fleet->options.groups * CLUSTER_DISTANCES + distance];
+    return &access->fleet->points[access->item % access->fleet->options.groups * CLUSTER_DISTANCES + distance];
 }
 
+static bool check_access(const struct fleet_access *access, uint32_t distance, const struct lapse_guard_query *query)
+{
+    const struct fleet_point *point = point_of(access, distance);
+    struct lapse_guard_decision decision;
+    return point->guard != NULL ? access->fleet->library.guard_check(point->guard, query, &decision)
+                                : subscriber_check(point->agent.subscriber, query);
+}
+
+/* Ctrl-C also stops the agents, so denials and terminations after an interrupt do not count as wrong. */
 static bool count_check(struct fleet *fleet, bool is_allowed)
 {
     fleet->checks++;
-    fleet->wrong_denials += !is_allowed;
+    fleet->wrong_denials += !is_allowed && !bench_interrupted();
     return is_allowed;
 }
 
@@ -102,25 +117,47 @@ static void close_user_end(struct fleet_session *session)
     session->user_fd = -1;
 }
 
+/* Closes the session at its point's request. Returns false if it was already closed. */
+static bool terminate_session(struct fleet_session *session)
+{
+    if (!atomic_exchange(&session->is_open, false))
+        return false;
+    session->access->fleet->wrong_terminations += !session->access->is_revoked && !bench_interrupted();
+    close_point_end(session);
+    return true;
+}
+
+static void on_terminate_connection(void *session)
+{
+    terminate_session(session);
+}
+
 static void on_terminate_session(void *arg, struct lapse_guard_session *handle,
                                  const struct lapse_guard_termination *termination)
 {
     struct fleet *fleet = arg;
-    struct fleet_session *session = fleet->library.guard_session_data(handle);
     (void)termination;
-    if (!atomic_exchange(&session->is_open, false))
-        return;
-    fleet->wrong_terminations += !session->access->is_revoked;
-    close_point_end(session);
-    fleet->library.guard_session_close(handle, NULL);
+    if (terminate_session(fleet->library.guard_session_data(handle)))
+        fleet->library.guard_session_close(handle, NULL);
+}
+
+/* Returns whether the point allows the session. */
+static bool begin_session(struct fleet_session *session, const struct fleet_point *point,
+                          const struct lapse_guard_query *query)
+{
+    if (point->guard == NULL)
+        return subscriber_admit(point->agent.subscriber, query, session);
+    const struct lapse_guard_session_options options = {.query = *query, .description = "lapse-bench", .data = session};
+    struct lapse_guard_decision decision;
+    const lapse_result result =
+        session->access->fleet->library.guard_session_begin(point->guard, &options, &decision, &session->handle, NULL);
+    return lapse_is_ok(result) && decision.permit;
 }
 
 static void open_session(struct fleet_access *access, uint32_t distance, const struct lapse_guard_query *query)
 {
     struct fleet *fleet = access->fleet;
     struct fleet_session *session = &access->sessions[distance];
-    const struct lapse_guard_session_options options = {.query = *query, .description = "lapse-bench", .data = session};
-    struct lapse_guard_decision decision;
     int pair[2];
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) != 0) {
         fleet->omitted_sessions++;
@@ -128,12 +165,9 @@ static void open_session(struct fleet_access *access, uint32_t distance, const s
     }
     close_user_end(session);
     *session = (struct fleet_session){.access = access, .point_fd = pair[0], .user_fd = pair[1], .is_open = true};
-    const lapse_result result =
-        fleet->library.guard_session_begin(guard_of(access, distance), &options, &decision, &session->handle, NULL);
-    if (!count_check(fleet, lapse_is_ok(result) && decision.permit)) {
-        session->is_open = false;
+    if (!count_check(fleet, begin_session(session, point_of(access, distance), query)) &&
+        atomic_exchange(&session->is_open, false))
         close_point_end(session);
-    }
 }
 
 struct fleet_access *fleet_connect(struct fleet *fleet, uint32_t item)
@@ -152,13 +186,12 @@ struct fleet_access *fleet_connect(struct fleet *fleet, uint32_t item)
 
 void fleet_check_bystanders(struct fleet *fleet)
 {
-    struct lapse_guard_decision decision;
     struct item_query query;
     for (uint32_t group = 0; group < fleet->options.groups; group++) {
         struct fleet_access *access = fleet->bystanders[fleet->next_bystander * fleet->options.groups + group];
         init_query(access, &query);
         for (uint32_t distance = 0; distance < CLUSTER_DISTANCES; distance++)
-            if (count_check(fleet, fleet->library.guard_check(guard_of(access, distance), &query.query, &decision)) &&
+            if (count_check(fleet, check_access(access, distance, &query.query)) &&
                 access->sessions[distance].closed_ns != 0)
                 open_session(access, distance, &query.query);
     }
@@ -172,7 +205,6 @@ void fleet_expect_termination(struct fleet_access *access)
 
 bool fleet_verify_revoked(struct fleet_access *access, int64_t *first_ns, int64_t *last_ns)
 {
-    struct lapse_guard_decision decision;
     struct item_query query;
     bool is_revoked = true;
     char byte;
@@ -181,8 +213,7 @@ bool fleet_verify_revoked(struct fleet_access *access, int64_t *first_ns, int64_
     *first_ns = *last_ns = 0;
     for (uint32_t distance = 0; distance < CLUSTER_DISTANCES; distance++) {
         struct fleet_session *session = &access->sessions[distance];
-        if ((session->user_fd >= 0 && recv(session->user_fd, &byte, 1, MSG_DONTWAIT) != 0) ||
-            access->fleet->library.guard_check(guard_of(access, distance), &query.query, &decision))
+        if (session->user_fd >= 0 && recv(session->user_fd, &byte, 1, MSG_DONTWAIT) != 0)
             is_revoked = false;
         close_user_end(session);
         const int64_t closed_ns = session->closed_ns;
@@ -191,6 +222,9 @@ bool fleet_verify_revoked(struct fleet_access *access, int64_t *first_ns, int64_
         if (closed_ns > *last_ns)
             *last_ns = closed_ns;
     }
+    /* The checks come last, because a session could close while an agent responds. */
+    for (uint32_t distance = 0; distance < CLUSTER_DISTANCES; distance++)
+        is_revoked &= !check_access(access, distance, &query.query);
     return is_revoked;
 }
 
@@ -217,7 +251,7 @@ static lapse_result load_library(const char *path, struct library *library, stru
 static lapse_result open_point(struct fleet *fleet, struct lapse_error *error)
 {
     static const struct lapse_guard_callbacks callbacks = {.on_terminate_session = on_terminate_session};
-    const uint32_t i = fleet->n_guards;
+    const uint32_t i = fleet->n_points;
     char id[32], scope[CLUSTER_TEXT_SIZE];
     struct cluster_user user;
     cluster_distant_user(fleet->system, "proxy1", fleet->options.is_distant ? i % CLUSTER_DISTANCES : 0, &user);
@@ -229,20 +263,25 @@ static lapse_result open_point(struct fleet *fleet, struct lapse_error *error)
                                                 .termination = LAPSE_TERMINATION_ALWAYS,
                                                 .lease_ms = fleet->options.lease_ms,
                                                 .client = user.options};
-    const lapse_result result = fleet->library.guard_open(&options, &callbacks, fleet, &fleet->guards[i], error);
-    fleet->n_guards += lapse_is_ok(result);
+    struct fleet_point *point = &fleet->points[i];
+    const lapse_result result = fleet->options.agent != NULL
+                                    ? sidecar_start(&point->agent, fleet->system, fleet->options.agent, &options,
+                                                    on_terminate_connection, error)
+                                    : fleet->library.guard_open(&options, &callbacks, fleet, &point->guard, error);
+    fleet->n_points += lapse_is_ok(result);
     return result;
 }
 
 /* Starts one group at a time, so that the snapshots of the points do not compete with each other. */
 static lapse_result open_group(struct fleet *fleet, struct lapse_error *error)
 {
-    const uint32_t first = fleet->n_guards;
+    const uint32_t first = fleet->n_points;
     lapse_result result = bench_check_interrupted(error);
     for (uint32_t i = 0; i < CLUSTER_DISTANCES && lapse_is_ok(result); i++)
         result = open_point(fleet, error);
-    for (uint32_t i = first; i < fleet->n_guards && lapse_is_ok(result); i++)
-        result = fleet->library.guard_wait_ready(fleet->guards[i], READY_MS, error);
+    for (uint32_t i = first; i < fleet->n_points && lapse_is_ok(result); i++)
+        if (fleet->points[i].guard != NULL)
+            result = fleet->library.guard_wait_ready(fleet->points[i].guard, READY_MS, error);
     return result;
 }
 
@@ -253,7 +292,7 @@ lapse_result fleet_open(struct system *system, const struct fleet_options *optio
     struct fleet *fleet = mem_calloc(1, sizeof *fleet);
     fleet->system = system;
     fleet->options = *options;
-    fleet->guards = mem_calloc(options->groups * CLUSTER_DISTANCES, sizeof(struct lapse_guard *));
+    fleet->points = mem_calloc(options->groups * CLUSTER_DISTANCES, sizeof *fleet->points);
     fleet->bystanders = mem_calloc(n_bystanders, sizeof(struct fleet_access *));
     lapse_result result = load_library(options->library, &fleet->library, error);
     for (uint32_t group = 0; group < options->groups && lapse_is_ok(result); group++)
@@ -272,7 +311,8 @@ static void close_sessions(struct fleet_access *access)
     for (struct fleet_session *session = access->sessions; session < access->sessions + CLUSTER_DISTANCES; session++) {
         if (atomic_exchange(&session->is_open, false)) {
             close_point_end(session);
-            access->fleet->library.guard_session_close(session->handle, NULL);
+            if (session->handle != NULL)
+                access->fleet->library.guard_session_close(session->handle, NULL);
         }
         close_user_end(session);
     }
@@ -290,15 +330,15 @@ static void close_point(void *arg)
     point->library->guard_close(point->guard);
 }
 
-/* Closes the points in parallel, because each one waits for several seconds if the cluster is unavailable. */
-static void close_points(struct fleet *fleet)
+/* Closes the guards in parallel, because each one waits for several seconds if the cluster is unavailable. */
+static void close_guards(struct fleet *fleet)
 {
-    struct closing_point *points = mem_calloc(fleet->n_guards + 1, sizeof *points);
-    for (uint32_t i = 0; i < fleet->n_guards; i++) {
-        points[i] = (struct closing_point){&fleet->library, fleet->guards[i]};
+    struct closing_point *points = mem_calloc(fleet->n_points + 1, sizeof *points);
+    for (uint32_t i = 0; i < fleet->n_points; i++) {
+        points[i] = (struct closing_point){&fleet->library, fleet->points[i].guard};
         CHECK(uv_thread_create(&points[i].thread, close_point, &points[i]) == 0);
     }
-    for (uint32_t i = 0; i < fleet->n_guards; i++)
+    for (uint32_t i = 0; i < fleet->n_points; i++)
         CHECK(uv_thread_join(&points[i].thread) == 0);
     free(points);
 }
@@ -309,24 +349,38 @@ void fleet_close(struct fleet *fleet)
         return;
     for (struct fleet_access *access = fleet->accesses; access != NULL; access = access->next)
         close_sessions(access);
-    close_points(fleet);
+    if (fleet->options.agent == NULL)
+        close_guards(fleet);
+    else
+        for (uint32_t i = 0; i < fleet->n_points; i++)
+            sidecar_stop(&fleet->points[i].agent);
     for (struct fleet_access *access; (access = fleet->accesses) != NULL; free(access))
         fleet->accesses = access->next;
     free(fleet->bystanders);
-    free(fleet->guards);
+    free(fleet->points);
     free(fleet);
 }
 
 const char *fleet_version(const struct fleet *fleet)
 {
-    return fleet->library.version();
+    return fleet->options.agent != NULL ? fleet->options.agent->version : fleet->library.version();
+}
+
+int64_t fleet_agents_cpu_ns(const struct fleet *fleet)
+{
+    uint64_t us = 0;
+    for (uint32_t i = 0; fleet != NULL && i < fleet->n_points; i++)
+        us += process_cpu_us(&fleet->points[i].agent.process);
+    return (int64_t)us * 1000;
 }
 
 lapse_result fleet_wait_revision(struct fleet *fleet, uint64_t revision, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
-    for (uint32_t i = 0; i < fleet->n_guards && lapse_is_ok(result); i++)
-        result = fleet->library.guard_wait_revision(fleet->guards[i], revision, READY_MS, error);
+    for (uint32_t i = 0; i < fleet->n_points && lapse_is_ok(result); i++)
+        result = fleet->options.agent != NULL
+                     ? sidecar_wait_revision(&fleet->points[i].agent, revision, error)
+                     : fleet->library.guard_wait_revision(fleet->points[i].guard, revision, READY_MS, error);
     return result;
 }
 
@@ -334,9 +388,11 @@ uint32_t fleet_count_points(struct fleet *fleet, uint32_t node, bool only_relaye
 {
     struct lapse_guard_status status;
     uint32_t n = 0;
-    for (uint32_t i = 0; i < fleet->n_guards; i++) {
+    if (fleet->options.agent != NULL)
+        return sidecar_count_at_node(fleet->system, node);
+    for (uint32_t i = 0; i < fleet->n_points; i++) {
         const uint32_t distance = fleet->options.is_distant ? i % CLUSTER_DISTANCES : 0;
-        fleet->library.guard_get_status(fleet->guards[i], &status);
+        fleet->library.guard_get_status(fleet->points[i].guard, &status);
         n += (distance > 0 || !only_relayed) && cluster_is_endpoint_of(fleet->system, status.endpoint, node, distance);
     }
     return n;

@@ -38,6 +38,7 @@ struct profile {
 
 static const struct profile production = {"production", FAULTS_OF_PRODUCTION, 100000, 10, 100, true, 1};
 static const struct profile capacity = {"capacity", FAULTS_OF_PEERS, 100000, 10, 100, true, 1};
+static const struct profile agents = {"agents", FAULTS_OF_IDLE, 0, 3, 50, false, 2};
 static const struct profile idle = {"idle", FAULTS_OF_IDLE, 0, 3, 50, false, 2};
 static const struct profile peers = {"peers", FAULTS_OF_PEERS, 0, 1, 50, false, LONG_ROUNDS_DIVISOR};
 static const struct profile running_cluster = {RESULT_RUNNING_CLUSTER, FAULTS_OF_PEERS, 0, 3, 50, false, 1};
@@ -48,6 +49,7 @@ struct run {
     struct bench *bench;
     json_t *result, *rows;
     struct report_machine machine;
+    struct sidecar_program agent;
     double commit_ms; /* The machine's median time for one commit; 0 if it was not measured. */
     /* The current profile, with its workload and the time at which its cluster started. */
     const struct profile *profile;
@@ -60,6 +62,12 @@ struct run {
 static bool is_listed(const char *list, const char *name)
 {
     return list == NULL || strcasestr(list, name) != NULL;
+}
+
+static bool is_selected(const struct bench *bench, const struct profile *profile)
+{
+    return bench->options.endpoints == NULL && bench->kind == &kind_lapse &&
+           is_listed(bench->settings.profiles != NULL ? bench->settings.profiles : "production,agents", profile->name);
 }
 
 static void add_error(struct run *run, const char *step, const struct lapse_error *error)
@@ -75,6 +83,7 @@ static lapse_result measure_row(struct run *run, struct row_options *options, st
     options->profile = run->profile->name;
     options->points = run->groups * CLUSTER_DISTANCES;
     options->has_timeline = run->profile != &capacity;
+    options->has_agents = run->profile == &agents;
     options->distant_points = run->profile->is_distant ? run->groups * (CLUSTER_DISTANCES - 1) : 0;
     if (run->commit_ms > 0 && run->profile != &peers)
         options->floor_ms =
@@ -148,14 +157,16 @@ static lapse_result open_workload(struct run *run, struct lapse_error *error)
     const struct bench_settings *settings = &run->bench->settings;
     struct workload_options options = {profile->grants,
                                        {profile->groups, profile->is_distant, settings->lease, settings->library}};
+    const bool is_adjustable = profile != &idle && profile != &agents;
+    options.fleet.agent = profile == &agents ? &run->agent : NULL;
     run->groups = profile->groups;
     if (profile == &peers) {
         run->workload = workload_open_peer(run->bench);
         return lapse_ok();
     }
-    if (profile != &idle && (settings->preload != 0 || settings->brief))
+    if (is_adjustable && (settings->preload != 0 || settings->brief))
         options.grants = settings->preload != 0 ? settings->preload : (uint32_t)min_i64(options.grants, GRANTS_BRIEF);
-    if (profile != &idle && settings->points != 0)
+    if (is_adjustable && settings->points != 0)
         run->groups = options.fleet.groups = settings->points / CLUSTER_DISTANCES;
     const lapse_result result = workload_open_lapse(run->bench, &options, &run->workload, error);
     if (lapse_is_ok(result))
@@ -223,9 +234,8 @@ static void measure_installed_peers(struct run *run)
 
 static void measure_profiles(struct run *run)
 {
-    static const struct profile *const profiles[] = {&production, &idle, &capacity};
+    static const struct profile *const profiles[] = {&production, &agents, &idle, &capacity};
     struct bench *bench = run->bench;
-    const char *list = bench->settings.profiles != NULL ? bench->settings.profiles : "production,idle";
     bench->options.has_relay = true;
     if (bench->options.endpoints != NULL) {
         measure_profile(run, &running_cluster);
@@ -233,9 +243,9 @@ static void measure_profiles(struct run *run)
         measure_peer(run, bench->kind, bench->settings.tuning);
     } else {
         for (size_t i = 0; i < ARRAY_LEN(profiles); i++)
-            if (is_listed(list, profiles[i]->name))
+            if (is_selected(bench, profiles[i]))
                 measure_profile(run, profiles[i]);
-        if (is_listed(list, peers.name))
+        if (is_selected(bench, &peers))
             measure_installed_peers(run);
     }
 }
@@ -279,6 +289,8 @@ static lapse_result run_report(struct bench *bench, struct lapse_error *error)
     lapse_result result = check_writable(html, error);
     if (lapse_is_ok(result) && !is_json_on_stdout)
         result = check_writable(json, error);
+    if (lapse_is_ok(result) && is_selected(bench, &agents))
+        result = sidecar_find_program(bench->settings.client, &run.agent, error);
     /* This measurement forks, so it precedes the first thread. */
     if (lapse_is_ok(result) && bench->options.endpoints == NULL)
         result = floor_measure_commit(bench, &run.commit_ms, error);
@@ -316,6 +328,11 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
         settings->faults = faults[0].name;
     if (bench->kind != &kind_lapse && is_running_cluster)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "report measures only Lapse with --endpoints");
+    if (settings->client != NULL && !is_selected(bench, &agents))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--client has no effect without the profile agents");
+    if (settings->library != NULL && settings->client == NULL && is_selected(bench, &agents))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "--library has no effect on the profile agents: add --client, or select other --profiles");
     if (settings->points % CLUSTER_DISTANCES != 0 || settings->points > CLUSTER_GROUPS_MAX * CLUSTER_DISTANCES)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--points must be a multiple of %u and at most %u, not %u",
                           CLUSTER_DISTANCES, CLUSTER_GROUPS_MAX * CLUSTER_DISTANCES, settings->points);
@@ -331,7 +348,7 @@ const struct scenario command_report = {
     .summary = "measures revocations under load and node failures, and passes or fails (ten minutes)",
     .flags = "--profiles --faults --rounds --rate --duration --preload --points --lease --target-p50 --target-p99 "
              "--target-kill --target-freeze --target-denials --target-terminations --html --json --brief --nodes "
-             "--system --tuning --program --library --node-flag --keep",
+             "--system --tuning --program --library --client --node-flag --keep",
     .endpoint_flags = "--credentials --metrics --rate --duration --preload --points --lease --target-p50 --target-p99 "
                       "--target-denials --target-terminations --html --json --brief --library",
     .needs = NEEDS_FAIL_OVER | NEEDS_THREE_NODES,
@@ -342,41 +359,54 @@ const struct scenario command_report = {
 
 /* --- lapse-bench render ------------------------------------------------------------------------------------------- */
 
+/* Reads a stored result. The caller releases `*json`, also after a failure. */
+static lapse_result load_result(const char *path, json_t **json, struct lapse_error *error)
+{
+    json_error_t problem;
+    *json = json_load_file(path, 0, &problem);
+    if (*json == NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s: %s", path, problem.text);
+    if (!result_is(*json, "schema", RESULT_SCHEMA))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s does not have the schema " RESULT_SCHEMA, path);
+    verdict_conclude(*json);
+    return lapse_ok();
+}
+
 static lapse_result run_render(struct bench *bench, struct lapse_error *error)
 {
     const char *paths[] = {[PAGE_HTML] = bench->html,
                            [PAGE_SVG] = bench->svg,
                            [PAGE_TIMELINE] = bench->timeline,
                            [PAGE_MARKDOWN] = bench->markdown};
-    json_error_t problem;
-    json_t *json = json_load_file(bench->from, 0, &problem);
-    lapse_result result = lapse_ok();
-    if (json == NULL)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s: %s", bench->from, problem.text);
-    else if (!result_is(json, "schema", RESULT_SCHEMA))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s does not have the schema " RESULT_SCHEMA, bench->from);
-    else
-        verdict_conclude(json);
+    json_t *json = NULL, *baseline = NULL;
+    lapse_result result = load_result(bench->from, &json, error);
+    if (lapse_is_ok(result) && bench->baseline != NULL)
+        result = load_result(bench->baseline, &baseline, error);
+    if (lapse_is_ok(result) && baseline != NULL) {
+        json_object_set(json, "baseline", baseline);
+        page_print_comparison(stdout, json);
+    }
     for (enum page_format format = 0; format < ARRAY_LEN(paths) && lapse_is_ok(result); format++)
         if (paths[format] != NULL)
             result = page_write(json, format, paths[format], error);
+    json_decref(baseline);
     json_decref(json);
     return result;
 }
 
 static lapse_result validate_render(struct bench *bench, struct lapse_error *error)
 {
-    if (bench->from == NULL ||
-        (bench->html == NULL && bench->svg == NULL && bench->timeline == NULL && bench->markdown == NULL))
+    if (bench->from == NULL || (bench->baseline == NULL && bench->html == NULL && bench->svg == NULL &&
+                                bench->timeline == NULL && bench->markdown == NULL))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "render requires --from, and --html, --svg, --timeline or --markdown");
+                          "render requires --from, and --baseline, --html, --svg, --timeline or --markdown");
     return lapse_ok();
 }
 
 const struct scenario command_render = {
     .name = "render",
-    .summary = "writes the page, the plots or the tables of a stored report",
-    .flags = "--from --html --svg --timeline --markdown",
+    .summary = "writes the page, the plots or the tables of a stored report, or compares two reports",
+    .flags = "--from --baseline --html --svg --timeline --markdown",
     .needs = NEEDS_NO_SYSTEM,
     .is_command = true,
     .check = validate_render,

@@ -1,5 +1,6 @@
 #include "bench/profiles/faults.h"
 
+#include "base/check.h"
 #include "bench/relay/relay.h"
 
 /* A fault lasts until the revocations that were due within this time after its start are complete. */
@@ -14,6 +15,8 @@
 #define PAUSE_PERIODS 3
 #define PAUSE_PERIOD_MS 1000
 #define PAUSE_MS 100
+/* The time for which an unstable leader runs after each of its pauses. */
+#define RESUME_MS 300
 
 lapse_result faults_await_revocations(struct workload *workload, int64_t until_ns, struct lapse_error *error)
 {
@@ -82,6 +85,24 @@ static lapse_result run_freeze(struct round *round, struct lapse_error *error)
     const lapse_result result = hold_fault(round, error);
     process_thaw(process);
     return result;
+}
+
+/* Freezes a leader after the followers' failure detectors have backed off. A pause raises their timeout to three times
+ * its length. With the default settings, each pause is too short for an election, and the last one raises the timeout
+ * to its maximum. */
+static lapse_result run_unstable_leader(struct round *round, struct lapse_error *error)
+{
+    static const uint32_t pauses_ms[] = {30, 60};
+    struct system *system = system_of(round);
+    for (size_t i = 0; i < ARRAY_LEN(pauses_ms); i++) {
+        process_freeze(&system->nodes[round->victim - 1]);
+        bench_pause_ms(pauses_ms[i]);
+        process_thaw(&system->nodes[round->victim - 1]);
+        bench_pause_ms(RESUME_MS);
+    }
+    /* On a busy machine, a pause can last long enough for an election. */
+    const lapse_result result = system->kind->leader(system, &round->victim, error);
+    return lapse_is_ok(result) ? run_freeze(round, error) : result;
 }
 
 static lapse_result run_partition(struct round *round, struct lapse_error *error)
@@ -173,7 +194,7 @@ static lapse_result run_slow_disks(struct round *round, struct lapse_error *erro
 }
 
 /* A follower detects a silent leader more slowly for a minute after it has been partitioned or restarted, so the faults
- * that silence the leader come first. */
+ * that silence the leader come first, except for the one that measures the slow detection. */
 const struct fault faults[] = {
     {"none", "No fault", FAULTS_OF_PEERS, VICTIM_NONE, TARGET_NO_FAULT},
     {"leader-frozen", "Leader frozen", FAULTS_OF_PEERS, VICTIM_LEADER, TARGET_FREEZE, 180, .run = run_freeze},
@@ -186,6 +207,8 @@ const struct fault faults[] = {
     {"path-cut", "Path cut", FAULTS_OF_PRODUCTION, VICTIM_PATH, TARGET_FREEZE, 50, .run = run_path_cut},
     {"leader-killed", "Leader killed", FAULTS_OF_PEERS, VICTIM_LEADER, TARGET_KILL, 90, .run = run_kill},
     {"follower-killed", "Follower killed", FAULTS_OF_IDLE, VICTIM_FOLLOWER, TARGET_KILL, 50, .run = run_kill},
+    {"leader-unstable", "Unstable leader frozen", FAULTS_OF_PRODUCTION, VICTIM_LEADER, TARGET_FREEZE, 280,
+     .run = run_unstable_leader},
     {"rolling-restart", "Rolling restart", FAULTS_OF_PRODUCTION, VICTIM_NONE, TARGET_NONE, .is_long = true,
      .run = run_rolling_restart},
     {"slow-disk", "Slow disks, leader killed", FAULTS_OF_PRODUCTION, VICTIM_LEADER, TARGET_NONE, .is_long = true,

@@ -10,7 +10,8 @@
 /* A revocation is slow if it takes this multiple of the usual latency, and longer than the pauses of a busy disk. */
 #define SLOW_FACTOR 4
 #define SLOW_MS_MIN 50
-#define OBSERVATION_SIZE 160
+/* Maximum length of the reports in an incident's label. Further reports are only counted. */
+#define LABEL_REPORTS_MAX 160
 
 static struct incident measure_incident(const struct workload *workload, size_t first, size_t n)
 {
@@ -57,22 +58,37 @@ size_t incidents_find(const struct workload *workload, int64_t usual_ns, struct 
     return n_incidents;
 }
 
+json_t *incidents_join_reports(const json_t *reports, size_t length_max)
+{
+    const size_t n = json_array_size(reports);
+    json_t *text = json_copy(json_array_get(reports, 0));
+    bool fits = true;
+    for (size_t i = 1; i < n && fits; i++) {
+        const char *report = json_string_value(json_array_get(reports, i));
+        json_t *start = text;
+        fits = json_string_length(start) + strlen(", ") + strlen(report) <= length_max;
+        text = fits ? json_sprintf("%s, %s", json_string_value(start), report)
+                    : json_sprintf("%s and %zu more", json_string_value(start), n - i);
+        json_decref(start);
+    }
+    return text;
+}
+
 void incidents_describe(const struct monitor *monitor, const struct incident *incident, json_t *row)
 {
     const int64_t from_ns = incident == NULL ? 0 : incident->from_ns;
     const int64_t until_ns = incident == NULL
                                  ? INT64_MAX
                                  : min_i64(incident->until_ns + MONITOR_DELAY_MS * BENCH_NS_PER_MS, incident->next_ns);
-    json_t *reports = monitor_list_reports(monitor, from_ns, until_ns), *report;
-    char text[OBSERVATION_SIZE] = "";
-    size_t i;
-    json_array_foreach (reports, i, report)
-        cstr_append(text, sizeof text, "%s%s", i > 0 ? ", " : "", json_string_value(report));
-    if (json_array_size(reports) == 0)
-        cstr_append(text, sizeof text, "%s",
-                    monitor_has_gap(monitor, from_ns, until_ns) ? "a status query failed" : "no failure reported");
-    if (incident != NULL && incident->lag_ns >= incident->slowest_ns / 2)
-        cstr_append(text, sizeof text, "; the benchmark itself was delayed");
+    json_t *reports = monitor_list_reports(monitor, from_ns, until_ns);
+    json_t *text = incidents_join_reports(reports, incident == NULL ? SIZE_MAX : LABEL_REPORTS_MAX);
+    if (text == NULL)
+        text =
+            json_string(monitor_has_gap(monitor, from_ns, until_ns) ? "a status query failed" : "no failure reported");
+    const bool was_delayed = incident != NULL && incident->lag_ns >= incident->slowest_ns / 2;
     json_object_set_new(row, "reported", reports);
-    json_object_set_new(row, "observation", json_string(text));
+    json_object_set_new(
+        row, "observation",
+        json_sprintf("%s%s", json_string_value(text), was_delayed ? "; the benchmark itself was delayed" : ""));
+    json_decref(text);
 }

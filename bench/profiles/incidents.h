@@ -28,5 +28,8 @@ size_t incidents_find(const struct workload *workload, int64_t usual_ns, struct 
  * docs/reference/benchmark-reports.md). The monitor must have been stopped. `incident` is NULL for the whole
  * measurement. */
 void incidents_describe(const struct monitor *monitor, const struct incident *incident, json_t *row);
+/* Joins an array of strings with commas. Those that do not fit into `length_max` bytes become "and N more". Returns a
+ * new string, or NULL for an empty array. */
+json_t *incidents_join_reports(const json_t *reports, size_t length_max);
 
 #endif

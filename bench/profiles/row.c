@@ -83,7 +83,7 @@ static int64_t read_machine_cpu_ns(void)
 static void add_usage(struct row *row, int sign)
 {
     const struct bench *bench = row->workload->bench;
-    const int64_t own_ns = read_rusage_ns(RUSAGE_SELF);
+    const int64_t own_ns = read_rusage_ns(RUSAGE_SELF) + fleet_agents_cpu_ns(row->workload->fleet);
     int64_t ns[CPU_USERS];
     ns[CPU_NODES] = (int64_t)system_cpu_us(row->system) * 1000 + read_rusage_ns(RUSAGE_CHILDREN);
     ns[CPU_GENERATOR] = bench_loop_cpu_ns(bench->writers) + bench_loop_cpu_ns(bench->watchers);
@@ -289,7 +289,8 @@ static lapse_result run_round(struct row *row, struct lapse_error *error)
     const uint32_t seconds = row->options->fault->run == NULL ? row->options->seconds : ROUND_S_MAX;
     struct round round = {.workload = workload, .is_brief = workload->bench->settings.brief};
     const bool is_own_cluster = workload->bench->options.endpoints == NULL;
-    const bool has_backlog = is_own_cluster && workload->fleet != NULL && row->options->fault->run == NULL;
+    const bool has_backlog =
+        is_own_cluster && workload->fleet != NULL && !row->options->has_agents && row->options->fault->run == NULL;
     struct counters before, after = {NAN, NAN, NAN};
     struct backlog_start start;
     struct disk_probe *probe = NULL;

@@ -20,6 +20,7 @@ struct row_options {
     uint32_t points, distant_points; /* The numbers of all points, and of those that connect through the relay. */
     double floor_ms;                 /* The latency that the distance and the disk require; 0 if it is unknown. */
     bool has_timeline;               /* The row lists the latency of every revocation. */
+    bool has_agents;                 /* Agents defer their session reports, so the row has no backlog to measure. */
 };
 
 /* Measures the row, and appends it to `rows` with the members in docs/reference/benchmark-reports.md, except those of

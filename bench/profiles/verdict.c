@@ -14,6 +14,8 @@
  * deprives the nodes of CPU time. */
 #define MACHINE_SATURATED 0.7
 #define COMPETITOR_SHARE 0.25
+/* At this mean usage, the machine is overloaded, whichever processes use it. */
+#define MACHINE_OVERLOADED 0.9
 /* A step of the capacity curve is saturated if its p99 exceeds this time, or if the backlog of unrecorded session
  * reports grows by more than this share of the reports. */
 #define SATURATED_MS 1000.0
@@ -23,12 +25,21 @@ static const char *const verdict_names[] = {"pass", "error", "fail", "inconclusi
 
 /* --- One row ------------------------------------------------------------------------------------------------------ */
 
+static double sum_busy_cores(const json_t *row)
+{
+    const char *name;
+    const json_t *cores;
+    double sum = 0;
+    json_object_foreach (result_get(row, "cpu"), name, cores)
+        sum += json_number_value(cores);
+    return sum;
+}
+
 /* Returns why the row does not show the limits of the system under test, or NULL. */
 static const char *find_bottleneck(const json_t *row, long cores)
 {
     const double generator = result_number(row, "cpu.generator"), relay = result_number(row, "cpu.relay");
     const double other = result_number(row, "cpu.other");
-    const double busy = generator + relay + other + result_number(row, "cpu.nodes") + result_number(row, "cpu.points");
     const double p99 = result_number(row, result_get(row, "enforced") != NULL ? "enforced.p99" : "first.p99");
     const double lag_ms_max = fmax(LAG_MS_MIN, LAG_SHARE * p99);
     if (result_number(row, "omitted_sessions") > 0)
@@ -37,7 +48,7 @@ static const char *find_bottleneck(const json_t *row, long cores)
         return "the generator sent revocations late";
     if (relay >= THREAD_SATURATED || result_number(row, "relay_lag.p99") > lag_ms_max)
         return "the relay forwarded data late";
-    if (busy < MACHINE_SATURATED * (double)cores)
+    if (sum_busy_cores(row) < MACHINE_SATURATED * (double)cores)
         return NULL;
     if (other >= COMPETITOR_SHARE * (double)cores)
         return "other processes competed for the CPU";
@@ -136,7 +147,7 @@ void verdict_judge_row(json_t *row, const struct fault *fault, const struct benc
 /* --- The whole report --------------------------------------------------------------------------------------------- */
 
 struct totals {
-    unsigned judged, by_verdict[ARRAY_LEN(verdict_names)];
+    unsigned judged, with_targets, by_verdict[ARRAY_LEN(verdict_names)];
     double revocations, unenforced, checks, wrong_denials, wrong_terminations;
     const json_t *baseline; /* The first row of Lapse, which has no fault unless --faults omits "none". */
     const json_t *slowest;  /* The fault or incident of the baseline's profile with the highest maximum. */
@@ -150,6 +161,7 @@ static void add_row(struct totals *totals, const json_t *row)
     }
     if (!result_is(row, "system", "lapse"))
         return;
+    totals->with_targets += result_get(row, "targets") != NULL;
     totals->revocations += result_number(row, "revocations");
     totals->unenforced += result_number(row, "incomplete") + result_number(row, "false_successes");
     totals->checks += result_number(row, "checks");
@@ -200,16 +212,49 @@ static void describe_running_cluster(const struct totals *totals, json_t *summar
     const json_t *row = totals->baseline;
     char text[3][RESULT_TEXT_SIZE];
     json_array_append_new(
-        summary, json_sprintf("A revocation was enforced after a median of %s ms, a p99 of %s ms, and at most %s ms.%s",
+        summary, json_sprintf("A revocation was enforced after a median of %s ms, a p99 of %s ms, and at most %s ms.",
                               result_format_ms(result_number(row, "enforced.p50"), text[0]),
                               result_format_ms(result_number(row, "enforced.p99"), text[1]),
-                              result_format_ms(result_number(row, "enforced.max"), text[2]),
-                              result_get(row, "targets") == NULL ? " No latency target was set." : ""));
+                              result_format_ms(result_number(row, "enforced.max"), text[2])));
     json_array_append_new(summary, json_sprintf("Cluster status during the run: %s.", result_text(row, "observation")));
     if (totals->slowest != NULL)
         json_array_append_new(summary, json_sprintf("The slowest incident started at %.1f s (%s).",
                                                     result_number(totals->slowest, "start") / 1000,
                                                     result_text(totals->slowest, "observation")));
+}
+
+/* Returns the evidence that the machine was overloaded during a row, or NULL. The capacity curve does so on purpose. */
+static const char *find_overload(const json_t *row, double cores)
+{
+    if (result_is(row, "profile", "capacity"))
+        return NULL;
+    if (result_get(row, "bottleneck") != NULL && result_number(row, "omitted_sessions") == 0)
+        return result_text(row, "bottleneck");
+    return sum_busy_cores(row) > MACHINE_OVERLOADED * cores ? "all CPU cores were busy" : NULL;
+}
+
+/* Adds a sentence for each circumstance that limits the meaning of the verdict. */
+static void describe_limits(const json_t *result, const struct totals *totals, json_t *summary)
+{
+    const char *file_system = result_text(result, "machine.file_system"), *first_overload = NULL;
+    const json_t *row;
+    unsigned overloaded = 0;
+    if (totals->with_targets < totals->judged)
+        json_array_append_new(summary, totals->with_targets == 0
+                                           ? json_string("No latency target applied, so only correctness was judged.")
+                                           : json_sprintf("No latency target applied to %u of the rows.",
+                                                          totals->judged - totals->with_targets));
+    RESULT_FOREACH (result, "rows", row) {
+        const char *overload = find_overload(row, result_number(result, "machine.cores"));
+        if (overload != NULL && overloaded++ == 0)
+            first_overload = overload;
+    }
+    if (overloaded > 0)
+        json_array_append_new(
+            summary, json_sprintf("The machine was overloaded during %u %s (%s), so those latencies may be too high.",
+                                  overloaded, overloaded == 1 ? "row" : "rows", first_overload));
+    if (report_is_in_memory(file_system) && !result_is_running_cluster(result))
+        json_array_append_new(summary, json_sprintf(REPORT_IN_MEMORY_FORMAT, file_system));
 }
 
 static json_t *describe_counts(const struct totals *totals)
@@ -236,6 +281,7 @@ enum verdict verdict_conclude(json_t *result)
                                  : totals.by_verdict[VERDICT_INCONCLUSIVE] > 0 ? VERDICT_INCONCLUSIVE
                                                                                : VERDICT_PASS;
     json_t *summary = json_pack("[o]", describe_verdict(&totals, verdict, n_errors));
+    describe_limits(result, &totals, summary);
     if (totals.baseline != NULL) {
         if (result_is(totals.baseline, "profile", RESULT_RUNNING_CLUSTER))
             describe_running_cluster(&totals, summary);

@@ -5,8 +5,9 @@
  *   | bystanders | revoked | with open sessions (OPEN_ITEMS) | live, without sessions |
  *                          ^ next_item                                                ^ n_items
  *
- * The writers' loop is the generator. It sends each revocation, opens the sessions of one further item, and checks the
- * bystanders. The responses arrive on the threads of the clients. */
+ * The writers' loop is the generator. It sends each revocation, and opens the sessions of one further item. The
+ * responses arrive on the threads of the clients. The watchers' loop checks the bystanders, so that waiting for an
+ * agent's response does not delay a revocation. */
 #include <stdatomic.h>
 #include <stdlib.h>
 
@@ -20,9 +21,11 @@
 #define CALLS_MAX 100000u
 #define CALL_TIMEOUT_MS 20000u
 #define OPEN_ITEMS 300u
-/* Maximum number of revocations in one iteration of the loop, so that a backlog does not stop the bystanders. */
+/* Maximum number of revocations in one iteration of the loop, so that a backlog does not block the loop. */
 #define BATCH_MAX 32u
 #define BYSTANDER_INTERVAL_MS 10
+/* A check at an agent takes two HTTP requests. At the guards' rate, they would use more CPU time than the nodes. */
+#define AGENT_BYSTANDER_INTERVAL_MS 50
 
 struct call {
     struct fleet_access *access;
@@ -200,12 +203,18 @@ static void open_generator(void *arg)
     for (uint32_t item = w->next_item; item < w->next_item + OPEN_ITEMS; item++)
         w->accesses[item % OPEN_ITEMS] = fleet_connect(w->base.fleet, item);
     w->pacer = pacer_new(loop, send_if_due, w);
-    CHECK(uv_timer_init(loop, &w->bystander_timer) == 0);
-    w->bystander_timer.data = w->base.fleet;
-    CHECK(uv_timer_start(&w->bystander_timer, on_bystander_timer, 0, BYSTANDER_INTERVAL_MS) == 0);
 }
 
-static void on_generator_closed(uv_handle_t *timer)
+static void start_bystanders(void *arg)
+{
+    struct lapse_workload *w = arg;
+    const uint64_t interval_ms = w->options.fleet.agent != NULL ? AGENT_BYSTANDER_INTERVAL_MS : BYSTANDER_INTERVAL_MS;
+    CHECK(uv_timer_init(bench_loop_uv(w->base.bench->watchers), &w->bystander_timer) == 0);
+    w->bystander_timer.data = w->base.fleet;
+    CHECK(uv_timer_start(&w->bystander_timer, on_bystander_timer, 0, interval_ms) == 0);
+}
+
+static void on_timer_closed(uv_handle_t *timer)
 {
     free(CONTAINER_OF((uv_timer_t *)timer, struct lapse_workload, bystander_timer));
 }
@@ -214,7 +223,13 @@ static void close_generator(void *arg)
 {
     struct lapse_workload *w = arg;
     pacer_close(w->pacer);
-    uv_close((uv_handle_t *)&w->bystander_timer, on_generator_closed);
+}
+
+/* Stops the checks, and then frees the workload. */
+static void stop_bystanders(void *arg)
+{
+    struct lapse_workload *w = arg;
+    uv_close((uv_handle_t *)&w->bystander_timer, on_timer_closed);
 }
 
 static void close_workload(struct workload *workload)
@@ -225,10 +240,12 @@ static void close_workload(struct workload *workload)
         lapse_client_free(w->clients[i]);
     free(w->calls);
     free(workload->revocations);
-    if (w->pacer != NULL)
+    if (w->pacer != NULL) {
         bench_loop_call(workload->bench->writers, close_generator, w);
-    else
+        bench_loop_call(workload->bench->watchers, stop_bystanders, w);
+    } else {
         free(w);
+    }
     fleet_close(fleet);
 }
 
@@ -266,6 +283,7 @@ lapse_result workload_open_lapse(struct bench *bench, const struct workload_opti
         return result;
     }
     bench_loop_call(bench->writers, open_generator, w);
+    bench_loop_call(bench->watchers, start_bystanders, w);
     *out = &w->base;
     return result;
 }

@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "bench/report/comparison.h"
 #include "bench/report/page_plot.h"
 #include "bench/report/result.h"
 #include "bench/report/timeline_plot.h"
@@ -13,6 +14,8 @@
 
 #define CELL_SIZE 256
 #define COLUMNS_MAX 11
+/* The widest cell to which a column is padded on a terminal. */
+#define PADDING_MAX 48
 #define TEXT_SIZE 1024
 #define BLOCK_END "<!-- lapse-bench end -->\n"
 
@@ -186,6 +189,9 @@ static bool has_parts(const struct table *table, const json_t *row)
     }
 #define CPU_COLUMN {"CPU cores: nodes / points / generator / relay / other", "cpu", format_cpu}
 #define RESULT_COLUMN {"Result", "result", format_result}
+#define LOOPBACK_COLUMNS                                                                                               \
+    FAULT_COLUMN, ENFORCED_COLUMN, SLOWEST_COLUMN, {"Floor, ms", "floor", format_ms}, DISK_COLUMN, REPAIR_COLUMN,      \
+        COST_COLUMN, BYSTANDER_COLUMNS, RESULT_COLUMN
 
 static const struct table tables[] = {
     {"above_floor",
@@ -202,7 +208,8 @@ static const struct table tables[] = {
      "Production profile",
      is_of_profile,
      "A fault's row describes the revocations that were in flight between the fault and the start of its repair. Its "
-     "target applies to the median of the slowest. The floor is the farthest point's round trip plus two commits.",
+     "target applies to the median of the slowest. The floor is the farthest point's round trip plus two commits. "
+     "The enforcement points are guards inside the benchmark.",
      {FAULT_COLUMN,
       ENFORCED_COLUMN,
       SLOWEST_COLUMN,
@@ -224,19 +231,16 @@ static const struct table tables[] = {
       BYSTANDER_COLUMNS,
       {"Elections", "needless_elections", format_elections},
       RESULT_COLUMN}},
+    {"agents",
+     "Agents profile",
+     is_of_profile,
+     "The cluster is nearly empty. Its enforcement points are agent processes on loopback, each with a subscriber.",
+     {LOOPBACK_COLUMNS}},
     {"idle",
      "Idle profile",
      is_of_profile,
-     "The cluster is nearly empty, and its enforcement points are on loopback.",
-     {FAULT_COLUMN,
-      ENFORCED_COLUMN,
-      SLOWEST_COLUMN,
-      {"Floor, ms", "floor", format_ms},
-      DISK_COLUMN,
-      REPAIR_COLUMN,
-      COST_COLUMN,
-      BYSTANDER_COLUMNS,
-      RESULT_COLUMN}},
+     "The cluster is nearly empty. Its enforcement points are guards inside the benchmark, on loopback.",
+     {LOOPBACK_COLUMNS}},
     {"capacity",
      "Capacity curve",
      is_of_profile,
@@ -254,7 +258,7 @@ static const struct table tables[] = {
      "Comparison with other systems",
      is_compared,
      "The first effect is a closed session for Lapse, and a commit for the other systems. The last effect is the last "
-     "closed session, or the event at the last watcher.",
+     "closed session, or the event at the last watcher. Lapse's enforcement points are guards inside the benchmark.",
      {FAULT_COLUMN,
       SYSTEM_COLUMN,
       {"First effect, ms: p50 / p99 / max", "first", format_latency},
@@ -429,13 +433,19 @@ static void write_problems(FILE *out, const json_t *result, void (*write_line)(F
         write_line(out, result_string(reason));
 }
 
-static const char *format_summary(const json_t *result, char out[TEXT_SIZE])
+static void print_text(FILE *out, const char *text)
+{
+    fputs(text, out);
+}
+
+static void write_summary(FILE *out, const json_t *result, void (*write_text)(FILE *out, const char *text))
 {
     const json_t *sentence;
-    snprintf(out, TEXT_SIZE, "%s", json_is_true(result_get(result, "brief")) ? "Not a measurement (--brief)." : "");
-    RESULT_FOREACH (result, "verdict.summary", sentence)
-        cstr_append(out, TEXT_SIZE, "%s%s", *out != '\0' ? " " : "", result_string(sentence));
-    return out;
+    write_text(out, json_is_true(result_get(result, "brief")) ? "Not a measurement (--brief). " : "");
+    RESULT_FOREACH (result, "verdict.summary", sentence) {
+        write_text(out, sentence_index > 0 ? " " : "");
+        write_text(out, result_string(sentence));
+    }
 }
 
 static const char *format_machine(const json_t *result, char out[TEXT_SIZE])
@@ -455,8 +465,9 @@ static void print_indented(FILE *out, const char *text)
 
 void page_print_verdict(FILE *out, const json_t *result)
 {
-    char text[TEXT_SIZE];
-    fprintf(out, "Verdict: %s. %s\n", result_text(result, "verdict.result"), format_summary(result, text));
+    fprintf(out, "Verdict: %s. ", result_text(result, "verdict.result"));
+    write_summary(out, result, print_text);
+    fputc('\n', out);
     write_problems(out, result, print_indented);
     fflush(out);
 }
@@ -475,6 +486,71 @@ void page_print_row(FILE *out, const json_t *row)
     fprintf(out, "%-22s %-25s %5.0f/s  %-21s %21s ms  %s\n", result_format_system(row, system),
             result_text(row, "label"), result_number(row, "rate"),
             has_rounds ? "slowest: median / max" : "p50 / p99 / max", latency, result);
+}
+
+/* --- The comparison with a baseline ------------------------------------------------------------------------------- */
+
+/* Prints a table of comparison.h as Markdown with aligned columns, and releases it. */
+static void print_aligned_table(FILE *out, json_t *table)
+{
+    size_t widths[COMPARISON_COLUMNS] = {0}, i, column;
+    const json_t *line, *cell;
+    json_array_foreach (table, i, line)
+        json_array_foreach (line, column, cell)
+            if (json_string_length(cell) > widths[column] && json_string_length(cell) <= PADDING_MAX)
+                widths[column] = json_string_length(cell);
+    json_array_foreach (table, i, line) {
+        json_array_foreach (line, column, cell)
+            fprintf(out, "| %-*s ", (int)widths[column], result_string(cell));
+        fputs("|\n", out);
+        if (i > 0)
+            continue;
+        json_array_foreach (line, column, cell)
+            fprintf(out, "| %-*s ", (int)widths[column], "---");
+        fputs("|\n", out);
+    }
+    fputc('\n', out);
+    json_decref(table);
+}
+
+void page_print_comparison(FILE *out, const json_t *result)
+{
+    const json_t *baseline = result_get(result, "baseline");
+    fputs("Baseline: ", out);
+    write_summary(out, baseline, print_text);
+    fputs("\n\nThis run: ", out);
+    write_summary(out, result, print_text);
+    fputs("\n\n", out);
+    print_aligned_table(out, comparison_list_conditions(baseline, result));
+    print_aligned_table(out, comparison_list_latencies(baseline, result));
+    fputs(COMPARISON_EXPLANATION "\n", out);
+}
+
+/* Writes a table of comparison.h, and releases it. */
+static void write_html_table(FILE *out, json_t *table)
+{
+    const char *cells[COMPARISON_COLUMNS] = {0};
+    const json_t *line, *cell;
+    size_t i, column;
+    json_array_foreach (table, i, line) {
+        json_array_foreach (line, column, cell)
+            cells[column] = result_string(cell);
+        (i == 0 ? html_table : html_cells)(out, (int)json_array_size(line), cells);
+    }
+    html_table_end(out);
+    json_decref(table);
+}
+
+static void write_html_comparison(FILE *out, const json_t *result)
+{
+    const json_t *baseline = result_get(result, "baseline");
+    fputs("<h2>Comparison with the baseline</h2>\n<p>Baseline: ", out);
+    write_summary(out, baseline, html_text);
+    fputs("</p>\n", out);
+    write_html_table(out, comparison_list_conditions(baseline, result));
+    write_html_table(out, comparison_list_latencies(baseline, result));
+    html_paragraph(out, COMPARISON_EXPLANATION);
+    fputs("<h2>This run</h2>\n", out);
 }
 
 /* --- Documents ---------------------------------------------------------------------------------------------------- */
@@ -516,10 +592,13 @@ static void write_html(FILE *out, const json_t *result)
                                        : "Revocation latency under node failure");
     fprintf(out, "<div class=\"verdict %s\"><b>Verdict: ", strcmp(verdict, "pass") == 0 ? "good" : "bad");
     html_text(out, verdict);
-    fputs("</b>", out);
-    html_paragraph(out, format_summary(result, text));
+    fputs("</b><p>", out);
+    write_summary(out, result, html_text);
+    fputs("</p>\n", out);
     write_problems(out, result, html_paragraph);
     fputs("</div>\n", out);
+    if (result_get(result, "baseline") != NULL)
+        write_html_comparison(out, result);
     /* A running cluster has no faults to compare. */
     if (!is_running_cluster)
         write_plot(out, page_plot, result);
@@ -541,27 +620,30 @@ static void write_html(FILE *out, const json_t *result)
     html_end(out, text);
 }
 
-/* Returns the row of the idle profile for a fault, or NULL if it was not measured. */
-static const json_t *find_idle_row(const json_t *result, const char *fault)
+/* Returns the row of a profile for a fault, or NULL if it was not measured. */
+static const json_t *find_row(const json_t *result, const char *profile, const char *fault)
 {
     const json_t *row;
     RESULT_FOREACH (result, "rows", row)
-        if (result_is(row, "profile", "idle") && result_is(row, "fault", fault) && result_get(row, "enforced") != NULL)
+        if (result_is(row, "profile", profile) && result_is(row, "fault", fault) && result_get(row, "enforced") != NULL)
             return row;
     return NULL;
 }
 
 static void write_loopback_latency(FILE *out, const json_t *result)
 {
-    const json_t *steady = find_idle_row(result, "none"), *killed = find_idle_row(result, "leader-killed"),
-                 *frozen = find_idle_row(result, "leader-frozen");
+    const bool has_agents = find_row(result, "agents", "none") != NULL;
+    const char *profile = has_agents ? "agents" : "idle";
+    const json_t *steady = find_row(result, profile, "none"), *killed = find_row(result, profile, "leader-killed"),
+                 *frozen = find_row(result, profile, "leader-frozen");
     char text[3][RESULT_TEXT_SIZE];
     if (steady == NULL || killed == NULL || frozen == NULL)
         return;
     const double max_ms = result_number(steady, "enforced.max"), pause_ms = result_number(steady, "disk_pause");
     fputs("<!-- lapse-bench loopback -->\n", out);
-    fprintf(out, "**On loopback, a revocation is enforced in %s ms** (median; p99 %s ms; maximum %s ms",
+    fprintf(out, "**On loopback, a revocation is enforced in %s ms** %s (median; p99 %s ms; maximum %s ms",
             result_format_ms(result_number(steady, "enforced.p50"), text[0]),
+            has_agents ? "through `lapse agent` and its revocation stream" : "by embedded guards",
             result_format_ms(result_number(steady, "enforced.p99"), text[1]), result_format_ms(max_ms, text[2]));
     if (pause_ms >= max_ms / 2)
         fprintf(out, ", while the disk paused for %s ms", result_format_ms(pause_ms, text[0]));
@@ -586,7 +668,14 @@ static void write_markdown(FILE *out, const json_t *result)
     char text[TEXT_SIZE];
     write_loopback_latency(out, result);
     write_correctness(out, result);
-    fprintf(out, "<!-- lapse-bench verdict -->\n%s\n" BLOCK_END, format_summary(result, text));
+    fputs("<!-- lapse-bench verdict -->\n", out);
+    write_summary(out, result, print_text);
+    fputs("\n" BLOCK_END, out);
+    if (result_get(result, "baseline") != NULL) {
+        fputs("<!-- lapse-bench comparison -->\n", out);
+        page_print_comparison(out, result);
+        fputs(BLOCK_END, out);
+    }
     fprintf(out, "<!-- lapse-bench environment -->\n`%s`, version %s, on %.10s. The machine had %s.\n" BLOCK_END,
             result_text(result, "command"), result_text(result, "benchmark"), result_text(result, "time"),
             format_machine(result, text));

@@ -14,7 +14,8 @@ enum page_format {
     PAGE_MARKDOWN  /* Summaries and tables, each between <!-- lapse-bench NAME --> and <!-- lapse-bench end -->. */
 };
 
-/* Writes a file. Returns UNAVAILABLE with the path and the cause. */
+/* Writes a file. If the result has another result as its member "baseline", the page and the tables compare them.
+ * Returns UNAVAILABLE with the path and the cause. */
 lapse_result page_write(const json_t *result, enum page_format format, const char *path,
                         struct lapse_error *error) LAPSE_MUST_USE;
 
@@ -22,5 +23,7 @@ lapse_result page_write(const json_t *result, enum page_format format, const cha
 void page_print_row(FILE *out, const json_t *row);
 /* Prints the verdict, and the reason for each row that did not pass. */
 void page_print_verdict(FILE *out, const json_t *result);
+/* Prints the comparison of a result with its member "baseline". */
+void page_print_comparison(FILE *out, const json_t *result);
 
 #endif

@@ -54,6 +54,15 @@ void report_note(struct bench_report *report, const char *format, ...) LAPSE_PRI
 /* Marks the run as incomplete, with the reason. */
 void report_partial(struct bench_report *report, const char *why);
 
+/* The warning about a file system in memory, whose type is the argument. */
+#define REPORT_IN_MEMORY_FORMAT                                                                                        \
+    "The data directory is on a %s, so syncs reach no disk and the latencies are too low. Set TMPDIR to a directory "  \
+    "on a disk."
+/* Returns whether a file system of this type, such as "tmpfs", keeps its data only in memory. */
+bool report_is_in_memory(const char *file_system);
+/* Prints that warning on standard error if it applies to the benchmark's temporary directories. */
+void report_warn_if_in_memory(void);
+
 void report_print(struct bench_report *report, FILE *out);
 /* Writes the report as JSON to `path` ("-": standard output). Returns UNAVAILABLE with the path and the cause. */
 lapse_result report_write_json(struct bench_report *report, const char *path, struct lapse_error *error) LAPSE_MUST_USE;

@@ -49,6 +49,19 @@ static void read_file_system(char *out, size_t size)
     endmntent(mounts);
 }
 
+bool report_is_in_memory(const char *file_system)
+{
+    return strcmp(file_system, "tmpfs") == 0 || strcmp(file_system, "ramfs") == 0;
+}
+
+void report_warn_if_in_memory(void)
+{
+    struct report_machine machine;
+    read_file_system(machine.file_system, sizeof machine.file_system);
+    if (report_is_in_memory(machine.file_system))
+        fprintf(stderr, "lapse-bench: warning: " REPORT_IN_MEMORY_FORMAT "\n", machine.file_system);
+}
+
 void report_machine_read(struct report_machine *machine)
 {
     struct utsname kernel;

@@ -50,5 +50,7 @@ double svg_scale_latency(double ms)
 const char *svg_choose_colour(const json_t *row)
 {
     /* These colours are distinguishable with colour vision deficiencies. */
-    return !result_is(row, "system", "lapse") ? "#8a8f98" : result_is(row, "profile", "idle") ? "#56b4e9" : "#0072b2";
+    return !result_is(row, "system", "lapse")                                         ? "#8a8f98"
+           : result_is(row, "profile", "idle") || result_is(row, "profile", "agents") ? "#56b4e9"
+                                                                                      : "#0072b2";
 }

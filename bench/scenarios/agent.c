@@ -24,6 +24,7 @@
 #include "base/check.h"
 #include "bench/harness/progress.h"
 #include "bench/lapse/cluster.h"
+#include "bench/lapse/sidecar.h"
 #include "bench/scenarios/downloads.h"
 #include "bench/scenarios/http_load.h"
 #include "bench/scenarios/scenario.h"
@@ -43,7 +44,8 @@ enum { PORT_AGENT, PORT_CHECKED, PORT_BARE, PORT_TRIVIAL, PORT_EMPTY, PORTS };
 struct web {
     struct bench *bench;
     char dir[PROCESS_PATH_SIZE];
-    char lapse[PROCESS_PATH_SIZE], nginx[PROCESS_PATH_SIZE];
+    struct sidecar_program lapse;
+    char nginx[PROCESS_PATH_SIZE];
     uint16_t ports[PORTS];
     /* Each nginx is a child process without a master, because workers would outlive a killed master. */
     struct process agent, empty, proxies[PROXIES_MAX];
@@ -163,11 +165,7 @@ static lapse_result programs_find(struct web *web, struct lapse_error *error)
     if (!process_find("nginx", web->nginx))
         return lapse_fail(error, LAPSE_NOT_FOUND,
                           "the agent scenario requires nginx: install the package nginx-light (or nginx)");
-    if (!process_find_own("client", "lapse", web->lapse))
-        return lapse_fail(
-            error, LAPSE_NOT_FOUND,
-            "the agent scenario requires the lapse command: build it with this program, or add it to PATH");
-    return lapse_ok();
+    return sidecar_find_program(web->bench->settings.client, &web->lapse, error);
 }
 
 static void name_process(const struct web *web, struct process *process, const char *name)
@@ -195,7 +193,7 @@ static lapse_result processes_start(struct web *web, struct lapse_error *error)
     long cores = sysconf(_SC_NPROCESSORS_ONLN);
     snprintf(config, sizeof config, "%s/agent.conf", web->dir);
     name_process(web, &web->agent, "agent");
-    char *const args[] = {web->lapse, (char *)"agent", (char *)"--config", config, NULL};
+    char *const args[] = {web->lapse.path, (char *)"agent", (char *)"--config", config, NULL};
     lapse_result result = process_start(&web->agent, args, NULL, NULL, error);
     web->n_proxies = cores < 1 ? 1 : cores > PROXIES_MAX ? PROXIES_MAX : (uint32_t)cores;
     if (lapse_is_ok(result))
@@ -347,8 +345,8 @@ static lapse_result run_agent(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_agent = {
     .name = "agent",
     .summary = "requests per second through nginx and lapse agent",
-    .flags = "--connections --duration",
-    .endpoint_flags = "--connections --duration",
+    .flags = "--connections --duration --client",
+    .endpoint_flags = "--connections --duration --client",
     .needs = NEEDS_LAPSE,
     .check = validate_settings,
     .run = run_agent,

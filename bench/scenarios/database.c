@@ -122,22 +122,28 @@ static lapse_result validate_settings(struct bench *bench, struct lapse_error *e
     settings->connections = settings->connections > 0 ? settings->connections
                             : settings->brief         ? CONNECTIONS_BRIEF
                                                       : CONNECTIONS;
+    if (settings->writes > 0 && (settings->rounds > 0 || settings->seconds > 0))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "--rounds and --duration have no effect on database with --writes");
+    if (settings->writes > 0)
+        settings->rounds = settings->writes;
     settings->rounds = settings->rounds > 0 ? settings->rounds : settings->brief ? 1 : ROUNDS;
     settings->seconds = settings->seconds > 0 ? settings->seconds : SECONDS;
     if (settings->connections > CONNECTIONS_MAX)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--connections must be at most %u for database",
                           CONNECTIONS_MAX);
     if (settings->rounds > 1000)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rounds must be at most 1000 for database");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rounds and --writes must be at most 1000 for database");
     return lapse_ok();
 }
 
 static lapse_result prepare_databases(struct overhead_run *overhead_run, struct lapse_error *error)
 {
     struct bench *bench = overhead_run->bench;
-    overhead_run->databases = (struct bench_databases){.system = bench->system,
-                                                       .connections_max = bench->settings.connections + 64,
-                                                       .scale = bench->settings.brief ? 1 : SCALE};
+    overhead_run->databases =
+        (struct bench_databases){.system = bench->system,
+                                 .connections_max = bench->settings.connections + 64,
+                                 .scale = bench->settings.brief || bench->settings.writes > 0 ? 1 : SCALE};
     lapse_result result =
         system_reserve(bench->system, DATABASES_ITEM(DATABASE_END_STEPS * bench->settings.rounds) + 1, error);
     progress("starting databases", 0, 0);
@@ -157,7 +163,7 @@ static lapse_result run_database(struct bench *bench, struct lapse_error *error)
     lapse_result result = prepare_databases(&overhead_run, error);
     if (lapse_is_ok(result))
         result = database_end_run(bench, &overhead_run.databases, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result) && bench->settings.writes == 0)
         result = measure_overhead(&overhead_run, error);
     if (!lapse_is_ok(result) && !lapse_is_ok(databases_check(&overhead_run.databases, &death)))
         *error = death;
@@ -174,7 +180,7 @@ static lapse_result run_database(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_database = {
     .name = "database",
     .summary = "pgbench throughput through lapse proxy, and the time until a revocation closes connections",
-    .flags = "--connections --rounds --duration",
+    .flags = "--connections --rounds --duration --writes",
     .needs = NEEDS_LAPSE,
     .check = validate_settings,
     .run = run_database,

@@ -12,7 +12,7 @@ static lapse_result reject_run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_database = {
     .name = "database",
     .summary = "not in this build: it requires the Meson option -Dproxy=enabled",
-    .flags = "--connections --rounds --duration",
+    .flags = "--connections --rounds --duration --writes",
     .needs = NEEDS_LAPSE,
     .check = reject_run,
 };

@@ -27,6 +27,7 @@ struct bench_settings {
     /* For `report`: the profiles and the faults, separated by commas, the tuning if one was given, and the path of the
      * points' library. */
     const char *profiles, *faults, *tuning, *library;
+    const char *client; /* The `lapse` command that runs the agents. */
     struct bench_targets targets;
     bool has_warmup; /* --warmup was given, so 0 means no warm-up. */
     bool brief;      /* A short functional check, whose figures are meaningless. */
@@ -36,7 +37,7 @@ struct bench {
     struct bench_settings settings;
     struct system_options options;
     /* Paths from the command line; each may be NULL. */
-    const char *json, *html, *svg, *timeline, *markdown, *from, *pki;
+    const char *json, *html, *svg, *timeline, *markdown, *from, *baseline, *pki;
     const struct system_kind *kind;
     struct system *system; /* NULL for scenarios that measure only the machine. */
     const char *command;   /* The command line, for reports. */

@@ -19,6 +19,15 @@ def build_go_example(name, directory, package=GO):
     return path
 
 
+def build_guard_example(directory):
+    """Builds guard_server.c into `directory`, and returns the path of the executable."""
+    path, library = directory / "guard_server", BUILD / "client"
+    includes = f"-I{ROOT}/client/lib/include", f"-I{ROOT}", f"-I{library}"
+    libraries = f"-L{library}", f"-Wl,-rpath,{library}", "-llapse", "-lcrypto", "-pthread"
+    run("cc", "-Wall", "-Wextra", "-Werror", EXAMPLES / "guard_server.c", *includes, *libraries, "-o", path)
+    return path
+
+
 class AgentCase(ProgramsCase, unittest.TestCase):
     """A cluster and an agent on a Unix socket. The tests of programs.py use a TCP port."""
 

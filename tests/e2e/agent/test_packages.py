@@ -18,10 +18,10 @@ import unittest
 
 import pytest
 
-from tests.e2e.agent.packages import EXAMPLES, GO, NODEJS, AgentCase, build_go_example
+from tests.e2e.agent.packages import EXAMPLES, GO, NODEJS, AgentCase, build_go_example, build_guard_example
 from tests.e2e.agent.programs import Programs
 from tests.support import documents, harness
-from tests.support.harness import BUILD, ROOT, eventually, free_ports, run
+from tests.support.harness import BUILD, eventually, free_ports, run
 from tests.support.proxies import Process
 
 pytestmark = pytest.mark.no_sanitizer
@@ -201,25 +201,8 @@ class Packages(AgentCase):
             self.assertIn("ENFORCED", self.revoke(grant))
 
     def test_G5_guard_example_sends_nothing_after_a_revocation(self):
-        executable, library, (port,) = self.cluster.dir / "guard_server", BUILD / "client", free_ports(1)
-        run(
-            "cc",
-            "-Wall",
-            "-Wextra",
-            "-Werror",
-            EXAMPLES / "guard_server.c",
-            f"-I{ROOT}/client/lib/include",
-            f"-I{ROOT}",
-            f"-I{library}",
-            f"-L{library}",
-            f"-Wl,-rpath,{library}",
-            "-llapse",
-            "-lcrypto",
-            "-pthread",
-            "-o",
-            executable,
-        )
-        self.start(executable, port)
+        (port,) = free_ports(1)
+        self.start(build_guard_example(self.cluster.dir), port)
         self.assert_nothing_arrives_after_revocation(port, "web/feed", "{}\n")
 
     def test_watch_example_follows_grants_and_locks(self):

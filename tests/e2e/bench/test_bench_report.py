@@ -11,6 +11,7 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import unittest
 import xml.etree.ElementTree
@@ -132,6 +133,42 @@ class ReportTest(unittest.TestCase):
             self.assertNotIn("targets", row)
             self.assertIn("backlog_growth", row)
 
+    def test_the_agents_profile_revokes_through_agent_processes_while_the_leader_fails(self):
+        rows = self.finish(self.start(*SMALL, "--profiles", "agents", "--faults", "none,leader-killed"), 0)
+        for row in rows:
+            self.check_verified(row)
+            self.assertGreater(row["last"]["n"], 0)
+        self.assertGreaterEqual(rows[1]["points_at_failed_node"], 1)
+        self.assertIn("No latency target applied", self.page)
+
+    def test_the_agents_profile_counts_the_harm_of_a_stopped_agent(self):
+        process = self.start(*SMALL, "--profiles", "agents", "--faults", "none,follower-pauses", "--rounds", "100")
+        self.wait_for_output(process, "No fault")
+        children = pathlib.Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split()
+        agents = [int(pid) for pid in children if os.readlink(f"/proc/{pid}/exe").endswith("/lapse-agent")]
+        self.assertEqual(len(agents), 9)
+        os.kill(agents[0], signal.SIGTERM)
+        _, row = self.finish(process, ERROR)
+        self.assertIn("exited", row["error"])
+        self.assertGreaterEqual(row["wrong_terminations"], 10, "every bystander loses its session at that agent")
+
+    def test_a_missing_agent_is_rejected_before_the_measurement(self):
+        process = self.start("--client", "/bin/false")
+        self.assertIn("install the package lapse-agent", process.communicate()[1])
+        self.assertEqual((process.returncode, os.listdir(self.dir)), (ERROR, []))
+
+    def test_the_release_check_fails_if_the_agent_exceeds_its_margin(self):
+        flags = "--paths", "python", "--revocations", "2", "--margin-ms=-600000"
+        done = run(sys.executable, "-m", "bench.paths", *flags, cwd=ROOT, check=False)
+        self.assertRegex(done.stdout, r"(?s)C guard.*Python client.*Verdict: fail", done.stderr)
+        self.assertEqual(done.returncode, FAIL)
+
+    def test_data_in_memory_causes_a_warning(self):
+        env = {**os.environ, "TMPDIR": "/dev/shm"}
+        self.assertIn("is on a tmpfs", run(BENCH, "memory", "--program", "/bin/false", env=env, check=False).stderr)
+        env["TMPDIR"] = "/proc"
+        self.assertNotIn("warning", run(BENCH, "memory", env=env, check=False).stderr)
+
     def test_a_session_that_outlives_enforced_fails_the_row(self):
         library = BUILD / "tests/e2e/libfaulty-guard.so"
         flags = "--profiles", "idle", "--faults", "none", "--library", library
@@ -251,6 +288,8 @@ class ReportTest(unittest.TestCase):
         result = json.loads((ROOT / "docs/reference/performance.json").read_text())
         change(result, {(row["profile"], row["fault"]): row for row in result["rows"]})
         (self.dir / "new.json").write_text(json.dumps(result))
+        agents = [row | {"profile": "agents"} for row in result["rows"] if row["profile"] == "idle"]
+        (self.dir / "docs/reference/performance-agents.json").write_text(json.dumps(result | {"rows": agents}))
         env = {**os.environ, "LAPSE_BUILD": str(BUILD)}
         return run(self.dir / "scripts/bench-publish", self.dir / "new.json", env=env, check=False)
 
@@ -265,12 +304,12 @@ class ReportTest(unittest.TestCase):
         self.assertEqual(self.publish(change).returncode, 0)
         self.assertRegex(
             (self.dir / "README.md").read_text(),
-            r"(?s)On loopback, a revocation is enforced in 7\.7 ms.*"
+            r"(?s)On loopback, a revocation is enforced in 7\.7 ms\*\* through `lapse agent`.*"
             + re.escape("| Leader frozen | 100 | +2.5 | +50 | +1,200 | -1.0 |")
             + ".*Lapse missed a target",
         )
 
-    def test_a_result_without_the_idle_profile_is_not_published(self):
+    def test_a_result_without_rows_on_loopback_is_not_published(self):
         def change(result, _):
             result["rows"] = [row for row in result["rows"] if row["profile"] != "idle"]
 

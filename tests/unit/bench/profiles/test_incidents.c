@@ -24,3 +24,17 @@ Test(incidents, the_slowest_are_listed_in_the_order_of_their_start)
         expect_eq(incidents[i].lag_ns, MS);
     }
 }
+
+Test(incidents, a_list_of_reports_is_shortened_only_between_reports)
+{
+    json_t *reports = json_pack("[s,s,s]", "election", "node 1 unreachable", "node 2 disk slow");
+    for (size_t length_max = 0; length_max < 50; length_max++) {
+        json_t *text = incidents_join_reports(reports, length_max);
+        const char *expected = length_max < 28   ? "election and 2 more"
+                               : length_max < 46 ? "election, node 1 unreachable and 1 more"
+                                                 : "election, node 1 unreachable, node 2 disk slow";
+        expect_str_eq(json_string_value(text), expected);
+        json_decref(text);
+    }
+    json_decref(reports);
+}
