@@ -169,9 +169,9 @@ static void add_row(struct totals *totals, const json_t *row)
     totals->wrong_terminations += result_number(row, "wrong_terminations");
     if (totals->baseline == NULL && result_get(row, "enforced") != NULL)
         totals->baseline = row;
-    else if (result_is(row, "profile", result_text(totals->baseline, "profile")) &&
-             (result_get(row, "targets") != NULL || result_is(row, "fault", "incident")) &&
-             result_number(row, "enforced.max") > result_number(totals->slowest, "enforced.max"))
+    if (!result_is(row, "fault", "none") && result_is(row, "profile", result_text(totals->baseline, "profile")) &&
+        (result_get(row, "targets") != NULL || result_is(row, "fault", "incident")) &&
+        result_number(row, "enforced.max") > result_number(totals->slowest, "enforced.max"))
         totals->slowest = row;
 }
 

@@ -74,6 +74,7 @@ def test_only_the_conditions_that_differ_are_listed(compare):
 @pytest.mark.parametrize(
     "changes, sentence",
     [
+        ({"enforced": {"max": 1028}}, "at most 1,028 ms"),
         ({"targets": None}, "No latency target applied"),
         ({"bottleneck": "the relay forwarded data late"}, "The machine was overloaded"),
         ({"cpu": {"nodes": 1.5, "points": 0.4}}, "The machine was overloaded"),
