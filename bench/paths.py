@@ -117,7 +117,7 @@ def measure_subscribers(options):
     with DefaultCluster() as cluster, contextlib.ExitStack() as stack:
         guard_port, *ports = free_ports(1 + len(SUBSCRIBERS))
         config = write_agent_config(cluster)
-        stack.enter_context(start_process(cluster, "agent", options.client, "agent", "--config", config))
+        stack.enter_context(start_process(cluster, "agent", LAPSE, "agent", "--config", config))
         stack.enter_context(start_process(cluster, "guard", build_guard_example(cluster.dir), guard_port))
         eventually("the agent listens", (cluster.dir / "agent.sock").exists)
         for (name, (_, build_command)), port in zip(SUBSCRIBERS.items(), ports):
@@ -151,7 +151,6 @@ def parse_options():
     parser.add_argument("--paths", nargs="+", choices=PATHS, default=PATHS, help="must include python; default all")
     parser.add_argument("--revocations", type=int, default=50, help="per path except nginx; default %(default)s")
     parser.add_argument("--margin-ms", type=float, default=3, help="default %(default)s")
-    parser.add_argument("--client", default=LAPSE, help="the lapse command that runs the agent")
     options = parser.parse_args()
     if not 1 <= options.revocations <= 1000:
         sys.exit("--revocations must be from 1 to 1000")
@@ -170,7 +169,7 @@ def main():
     for name, (_, own) in results.items():
         print_row(f"{SUBSCRIBERS[name][0]} and agent", summarize(own), f"{above[name]:+.1f}")
     if "nginx" in options.paths:
-        samples = run_scenario("agent", "--duration", "1s", "--client", options.client)
+        samples = run_scenario("agent", "--duration", "1s")
         if "enforced" not in samples:
             sys.exit("cannot measure nginx, because the agent may not close connections: run the script as root")
         print_row("nginx and agent", samples["enforced"])
