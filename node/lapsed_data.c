@@ -38,7 +38,7 @@ const char lapsed_init_help[] =
     "\n"
     "Example, on the first of three machines:\n"
     "  lapsed init --cluster prod --operator spiffe://example.org/user/operator --node-id 1 \\\n"
-    "      --data-dir /var/lib/lapse \\\n"
+    "      --data-dir /var/lib/lapse --recovery-key recovery.pub \\\n"
     "      --members 1=lapse1.example.org:7401,2=lapse2.example.org:7401,3=lapse3.example.org:7401\n";
 
 const char lapsed_join_help[] =
@@ -137,6 +137,10 @@ int lapsed_init(int n, char **args)
     (void)umask(077);
     if (!lapse_is_ok(bootstrap_member(&plan, node_id, data_dir, &error)))
         return error.code == LAPSE_INVALID_ARGUMENT ? lapsed_misused("init", &error) : lapsed_fail(&error);
+    if (!plan.has_recovery_key)
+        fputs("lapsed: warning: the cluster has no recovery key, so after a restore you must reset each enforcement "
+              "point. The key cannot be added later: for production, initialize new directories with --recovery-key\n",
+              stderr);
     cluster_plan_id(&plan, cluster);
     printf("cluster %s: node %" PRIu64 " of %u in %s\n", cluster, node_id, plan.n_members, data_dir);
     return EX_OK;

@@ -43,7 +43,7 @@ node_lib = static_library('lapse-node', lease_sources, audit_codecs,
   files(
     'core/core.c', 'core/core_audit.c', 'core/core_backup.c', 'core/core_barrier.c', 'core/core_barrier_response.c', 'core/core_call.c', 'core/core_certificates.c', 'core/core_clock.c',
     'core/core_cluster.c', 'core/core_directory.c', 'core/core_disk.c', 'core/disk_forecast.c', 'core/core_failover.c', 'core/core_find.c', 'core/core_grants.c', 'core/core_health.c', 'core/audit_coverage.c', 'core/diagnosis.c',
-    'core/core_findings.c', 'core/findings.c', 'core/point_states.c', 'core/core_hooks.c', 'core/core_lease.c', 'core/core_logins.c', 'core/core_membership.c', 'core/core_memory.c', 'core/core_objects.c', 'core/core_offers.c', 'core/core_ops.c',
+    'core/core_findings.c', 'core/findings.c', 'core/lost_points.c', 'core/point_states.c', 'core/core_hooks.c', 'core/core_lease.c', 'core/core_logins.c', 'core/core_membership.c', 'core/core_memory.c', 'core/core_objects.c', 'core/core_offers.c', 'core/core_ops.c',
     'core/core_point.c', 'core/core_points.c', 'core/core_call_memory.c', 'core/core_refusals.c', 'core/core_remaining.c', 'core/core_removal.c', 'core/core_sessions.c', 'core/core_subscriptions.c', 'core/core_upgrade.c', 'core/core_uses.c', 'core/housekeeping.c', 'core/refusals.c', 'core/run_queue.c',
     'core/visibility.c'),
   files('identity/scim/scim_body.c', 'identity/scim/scim_filter.c', 'identity/scim/scim_patch.c', 'identity/scim/scim_schema.c'),

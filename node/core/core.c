@@ -158,13 +158,14 @@ static void on_event(void *arg, const struct store_event *event)
     core_barriers_event(core, event);
     core_sessions_event(core, event);
     core_uses_event(core, event);
-    core_health_event(core, event);
+    lost_points_apply(&core->health.lost_points, event);
     core->events_waiting = true;
 }
 
 static void on_store_replaced(void *arg)
 {
     struct core *core = arg;
+    lost_points_reset_scans(&core->health.lost_points);
     const struct store *store = replica_store(core->replica);
     ring_reset(core->ring, store_epoch(store), store_revision(store), store_chain_head(store));
     publish_domains(core, store);
@@ -614,6 +615,8 @@ lapse_result core_open(uv_loop_t *loop, const struct config *config, struct tls_
         core_refusals_open(core);
     if (lapse_is_ok(result))
         core_backup_open(core);
+    if (lapse_is_ok(result))
+        core_health_open(core);
     /* An invalid file must be detected before the replica submits disk jobs, because a failure closes the log. */
     if (lapse_is_ok(result))
         result = core_hooks_open(core, error);
@@ -626,6 +629,7 @@ lapse_result core_open(uv_loop_t *loop, const struct config *config, struct tls_
         core_refusals_close(core);
         core_clock_close(core);
         core_backup_close(core);
+        core_health_close(core);
         close_files(core);
         core_audit_free(core);
         ring_free(core->ring);
@@ -757,6 +761,7 @@ static void on_disk_closed(void *arg)
     core_refusals_close(core);
     core_clock_close(core);
     core_backup_close(core);
+    core_health_close(core);
     core_directory_close(core);
     replica_finish(core->replica);
     core_audit_close(core);

@@ -43,7 +43,8 @@ struct core_backup {
     uint32_t checksum;
     struct core_call *call; /* The call that waits for a chunk, or NULL. */
     int64_t requested_us;
-    int64_t begun_ms; /* In cluster time. */
+    int64_t begun_ms;      /* In cluster time. */
+    int64_t saved_audit_s; /* The time of the last audit backup in that file. Release 0.7.0 ignores it. */
     struct side_file file;
     /* `backup_ms` is the time of the newest confirmed backup. `saved_ms` is the value of `backup_ms` in the file
      * `backup`. */
@@ -190,6 +191,7 @@ static lapse_result confirm_audit_backup(struct core_call *call)
                           "audit backup` again");
     core_audit_set_backed_up(call->core, call->state.confirmed.audit_revision);
     metric_set(METRIC_LAST_AUDIT_BACKUP_S, call->time_ms / 1000);
+    core_health_report_now(call->core);
     return lapse_ok();
 }
 
@@ -212,9 +214,10 @@ void core_backup_open(struct core *core)
     side_file_open(&backup->file, core->disk, "backup", FILE_BYTES_MAX);
     if (lapse_is_ok(side_file_read(&backup->file, NULL)) &&
         slice_to_cstr(buf_slice(&backup->file.image), text, sizeof text) &&
-        sscanf(text, "lapse backup 1 %" SCNd64, &backup->backup_ms) == 1)
+        sscanf(text, "lapse backup 1 %" SCNd64 " %" SCNd64, &backup->backup_ms, &backup->saved_audit_s) >= 1)
         backup->saved_ms = backup->backup_ms;
     metric_set(METRIC_LAST_BACKUP_S, backup->backup_ms / 1000);
+    core->health.own.last_audit_backup_s = backup->saved_audit_s;
     core->backup = backup;
 }
 
@@ -226,11 +229,15 @@ void core_backup_housekeep(struct core *core)
     if (backup->call != NULL && !backup->saved && clock_boot_us() - backup->requested_us > WAIT_US)
         /* Respond without data, so that the client requests the chunk again. */
         respond_with_chunk(backup, take_call(backup), 0, slice_of(NULL, 0));
-    if (backup->backup_ms == backup->saved_ms || !side_file_is_free(&backup->file))
+    const int64_t audit_s = core->health.own.last_audit_backup_s;
+    if ((backup->backup_ms == backup->saved_ms && audit_s == backup->saved_audit_s) ||
+        !side_file_is_free(&backup->file))
         return;
     buf_clear(&backup->file.image);
-    CHECK(lapse_is_ok(buf_printf(&backup->file.image, "lapse backup 1 %" PRId64 "\n", backup->backup_ms)));
+    CHECK(lapse_is_ok(
+        buf_printf(&backup->file.image, "lapse backup 1 %" PRId64 " %" PRId64 "\n", backup->backup_ms, audit_s)));
     side_file_write(&backup->file);
+    backup->saved_audit_s = audit_s;
     backup->saved_ms = backup->backup_ms;
 }
 

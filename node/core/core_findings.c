@@ -26,6 +26,8 @@
 #define BACKUP_OLD_MS (25 * HOUR_MS)
 #define REVOCATION_PENDING_MS 30000
 #define CLOCK_OFFSET_S 5
+/* The age at which LapseAuditBackupOld fires. */
+#define AUDIT_BACKUP_OLD_MS HOUR_MS
 /* A prober reports every hour. */
 #define PROBE_STALE_MS (2 * HOUR_MS)
 
@@ -100,6 +102,15 @@ static void check_offline_certificates(struct collector *collector)
 
 /* --- Nodes -------------------------------------------------------------------------------------------------------- */
 
+/* A point moves to any node that can renew its lease, so the loss at one node is no evidence of denied access. */
+static bool have_all_lost_their_leases(const struct diagnosis *diagnosis)
+{
+    for (uint32_t i = 0; i < diagnosis->n_members; i++)
+        if ((diagnosis->members[i].health.faults & PEER_FAULT_NO_LEASE) == 0)
+            return false;
+    return true;
+}
+
 /* Only a node's own findings include the reason for a lost lease or a rejected certificate. */
 static void check_node(struct collector *collector, const struct diagnosis_member *member)
 {
@@ -111,8 +122,9 @@ static void check_node(struct collector *collector, const struct diagnosis_membe
     const char *rejection = is_self ? core_reload_error(collector->core) : NULL;
     if ((faults & PEER_FAULT_NO_LEASE) != 0)
         findings_add_node(findings, FINDING_NODE_LEASE_LOST, FINDING_CRITICAL, id,
-                          "enforcement points at node %" PRIu64 " deny all access: %s", id,
-                          lease_loss != NULL ? lease_loss : "the node cannot renew their leases");
+                          "node %" PRIu64 " cannot renew the leases of enforcement points%s%s%s", id,
+                          have_all_lost_their_leases(collector->diagnosis) ? ", which deny all access" : "",
+                          lease_loss != NULL ? ": " : "", lease_loss != NULL ? lease_loss : "");
     if ((faults & PEER_FAULT_DISK_LOW) != 0)
         findings_add_node(findings, FINDING_DISK_LOW, FINDING_CRITICAL, id,
                           "the disk of node %" PRIu64 " is nearly full", id);
@@ -183,6 +195,18 @@ static void check_backups(struct collector *collector)
                      "the newest stored backup is too old (%s)", format_duration(collector->time_ms - last_ms).text);
 }
 
+static void check_audit_backup(struct collector *collector)
+{
+    const int64_t last_ms = collector->core->health.own.last_audit_backup_s * 1000;
+    if (last_ms == 0)
+        findings_add(collector->findings, FINDING_AUDIT_BACKUP_MISSING, FINDING_NOTICE, "audit log",
+                     "no audit backup was confirmed, so a restore may lose the audit log and recent locks");
+    else if (collector->time_ms - last_ms > AUDIT_BACKUP_OLD_MS)
+        findings_add(collector->findings, FINDING_AUDIT_BACKUP_OLD, FINDING_WARNING, "audit log",
+                     "the newest confirmed audit backup is too old (%s)",
+                     format_duration(collector->time_ms - last_ms).text);
+}
+
 static void check_limits(struct collector *collector)
 {
     struct store_limit limits[STORE_LIMITS];
@@ -206,6 +230,9 @@ static void check_cluster(struct collector *collector)
     if (store_object_at(collector->store, OBJECT_POLICY, 0) == NULL)
         findings_add(&collector->restricted, FINDING_NO_POLICY, FINDING_NOTICE, "",
                      "no policy is in force, so a single approver can grant any access for up to 30 days");
+    if (store_object(collector->store, OBJECT_CLUSTER, slice_str(CLUSTER_RECOVERY_KEY)) == NULL)
+        findings_add(&collector->restricted, FINDING_NO_RECOVERY_KEY, FINDING_NOTICE, "",
+                     "the cluster has no recovery key, so after a restore you must reset each enforcement point");
 }
 
 /* Adds the users who keep their access although the identity provider or an operator has removed it. */
@@ -268,12 +295,6 @@ static void add_point(struct findings *findings, enum point_condition condition,
                      format_duration(clock_boot_ms() - contact->time_ms).text, contact->node_id);
 }
 
-static bool skip_fenced(void *arg, const struct point *point)
-{
-    (void)arg;
-    return point->fenced;
-}
-
 static void check_points(struct collector *collector)
 {
     const struct core_health *health = &collector->core->health;
@@ -286,16 +307,16 @@ static void check_points(struct collector *collector)
         findings_count(&collector->restricted, point_findings[condition].kind, point_findings[condition].severity,
                        culprits->n - n_named);
     }
-    for (const struct lost_point *lost = health->lost_points; lost < health->lost_points + FINDINGS_PER_KIND; lost++) {
-        if (!core_health_is_lost(lost, collector->time_ms))
-            continue;
-        const bool is_unserved =
-            store_visit_overlapping_points(collector->store, slice_str(lost->pattern), skip_fenced, NULL);
+    for (uint32_t i = 0; i < health->lost_points.n; i++) {
+        const struct lost_point *lost = &health->lost_points.list[i];
+        const struct slice unserved = lost_point_find_unserved(lost, collector->store);
+        const bool is_unserved = unserved.len > 0;
         (void)name_point(slice_str(lost->id), culprit);
         findings_add(&collector->restricted, FINDING_POINT_LOST, is_unserved ? FINDING_CRITICAL : FINDING_WARNING,
-                     culprit, "%s was deregistered %s ago because its lease expired%s%s", culprit,
+                     culprit, "%s was deregistered %s ago because its lease expired%s%.*s", culprit,
                      format_duration(collector->time_ms - lost->time_ms).text,
-                     is_unserved ? ", and no other point serves " : "", is_unserved ? lost->pattern : "");
+                     is_unserved ? ", and no other point serves " : "", (int)unserved.len,
+                     is_unserved ? (const char *)unserved.data : "");
     }
 }
 
@@ -458,6 +479,7 @@ void core_findings_collect(struct core_call *call, const struct diagnosis *diagn
     check_node_certificates(&collector);
     check_versions(&collector);
     check_backups(&collector);
+    check_audit_backup(&collector);
     check_limits(&collector);
     check_exposures(&collector);
     check_revocations(&collector);

@@ -11,7 +11,6 @@
 #include "node/core/core_lease.h"
 #include "node/shared/expiry.h"
 #include "node/shared/member_metrics.h"
-#include "proto/command/epoch.h"
 
 #define REPORT_INTERVAL_MS 1000
 /* An idle node's sync latency becomes unknown after this time, so that a past problem is not reported indefinitely. */
@@ -119,6 +118,7 @@ static void measure_faults(struct core *core)
     own->certificate_expires_s = core_first_certificate_expiry_s(core);
     own->ca_expires_s = tls_identity_authority_validity(peers_identity(core->peers)).until_s;
     own->last_backup_s = max_i64(own->last_backup_s, metric_get(METRIC_LAST_BACKUP_S));
+    own->last_audit_backup_s = max_i64(own->last_audit_backup_s, metric_get(METRIC_LAST_AUDIT_BACKUP_S));
 }
 
 static uint64_t get_own_log_index(const struct replica_status *status)
@@ -160,18 +160,26 @@ static void measure_members(struct core *core, uint64_t commit_index)
     struct core_health *health = &core->health;
     const struct replica_member *members = NULL;
     const uint32_t n = replica_members(core->replica, &members);
-    health->own.slow_members = 0;
+    health->own.slow_members = health->own.connected_members = health->own.reached_members = 0;
     for (uint32_t i = 0; i < n; i++) {
         struct peer_last_hello hello;
-        if (members[i].id == core->config.node_id)
+        if (members[i].id == core->config.node_id) {
+            health->own.connected_members |= 1u << i;
+            health->own.reached_members |= 1u << i;
             continue;
+        }
         health->own.slow_members |= (uint32_t)measure_member(core, members[i].id, &health->peers[i]) << i;
         if (!peers_last_hello(core->peers, members[i].id, &hello))
             continue;
+        const struct replica_peer_status status = replica_get_peer_status(core->replica, members[i].id);
+        health->own.connected_members |= 1u << i;
+        if (compute_overdue_ms(&health->peers[i], &status) < DIAGNOSIS_UNRESPONSIVE_MS)
+            health->own.reached_members |= 1u << i;
         /* A node that is catching up learns the commit index only from the other members' reports. */
         commit_index = max_u64(commit_index, hello.health.log_index);
         /* Each backup is confirmed to only one node. */
         health->own.last_backup_s = max_i64(health->own.last_backup_s, hello.health.last_backup_s);
+        health->own.last_audit_backup_s = max_i64(health->own.last_audit_backup_s, hello.health.last_audit_backup_s);
     }
     memmove(health->committed + 1, health->committed, HEALTH_BEHIND_ROUNDS * sizeof *health->committed);
     health->committed[0] = commit_index;
@@ -284,6 +292,7 @@ void core_health_describe_points(struct core *core, struct point_states_input *i
         return;
     core_health_diagnose(core, &diagnosis);
     input->has_quorum = diagnosis.has_quorum && diagnosis_reaches_majority(&diagnosis);
+    input->is_partial = diagnosis_is_partial(&diagnosis);
     for (uint32_t i = 0; i < diagnosis.n_members; i++) {
         const struct diagnosis_member *member = &diagnosis.members[i];
         if (member->id != diagnosis.self && member->is_connected && member->condition != MEMBER_UNRESPONSIVE)
@@ -297,31 +306,30 @@ void core_health_on_points(void *arg, uint64_t by, struct slice report)
     point_states_receive(&core->health.points, replica_store(core->replica), by, report, clock_boot_ms());
 }
 
-static void record_lost_point(struct core_health *health, const struct point *point, int64_t time_ms)
-{
-    struct lost_point *oldest = health->lost_points;
-    const uint8_t *space = memchr(point->scope.data, ' ', point->scope.len);
-    const struct slice pattern =
-        space == NULL ? point->scope : slice_of(point->scope.data, (size_t)(space - point->scope.data));
-    for (struct lost_point *lost = oldest; lost < health->lost_points + FINDINGS_PER_KIND; lost++)
-        oldest = lost->time_ms < oldest->time_ms ? lost : oldest;
-    oldest->time_ms = time_ms;
-    CHECK(slice_to_cstr(point->id, oldest->id, sizeof oldest->id));
-    CHECK(slice_to_cstr(pattern, oldest->pattern, sizeof oldest->pattern));
-}
-
-void core_health_event(struct core *core, const struct store_event *event)
+void core_health_open(struct core *core)
 {
     struct core_health *health = &core->health;
-    const struct point *point = event->point;
-    if (event->type != STORE_EVENT_POINT_REGISTERED && event->type != STORE_EVENT_POINT_ENDED)
+    side_file_open(&health->lost_points_file, core->disk, "lost-points", LOST_POINTS_BYTES);
+    if (lapse_is_ok(side_file_read(&health->lost_points_file, NULL)))
+        lost_points_decode(&health->lost_points, buf_slice(&health->lost_points_file.image));
+}
+
+void core_health_close(struct core *core)
+{
+    side_file_close(&core->health.lost_points_file);
+}
+
+static void update_lost_points(struct core_health *health, const struct point_states_input *input)
+{
+    if (!input->has_quorum) /* The store may be out of date. */
         return;
-    for (struct lost_point *lost = health->lost_points; lost < health->lost_points + FINDINGS_PER_KIND; lost++)
-        if (slice_equal(slice_str(lost->id), point->id))
-            lost->time_ms = 0;
-    if (event->type == STORE_EVENT_POINT_ENDED && point->ended == POINT_END_LEASE_EXPIRED && !point->fenced &&
-        !slice_equal(point->principal, slice_str(RESTORE_PRINCIPAL)))
-        record_lost_point(health, point, event->time_ms);
+    lost_points_scan(&health->lost_points, input->store, input->cluster_time_ms);
+    if (!health->lost_points.has_changed || !side_file_is_free(&health->lost_points_file))
+        return;
+    buf_clear(&health->lost_points_file.image);
+    lost_points_encode(&health->lost_points, &health->lost_points_file.image);
+    side_file_write(&health->lost_points_file);
+    health->lost_points.has_changed = false;
 }
 
 static void add_point_metric(struct point_metrics *metrics_of_points, const char *id, const char *condition)
@@ -331,7 +339,7 @@ static void add_point_metric(struct point_metrics *metrics_of_points, const char
     CHECK(slice_to_cstr(slice_str(id), metric->id, sizeof metric->id));
 }
 
-static void publish_point_metrics(const struct core_health *health, int64_t cluster_time_ms)
+static void publish_point_metrics(const struct core_health *health)
 {
     const struct point_tally *tally = &health->points.tally;
     struct point_metrics unhealthy = {0};
@@ -347,8 +355,8 @@ static void publish_point_metrics(const struct core_health *health, int64_t clus
             add_point_metric(&unhealthy, tally->with[POINT_IS_SILENT].named[i].id, "silent");
         if (i < tally->with[POINT_CANNOT_SERVE].n)
             add_point_metric(&unhealthy, tally->with[POINT_CANNOT_SERVE].named[i].id, "not_serving");
-        if (core_health_is_lost(&health->lost_points[i], cluster_time_ms))
-            add_point_metric(&unhealthy, health->lost_points[i].id, "lost");
+        if (i < health->lost_points.n)
+            add_point_metric(&unhealthy, health->lost_points.list[i].id, "lost");
     }
     member_metrics_set_points(&unhealthy);
 }
@@ -359,8 +367,9 @@ static void scan_points(struct core *core)
     struct buf report;
     buf_init(&report, POINT_STATES_REPORT_BYTES);
     core_health_describe_points(core, &input);
+    update_lost_points(&core->health, &input);
     if (point_states_scan(&core->health.points, &input, &report))
-        publish_point_metrics(&core->health, input.cluster_time_ms);
+        publish_point_metrics(&core->health);
     if (report.len > 0) { /* The Hello that carries the report also has this node's health. */
         core->health.sent_ms = input.now_ms;
         peers_send_points(core->peers, buf_slice(&report));
@@ -376,7 +385,8 @@ static bool has_urgent_change(const struct peer_health *previous, const struct p
     return current->slow_members != previous->slow_members || current->audit.oldest != previous->audit.oldest ||
            current->audit.n_gaps != previous->audit.n_gaps || current->faults != previous->faults ||
            current->certificate_expires_s != previous->certificate_expires_s ||
-           current->ca_expires_s != previous->ca_expires_s;
+           current->connected_members != previous->connected_members ||
+           current->reached_members != previous->reached_members || current->ca_expires_s != previous->ca_expires_s;
 }
 
 void core_health_report_now(struct core *core)

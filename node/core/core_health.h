@@ -5,10 +5,11 @@
 #define LAPSE_NODE_CORE_CORE_HEALTH_H
 
 #include "node/core/diagnosis.h"
+#include "node/core/lost_points.h"
 #include "node/core/point_states.h"
+#include "node/shared/side_file.h"
 
 struct core;
-struct store_event;
 
 /* The interval at which core_health_housekeep must be called. */
 #define HEALTH_ROUND_MS 100
@@ -25,20 +26,6 @@ struct health_peer {
     int64_t waited_ms;       /* Time for which that response has been awaited, without the pauses of this node. */
     uint64_t overdue_rounds; /* Bit i is set if its response was overdue i rounds ago. */
 };
-
-/* A point that the cluster has deregistered because its lease expired. */
-struct lost_point {
-    int64_t time_ms; /* Cluster time of the deregistration; 0 if the slot is unused. */
-    char id[LIMIT_POINT_ID + 1];
-    char pattern[LIMIT_RESOURCE + 1]; /* The first pattern of its scope. */
-};
-/* A lost point is reported for this time, unless its ID registers again. */
-#define HEALTH_LOST_POINT_MS (3600 * 1000)
-
-static inline bool core_health_is_lost(const struct lost_point *point, int64_t cluster_time_ms)
-{
-    return point->time_ms != 0 && cluster_time_ms - point->time_ms < HEALTH_LOST_POINT_MS;
-}
 
 /* The state of the measurements, which starts zeroed. All times are boot times. */
 struct core_health {
@@ -58,9 +45,14 @@ struct core_health {
     int64_t sent_ms;                              /* Time at which a report was last sent. */
     int64_t rollbacks, rollback_ms;               /* The count of history mismatches, and when it last increased. */
     struct point_states points;
-    struct lost_point lost_points[FINDINGS_PER_KIND]; /* The latest ones. */
+    struct lost_points lost_points;
+    struct side_file lost_points_file;
 };
 
+/* Reads the lost points from the data directory. Call it before the log is replayed. */
+void core_health_open(struct core *core);
+/* Waits until the lost points are written. It may be called without core_health_open. */
+void core_health_close(struct core *core);
 /* Takes one round of measurements, sends this node's report if it is due, and updates the members' metrics. */
 void core_health_housekeep(struct core *core);
 /* Fills and evaluates `diagnosis`. Its members are those of replica_members, in the same order. */
@@ -71,6 +63,5 @@ void core_health_report_now(struct core *core);
 void core_health_describe_points(struct core *core, struct point_states_input *input);
 /* Receives the report of node `by` about its points (peers_handler.on_points). */
 void core_health_on_points(void *core, uint64_t by, struct slice report);
-void core_health_event(struct core *core, const struct store_event *event);
 
 #endif

@@ -7,7 +7,6 @@
 #include "base/bytes.h"
 #include "base/check.h"
 
-#define UNRESPONSIVE_MS 1000
 /* A contended disk may take a second or two for a single sync. */
 #define DISK_STALLED_MS 2000u
 /* The longest sync within the operating envelope (docs/guarantees.md), plus 10 % for the measurement. */
@@ -54,11 +53,12 @@ static void evaluate_member(struct diagnosis_member *member, bool can_send)
     member->sync_us = is_stalled ? health->disk_stalled_ms * 1000ll : health->sync_us;
     member->condition = MEMBER_HEALTHY;
     member->problem[0] = '\0';
+    member->has_link_down = false;
     if (!member->is_connected)
         set_condition(member, MEMBER_UNREACHABLE, "is unreachable");
     else if (is_stalled)
         set_condition(member, MEMBER_DISK_STALLED, "has not completed a sync for %u s", health->disk_stalled_ms / 1000);
-    else if (can_send && member->overdue_ms >= UNRESPONSIVE_MS)
+    else if (can_send && member->overdue_ms >= DIAGNOSIS_UNRESPONSIVE_MS)
         set_condition(member, MEMBER_UNRESPONSIVE, "has not responded for %" PRId64 " s", member->overdue_ms / 1000);
     else if (health->sync_us > SLOW_SYNC_US)
         set_condition(member, MEMBER_DISK_SLOW, "needs %u ms per sync", health->sync_us / 1000);
@@ -69,12 +69,51 @@ static void evaluate_member(struct diagnosis_member *member, bool can_send)
                       member->lag_entries == 1 ? "entry" : "entries");
 }
 
-/* Returns true if one of the members at positions `a` and `b` reports the other as slow, without a known cause. */
+static bool is_responding(const struct diagnosis_member *member)
+{
+    return member->condition != MEMBER_UNREACHABLE && member->condition != MEMBER_UNRESPONSIVE;
+}
+
+/* Returns true if a member has reported the bit set `members`, and that set lacks the member at `position`. */
+static bool lacks_member(uint32_t members, uint32_t position)
+{
+    return members != 0 && (members >> position & 1) == 0;
+}
+
+/* Distinguishes a broken link from a failed node, for the member at `position`. This node is at position `self`. */
+static void explain_silence(struct diagnosis *diagnosis, uint32_t position, uint32_t self)
+{
+    struct diagnosis_member *member = &diagnosis->members[position];
+    if (member->condition == MEMBER_UNRESPONSIVE && lacks_member(member->health.connected_members, self))
+        set_condition(member, MEMBER_UNRESPONSIVE, "cannot connect to node %" PRIu64, diagnosis->self);
+    for (uint32_t i = 0; i < diagnosis->n_members && member->condition == MEMBER_UNREACHABLE; i++) {
+        const struct diagnosis_member *other = &diagnosis->members[i];
+        if (i != self && is_responding(other) && (other->health.connected_members >> position & 1) != 0)
+            set_condition(member, MEMBER_UNREACHABLE,
+                          "is unreachable from node %" PRIu64 ", but not from node %" PRIu64, diagnosis->self,
+                          other->id);
+    }
+}
+
+/* Returns true if the voters at positions `a` and `b` both respond to this node, but not to each other. */
+static bool is_link_down(const struct diagnosis *diagnosis, uint32_t a, uint32_t b)
+{
+    const struct diagnosis_member *ends[] = {&diagnosis->members[a], &diagnosis->members[b]};
+    for (size_t i = 0; i < ARRAY_LEN(ends); i++)
+        if (!ends[i]->is_voter || ends[i]->id == diagnosis->self || !is_responding(ends[i]) ||
+            ends[i]->condition == MEMBER_DISK_STALLED)
+            return false;
+    return lacks_member(ends[0]->health.reached_members, b) || lacks_member(ends[1]->health.reached_members, a);
+}
+
+/* Returns true if the link between the members at positions `a` and `b` is down or slow, without a known cause. */
 static bool is_bad_link(const struct diagnosis *diagnosis, uint32_t a, uint32_t b)
 {
     const struct diagnosis_member *first = &diagnosis->members[a], *second = &diagnosis->members[b];
-    return a != b && first->condition == MEMBER_HEALTHY && second->condition == MEMBER_HEALTHY && !first->is_new &&
-           !second->is_new && ((first->health.slow_members >> b | second->health.slow_members >> a) & 1) != 0;
+    const bool is_slow = !first->is_new && !second->is_new &&
+                         ((first->health.slow_members >> b | second->health.slow_members >> a) & 1) != 0;
+    return a != b && first->condition == MEMBER_HEALTHY && second->condition == MEMBER_HEALTHY &&
+           (is_slow || is_link_down(diagnosis, a, b));
 }
 
 /* Assigns MEMBER_NETWORK to the member with the most bad links, and returns false if there is no bad link. Both ends of
@@ -84,6 +123,7 @@ static bool attribute_bad_links(struct diagnosis *diagnosis)
     struct diagnosis_member *worst = NULL;
     uint32_t most = 0;
     uint64_t other_end = 0;
+    bool is_down = false;
     for (uint32_t a = 0; a < diagnosis->n_members; a++) {
         uint32_t n = 0, last = 0;
         for (uint32_t b = 0; b < diagnosis->n_members; b++) {
@@ -96,8 +136,11 @@ static bool attribute_bad_links(struct diagnosis *diagnosis)
             worst = &diagnosis->members[a];
             most = n;
             other_end = diagnosis->members[last].id;
+            is_down = n == 1 && is_link_down(diagnosis, a, last);
         }
     }
+    if (is_down)
+        worst->has_link_down = true;
     if (most == 1)
         set_condition(worst, MEMBER_NETWORK, "has a slow or broken connection to node %" PRIu64, other_end);
     else if (most > 1)
@@ -147,7 +190,7 @@ static struct voter_counts count_voters(const struct diagnosis *diagnosis)
         if (!member->is_voter)
             continue;
         counts.all++;
-        counts.responding += member->condition != MEMBER_UNREACHABLE && member->condition != MEMBER_UNRESPONSIVE;
+        counts.responding += is_responding(member);
         counts.healthy += member->condition == MEMBER_HEALTHY;
     }
     return counts;
@@ -157,6 +200,34 @@ bool diagnosis_reaches_majority(const struct diagnosis *diagnosis)
 {
     const struct voter_counts voters = count_voters(diagnosis);
     return voters.responding > voters.all / 2;
+}
+
+bool diagnosis_is_partial(const struct diagnosis *diagnosis)
+{
+    uint32_t reached_by_leader = 0;
+    for (uint32_t i = 0; i < diagnosis->n_members; i++)
+        if (diagnosis->members[i].id == diagnosis->leader && is_responding(&diagnosis->members[i]))
+            reached_by_leader = diagnosis->members[i].health.reached_members;
+    for (uint32_t i = 0; i < diagnosis->n_members && diagnosis->leader != diagnosis->self; i++)
+        if (!is_responding(&diagnosis->members[i]) && !lacks_member(reached_by_leader, i))
+            return true;
+    return !diagnosis_reaches_majority(diagnosis);
+}
+
+static void add_link_finding(const struct diagnosis *diagnosis, uint32_t a, uint32_t b, struct findings *findings)
+{
+    const uint64_t first = diagnosis->members[a].id, second = diagnosis->members[b].id;
+    const bool first_fails = lacks_member(diagnosis->members[a].health.connected_members, b);
+    const bool second_fails = lacks_member(diagnosis->members[b].health.connected_members, a);
+    char culprit[48];
+    (void)snprintf(culprit, sizeof culprit, "link %" PRIu64 "-%" PRIu64, first, second);
+    if (first_fails == second_fails)
+        findings_add(findings, FINDING_LINK_DOWN, FINDING_WARNING, culprit,
+                     "node %" PRIu64 " and node %" PRIu64 " cannot reach each other", first, second);
+    else
+        findings_add(findings, FINDING_LINK_DOWN, FINDING_WARNING, culprit,
+                     "node %" PRIu64 " cannot connect to node %" PRIu64, first_fails ? first : second,
+                     first_fails ? second : first);
 }
 
 static void add_quorum_finding(const struct diagnosis *diagnosis, struct findings *findings)
@@ -182,7 +253,7 @@ static void add_member_findings(const struct diagnosis_member *member, struct fi
                           member->id, "%s", member->problem);
         return;
     }
-    if (member->condition != MEMBER_HEALTHY && member->condition < MEMBER_FILES_MISSING)
+    if (member->condition != MEMBER_HEALTHY && member->condition < MEMBER_FILES_MISSING && !member->has_link_down)
         findings_add_node(findings, FINDING_NODE_DEGRADED, FINDING_WARNING, member->id, "%s", member->problem);
     /* Missing data is reported in addition to another condition, because it forbids stopping or removing a node. */
     for (size_t i = 0; i < ARRAY_LEN(data_checks); i++) {
@@ -199,6 +270,13 @@ void diagnosis_add_findings(const struct diagnosis *diagnosis, struct findings *
     add_quorum_finding(diagnosis, findings);
     for (uint32_t i = 0; i < diagnosis->n_members; i++)
         add_member_findings(&diagnosis->members[i], findings);
+    for (uint32_t a = 0; a < diagnosis->n_members; a++)
+        for (uint32_t b = a + 1; b < diagnosis->n_members; b++)
+            if (is_link_down(diagnosis, a, b))
+                add_link_finding(diagnosis, a, b, findings);
+    if (count_voters(diagnosis).all == 2)
+        findings_add(findings, FINDING_TWO_VOTERS, FINDING_WARNING, "",
+                     "the cluster has only two voters, so it stops if either fails");
     if (diagnosis->full_disks[0] != '\0')
         findings_add(findings, FINDING_DISKS_FULL, FINDING_CRITICAL, "",
                      "new grants are refused until most nodes have free disk space: %s", diagnosis->full_disks);
@@ -245,13 +323,16 @@ void diagnosis_write_verdict(const struct diagnosis *diagnosis, const struct fin
 void diagnosis_evaluate(struct diagnosis *diagnosis)
 {
     CHECK(diagnosis->n_members <= LIMIT_PEERS);
+    uint32_t self = 0;
+    while (self < diagnosis->n_members && diagnosis->members[self].id != diagnosis->self)
+        self++;
+    const bool is_member = self < diagnosis->n_members;
     /* A node sends no frames while a vote waits for its stalled disk, so it cannot expect responses. */
-    bool can_send = true;
-    for (uint32_t i = 0; i < diagnosis->n_members; i++)
-        if (diagnosis->members[i].id == diagnosis->self)
-            can_send = diagnosis->members[i].health.disk_stalled_ms < UNRESPONSIVE_MS;
+    const bool can_send = !is_member || diagnosis->members[self].health.disk_stalled_ms < DIAGNOSIS_UNRESPONSIVE_MS;
     for (uint32_t i = 0; i < diagnosis->n_members; i++)
         evaluate_member(&diagnosis->members[i], can_send);
+    for (uint32_t i = 0; i < diagnosis->n_members && is_member; i++)
+        explain_silence(diagnosis, i, self);
     while (attribute_bad_links(diagnosis))
         continue;
     for (uint32_t i = 0; i < diagnosis->n_members; i++)

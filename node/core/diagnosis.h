@@ -14,6 +14,8 @@
 
 /* A pause of the event loop of at least this length is counted in peer_health.long_pauses. */
 #define DIAGNOSIS_LONG_PAUSE_MS 250
+/* A member is unresponsive if its response has been overdue for this time. */
+#define DIAGNOSIS_UNRESPONSIVE_MS 1000
 #define DIAGNOSIS_PROBLEM_SIZE 96
 #define DIAGNOSIS_FULL_DISKS_SIZE 200
 #define DIAGNOSIS_VERDICT_SIZE 1024
@@ -49,6 +51,7 @@ struct diagnosis_member {
     /* Outputs. */
     int64_t sync_us; /* health.sync_us, or the duration of a stall. */
     enum member_condition condition;
+    bool has_link_down; /* Its condition is MEMBER_NETWORK because of a link that has its own finding. */
     char problem[DIAGNOSIS_PROBLEM_SIZE]; /* Describes the condition. It is empty for a healthy member. */
 };
 
@@ -66,7 +69,10 @@ struct diagnosis {
 void diagnosis_evaluate(struct diagnosis *diagnosis);
 /* Returns true if a majority of the voters is connected and responds. Call it after diagnosis_evaluate. */
 bool diagnosis_reaches_majority(const struct diagnosis *diagnosis);
-/* Adds the findings about the quorum, the members' conditions, full disks and lost audit records. Call it after
+/* Returns true if a member that this node cannot reach may have a quorum, and may therefore serve enforcement points.
+ * Call it after diagnosis_evaluate. */
+bool diagnosis_is_partial(const struct diagnosis *diagnosis);
+/* Adds the findings about the quorum, the members' conditions, links, full disks and lost audit records. Call it after
  * diagnosis_evaluate. */
 void diagnosis_add_findings(const struct diagnosis *diagnosis, struct findings *findings);
 /* Writes StatusResponse.verdict for a finished list that includes the findings of `diagnosis`. */

@@ -120,6 +120,8 @@ static enum contact_state decide_state(const struct point_states *states, const 
     const int64_t delay_ms = 2 * compute_pass_ms(input->store);
     if (input->now_ms - contact_ms <= point->lease_ms + delay_ms)
         return point->synchronizing ? POINT_SYNCHRONIZING : POINT_CONNECTED;
+    if (input->is_partial)
+        return POINT_UNKNOWN;
     if (record->is_silent) /* Only a new contact ends the silence, and not the restart of another node. */
         return POINT_SILENT;
     bool is_certain = input->has_quorum && input->now_ms - record->added_ms >= delay_ms;

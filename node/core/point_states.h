@@ -75,6 +75,7 @@ struct point_states_input {
     uint64_t peers[LIMIT_PEERS];
     uint32_t n_peers;
     bool has_quorum;
+    bool is_partial; /* A member that is not in `peers` may serve points, so no point is SILENT. */
     /* Fills `contact` and returns true if the point has a stream at this node. */
     bool (*observe)(void *arg, const struct point *point, struct point_contact *contact);
     void *arg;

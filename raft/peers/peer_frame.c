@@ -37,7 +37,10 @@ enum {
     HELLO_CERTIFICATE_EXPIRES_S = 34,
     HELLO_CA_EXPIRES_S = 35,
     HELLO_LAST_BACKUP_S = 36,
-    HELLO_POINTS = 37
+    HELLO_POINTS = 37,
+    HELLO_LAST_AUDIT_BACKUP_S = 38,
+    HELLO_CONNECTED_MEMBERS = 39,
+    HELLO_REACHED_MEMBERS = 40
 };
 
 static void put_audit_inventory(struct wire_writer *writer, const struct audit_inventory *inventory)
@@ -87,6 +90,9 @@ lapse_result peer_hello_encode(const struct peer_hello *hello, struct buf *out)
     wire_put_uint(&writer, HELLO_CA_EXPIRES_S, (uint64_t)hello->health.ca_expires_s);
     wire_put_uint(&writer, HELLO_LAST_BACKUP_S, (uint64_t)hello->health.last_backup_s);
     wire_put_bytes(&writer, HELLO_POINTS, hello->points);
+    wire_put_uint(&writer, HELLO_LAST_AUDIT_BACKUP_S, (uint64_t)hello->health.last_audit_backup_s);
+    wire_put_uint(&writer, HELLO_CONNECTED_MEMBERS, hello->health.connected_members);
+    wire_put_uint(&writer, HELLO_REACHED_MEMBERS, hello->health.reached_members);
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
@@ -204,6 +210,12 @@ static bool decode_field(const struct wire_field *field, struct peer_hello *hell
         return decode_time_s(field, &hello->health.ca_expires_s);
     case HELLO_LAST_BACKUP_S:
         return decode_time_s(field, &hello->health.last_backup_s);
+    case HELLO_LAST_AUDIT_BACKUP_S:
+        return decode_time_s(field, &hello->health.last_audit_backup_s);
+    case HELLO_CONNECTED_MEMBERS:
+        return decode_uint32(field, &hello->health.connected_members);
+    case HELLO_REACHED_MEMBERS:
+        return decode_uint32(field, &hello->health.reached_members);
     case HELLO_POINTS:
         hello->points = field->bytes;
         return field->type == WIRE_BYTES;

@@ -15,6 +15,7 @@ import pytest
 
 from tests.support.audit_segments import start_with_small_segments
 from tests.support.harness import WAIT_TIMEOUT_S, Cluster, eventually, grpc, message, principal
+from tests.support.point import Point
 
 MARKER = b"order 4711"  # The justification of Cluster.request_active.
 SEGMENT_RECORDS = 500
@@ -74,6 +75,7 @@ KINDS = {
     "homes.latest": Kind(r"homes\.latest"),
     "clock": Kind("clock"),
     "backup": Kind("backup"),
+    "lost-points": Kind("lost-points"),
     "refusals": Kind("refusals"),
     "dns-cache": Kind("dns-cache"),
     "dns-cache.lock": Kind(r"dns-cache\.lock"),
@@ -137,7 +139,12 @@ def prepared():
         start_with_small_segments(cluster, SEGMENT_RECORDS)
         victim = cluster.nodes[0]
         cluster.request_active(resource="bystander", duration_ms=86_400_000)
-        fill_until_snapshots(cluster)
+        with Point(cluster, "lost", scope=["lost/*"], lease_ms=2000) as point:
+            point.pings = point.acknowledges = False
+            grant = cluster.request_active(resource="lost/one")
+            cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="incident")
+            fill_until_snapshots(cluster)
+            eventually("the lost point is saved", lambda: list_files(victim)["lost-points"])
         assert not is_allowed(cluster, victim, "denied")
         cluster.output("operator", "cluster", "backup", cluster.dir / "backup", node=victim)
         eventually("the backup is noted", lambda: list_files(victim)["backup"])

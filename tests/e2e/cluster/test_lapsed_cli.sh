@@ -47,6 +47,8 @@ for command in init join confirm-move verify inspect; do
   expect 0 'Example' "$lapsed" "$command" --help
 done
 
+expect 0 'warning: the cluster has no recovery key' init --node-id 1 --data-dir "$dir/without-key"
+
 # --- Usage errors
 expect 64 'did you mean verify?' "$lapsed" verfy
 expect 64 'lapsed --config /etc/lapse/lapsed.conf' "$lapsed" /etc/lapse/lapsed.conf

@@ -21,8 +21,8 @@ class FarRegions(unittest.TestCase):
             # A lease renewal has expired by the time it arrives, and the node must warn operators about that.
             warnings_text = lambda: " ".join(cluster.status(cluster.followers()[0]).warnings)
             eventually(
-                "a node reports why its enforcement points deny",
-                lambda: "deny all access: the leader responds too slowly" in warnings_text(),
+                "a node reports why it cannot renew leases",
+                lambda: "the leader responds too slowly" in warnings_text(),
             )
 
     @pytest.mark.long

@@ -5,8 +5,9 @@ import signal
 import unittest
 
 from tests.support.agent import Agent
-from tests.support.harness import LONG_LEASES, Cluster, eventually, principal
+from tests.support.harness import FAKETIME, LONG_LEASES, Cluster, eventually, principal
 from tests.support.point import Point
+from tests.support.rebooting_cluster import RebootingCluster
 
 
 class Health(unittest.TestCase):
@@ -87,6 +88,32 @@ class Health(unittest.TestCase):
         self.assertLessEqual({("point_lost", "point db-1"), ("exposure_open", "point db-2")}, set(self.failures()))
         self.enterContext(Point(cluster, "db-1"))
         self.wait_for_finding("point_lost", "point db-1", False)
+
+    @unittest.skipUnless(FAKETIME, "faketime is not installed")
+    def test_a_needed_point_and_an_old_audit_backup_are_reported_hours_after_a_reboot(self):
+        cluster = self.cluster = self.enterContext(RebootingCluster(nodes=1, recovery_key=True))
+        node, backup = cluster.nodes[0], ("operator", "audit", "backup", cluster.dir / "audit")
+        self.assertNotIn(("no_recovery_key", ""), self.findings(node))
+        self.assertIn(("audit_backup_missing", "audit log"), self.findings(node))
+        cluster.lapse(*backup)
+        cluster.lapse(*backup, "--confirm")
+        self.assertNotIn("audit log", [culprit for _, culprit in self.findings(node)])
+        cluster.request_active(resource="web/reports", duration_ms=24 * 3600_000)
+        grant = cluster.request_active()
+        for name, scope in ("needed", ["db/*", "web/*"]), ("idle", ["db/*"]):
+            point = self.enterContext(Point(cluster, name, scope=scope, lease_ms=2000, ends="ALWAYS"))
+            point.pings = point.acknowledges = False
+        cluster.lapse("oncall", "revoke", grant.id, "--reason", "incident", code=None)
+        self.wait_for_finding("point_lost", "point idle")
+        self.wait_for_finding("point_lost", "point needed")
+        eventually("the files are saved", lambda: all((node.dir / name).exists() for name in ("backup", "lost-points")))
+
+        cluster.reboot("+3h")
+        self.wait_for_finding("audit_backup_old", "audit log")
+        self.wait_for_finding("point_lost", "point idle", False)
+        self.assertIn(("point_lost", "point needed"), self.failures())
+        self.enterContext(Point(cluster, "successor", scope=["web/*"]))
+        self.wait_for_finding("point_lost", "point needed", False)
 
     def test_a_check_only_point_is_a_notice(self):
         cluster = self.cluster = self.enterContext(Cluster(nodes=1))

@@ -110,6 +110,8 @@ class Check(unittest.TestCase):
             "warning login .*no issuer",
             "ok backup : took a backup",
             "warning backup : the nodes have no record",
+            "warning backup audit log: no audit backup",
+            "warning restore : the cluster has no recovery key",
         )
         self.assertNotRegex(self.new[1], "(?m)^failed")
 

@@ -3,7 +3,7 @@ unit_programs += {
     'api/test_service_parse.c', 'audit/audit_fixture.c', 'audit/power_loss_vfs.c', 'audit/test_audit.c',
     'audit/test_audit_damage.c', 'audit/test_audit_frame.c', 'audit/test_audit_heads.c', 'audit/test_audit_hostile.c',
     'audit/test_audit_power_loss.c', 'audit/test_audit_query.c', 'core/test_audit_coverage.c',
-    'core/test_diagnosis.c', 'core/test_disk_forecast.c', 'core/test_findings.c', 'core/test_point_states.c',
+    'core/test_diagnosis.c', 'core/test_disk_forecast.c', 'core/test_findings.c', 'core/test_lost_points.c', 'core/test_point_states.c',
     'core/test_refusals.c', 'edge/test_admission.c', 'identity/login/test_oidc_queue.c',
     'identity/login/test_token.c', 'identity/scim/test_scim.c', 'leases/lease_fixture.c', 'leases/test_lease.c',
     'leases/test_lease_frame.c', 'leases/test_lease_node.c', 'leases/test_lease_races.c', 'shared/test_expiry.c',

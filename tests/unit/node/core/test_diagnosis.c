@@ -118,3 +118,37 @@ Test(diagnosis, failing_elections_differ_from_missing_nodes)
         "unavailable: node 1 is unreachable; node 2 has not responded for 2 s; node 3 reaches only 1 of 3 voters");
     expect(!diagnosis_reaches_majority(&diagnosis));
 }
+
+Test(diagnosis, two_voters_are_not_healthy)
+{
+    struct diagnosis diagnosis = create_healthy(3);
+    diagnosis.members[1].is_voter = false;
+    expect_verdict(
+        &diagnosis,
+        "degraded: the cluster has only two voters, so it stops if either fails; no failure can be tolerated");
+    diagnosis.members[2].is_voter = false;
+    expect_verdict(&diagnosis, "healthy: no failure can be tolerated");
+}
+
+Test(diagnosis, the_report_of_one_end_reveals_a_link_that_is_down_even_after_a_restart)
+{
+    struct diagnosis diagnosis = create_healthy(3);
+    diagnosis.leader = 3;
+    diagnosis.members[1].is_new = true;
+    diagnosis.members[1].health.connected_members = diagnosis.members[1].health.reached_members = 1 << 1 | 1 << 2;
+    expect_verdict(&diagnosis, "degraded: node 2 cannot connect to node 1; no further failure can be tolerated");
+    diagnosis.members[0].is_connected = false;
+    expect_verdict(&diagnosis, "degraded: node 1 is unreachable; no further failure can be tolerated");
+}
+
+Test(diagnosis, a_view_is_partial_unless_the_leader_has_also_lost_the_unreachable_member)
+{
+    struct diagnosis diagnosis = create_healthy(3);
+    diagnosis.members[1].is_connected = false;
+    diagnosis_evaluate(&diagnosis);
+    expect(diagnosis_is_partial(&diagnosis)); /* A leader of 0.7.0 does not report its links. */
+    diagnosis.members[0].health.reached_members = 1 << 0 | 1 << 2;
+    expect(!diagnosis_is_partial(&diagnosis));
+    diagnosis.members[0].health.reached_members |= 1 << 1;
+    expect(diagnosis_is_partial(&diagnosis));
+}
