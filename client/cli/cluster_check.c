@@ -61,39 +61,16 @@ void cluster_check_report(struct cluster_check *check, enum cluster_check_result
 
 /* --- The nodes' findings ------------------------------------------------------------------------------------------ */
 
-/* Adds the findings of `node` whose culprit starts with `culprit`, or equals it if `is_exact`. A finding is skipped if
- * an earlier call has added one with the same name and culprit. */
-static void add_findings(struct cluster_check *check, const struct cluster_check_node *node, const char *culprit,
-                         bool is_exact)
-{
-    const size_t n_earlier = check->n_findings;
-    for (size_t i = 0; i < node->status.n_findings; i++) {
-        const struct lapse_finding *finding = &node->status.findings[i];
-        bool is_skipped = strncmp(finding->culprit, culprit, strlen(culprit) + is_exact) != 0;
-        for (size_t j = 0; j < n_earlier; j++)
-            is_skipped |= strcmp(check->findings[j]->name, finding->name) == 0 &&
-                          strcmp(check->findings[j]->culprit, finding->culprit) == 0;
-        if (is_skipped)
-            continue;
-        ARRAY_GROW(check->findings, check->n_findings, check->findings_capacity);
-        check->findings[check->n_findings++] = finding;
-    }
-}
-
 void cluster_check_collect_findings(struct cluster_check *check)
 {
-    const struct cluster_check_node *end = check->nodes + check->n_nodes;
-    /* A node's findings about itself are the most detailed. */
-    for (const struct cluster_check_node *node = check->nodes; node < end; node++) {
-        char self[32];
-        (void)snprintf(self, sizeof self, "node %" PRIu64, node->status.node_id);
-        add_findings(check, node, self, true);
-    }
-    add_findings(check, check->best, "", false);
-    /* Some faults are visible to only one other node. A node without a quorum observes all others as faulty. */
-    for (const struct cluster_check_node *node = check->nodes; node < end; node++)
-        if (node->serves)
-            add_findings(check, node, "node ", false);
+    const struct lapse_cluster_status *all[ARRAY_LEN(check->nodes)] = {0};
+    for (size_t i = 0; i < check->n_nodes; i++)
+        all[i] = &check->nodes[i].status;
+    cluster_view_merge(&check->best->status, all, check->n_nodes, &check->merged);
+    check->n_findings = check->merged.n_findings;
+    check->findings = mem_calloc(check->n_findings + 1, sizeof *check->findings);
+    for (size_t i = 0; i < check->n_findings; i++)
+        check->findings[i] = &check->merged.findings[i];
 }
 
 /* A severity that this release does not know is a failure. */

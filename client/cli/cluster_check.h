@@ -10,7 +10,7 @@
 #ifndef LAPSE_CLIENT_CLI_CLUSTER_CHECK_H
 #define LAPSE_CLIENT_CLI_CLUSTER_CHECK_H
 
-#include "client/cli/cli.h"
+#include "client/cli/cluster_view.h"
 #include "client/lib/link.h"
 
 enum cluster_check_result {
@@ -25,8 +25,9 @@ struct cluster_check_node {
     char *endpoint;
     struct lapse_client *client; /* A client that connects to this node only. */
     struct lapse_cluster_status status;
-    bool has_findings; /* The node's release reports findings. */
-    bool serves;       /* The node has served a read that a quorum confirmed. */
+    bool has_findings;             /* The node's release reports findings. */
+    bool serves;                   /* The node has served a read that a quorum confirmed. */
+    struct lapse_error read_error; /* The reason why `serves` is false. */
     /* The smallest offset of the node's clock from this machine's that fits the measurement; negative if the node is
      * behind. */
     int64_t clock_ahead_ms;
@@ -36,12 +37,13 @@ struct cluster_check {
     struct cli *cli;
     struct cluster_check_node nodes[LINK_ENDPOINTS_MAX];
     size_t n_nodes;
-    /* The first node that served a quorum read, or else the first node that responded, preferably one that has
-     * findings. NULL if no node has responded. */
+    /* The node with the best view (cluster_view.h), preferably one that serves and has findings. NULL if no node has
+     * responded. */
     const struct cluster_check_node *best;
-    /* The nodes' findings, borrowed from `nodes`. An element is NULL once it was printed. */
+    struct lapse_cluster_status merged; /* The status of `best`, with the other nodes' findings about themselves. */
+    /* The findings of `merged`. An element is NULL once it was printed. */
     const struct lapse_finding **findings;
-    size_t n_findings, findings_capacity;
+    size_t n_findings;
     size_t counts[CLUSTER_CHECK_RESULTS];
     const char *check; /* Name of the current check. */
     char target[300];
@@ -54,7 +56,7 @@ void cluster_check_set_target(struct cluster_check *cluster_check, const char *c
 void cluster_check_report(struct cluster_check *check, enum cluster_check_result result, const char *remedy,
                           const char *found, ...) LAPSE_PRINTF(4, 5);
 
-/* Fills `findings` from `nodes` and `best`. */
+/* Fills `merged` and `findings` from `nodes` and `best`. */
 void cluster_check_collect_findings(struct cluster_check *check);
 /* Prints the nodes' findings about the current check and target. Returns true if the nodes report no such finding, so
  * that the caller may report the target as ok. */

@@ -20,14 +20,6 @@ static const struct cluster_check_node *node_with_id(const struct cluster_check 
     return NULL;
 }
 
-static const struct lapse_node_status *find_member(const struct cluster_check_node *node, uint64_t id)
-{
-    for (size_t i = 0; i < node->status.n_nodes; i++)
-        if (node->status.nodes[i].id == id)
-            return &node->status.nodes[i];
-    return NULL;
-}
-
 /* Queries the node's status and measures its clock offset. The node read its clock at some time during the call, so a
  * slow call can hide an offset but never cause a false one. */
 static lapse_result query_status(struct cluster_check_node *node, uint32_t timeout_ms, struct lapse_error *error)
@@ -45,7 +37,7 @@ static bool reaches_majority(const struct lapse_cluster_status *status)
     for (const struct lapse_node_status *node = status->nodes; node < status->nodes + status->n_nodes; node++) {
         const bool is_voter = strcmp(node->role, "voter") == 0;
         voters += is_voter;
-        reached += is_voter && strcmp(node->link, "unreachable") != 0 && strcmp(node->condition, "unresponsive") != 0;
+        reached += is_voter && cluster_view_reaches(node);
     }
     return reached > voters / 2;
 }
@@ -91,36 +83,60 @@ static void try_endpoint(struct cluster_check *check, const char *endpoint, bool
         lapse_client_free(node.client);
         return;
     }
-    node.serves = lapse_is_ok(lapse_find(node.client, NULL, cli->timeout_ms, &me, &error));
+    node.serves = lapse_is_ok(lapse_find(node.client, NULL, cli->timeout_ms, &me, &node.read_error));
     if (node.serves) {
         cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "node %" PRIu64 " is caught up, at revision %" PRIu64,
                              status->node_id, me.revision);
         lapse_found_free(&me);
-    } else {
-        cluster_check_report(
-            check, CLUSTER_CHECK_FAILED,
-            reaches_majority(status)
-                ? "This node is connected to a majority. For the cause, see the verdict of: lapse cluster status"
-                : "Start the other nodes, or restore this node's connection to them. If they are lost: "
-                  "docs/operations/incidents.md#a-majority-is-gone",
-            "node %" PRIu64 " responds, but cannot perform a quorum read: %s", status->node_id, error.message);
     }
-    const struct lapse_node_status *own = find_member(&node, status->node_id);
+    const struct lapse_node_status *own = cluster_view_find_member(&node.status, status->node_id);
     node.has_findings = status->n_findings > 0 || (own != NULL && own->level >= LEVEL_THIRD);
     node.endpoint = mem_strdup(endpoint);
     check->nodes[check->n_nodes++] = node;
+}
+
+/* The remedy for a failed quorum read depends on the other nodes, so it is reported after all of them were tried. */
+static void report_failed_read(struct cluster_check *check, const struct cluster_check_node *node)
+{
+    const char *remedy = "Start the other nodes, or restore this node's connection to them. If they are lost: "
+                         "docs/operations/incidents.md#a-majority-is-gone";
+    if (reaches_majority(&node->status))
+        remedy = "This node is connected to a majority. For the cause, see the verdict of: lapse cluster status";
+    else if (check->best->serves)
+        remedy = CLUSTER_VIEW_MINORITY_REMEDY;
+    cluster_check_set_target(check, "node", "%s", node->endpoint);
+    cluster_check_report(check, CLUSTER_CHECK_FAILED, remedy,
+                         "node %" PRIu64 " responds, but cannot perform a quorum read: %s", node->status.node_id,
+                         node->read_error.message);
+}
+
+/* Returns true if `node` is connected to every voter that serves. */
+static bool reaches_serving_voters(const struct cluster_check *check, const struct cluster_check_node *node)
+{
+    for (size_t i = 0; i < node->status.n_nodes; i++) {
+        const struct lapse_node_status *member = &node->status.nodes[i];
+        const struct cluster_check_node *other = node_with_id(check, member->id);
+        if (other != NULL && other->serves && strcmp(member->role, "voter") == 0 &&
+            strcmp(member->link, "unreachable") == 0)
+            return false;
+    }
+    return true;
 }
 
 static void check_voters(struct cluster_check *check)
 {
     const struct lapse_cluster_status *status = &check->best->status;
     size_t voters = 0, serving = 0;
+    bool are_connected = true;
     for (size_t i = 0; i < status->n_nodes; i++) {
         const struct lapse_node_status *member = &status->nodes[i];
         const struct cluster_check_node *node = node_with_id(check, member->id);
         bool votes = strcmp(member->role, "voter") == 0;
         voters += votes;
-        serving += votes && node != NULL && node->serves;
+        if (votes && node != NULL && node->serves) {
+            serving++;
+            are_connected &= reaches_serving_voters(check, node);
+        }
         cluster_check_set_target(check, "voters", "node %" PRIu64, member->id);
         if (node == NULL)
             cluster_check_report(check, votes ? CLUSTER_CHECK_FAILED : CLUSTER_CHECK_WARNING,
@@ -129,7 +145,10 @@ static void check_voters(struct cluster_check *check)
                                  "this %s (%s) responds at none of your endpoints", member->role, member->address);
     }
     cluster_check_set_target(check, "voters", "%s", "");
-    if (serving > voters / 2 + 1)
+    if (!are_connected)
+        cluster_check_report(check, CLUSTER_CHECK_WARNING, "Stop no node until the connections are restored.",
+                             "%zu of %zu are available, but some of them cannot reach each other", serving, voters);
+    else if (serving > voters / 2 + 1)
         cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "%zu of %zu are available; failures tolerated: %zu",
                              serving, voters, serving - voters / 2 - 1);
     else
@@ -137,8 +156,9 @@ static void check_voters(struct cluster_check *check)
                              serving < voters ? "Restart or replace the other nodes: docs/operations/replace-node.md"
                                               : "For production use three nodes: docs/operations/install.md",
                              "%zu of %zu are available: %s", serving, voters,
-                             serving > voters / 2 ? "if one of these nodes fails, all access is denied"
-                                                  : "there is no quorum");
+                             serving > voters / 2  ? "if one of these nodes fails, all access is denied"
+                             : check->best->serves ? "there is a quorum, but the state of the others is unknown"
+                                                   : "there is no quorum");
 }
 
 /* Checks the peer links that a node reports. This command cannot test them itself, because peer ports admit only nodes.
@@ -167,10 +187,10 @@ static void check_peers(struct cluster_check *check, const struct cluster_check_
 /* Lists a member's own figures, and the longest round trip that any node has observed to it. */
 static void check_latency(struct cluster_check *check, const struct cluster_check_node *node)
 {
-    const struct lapse_node_status *own = find_member(node, node->status.node_id);
+    const struct lapse_node_status *own = cluster_view_find_member(&node->status, node->status.node_id);
     uint64_t round_trip_us = 0;
     for (const struct cluster_check_node *other = check->nodes; other < check->nodes + check->n_nodes; other++) {
-        const struct lapse_node_status *observed = find_member(other, node->status.node_id);
+        const struct lapse_node_status *observed = cluster_view_find_member(&other->status, node->status.node_id);
         round_trip_us = max_u64(round_trip_us, observed == NULL ? 0 : observed->round_trip_us);
     }
     cluster_check_set_target(check, "latency", "node %" PRIu64, node->status.node_id);
@@ -194,7 +214,7 @@ static bool serves_audit_head(const struct cluster_check *check, const struct cl
 /* Reports whether a node has all audit records, according to its own status. */
 static void check_audit(struct cluster_check *check, const struct cluster_check_node *node)
 {
-    const struct lapse_node_status *own = find_member(node, node->status.node_id);
+    const struct lapse_node_status *own = cluster_view_find_member(&node->status, node->status.node_id);
     cluster_check_set_target(check, "audit", "node %" PRIu64, node->status.node_id);
     if (node->has_findings && !cluster_check_passes(check))
         return;
@@ -294,19 +314,26 @@ static void try_endpoints(struct cluster_check *check)
             try_endpoint(check, node->endpoint, true);
 }
 
-static int rank_node(const struct cluster_check_node *node)
+static bool is_better(const struct cluster_check_node *node, const struct cluster_check_node *other)
 {
-    return 2 * node->serves + node->has_findings;
+    if (node->serves != other->serves)
+        return node->serves;
+    if (node->has_findings != other->has_findings)
+        return node->has_findings;
+    return cluster_view_is_better(&node->status, &other->status);
 }
 
 void cluster_check_nodes(struct cluster_check *check)
 {
     try_endpoints(check);
     for (size_t i = 0; i < check->n_nodes; i++)
-        if (check->best == NULL || rank_node(&check->nodes[i]) > rank_node(check->best))
+        if (check->best == NULL || is_better(&check->nodes[i], check->best))
             check->best = &check->nodes[i];
     if (check->best == NULL)
         return;
+    for (size_t i = 0; i < check->n_nodes; i++)
+        if (!check->nodes[i].serves)
+            report_failed_read(check, &check->nodes[i]);
     cluster_check_collect_findings(check);
     check_voters(check);
     static void (*const of_each[])(struct cluster_check *, const struct cluster_check_node *) = {
@@ -323,6 +350,7 @@ void cluster_check_nodes(struct cluster_check *check)
 void cluster_check_close(struct cluster_check *check)
 {
     free(check->findings);
+    lapse_cluster_status_free(&check->merged);
     for (size_t i = 0; i < check->n_nodes; i++) {
         lapse_cluster_status_free(&check->nodes[i].status);
         lapse_client_free(check->nodes[i].client);

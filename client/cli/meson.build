@@ -33,7 +33,7 @@ cli_sources = [
   'commands/cmd_policy_check.c', 'commands/cmd_profile.c', 'commands/cmd_read.c', 'commands/cmd_report.c',
   'commands/cmd_review.c', 'commands/cmd_run.c', 'commands/cmd_sessions.c', 'commands/cmd_token.c', 'commands/cmd_undo.c', 'commands/cmd_upgrade.c', 'commands/cmd_watch.c', 'commands/cmd_who.c',
   'commands/cmd_why.c'),
-  files('cluster_check.c', 'cluster_check_expiry.c', 'cluster_check_nodes.c', 'cluster_check_ports.c', 'voters.c', 'commands/cmd_cluster_check.c'),
+  files('cluster_check.c', 'cluster_check_expiry.c', 'cluster_check_nodes.c', 'cluster_check_ports.c', 'cluster_view.c', 'voters.c', 'commands/cmd_cluster_check.c'),
   plan_sources, files('passphrase.c', 'commands/cmd_plan.c'),
   files('connect/relay.c', 'connect/relay_connection.c'),
   files('../audit/records/audit_export.c', '../audit/records/audit_source.c', '../audit/records/record_search.c', '../audit/records/record_source.c', '../audit/records/review_analysis.c', '../audit/records/signed_records.c',

@@ -24,7 +24,8 @@
 struct voters {
     struct voter {
         uint64_t id, log_index, audit_revision, audit_missing_records;
-        bool needs_query; /* Only the node itself can report these figures reliably. */
+        bool needs_query;   /* Only the node itself can report these figures reliably. */
+        bool reports_links; /* The responding node's findings cover this voter's links. */
     } list[LIMIT_PEERS];
     uint32_t n;
 };
@@ -39,19 +40,10 @@ static bool serves_quorum_read(struct lapse_client *client)
     return true;
 }
 
-/* Returns the responding node's own entry, or NULL if it is not a member yet. */
-static const struct lapse_node_status *find_responder(const struct lapse_cluster_status *status)
-{
-    for (size_t i = 0; i < status->n_nodes; i++)
-        if (status->nodes[i].id == status->node_id)
-            return &status->nodes[i];
-    return NULL;
-}
-
 static void read_own_figures(struct lapse_client *client, const struct lapse_cluster_status *status,
                              struct voter *voter)
 {
-    const struct lapse_node_status *own = find_responder(status);
+    const struct lapse_node_status *own = cluster_view_find_member(status, status->node_id);
     struct lapse_audit_head newest;
     voter->log_index = status->applied_index;
     if (own == NULL)
@@ -101,7 +93,7 @@ static void query_each_node(struct cli *cli, const struct lapse_cluster_status *
 static lapse_result list_voters(struct cli *cli, const struct lapse_cluster_status *status, int64_t wanted,
                                 struct voters *voters, struct lapse_error *error)
 {
-    const struct lapse_node_status *responder = find_responder(status);
+    const struct lapse_node_status *responder = cluster_view_find_member(status, status->node_id);
     bool needs_queries = false;
     voters->n = 0;
     for (const struct lapse_node_status *node = status->nodes; node < status->nodes + status->n_nodes; node++) {
@@ -111,8 +103,9 @@ static lapse_result list_voters(struct cli *cli, const struct lapse_cluster_stat
             return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", node->problem);
         /* From feature level 3, nodes report their log index and their audit records to each other. */
         const bool needs_query = responder == NULL || responder->level < LEVEL_THIRD || node->level < LEVEL_THIRD;
-        voters->list[voters->n++] =
-            (struct voter){node->id, node->log_index, node->audit_revision, node->audit_missing_records, needs_query};
+        const bool reports_links = responder != NULL && responder->level >= LEVEL_FOURTH && node->level >= LEVEL_FOURTH;
+        voters->list[voters->n++] = (struct voter){
+            node->id, node->log_index, node->audit_revision, node->audit_missing_records, needs_query, reports_links};
         needs_queries |= needs_query;
     }
     if (voters->n != wanted)
@@ -129,13 +122,39 @@ static lapse_result list_voters(struct cli *cli, const struct lapse_cluster_stat
     return lapse_ok();
 }
 
-/* Fails if a node replicates but does not store its data, so that a restart could lose that data. */
-static lapse_result check_storage(const struct lapse_cluster_status *status, struct lapse_error *error)
+/* Fails if a node replicates but does not store its data, or if two voters do not reach each other. A restart could
+ * then lose data or the quorum. */
+static lapse_result check_findings(const struct lapse_cluster_status *status, struct lapse_error *error)
 {
     for (size_t i = 0; i < status->n_findings; i++) {
         const struct lapse_finding *finding = &status->findings[i];
-        if (strcmp(finding->name, "files_missing") == 0 || strcmp(finding->name, "audit_unwritable") == 0)
+        if (strcmp(finding->name, "files_missing") == 0 || strcmp(finding->name, "audit_unwritable") == 0 ||
+            strcmp(finding->name, "link_down") == 0)
             return lapse_fail(error, LAPSE_UNAVAILABLE, "%s. %s", finding->summary, finding->remedy);
+    }
+    return lapse_ok();
+}
+
+/* Checks the links that the finding "link_down" does not cover, because their nodes or the responding node are too old.
+ * Sets `*unverified` to a voter with a link for which there is no evidence, or to 0. */
+static lapse_result check_old_links(const struct cluster_view *view, const struct lapse_cluster_status *status,
+                                    const struct voters *voters, uint64_t *unverified, struct lapse_error *error)
+{
+    const struct voter *end = voters->list + voters->n;
+    *unverified = 0;
+    for (const struct voter *voter = voters->list; voter < end; voter++) {
+        const struct lapse_cluster_status *own = cluster_view_get_response(view, voter->id);
+        for (const struct voter *other = voters->list; other < end && !voter->reports_links; other++) {
+            if (other == voter || other->id == status->node_id || other->reports_links)
+                continue;
+            const struct lapse_node_status *link = own == NULL ? NULL : cluster_view_find_member(own, other->id);
+            if (own != NULL && (link == NULL || !cluster_view_reaches(link)))
+                return lapse_fail(error, LAPSE_UNAVAILABLE,
+                                  "node %" PRIu64 " cannot reach node %" PRIu64 ". Do not stop another node yet",
+                                  voter->id, other->id);
+            if (own == NULL && cluster_view_get_response(view, other->id) == NULL)
+                *unverified = voter->id;
+        }
     }
     return lapse_ok();
 }
@@ -191,26 +210,33 @@ static lapse_result check_audit(uint64_t *revision, uint64_t current, const stru
     return lapse_ok();
 }
 
-lapse_result voters_wait(struct cli *cli, int64_t wanted, struct lapse_error *last_failure, struct lapse_error *error)
+lapse_result voters_wait(struct cli *cli, struct cluster_view *view, int64_t wanted, struct lapse_error *last_failure,
+                         struct lapse_error *error)
 {
     const int64_t until_ms = clock_boot_ms() + cli->timeout_ms;
     const int64_t earliest_ms = clock_boot_ms() + (wanted > 1 ? DETECTION_MS : 0);
     struct round round = {0};
-    uint64_t audit_revision = 0;
+    uint64_t audit_revision = 0, unverified = 0;
     CHECK(wanted != 0);
     for (;;) {
         struct lapse_cluster_status status;
         struct voters voters;
         const bool is_conclusive = clock_boot_ms() >= earliest_ms;
-        const lapse_result result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, error);
+        const lapse_result result = cluster_view_read(view, &status, error);
         if (!lapse_is_ok(result))
             return result;
         *last_failure = (struct lapse_error){0};
-        const bool is_met = lapse_is_ok(check_storage(&status, last_failure)) &&
+        const bool is_met = lapse_is_ok(check_findings(&status, last_failure)) &&
                             lapse_is_ok(list_voters(cli, &status, wanted, &voters, last_failure)) &&
+                            lapse_is_ok(check_old_links(view, &status, &voters, &unverified, last_failure)) &&
                             lapse_is_ok(check_round(&round, status.commit_index, &voters, last_failure)) &&
                             lapse_is_ok(check_audit(&audit_revision, status.revision, &voters, last_failure));
         lapse_cluster_status_free(&status);
+        if (is_met && is_conclusive && unverified != 0)
+            fprintf(stderr,
+                    "lapse: warning: cannot verify that node %" PRIu64 " reaches the other voters. While a node runs "
+                    "0.7.0 or older, include every node in your endpoints\n",
+                    unverified);
         if (is_met ? is_conclusive : clock_boot_ms() >= until_ms)
             return result;
         (void)usleep(POLL_INTERVAL_MS * 1000);

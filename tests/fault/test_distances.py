@@ -68,7 +68,9 @@ class Distances(WithProbes):
         endpoints = ",".join(node.endpoint for node in self.seen_from(near))
         answered = [
             json.loads(
-                self.cluster.output("auditor", "cluster", "status", "--output", "json", "--endpoints", endpoints)
+                self.cluster.output(
+                    "auditor", "cluster", "status", "--stale", "--output", "json", "--endpoints", endpoints
+                )
             )["node_id"]
             for _ in range(8)
         ]

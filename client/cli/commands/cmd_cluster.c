@@ -165,13 +165,16 @@ static int cmd_cluster_status(struct cli *cli)
     struct lapse_cluster_status status;
     struct lapse_error error, last_failure = {0};
     const int64_t wanted = cli_number(cli, "voters");
-    lapse_result result = wanted == 0 ? lapse_ok() : voters_wait(cli, wanted, &last_failure, &error);
+    struct cluster_view *view = cluster_view_new(cli);
+    lapse_result result = wanted == 0 ? lapse_ok() : voters_wait(cli, view, wanted, &last_failure, &error);
     if (lapse_is_ok(result))
-        result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error);
+        result = cluster_view_read(view, &status, &error);
+    const bool has_findings = lapse_is_ok(result) && cluster_view_get_response(view, status.node_id)->n_findings > 0;
+    cluster_view_free(view);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     /* The warnings repeat some of the findings, except at a node of 0.6.0, which has no findings. */
-    for (size_t i = 0; i < status.n_warnings && status.n_findings == 0; i++) {
+    for (size_t i = 0; i < status.n_warnings && !has_findings; i++) {
         fputs("WARNING: ", stderr);
         output_text(stderr, status.warnings[i]);
         fputc('\n', stderr);
@@ -358,8 +361,11 @@ EXAMPLES(status_examples) = {
 const struct cli_command command_cluster_status = {
     .name = "cluster status",
     .operands = "",
-    .summary = "show the status of the cluster, as reported by one node",
+    .summary = "show the status of the cluster, as reported by its leader",
     .details =
+        "The command shows the view of a leader that has a quorum, and the findings of unreachable nodes about "
+        "themselves. If no such leader responds within 2 s, it shows another node's view, with a notice. To see the "
+        "view of one node, specify only that node with --endpoints.\n\n"
         "For each node, SYNC is the duration of its log syncs, PAUSE the longest pause of its process in the last ten "
         "seconds, RTT its round trip to the responding node, and LAG the number of committed entries that it lacks. "
         "The findings follow, each with a severity and a remedy. They cover the nodes, disks, clocks, certificates, "
@@ -367,9 +373,9 @@ const struct cli_command command_cluster_status = {
         "is healthy only if there is no warning and no critical finding. Findings do not affect the exit code; use "
         "`lapse cluster check` for that.\n\n"
         "With --voters, the exit code is 4 if, when the timeout expires, another number of voters is connected, a "
-        "voter has not caught up with the Raft log or the audit log, a node has lost files or cannot write audit "
-        "records, or there is no leader. Other findings, including lost audit records, do not affect the exit code, so "
-        "they cannot block a repair.",
+        "voter cannot reach another voter or has not caught up with the Raft log or the audit log, a node has lost "
+        "files or cannot write audit records, or there is no leader. Other findings, including lost audit records, do "
+        "not affect the exit code, so they cannot block a repair.",
     .flags = status_flags,
     .examples = status_examples,
     .run = cmd_cluster_status,

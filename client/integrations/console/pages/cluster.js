@@ -26,23 +26,37 @@ const POINTS = [
 ];
 
 export function Cluster() {
-  const { response: status, error } = useQuery('Cluster/Status', {}, { eachMs: STATUS_EACH_MS });
+  const { response: first, error } = useQuery('Cluster/Status', {}, { eachMs: STATUS_EACH_MS });
   const { response, error: pointsError } = useQuery(
     'Enforcement/ListPoints',
     {},
     { list: 'points', after: POINTS, eachMs: STATUS_EACH_MS },
   );
-  const each = useEachNode();
+  const polled = useEachNode(),
+    each = polled ?? {};
   const expiries = useRoleExpiries(),
     out = useValue(outage);
-  if (!status)
+  // A node without a quorum observes the healthy nodes as faulty, so its view must wait for the poll of all nodes.
+  if (!first || (!polled && !out && !hasQuorum(first)))
     return html`<${PageHead} title="Cluster" />${error ? html`<${Failure} error=${error} />` : html`<${Loading} />`}`;
+  const responses = out
+    ? [first]
+    : Object.values({ ...each, [first.node_id]: first }).filter(
+        other => other.cluster === first.cluster && other.epoch === first.epoch,
+      );
+  const [status] = responses.sort(byView);
   const points = response?.points ?? [];
   const warnings = [
     ...(error ? [`The cluster status could not be read: ${plain(error.message)}`] : []),
     ...unreadNodeAlarms(status, each),
   ];
-  const findings = out ? [asWarning(OUT)] : [...findingsOf(status), ...warnings.map(asWarning)];
+  const findings = out
+    ? [asWarning(OUT)]
+    : [
+        ...findingsOf(withOwnFindings(status, responses)),
+        ...warnings.map(asWarning),
+        ...(isConfirmedLeader(status) ? [] : [localView(status)]),
+      ];
   return html`
     <${PageHead} title="Cluster" lead=${plain(status.cluster)} />
     <${Findings} of=${findings} />
@@ -65,9 +79,9 @@ function useEvery(ms, poll) {
   }, []);
 }
 
-/** Returns the status that each node reports about its own log and disk, by node ID. Nodes that do not respond are omitted. */
+/** Returns the status that each node reports about its own log and disk, by node ID. Nodes that do not respond are omitted. Returns null before the first poll completes. */
 function useEachNode() {
-  const [each, setEach] = useState({});
+  const [each, setEach] = useState(null);
   useEvery(STATUS_EACH_MS, async signal => {
     if (outage.get()) return; // During an outage, outage.js is already polling the nodes.
     const responses = await Promise.all(
@@ -77,6 +91,40 @@ function useEachNode() {
       setEach(Object.fromEntries(responses.filter(Boolean).map(response => [response.node_id, response])));
   });
   return each;
+}
+
+// ---- The selection of a view, which follows the rules of client/cli/cluster_view.h
+
+const MINORITY_REMEDY =
+  "The other nodes have a quorum. Restore this node's connections: docs/operations/alerts.md#lapsenodenotready";
+const hasQuorum = status => Boolean(status.leader_id) && !status.verdict?.startsWith('unavailable:');
+const isConfirmedLeader = status => hasQuorum(status) && status.leader_id === status.node_id;
+const countReached = ({ nodes = [] }) => nodes.filter(node => node.role === 'voter' && isResponding(node)).length;
+
+/** Sorts the status that describes the cluster best first. */
+const byView = (a, b) =>
+  hasQuorum(b) - hasQuorum(a) ||
+  (hasQuorum(a) && b.term - a.term) ||
+  isConfirmedLeader(b) - isConfirmedLeader(a) ||
+  countReached(b) - countReached(a) ||
+  a.node_id - b.node_id;
+
+const localView = status => ({
+  severity: 'notice',
+  text: `No leader with a quorum has responded, so this is only the view of node ${status.node_id}, and the state of any node that it cannot reach is unknown.`,
+});
+
+/** Returns `status` with the findings that the members that it cannot reach report about themselves. */
+function withOwnFindings(status, responses) {
+  const { findings = [], nodes } = status;
+  const own = responses
+    .filter(other => nodes.some(node => node.id === other.node_id && !isResponding(node)))
+    .flatMap(other => (other.findings ?? []).filter(finding => finding.culprit === `node ${other.node_id}`))
+    .filter(({ name, culprit }) => !findings.some(known => known.name === name && known.culprit === culprit))
+    .map(finding =>
+      finding.name === 'no_quorum' && hasQuorum(status) ? { ...finding, remedy: MINORITY_REMEDY } : finding,
+    );
+  return { ...status, findings: [...findings, ...own] };
 }
 
 // ---- Findings
