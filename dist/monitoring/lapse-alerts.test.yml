@@ -779,3 +779,31 @@ tests:
             exp_annotations:
               summary: This node's disk is nearly full. If most nodes are affected, the cluster rejects new grants.
               runbook_url: https://docs.example.org/lapse/docs/operations/alerts.html#lapsedisklow
+
+  # Node 1 is the leader until minute 19. Node 2 is a follower with a quorum, and node 3 is cut off.
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_ready{instance="node1"}', values: 1x19 stale}
+      - {series: 'lapse_is_leader{instance="node1"}', values: 1x19 stale}
+      - {series: 'lapse_ready{instance="node2"}', values: 1x30}
+      - {series: 'lapse_is_leader{instance="node2"}', values: 0x30}
+      - {series: 'lapse_ready{instance="node3"}', values: 0x30}
+      - {series: 'lapse_is_leader{instance="node3"}', values: 0x30}
+      - {series: 'lapse_member_local{instance="node3",member="3"}', values: 1x30}
+      - {series: 'lapse_member_degraded{instance="node3",member="3",condition="disk_slow"}', values: 1x30}
+      - {series: 'lapse_member_degraded{instance="node3",member="1",condition="unresponsive"}', values: 1x30}
+      - {series: 'lapse_no_policy{instance="node3"}', values: 1x30}
+      - {series: 'lapse_holds{instance="node2"}', values: 1x30}
+    promql_expr_test:
+      - expr: 'count by (alertname, member) (ALERTS{alertname!~"LapseNodeNotReady|LapseClusterMissing"})'
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="LapseNodeDegraded",member="3"}', value: 1}]
+    alert_rule_test:
+      - alertname: LapseChangeHeld
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: A change that would revoke the access of many users awaits an operator's confirmation. The users still have access.
+              description: Prometheus scrapes no leader with a quorum, so this is the view of another node.
+              runbook_url: file:///usr/share/doc/lapse-doc/html/docs/operations/alerts.html#lapsechangeheld

@@ -9,6 +9,17 @@ groups:
   # Availability and performance
   - name: lapse-cluster
     rules:
+      # A node that is cut off has a stale state, and observes the healthy nodes as faulty. Alerts about the whole cluster
+      # therefore ignore a node while another has a higher rank: 2 for a leader with a quorum, 1 for a follower with a
+      # quorum, and otherwise 0.
+      - record: instance:lapse_view:rank
+        expr: lapse_ready * (1 + lapse_is_leader)
+      - record: instance:lapse_view:superseded
+        expr: instance:lapse_view:rank < on (cluster) group_left () max by (cluster) (instance:lapse_view:rank)
+      # A node's report about itself always counts. Its reports about other members also require a quorum.
+      - record: member:lapse_degraded:max
+        expr: max by (cluster, member, condition) ((lapse_member_degraded unless on (cluster, instance) (instance:lapse_view:superseded or lapse_ready == 0)) or (lapse_member_degraded and on (cluster, instance, member) lapse_member_local == 1))
+
       # A node that cannot be scraped has no lapse_ready metric.
       - alert: LapseClusterDown
         expr: (sum by (cluster) (lapse_ready) or 0 * sum by (cluster) (up{job="lapse-nodes"})) < 1
@@ -59,7 +70,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: This node cannot renew leases, so its enforcement points deny all access.
+          summary: This node cannot renew leases, so enforcement points must use another node.
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsenodeleaselost'
 
       # Each node should be connected to all other nodes that are up.
@@ -68,16 +79,17 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: This node has no connection to another node that is up.
+          summary: This node has no connection to another node that is up. The fault may be at either node, or between them.
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsepeerunreachable'
 
       # max_over_time bridges the scrapes from which an intermittent fault is absent.
       - alert: LapseNodeDegraded
-        expr: max by (cluster, member, condition) (max_over_time(lapse_member_degraded{condition!="unreachable"}[90s])) >= 1
+        expr: max_over_time(member:lapse_degraded:max{condition!="unreachable"}[90s]) >= 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: 'Node {{ $labels.member }} is degraded ({{ $labels.condition }}). The cluster may not tolerate a further failure.'
+          description: &view '{{ if not (printf "instance:lapse_view:rank{cluster=%q} == 2" $labels.cluster | query) }}Prometheus scrapes no leader with a quorum, so this is the view of another node.{{ end }}'
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsenodedegraded'
 
       - alert: LapseFrequentElections
@@ -128,21 +140,23 @@ groups:
       # The threshold is twice the default of limits.lease-ms-max, so an unresponsive point's lease has expired by then.
       # A node without a quorum receives no confirmations, so it is excluded.
       - alert: LapseRevocationOpen
-        expr: max by (cluster) (lapse_barrier_oldest_seconds * lapse_ready) > 30
+        expr: max by (cluster) (lapse_barrier_oldest_seconds * lapse_ready unless on (cluster, instance) instance:lapse_view:superseded) > 30
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: An enforcement point has not confirmed a revocation for more than 30 seconds.
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapserevocationopen'
 
       # The `for` delay lets an enforcement point restart and resolve its own exposure. A node without a quorum is
       # excluded, because its count of exposures is stale.
       - alert: LapseExposureOpen
-        expr: max by (cluster) (lapse_exposures * lapse_ready) > 0
+        expr: max by (cluster) (lapse_exposures * lapse_ready unless on (cluster, instance) instance:lapse_view:superseded) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: Access may still be usable although no grant allows it.
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseexposureopen'
 
       - alert: LapsePointLeaseExpired
@@ -163,19 +177,21 @@ groups:
       # The nodes export the metrics of the next two alerts, which therefore also cover points that have no target.
       # A node without a quorum is excluded, because its states of the points are stale.
       - alert: LapsePointSilent
-        expr: (max by (cluster, point) (lapse_point_unhealthy{condition=~"silent|lost"} and on (cluster, instance) lapse_ready == 1) or 0 * max by (cluster) (lapse_points_silent)) >= 1
+        expr: (max by (cluster, point) (lapse_point_unhealthy{condition=~"silent|lost"} and on (cluster, instance) lapse_ready == 1 unless on (cluster, instance) instance:lapse_view:superseded) or 0 * max by (cluster) (lapse_points_silent)) >= 1
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: 'The enforcement point {{ $labels.point }} has stopped contacting the cluster without deregistering.'
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsepointsilent'
 
       - alert: LapsePointCannotServe
-        expr: (max by (cluster, point) (lapse_point_unhealthy{condition="not_serving"} and on (cluster, instance) lapse_ready == 1) or 0 * max by (cluster) (lapse_points_not_serving)) >= 1
+        expr: (max by (cluster, point) (lapse_point_unhealthy{condition="not_serving"} and on (cluster, instance) lapse_ready == 1 unless on (cluster, instance) instance:lapse_view:superseded) or 0 * max by (cluster) (lapse_points_not_serving)) >= 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: 'The enforcement point {{ $labels.point }} cannot serve its users. `lapse cluster status` shows the reason.'
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsepointcannotserve'
 
       - alert: LapsePointDenyingAll
@@ -325,10 +341,11 @@ groups:
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsedisklow'
 
       - alert: LapseDisksFull
-        expr: max by (cluster) (lapse_disks_full) >= 1
+        expr: max by (cluster) (lapse_disks_full unless on (cluster, instance) instance:lapse_view:superseded) >= 1
         labels: {severity: critical}
         annotations:
           summary: The disks of most nodes are nearly full, so the cluster rejects new grants.
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsedisksfull'
 
       - alert: LapseMemoryPressure
@@ -339,11 +356,12 @@ groups:
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsememorypressure'
 
       - alert: LapseTimeUnverified
-        expr: max by (cluster) (lapse_cluster_time_unverified) >= 1
+        expr: max by (cluster) (lapse_cluster_time_unverified unless on (cluster, instance) instance:lapse_view:superseded) >= 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: Cluster time is unverified. All access is denied until the clocks are corrected.
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsetimeunverified'
 
       - alert: LapseClusterTimeOffset
@@ -404,11 +422,12 @@ groups:
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsecertificaterejected'
 
       - alert: LapseLastOperatorDisabled
-        expr: max by (cluster) (lapse_scim_last_operator_accounts) > 0
+        expr: max by (cluster) (lapse_scim_last_operator_accounts unless on (cluster, instance) instance:lapse_view:superseded) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: The identity provider has disabled the last operator, who still has access.
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapselastoperatordisabled'
 
       - alert: LapseCACertificateExpiring
@@ -420,27 +439,30 @@ groups:
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsecacertificateexpiring'
 
       - alert: LapseLimitNearlyReached
-        expr: 100 * max by (cluster, limit) (lapse_limit_used / lapse_limit_max) >= 80
+        expr: 100 * max by (cluster, limit) (lapse_limit_used / lapse_limit_max unless on (cluster, instance) instance:lapse_view:superseded) >= 80
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: 'The cluster has used at least 80% of its limit of {{ $labels.limit }}.'
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapselimitnearlyreached'
 
       - alert: LapseLimitReached
-        expr: 100 * max by (cluster, limit) (lapse_limit_used / lapse_limit_max) >= 100
+        expr: 100 * max by (cluster, limit) (lapse_limit_used / lapse_limit_max unless on (cluster, instance) instance:lapse_view:superseded) >= 100
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: 'The cluster has reached its limit of {{ $labels.limit }}, and rejects further entries.'
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapselimitreached'
 
       - alert: LapseChangeHeld
-        expr: max by (cluster) (lapse_holds) > 0
+        expr: max by (cluster) (lapse_holds unless on (cluster, instance) instance:lapse_view:superseded) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: A change that would revoke the access of many users awaits an operator's confirmation. The users still have access.
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsechangeheld'
 
       - alert: LapseBackupOld
@@ -464,35 +486,39 @@ groups:
   - name: lapse-admin-roles
     rules:
       - alert: LapseNoPolicy
-        expr: max by (cluster) (lapse_no_policy) > 0
+        expr: max by (cluster) (lapse_no_policy unless on (cluster, instance) instance:lapse_view:superseded) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: No policy is in force, so a single approver can grant any access for up to 30 days.
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsenopolicy'
 
       - alert: LapseRolesExpiring
-        expr: max by (cluster) (lapse_admin_roles_expiring) > 0
+        expr: max by (cluster) (lapse_admin_roles_expiring unless on (cluster, instance) instance:lapse_view:superseded) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Approver, operator or auditor roles expire within 21 days unless they are certified.
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapserolesexpiring'
 
       - alert: LapseRolesExpired
-        expr: max by (cluster) (lapse_admin_roles_expired) > 0
+        expr: max by (cluster) (lapse_admin_roles_expired unless on (cluster, instance) instance:lapse_view:superseded) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Approver, operator or auditor roles have expired. `lapse cluster status` names the members.
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapserolesexpired'
 
       - alert: LapseLastOperatorExpired
-        expr: max by (cluster) (lapse_admin_roles_overdue) > 0
+        expr: max by (cluster) (lapse_admin_roles_overdue unless on (cluster, instance) instance:lapse_view:superseded) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: An operator's role has expired, and is retained only to prevent a lockout.
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapselastoperatorexpired'
 
   # Completeness and integrity of the audit log
@@ -523,11 +549,12 @@ groups:
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseauditcorrupt'
 
       - alert: LapseAuditLost
-        expr: max by (cluster) (lapse_audit_lost_records) > 0
+        expr: max by (cluster) (lapse_audit_lost_records unless on (cluster, instance) instance:lapse_view:superseded) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: No node has some of the audit records, although they were not deleted on purpose.
+          description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseauditlost'
 
       - alert: LapseAuditDisputed

@@ -405,7 +405,7 @@ class Rendering(unittest.TestCase):
     def test_every_runbook_link_starts_with_the_configured_address(self):
         objects = render("monitoring.enabled=true", "monitoring.docsUrl=https://docs.example.org/lapse/")
         for group in objects["PrometheusRule", "lapse-alerts"]["spec"]["groups"]:
-            for rule in group["rules"]:
+            for rule in filter(lambda rule: "alert" in rule, group["rules"]):
                 self.assertEqual(
                     rule["annotations"]["runbook_url"],
                     f"https://docs.example.org/lapse/docs/operations/alerts.html#{rule['alert'].lower()}",
