@@ -12,6 +12,7 @@ import subprocess
 import time
 
 BRIDGE = "10.77.0.254"
+UNUSED = "10.77.0.253"
 NOBODY = "02:00:00:00:00:01"
 
 
@@ -50,6 +51,18 @@ class Host:
         """Reverts `cut` for one destination."""
         ip("neigh", "del", other.address, "dev", "eth0", place=self.command)
         self.cut_from.remove(other)
+
+    @contextlib.contextmanager
+    def blocked(self, other, port):
+        """Drops the packets from this host to one TCP port of the other host for the duration of the block."""
+        rule = "to", other.address, "ipproto", "tcp", "dport", str(port), "table", "100"
+        ip("neigh", "replace", UNUSED, "lladdr", NOBODY, "nud", "permanent", "dev", "eth0", place=self.command)
+        ip("route", "replace", "default", "via", UNUSED, "table", "100", place=self.command)
+        ip("rule", "add", *rule, place=self.command)
+        try:
+            yield
+        finally:
+            ip("rule", "del", *rule, place=self.command)
 
     def heal(self):
         for other in list(self.cut_from):

@@ -14,4 +14,4 @@ build=${LAPSE_BUILD:-$root/build}
 [ -x "$build/client/lapse" ] && [ -x "$build/node/lapsed" ] || die "$build has no Lapse; build it: scripts/build"
 
 install_missing chromium chromium-driver faketime fonts-dejavu-core prometheus python3-selenium
-LAPSE_BUILD=$build run_pytest "$root/tests/integrations/common/health/test_displays.py" "$@"
+LAPSE_BUILD=$build run_pytest "$root/tests/integrations/common/health"/test_{displays,all_partitions}.py "$@"
