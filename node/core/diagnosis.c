@@ -274,9 +274,6 @@ void diagnosis_add_findings(const struct diagnosis *diagnosis, struct findings *
         for (uint32_t b = a + 1; b < diagnosis->n_members; b++)
             if (is_link_down(diagnosis, a, b))
                 add_link_finding(diagnosis, a, b, findings);
-    if (count_voters(diagnosis).all == 2)
-        findings_add(findings, FINDING_TWO_VOTERS, FINDING_WARNING, "",
-                     "the cluster has only two voters, so it stops if either fails");
     if (diagnosis->full_disks[0] != '\0')
         findings_add(findings, FINDING_DISKS_FULL, FINDING_CRITICAL, "",
                      "new grants are refused until most nodes have free disk space: %s", diagnosis->full_disks);
@@ -285,6 +282,9 @@ void diagnosis_add_findings(const struct diagnosis *diagnosis, struct findings *
         findings_add(findings, FINDING_AUDIT_LOST, FINDING_WARNING, "",
                      "audit records %" PRIu64 " to %" PRIu64 " are lost", diagnosis->lost_audit_ranges[i].first,
                      diagnosis->lost_audit_ranges[i].last);
+    if (count_voters(diagnosis).all == 2)
+        findings_add(findings, FINDING_TWO_VOTERS, FINDING_WARNING, "",
+                     "the cluster has only two voters, so it stops if either fails");
 }
 
 void diagnosis_write_verdict(const struct diagnosis *diagnosis, const struct findings *findings,

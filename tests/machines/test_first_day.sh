@@ -175,7 +175,7 @@ round_straight() {
   fresh lapse2
   refused 'must not rejoin' <<<'touch node2/initialised; ./run.sh' # Only the plan records the earlier initialization.
   on_machine lapse2 <<<'[ -z "$(ls /var/lib/lapse)" ]'
-  in_plan <<<'lapse cluster plan --out . --replace lapse2.example.org lapse2.example.org; ./run.sh; lapse cluster status' | tail -n 6 | tee "$work/printed"
+  in_plan <<<'lapse cluster plan --out . --replace lapse2.example.org lapse2.example.org; ./run.sh; lapse cluster status' | sed -n '/^NODE /,$p' | tee "$work/printed"
   grep -qE '^4 +lapse2.* voter' "$work/printed" && ! grep -q '^2 ' "$work/printed" || die "node 4 has not replaced node 2"
 }
 

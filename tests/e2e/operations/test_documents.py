@@ -489,6 +489,7 @@ class DocumentsTest(unittest.TestCase):
         self.addCleanup(shutil.rmtree, work, ignore_errors=True)
         pki, nodes = harness.Pki(work / "pki"), {i: free_ports(3) for i in (1, 2, 3)}
         pki.issue("operator", "user/operator")
+        harness.run(LAPSE, "pki", "recovery-key", "--dir", work / "recovery")
 
         def here(text, i, ports):
             for shipped, place in {
@@ -499,6 +500,7 @@ class DocumentsTest(unittest.TestCase):
                 "0.0.0.0:7401": f"127.0.0.1:{ports[1]}",
                 "/etc/lapse/node.": f"{work}/pki/node{i}.",
                 "/etc/lapse/authorities.pem": f"{work}/pki/ca.pem",
+                "/etc/lapse/recovery.pub": f"{work}/recovery/recovery.pub",
                 "/var/lib/lapse": f"{work}/{i}",
                 "/etc/lapse/lapsed.conf": f"{work}/{i}.conf",
             }.items():

@@ -116,7 +116,7 @@ class Incidents(unittest.TestCase):
         reader.run_command("lapse pki revoke")
         reader.revoked("node3")
         reader.run_command("lapse cluster remove-node")
-        eventually("two nodes are left", lambda: reader.shell("operator", "lapse cluster status").count("voter") == 2)
+        eventually("two nodes are left", lambda: reader.shell("operator", "lapse cluster status").count(" voter ") == 2)
         reader.run_command("lapse lock resource")
         self.assertFalse(point.permits(*ORDERS))
         self.assertIn("ROLES_CHANGED", reader.run_command("lapse audit query"))
