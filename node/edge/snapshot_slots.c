@@ -78,16 +78,39 @@ static bool is_principal_without_slot(void *arg, const struct fair_entry *entry)
     return true;
 }
 
-/* Assigns a free slot to a waiting transfer. Principals without a slot have priority, because round robin alone would
- * let the principal with the slowest points occupy all slots for most of the time. */
-static void assign_slot(struct snapshot_slots *slots, uint32_t slot, int64_t now_us)
+static bool has_principal(void *principal, const struct fair_entry *entry)
+{
+    return entry->owner == *(const uint32_t *)principal;
+}
+
+/* Dequeues the waiting transfer for a free slot. Principals without a slot have priority, because round robin alone
+ * would let the principal with the slowest points occupy all slots for most of the time. */
+static struct fair_entry *dequeue_transfer(struct snapshot_slots *slots, uint32_t slot)
 {
     const bool selects_untested =
         slot == SHORT_SLOT ? !fair_queue_is_empty(&slots->untested) : fair_queue_is_empty(&slots->slow);
     struct fair_queue *queue = selects_untested ? &slots->untested : &slots->slow;
     struct fair_entry *entry = fair_queue_take_if(queue, is_principal_without_slot, slots);
     if (entry == NULL)
+        entry = fair_queue_take_if(&slots->untested, is_principal_without_slot, slots);
+    if (entry == NULL)
         entry = fair_queue_take(queue);
+    const struct snapshot_transfer *short_holder = slots->holders[SHORT_SLOT];
+    const struct snapshot_transfer *transfer = CONTAINER_OF(entry, struct snapshot_transfer, in_queue);
+    uint32_t principal = transfer->principal;
+    if (transfer->queue != &slots->slow || short_holder == NULL || short_holder->principal == principal)
+        return entry;
+    /* Another principal can keep the short slot indefinitely, so this one tests its transfers in its long slot. */
+    struct fair_entry *untested = fair_queue_take_if(&slots->untested, has_principal, &principal);
+    if (untested == NULL)
+        return entry;
+    fair_queue_put(&slots->slow, principal, entry);
+    return untested;
+}
+
+static void assign_slot(struct snapshot_slots *slots, uint32_t slot, int64_t now_us)
+{
+    struct fair_entry *entry = dequeue_transfer(slots, slot);
     struct snapshot_transfer *transfer = CONTAINER_OF(entry, struct snapshot_transfer, in_queue);
     CHECK(slots->holders[slot] == NULL && transfer->state == TRANSFER_WAITING);
     slots->holders[slot] = transfer;

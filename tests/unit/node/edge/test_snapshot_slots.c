@@ -178,6 +178,29 @@ Test(snapshot_slots, a_nearby_receiver_overtakes_a_slow_site_of_its_own_principa
     expect_eq(count_complete(nearby, 1), 1);
 }
 
+/* A slow site of principal 1 has the long slots. Another principal keeps opening transfers that read no slice. */
+static void expect_start_despite_stalled_transfers(uint32_t principal)
+{
+    const struct receiver *site = add_receivers(10, 1, (struct receiver){.rate = SLOW, .slices = 30});
+    (void)run_for_ms(3000);
+    (void)add_receivers(40, 9, (struct receiver){.rate = 1, .slices = 5});
+    const struct receiver *nearby = add_receivers(20, principal, (struct receiver){.rate = NEARBY, .slices = 5});
+    (void)run_for_ms(6000);
+    expect_eq(count_complete(nearby, 20), 20);
+    (void)run_for_ms(35000);
+    expect_eq(count_complete(site, 10), 10);
+}
+
+Test(snapshot_slots, stalled_transfers_do_not_block_nearby_receivers_of_the_principal_of_a_slow_site)
+{
+    expect_start_despite_stalled_transfers(1);
+}
+
+Test(snapshot_slots, stalled_transfers_and_a_slow_site_leave_a_slot_to_a_third_principal)
+{
+    expect_start_despite_stalled_transfers(2);
+}
+
 Test(snapshot_slots, probes_stay_below_the_limit_of_a_client_for_control_frames)
 {
     for (int64_t rate = NEARBY / 8; rate <= 2 * NEARBY; rate *= 2)
