@@ -41,7 +41,7 @@ init() {
 expect 0 'Usage: lapsed' "$lapsed" --help
 expect 0 '--raft-heartbeat-ms, LAPSED_RAFT_HEARTBEAT_MS' "$lapsed" --help
 expect 0 'Usage: lapsed' "$lapsed" help
-expect 0 'lapsed 0.' "$lapsed" --version
+expect 0 'lapsed 1.' "$lapsed" --version
 for command in init join confirm-move verify inspect; do
   expect 0 "Usage: lapsed $command" "$lapsed" "$command" --help
   expect 0 'Example' "$lapsed" "$command" --help
