@@ -121,6 +121,7 @@ class Relays(AgentCase):
                 with self.subTest(f"{kind}: half-close"):
                     if kind != "python-tls":
                         self.assert_responds_after_half_close(*self.connect(proxy))
+                        self.assert_responds_after_half_close(*reversed(self.connect(proxy)))
                 for side, name in enumerate(("client", "server")):
                     with self.subTest(f"{kind}: reset by the {name}"):
                         sockets = self.connect(proxy)

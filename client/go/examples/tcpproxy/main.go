@@ -54,25 +54,30 @@ func forward(agent *lapse.Agent, conn net.Conn, resource, address string) error 
 		return err
 	}
 	defer target.Close()
-	target.(*net.TCPConn).SetLinger(0) // The kernel must not send queued data after the session is closed.
+	target.(*net.TCPConn).SetLinger(0) // The kernel must not send queued data after a failure or a crash.
 	client.Session().Attach(target)
 	// A failure resets both sides. After a normal close, the other side would accept truncated data as complete.
-	abort := func() {
-		socket := conn.(*tls.Conn).NetConn().(*net.TCPConn)
-		socket.SetLinger(0)
-		socket.Close()
-		target.Close()
-	}
-	go func() {
-		if _, err := io.Copy(target, client); err != nil {
-			abort()
+	results := make(chan error, 2)
+	relay := func(to io.Writer, from io.Reader, closeWrite func() error) {
+		_, err := io.Copy(to, from)
+		if err == nil {
+			closeWrite()
+		} else {
+			socket := conn.(*tls.Conn).NetConn().(*net.TCPConn)
+			socket.SetLinger(0)
+			socket.Close()
+			target.Close()
 		}
-		target.(*net.TCPConn).CloseWrite()
-	}()
-	if _, err = io.Copy(client, target); err != nil {
-		abort()
+		results <- err
 	}
-	return err
+	go relay(target, client, target.(*net.TCPConn).CloseWrite)
+	go relay(client, target, conn.(*tls.Conn).CloseWrite)
+	first, second := <-results, <-results // The session lasts until both directions are complete.
+	if first != nil {
+		return first
+	}
+	target.(*net.TCPConn).SetLinger(-1) // A complete upload must not lose its last bytes.
+	return second
 }
 
 func must[T any](value T, err error) T {
