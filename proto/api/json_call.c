@@ -255,7 +255,6 @@ lapse_result json_stream_begin(struct json_stream *stream, const struct schema_m
     return result;
 }
 
-/* A message fits into one "data:" line, because compact JSON has no line breaks and those in strings are escaped. */
 /* Escapes the characters outside ASCII in the JSON that starts at offset `start`, and appends the end of the event.
  * Some clients split lines at the byte 0x85 or at U+2028. */
 static lapse_result finish_event(struct buf *out, size_t start)
@@ -286,6 +285,7 @@ static lapse_result finish_event(struct buf *out, size_t start)
     return lapse_is_ok(result) ? buf_append(out, "\n\n", 2) : result;
 }
 
+/* A message fits into one "data:" line, because compact JSON has no line breaks and those in strings are escaped. */
 lapse_result json_stream_event(struct json_stream *stream, struct slice message, struct buf *out)
 {
     const struct resumable *resumable = find_resumable(stream->method);
