@@ -83,11 +83,15 @@ lapse_result listen_clear(const char *address, struct lapse_error *error)
     if (!S_ISSOCK(file.st_mode))
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s exists and is not a socket: move it away", address);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    bool is_in_use = fd >= 0 && (connect(fd, (const struct sockaddr *)&unix_address, sizeof unix_address) == 0 ||
-                                 errno != ECONNREFUSED);
+    const int cause =
+        fd >= 0 && connect(fd, (const struct sockaddr *)&unix_address, sizeof unix_address) == 0 ? 0 : errno;
     if (fd >= 0)
         (void)close(fd);
-    if (is_in_use)
+    if (cause == EACCES)
+        return lapse_fail(error, LAPSE_UNAVAILABLE,
+                          "%s: no permission for this socket of user ID %u; remove it if its process has exited",
+                          address, (unsigned)file.st_uid);
+    if (fd >= 0 && cause != ECONNREFUSED)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: another process listens there", address);
     if (unlink(path) != 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot remove the stale socket %s: %s", address, strerror(errno));

@@ -1,12 +1,9 @@
 #include "client/agent/agent.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -164,21 +161,6 @@ static void write_metrics(void *point, struct exposition *page)
 
 /* --- Startup ------------------------------------------------------------------------------------------------------ */
 
-/* Creates and locks a directory, and stores the descriptor that holds the lock. */
-static lapse_result lock_directory(const char *path, int *lock, struct lapse_error *error)
-{
-    if (!private_directory_create(path))
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot create %s: %s", path,
-                          strerror(errno));
-    *lock = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (*lock >= 0 && flock(*lock, LOCK_EX | LOCK_NB) == 0)
-        return lapse_ok();
-    return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot lock %s: %s", path,
-                      errno == EWOULDBLOCK
-                          ? "another agent is using it. Stop that agent, or use another directory and another point.id"
-                          : strerror(errno));
-}
-
 /* Excludes other agents from the state directory, and keeps it usable for its owner. No thread may have started. */
 static lapse_result claim_state_directory(struct agent *agent, struct lapse_error *error)
 {
@@ -191,7 +173,7 @@ static lapse_result claim_state_directory(struct agent *agent, struct lapse_erro
                           "point.state-directory: root cannot use %s with local.listen, because it belongs to another "
                           "user; run the agent as that user, or use another directory",
                           path);
-    lapse_result result = lock_directory(path, &agent->state_lock, error);
+    lapse_result result = private_directory_lock(path, "agent", &agent->state_lock, error);
     return lapse_is_ok(result) ? file_owner_adopt(path, error) : result;
 }
 
@@ -211,7 +193,7 @@ static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCA
         return lapse_ok();
     }
     name_directory(agent, "connections");
-    lapse_result result = lock_directory(agent->directory, &agent->directory_lock, error);
+    lapse_result result = private_directory_lock(agent->directory, "agent", &agent->directory_lock, error);
     if (!lapse_is_ok(result))
         return result;
     (void)snprintf(detail, sizeof agent->ports_detail, "net:%" PRIu64, point_namespace("net"));

@@ -15,6 +15,7 @@
 #include "client/limits.h"
 #include "client/point/file_owner.h"
 #include "client/point/point.h"
+#include "client/point/private_directory.h"
 #include "client/integrations/provisioner/database.h"
 #include "client/integrations/provisioner/followers.h"
 #include "client/integrations/provisioner/origin.h"
@@ -235,7 +236,10 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
                              struct lapse_error *error)
 {
     struct provisioner provisioner = {.file = file, .config = config};
+    int state_lock; /* The process holds it until it exits. A provisioner may have no listener that excludes others. */
     lapse_result result = file_owner_adopt(config->point.state_directory, error);
+    if (lapse_is_ok(result) && config->point.state_directory[0] != '\0')
+        result = private_directory_lock(config->point.state_directory, "provisioner", &state_lock, error);
     if (!lapse_is_ok(result))
         return result;
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);

@@ -77,7 +77,7 @@ class SecondAgent(unittest.TestCase):
 
     @requires_root
     def test_a_killed_run_as_root_leaves_only_files_of_the_service_user(self):
-        metrics = self.cluster.dir / "metrics.sock"
+        metrics = self.cluster.dir / "manual-state/metrics.sock"
         settings = f"[metrics]\nlisten = unix:{metrics}"
         agent = self.create_agent_in_service_directory("manual", "termination = sessions", settings).start()
         agent.wait_for("NO_CONNECTION")
@@ -88,6 +88,39 @@ class SecondAgent(unittest.TestCase):
         agent.stop(signal.SIGKILL)
         for path in metrics, *agent.state.rglob("*"):
             self.assertEqual((path.stat().st_uid, path.stat().st_gid), (SERVICE_ID, SERVICE_ID), path)
+
+    @requires_root
+    def test_a_link_of_the_service_user_gives_it_no_file_in_a_directory_of_root(self):
+        agent = self.create_agent_in_service_directory("linked", "termination = sessions")
+        protected = self.cluster.dir / "protected"
+        protected.mkdir()
+        protected.chmod(0o775)
+        (protected / "passwd").write_text("root")
+        (agent.state / "programs").symlink_to(protected)
+        agent.args = ["setpriv", "--groups=0", *agent.args]
+        agent.start().wait_for("NO_CONNECTION")
+        with socket.create_connection(("127.0.0.1", agent.port), harness.WAIT_TIMEOUT_S) as stream:
+            stream.sendall(b"GET /v1/connections?program=planted HTTP/1.0\r\nHost: localhost\r\n\r\n")
+            self.assertTrue(stream.recv(1))
+            self.assertEqual(os.listdir(protected), ["passwd"])
+
+    @requires_root
+    def test_root_needs_no_capability_in_the_state_directory_of_the_container_image(self):
+        agent = self.create_agent_in_service_directory("container")
+        os.chown(agent.state, SERVICE_ID, 0)
+        agent.state.chmod(0o775)
+        agent.args = ["setpriv", "--bounding-set=-setuid,-setgid,-dac_override", *agent.args]
+        agent.start().wait_for("ALLOWS")
+        eventually("the history is saved", (agent.state / "history.json").exists)
+
+    @requires_root
+    def test_the_error_names_the_owner_of_an_inaccessible_socket(self):
+        agent = self.create_agent_in_service_directory("blocked")
+        path = agent.state / "http.sock"
+        socket.create_server(str(path), family=socket.AF_UNIX).close()
+        path.chmod(0o660)
+        error = self.fail_to_start(agent, {f"127.0.0.1:{agent.port}": f"unix:{path}"})
+        self.assertIn("socket of user ID 0; remove it", error)
 
     @requires_root
     def test_root_does_not_start_if_its_files_cannot_belong_to_the_service_user(self):

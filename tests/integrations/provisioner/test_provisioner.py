@@ -733,6 +733,15 @@ role.write = orders_write
         self.assertEqual(self.provisioner.stop(), 0)
         self.assertEqual({path.stat().st_uid for path in state.rglob("*")}, {65534})
 
+    @starts_own_provisioner
+    def test_G11_a_provisioner_does_not_start_in_the_state_directory_of_a_running_one(self):
+        state = f"[point]\nstate-directory = {self.cluster.dir}/locked.state"
+        self.provisioner = self.start_provisioner("locked", state).wait_settled()
+        second = subprocess.run(self.provisioner.args, capture_output=True, text=True, timeout=60)
+        self.assertIn("another provisioner is using it", second.stderr)
+        self.grant()
+        eventually("dev1 has the role", lambda: self.has_role("dev1", "orders_read"))
+
     def start_at_moving_address(self, name, has_state):
         """Replaces the class's cluster and server, and starts a provisioner at an address that `move_address` moves.
         Returns a copy of the server, which differs only in its start time."""

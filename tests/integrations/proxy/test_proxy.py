@@ -55,11 +55,11 @@ class ProxyTest(ProxyCase):
         state = self.cluster.dir / "manual.state"
         state.mkdir(0o700)
         os.chown(state, 65534, 65534)
-        proxy = Proxy(self, "manual", point=f"state-directory = {state}").start()
+        proxy = Proxy(self, "manual", point=f"state-directory = {state}", statements=state / "log").start()
         self.addCleanup(proxy.stop)
         eventually("the proxy is ready", lambda: fetch(proxy.metrics_port, "/readyz")[0] == 200)
         self.assertEqual(proxy.stop(), 0)
-        paths = proxy.statements, state / "history.json", *state.rglob("*")
+        paths = state / "log", state / "history.json", *state.rglob("*")
         self.assertEqual({path.stat().st_uid for path in paths}, {65534})
 
     def test_G11_a_second_user_of_the_same_role_and_another_tenant_have_no_errors(self):
