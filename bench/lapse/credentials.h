@@ -5,7 +5,8 @@
 #include "base/result.h"
 
 /* Creates `directory` for --credentials. `pki` is a directory of `lapse pki` with the CA's key, operator.pem and
- * operator.key. It can be repeated after a failure, and keeps the certificates that it has already issued. The passphrase of an encrypted CA key comes from $LAPSE_PASSPHRASE_FILE, or from the terminal. */
+ * operator.key. It can be repeated after a failure, and keeps the certificates that it has already issued. The
+ * passphrase of an encrypted CA key comes from $LAPSE_PASSPHRASE_FILE, or from the terminal. */
 lapse_result credentials_set_up(const char *endpoints, const char *pki, const char *directory,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 /* Removes the roles, the policy and the directory. Fails with FAILED_PRECONDITION, before it changes anything, if the
