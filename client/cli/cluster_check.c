@@ -81,6 +81,7 @@ static void print_finding(struct cluster_check *check, size_t i)
     cluster_check_set_target(check, finding->category, "%s", finding->culprit);
     print_result(check, is_minor ? CLUSTER_CHECK_WARNING : CLUSTER_CHECK_FAILED, finding->summary, finding->remedy,
                  finding);
+    check->n_permanent += strcmp(finding->name, "no_recovery_key") == 0;
     check->findings[i] = NULL;
 }
 

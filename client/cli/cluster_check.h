@@ -45,7 +45,8 @@ struct cluster_check {
     const struct lapse_finding **findings;
     size_t n_findings;
     size_t counts[CLUSTER_CHECK_RESULTS];
-    const char *check; /* Name of the current check. */
+    size_t n_permanent; /* Number of warnings that an operator cannot resolve. */
+    const char *check;  /* Name of the current check. */
     char target[300];
 };
 

@@ -11,7 +11,8 @@
 
 /* Reports the changes, using the flags --export and --keys, and applies them if `acts` is set. Prints any error and
  * returns an exit code. With `acts`, it fails if changes remain for the operator, unless --accept-missing-changes is
- * given. It warns about the possible loss if no export continues the restored state. It is safe to retry after a failure. */
+ * given. It warns about the possible loss if no export continues the restored state. It is safe to retry after a
+ * failure. */
 int restore_replay(struct cli *cli, const struct lapse_cluster_status *status, bool acts);
 
 #endif

@@ -140,9 +140,9 @@ static int cmd_cluster_check(struct cli *cli)
         if (scrape == NULL)
             fprintf(cli->out, "Not checked: scrape targets. Specify your prometheus.yml with --scrape.\n");
     }
-    int code = check.best == NULL                                         ? CLI_UNAVAILABLE
-               : failed > 0 || (warnings > 0 && cli_given(cli, "strict")) ? CLI_ERROR
-                                                                          : CLI_OK;
+    int code = check.best == NULL                                                         ? CLI_UNAVAILABLE
+               : failed > 0 || (warnings > check.n_permanent && cli_given(cli, "strict")) ? CLI_ERROR
+                                                                                          : CLI_OK;
     cli_list_free(logins, n_logins);
     cluster_check_close(&check);
     return code;
@@ -163,7 +163,9 @@ static const struct cli_flag check_flags[] = {
         .kind = CLI_FILE,
         .help = "scrape the targets of the lapse-* jobs in this prometheus.yml (default: the file in DIR)",
     },
-    {.name = "strict", .kind = CLI_SWITCH, .help = "also exit with code 1 if there is a warning"},
+    {.name = "strict",
+     .kind = CLI_SWITCH,
+     .help = "also exit with code 1 for any warning except a missing recovery key"},
     END,
 };
 EXAMPLES(check_examples) = {

@@ -115,6 +115,15 @@ class Check(unittest.TestCase):
         )
         self.assertNotRegex(self.new[1], "(?m)^failed")
 
+    def test_a_missing_recovery_key_alone_does_not_fail_a_strict_check(self):
+        policy = self.cluster.dir / "starter.yaml"
+        policy.write_text(run(LAPSE, "policy", "example", "--starter").stdout)
+        self.cluster.lapse("operator", "policy", "apply", policy)
+        self.cluster.lapse("operator", "audit", "backup", self.cluster.dir / "audit-backup")
+        self.cluster.lapse("operator", "audit", "backup", self.cluster.dir / "audit-backup", "--confirm")
+        eventually("the strict check passes", lambda: self.check("--strict")[0] == 0)
+        self.finds(self.check(), 0, "warning restore : the cluster has no recovery key")
+
     def test_wrong_ports_and_a_broken_provider_are_reported(self):
         one, closed = self.cluster.nodes[0], f"127.0.0.1:{free_ports(1)[0]}"
         other = self.issuer.url.removeprefix("http://")
