@@ -681,6 +681,20 @@ tests:
         eval_time: 12m
         exp_samples: [{labels: '{member="2"}', value: 1}]
 
+  # The leader was installed from a snapshot, so only the follower has a record of the lost point.
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_ready{instance="node1"}', values: 1x10}
+      - {series: 'lapse_is_leader{instance="node1"}', values: 1x10}
+      - {series: 'lapse_ready{instance="node2"}', values: 1x10}
+      - {series: 'lapse_is_leader{instance="node2"}', values: 0x10}
+      - {series: 'lapse_point_unhealthy{instance="node2",point="stale",condition="silent"}', values: 1x10}
+      - {series: 'lapse_point_unhealthy{instance="node2",point="web",condition="lost"}', values: 1x10}
+    promql_expr_test:
+      - expr: 'count by (point) (ALERTS{alertname="LapsePointSilent",alertstate="firing"})'
+        eval_time: 5m
+        exp_samples: [{labels: '{point="web"}', value: 1}]
+
   # The alert continues when the cluster deregisters the silent point.
   - interval: 1m
     input_series:

@@ -176,8 +176,9 @@ groups:
 
       # The nodes export the metrics of the next two alerts, which therefore also cover points that have no target.
       # A node without a quorum is excluded, because its states of the points are stale.
+      # A follower's report of a lost point counts, because a leader that was installed from a snapshot lacks it.
       - alert: LapsePointSilent
-        expr: (max by (cluster, point) (lapse_point_unhealthy{condition=~"silent|lost"} and on (cluster, instance) lapse_ready == 1 unless on (cluster, instance) instance:lapse_view:superseded) or 0 * max by (cluster) (lapse_points_silent)) >= 1
+        expr: (max by (cluster, point) (((lapse_point_unhealthy{condition="silent"} unless on (cluster, instance) instance:lapse_view:superseded) or lapse_point_unhealthy{condition="lost"}) and on (cluster, instance) lapse_ready == 1) or 0 * max by (cluster) (lapse_points_silent)) >= 1
         for: 2m
         labels: {severity: warning}
         annotations:
