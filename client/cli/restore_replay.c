@@ -18,6 +18,7 @@
 #include "client/cli/policies.h"
 #include "client/cli/policy/policy_diff.h"
 #include "client/rpc.h"
+#include "proto/grant/chain.h"
 #include "proto/grant/lock.h"
 #include "proto/policy/change_set.h"
 
@@ -149,14 +150,25 @@ static void note_object(struct since *since, const char *type, const json_t *eve
         json_object_del(since->known[BULK_REVOCATIONS], bulk_id);
 }
 
+/* Returns whether `record`, which has the restored revision or the next one, is in the restored state's hash chain. */
+static bool matches_restored_hash(const struct lapse_epoch_start *start, const struct lapse_audit_record *record)
+{
+    struct chain_head expected;
+    if (start->hash.len != sizeof expected.hash)
+        return false;
+    memcpy(expected.hash, start->hash.data, sizeof expected.hash);
+    if (record->revision > start->revision)
+        chain_extend(&expected, record->epoch, slice_of(record->event.data, record->event.len));
+    return slice_equal(slice_of(expected.hash, sizeof expected.hash), slice_of(record->hash.data, record->hash.len));
+}
+
 static void on_record(void *arg, const struct lapse_audit_record *record, const json_t *event)
 {
     struct since *since = arg;
     const struct lapse_epoch_start *start = &since->status->epoch_start;
     const char *type = audit_text(event, "type");
-    if (record->revision == start->revision)
-        since->other_history =
-            record->hash.len != start->hash.len || memcmp(record->hash.data, start->hash.data, start->hash.len) != 0;
+    if (record->revision == start->revision || record->revision == start->revision + 1)
+        since->other_history |= !matches_restored_hash(start, record);
     if (record->revision <= start->revision)
         return;
     if (lock_is_of_leaver(slice_str(audit_text(event, "lock.name"))))
@@ -181,10 +193,10 @@ static void on_record(void *arg, const struct lapse_audit_record *record, const 
         note_object(since, type, event);
 }
 
-/* The export must continue the backup's history without a gap. */
-static lapse_result check_export(const struct since *since, const struct audit_verdict *verdict,
-                                 struct lapse_error *error)
+/* The export must continue the backup's history without a gap. With --keys, a node must have signed it. */
+static lapse_result check_export(const struct since *since, const struct audit_proof *proof, struct lapse_error *error)
 {
+    const struct audit_verdict *verdict = &proof->verdict;
     uint64_t revision = since->status->epoch_start.revision;
     if (strcmp(verdict->cluster, since->status->cluster) != 0 || since->other_history)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
@@ -194,6 +206,11 @@ static lapse_result check_export(const struct since *since, const struct audit_v
                           "the export contains records %" PRIu64 " to %" PRIu64 ", but the records after %" PRIu64
                           " are required; use an export that starts before that record and extends beyond it",
                           verdict->first, verdict->last, revision);
+    if (proof->with_keys && verdict->signed_to < verdict->last)
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "no signed head covers the export's last record (%" PRIu64
+                          "), so the export may be forged; use another copy, or omit --keys if you trust this one",
+                          verdict->last);
     return lapse_ok();
 }
 
@@ -549,8 +566,9 @@ struct replay {
     struct cli *cli;
     const struct lapse_cluster_status *status;
     bool acts;
-    size_t n_histories; /* Number of sources that continue the restored state. */
-    size_t n_missing;   /* Number of changes that an operator must reapply. */
+    bool has_other_history; /* An archive was skipped because its hashes differ from the restored state's. */
+    size_t n_histories;     /* Number of sources that continue the restored state. */
+    size_t n_missing;       /* Number of changes that an operator must reapply. */
 };
 
 /* Reports and reapplies the changes of one history. With `may_skip`, a history of this cluster that does not lead
@@ -568,8 +586,9 @@ static lapse_result replay_history(struct replay *replay, const struct audit_sou
         fprintf(stderr, "The archive is skipped, because it %s.\n",
                 since.other_history ? "belongs to another history of this cluster"
                                     : "ends before the restored revision");
+        replay->has_other_history |= since.other_history;
     } else if (lapse_is_ok(result)) {
-        result = check_export(&since, &proof.verdict, error);
+        result = check_export(&since, &proof, error);
         if (lapse_is_ok(result))
             result = compare_with_cluster(replay->cli, &since, error);
         if (lapse_is_ok(result))
@@ -608,6 +627,11 @@ static lapse_result replay_source(struct replay *replay, const struct audit_sour
         free(epochs[i]);
     }
     free(epochs);
+    /* A wrong directory must not open the cluster without its locks. */
+    if (lapse_is_ok(result) && replay->has_other_history && replay->n_histories == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the audit backup belongs to another history of this cluster; specify "
+                          "the correct directory, or omit --export if there is none");
     return result;
 }
 

@@ -1,6 +1,7 @@
 """Tests G10 with real processes. A cluster is restored in a new epoch from a backup or from one surviving node, and no
 revoked grant returns."""
 
+import json
 import re
 import shlex
 import shutil
@@ -221,4 +222,33 @@ class AuditBackup(unittest.TestCase):
         self.assertIn("lapse cluster open", self.cluster.output("dev1", "list", code=5))
         file.write_bytes(content)
         self.assertIn(self.WARNING, self.open("--export", self.audit, *self.signed))
+        self.assert_locked_users("dev2")
+
+    def assert_rejected(self, message, *flags):
+        self.assertIn(message, self.open(*flags, *self.signed, code=None))
+        self.assertIn("lapse cluster open", self.cluster.output("dev1", "list", code=5))
+
+    def test_records_of_another_history_are_rejected(self):
+        newer, directory, tail = (self.cluster.dir / name for name in ("newer.backup", "other-backup", "other.jsonl"))
+        self.lapse("cluster", "backup", newer)
+        revision = self.cluster.status(self.cluster.nodes[0]).revision
+        self.restore()  # This history diverges before the revision of the newer backup.
+        self.lapse("lock", "subject", principal("dev1"), "--reason", "test", "--until", "committed")
+        self.lapse("audit", "backup", directory)
+        tail.write_text(self.cluster.lapse("operator", "audit", "export", "--from-revision", revision + 1).stdout)
+        self.backup = newer
+        self.restore()
+        for export in directory, tail:
+            self.assert_rejected("another history", "--export", export)
+        self.open("--export", self.audit, *self.signed)
+        self.assert_locked_users("dev2")
+
+    def test_export_without_signatures_is_rejected_if_keys_are_given(self):
+        export, keys = self.cluster.dir / "unsigned.jsonl", ("--keys", self.audit / "epoch-1/keys")
+        *lines, trailer = map(json.loads, self.cluster.lapse("operator", "audit", "export").stdout.splitlines())
+        lines = [line for line in lines if "head" not in line] + [{"trailer": {**trailer["trailer"], "heads": "0"}}]
+        export.write_text("".join(json.dumps(line) + "\n" for line in lines))
+        self.restore()
+        self.assert_rejected("may be forged", "--export", export, *keys)
+        self.open("--export", self.audit, *keys, *self.signed)
         self.assert_locked_users("dev2")
