@@ -58,12 +58,12 @@ DEFECTS = {
         "track-both-directions",
         {"if can_half_close:": "self._agent._queue_report(self.name)\n            if can_half_close:"},
     ),
+}
+FURTHER_DEFECTS = {
     "attaches its sockets after the connect": (
         "cancel-the-upstream-connect",
         {CONNECT: "del self._agent._sessions[self.name]; " f"{CONNECT}; self._agent._sessions[self.name] = self"},
     ),
-}
-FURTHER_DEFECTS = {
     "checks only clients with a credential": (
         "deny-requests-without-a-credential",
         {"if status in (400, 413):": 'if not request["token"]:\n            return\n        if status in (400, 413):'},

@@ -141,6 +141,7 @@ class ReportTest(unittest.TestCase):
         self.assertGreaterEqual(rows[1]["points_at_failed_node"], 1)
         self.assertIn("No latency target applied", self.page)
 
+    @pytest.mark.long
     def test_the_agents_profile_counts_the_harm_of_a_stopped_agent(self):
         process = self.start(*SMALL, "--profiles", "agents", "--faults", "none,follower-pauses", "--rounds", "100")
         self.wait_for_output(process, "No fault")
