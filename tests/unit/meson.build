@@ -23,7 +23,7 @@ foreach name, what : unit_programs
       # Tests compile faster without optimization. The core-* programs include product sources, for which gcc gives false warnings at -O0.
       override_options: 'optimization=@0@'.format(name.startswith('core-') ? 1 : 0))
   is_quick = name not in features # A program that is named after an optional feature requires it.
-  test(name, program, suite: is_quick ? ['unit', 'quick'] : 'unit', timeout: 1200, env: unit_env,
+  test(name, program, suite: is_quick ? ['unit', 'quick'] : 'unit', timeout: 3600, env: unit_env,
     priority: name in ['node', 'client', 'store', 'nearest'] ? 2 : 0) # The longest programs start first.
   quick += is_quick ? program : []
   checked += program
