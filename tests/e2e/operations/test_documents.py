@@ -581,7 +581,6 @@ class DocumentsTest(unittest.TestCase):
         reported |= {"docs/guides/databases.md", "docs/guides/single-sign-on.md", "docs/guides/access-as-files.md"}
         reported |= {"docs/guides/console.md", "docs/guides/probe.md"}  # See test_guide.py of each integration.
         reported.add("docs/getting-started/revocation-stream.md")  # See tests/e2e/agent/test_revocation_stream.py.
-        reported.add("CHANGELOG.md")  # test_migration.py runs its commands.
         has = {
             str(path.relative_to(ROOT))
             for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]

@@ -1,3 +1,0 @@
-domains:
-  - corp.example
-  - example.org
