@@ -13,7 +13,7 @@
 #define HELP_WIDTH 100
 #define FORM_SIZE 256
 
-/* ---- Lookup */
+/* --- Lookup ------------------------------------------------------------------------------------------------------- */
 
 const struct cli_flag *cli_flags_find(const struct cli_flags *flags, struct slice name)
 {
@@ -32,7 +32,7 @@ static const struct cli_value *find_value(const struct cli_flags *flags, const c
     return NULL;
 }
 
-/* ---- Values */
+/* --- Values ------------------------------------------------------------------------------------------------------- */
 
 /* Returns whether the space-separated `words` contain the first `len` bytes of `word`. */
 static bool has_word(const char *words, const char *word, size_t len,
@@ -122,7 +122,7 @@ lapse_result cli_flags_add(struct cli_flags *flags, const struct cli_flag *flag,
     return lapse_ok();
 }
 
-/* ---- Parsing */
+/* --- Parsing ------------------------------------------------------------------------------------------------------ */
 
 /* Returns the flag of this command for which `name` is a common synonym, or NULL. The result only improves the error
  * message, because synonyms are never accepted. */
@@ -213,7 +213,7 @@ lapse_result cli_flags_parse(struct cli_flags *flags, int n, char *const *args, 
     return result;
 }
 
-/* ---- Accessors */
+/* --- Accessors ---------------------------------------------------------------------------------------------------- */
 
 bool cli_flags_given(const struct cli_flags *flags, const char *name)
 {
@@ -244,7 +244,7 @@ int64_t cli_flags_number(const struct cli_flags *flags, const char *name)
     return number;
 }
 
-/* ---- Help */
+/* --- Help --------------------------------------------------------------------------------------------------------- */
 
 void cli_print_wrapped(FILE *out, const char *text, int indent, int at)
 {

@@ -58,7 +58,7 @@ bool time_parse_duration(const char *text, int64_t *ms)
     return true;
 }
 
-/* ---- RFC 3339 */
+/* --- RFC 3339 ----------------------------------------------------------------------------------------------------- */
 
 static bool read_fixed_digits(const char **at, int n, int low, int high, int *value)
 {

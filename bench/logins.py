@@ -43,7 +43,7 @@ ATTACKS = [None] + [
 ]
 
 
-# --- The attacker, which runs in its own process
+# --- The attacker, which runs in its own process ----------------------------------------------------------------------
 
 
 def build_invalid_login(n):
@@ -124,7 +124,7 @@ class Flood:
         self.rate = sum(int((process.communicate()[0].split() or [b"0"])[-1]) for process in self.processes) / seconds
 
 
-# --- measuring
+# --- measuring --------------------------------------------------------------------------------------------------------
 
 
 def create_pending_requests(cluster, waiting):

@@ -54,7 +54,7 @@ static struct {
 } cache = {
     .once = PTHREAD_ONCE_INIT, .mutex = PTHREAD_MUTEX_INITIALIZER, .entries = TAILQ_HEAD_INITIALIZER(cache.entries)};
 
-/* ---- Locking */
+/* --- Locking ------------------------------------------------------------------------------------------------------ */
 
 static void lock_mutex(void)
 {
@@ -89,7 +89,7 @@ static void lock_cache(void)
     lock_mutex();
 }
 
-/* ---- Names and addresses */
+/* --- Names and addresses ------------------------------------------------------------------------------------------ */
 
 bool resolver_parse_address(const char *text, uint16_t port, struct sockaddr_storage *address)
 {
@@ -160,7 +160,7 @@ static void interleave_families(const struct addrinfo *list, struct resolver_add
     }
 }
 
-/* ---- Entries. The caller holds the mutex. */
+/* --- Entries. The caller holds the mutex. ------------------------------------------------------------------------- */
 
 static struct resolver_entry *find_entry(const char *name)
 {
@@ -205,7 +205,7 @@ static bool has_usable_addresses(const struct resolver_entry *entry, enum resolv
            (use != RESOLVER_UNVERIFIED || entry->succeeded_ms > clock_boot_ms() - LIMIT_RESOLVER_UNVERIFIED_MS);
 }
 
-/* ---- The cache file */
+/* --- The cache file ----------------------------------------------------------------------------------------------- */
 
 /* Adds the entry that a line describes. Returns false if the line is malformed or truncated. */
 static bool load_line(char *line)
@@ -319,7 +319,7 @@ static void save_entry(struct resolver_entry *entry)
     lock_cache();
 }
 
-/* ---- Lookups */
+/* --- Lookups ------------------------------------------------------------------------------------------------------ */
 
 static void record_result(struct resolver_entry *entry, const struct resolver_addresses *found, const char *failure)
 {
@@ -427,7 +427,7 @@ void resolver_demote(const char *host, const char *address)
     unlock_cache();
 }
 
-/* ---- Requests */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
 static uint32_t compute_wait_ms(const struct resolver_entry *entry, enum resolver_use use, uint32_t timeout_ms)
 {

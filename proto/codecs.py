@@ -214,7 +214,7 @@ class Codec:
             not m.left_out and ("list" in m or (m.is_message and self.inner(m).needs_arena())) for m in self.members
         )
 
-    # --- Header
+    # --- Header -------------------------------------------------------------------------------------------------------
 
     def c_type(self, m):
         if "walk" in m:
@@ -268,7 +268,7 @@ class Codec:
         text += f"void {self.name}_clear(struct {self.struct} *value);\n" if self.clears else ""
         return text
 
-    # --- Encoding
+    # --- Encoding -----------------------------------------------------------------------------------------------------
 
     def put(self, m):
         if "write" in m:
@@ -330,7 +330,7 @@ class Codec:
             fields += f"    switch ((uint32_t)value->{self.tag()}) {{\n{''.join(cases)}    }}\n"
         return f"{self.writer(part)}\n{{\n{fields}}}\n"
 
-    # --- Decoding
+    # --- Decoding -----------------------------------------------------------------------------------------------------
 
     def tag(self):
         return next(m.name for m in self.members if m.field.name == self.union)
@@ -535,7 +535,7 @@ class OneofCodec(Codec):
         )
         return f"    switch ((uint32_t)value->{self.oneof}) {{\n{''.join(cases)}    }}\n"
 
-    # --- Header
+    # --- Header -------------------------------------------------------------------------------------------------------
 
     def member_lines(self):
         union = [f"        struct {a.codec.struct} {a.name};" for a in self.filled]
@@ -559,7 +559,7 @@ class OneofCodec(Codec):
             )
         return text
 
-    # --- Source
+    # --- Source -------------------------------------------------------------------------------------------------------
 
     def write_fields(self, first, end):
         def write(a):

@@ -18,7 +18,7 @@ static void name_process(const struct bench_databases *databases, struct process
     snprintf(process->log, sizeof process->log, "%.200s/%s.log", databases->dir, name);
 }
 
-/* ---- PgBouncer */
+/* --- PgBouncer ---------------------------------------------------------------------------------------------------- */
 
 /* Starts PgBouncer. With `server_lifetime = 0`, each session gets a new backend, as it does with a direct connection
  * and through the proxy. This keeps the comparison fair: a new backend has a page fault for each part of the shared
@@ -45,7 +45,7 @@ static lapse_result bouncer_start(struct bench_databases *databases, struct laps
     return lapse_is_ok(result) ? postgres_run_as(databases, &databases->bouncer, args, error) : result;
 }
 
-/* ---- lapse proxy */
+/* --- lapse proxy -------------------------------------------------------------------------------------------------- */
 
 static void write_database(const struct bench_databases *databases, const char *name, struct buf *out)
 {

@@ -118,7 +118,7 @@ static void free_guard(struct lapse_guard *guard)
     free(guard);
 }
 
-/* ---- Threads */
+/* --- Threads ------------------------------------------------------------------------------------------------------ */
 
 /* Revokes and reactivates one grant after another at an even rate. It publishes a new view after every ten changes, as
  * a busy stream does. */

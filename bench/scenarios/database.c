@@ -112,7 +112,7 @@ static lapse_result measure_overhead(struct overhead_run *overhead_run, struct l
     return result;
 }
 
-/* ---- The scenario */
+/* --- The scenario ------------------------------------------------------------------------------------------------- */
 
 static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {

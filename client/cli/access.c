@@ -30,9 +30,9 @@ static void print_if_set(const char *before, const char *text)
     output_text(stderr, text);
 }
 
-/* ---- Grants that several commands share
- *
- * The last command that uses a grant releases it, so closing one terminal does not end the access of another. Each
+/* --- Grants that several commands share --------------------------------------------------------------------------- */
+
+/* The last command that uses a grant releases it, so closing one terminal does not end the access of another. Each
  * command of the same local user holds a shared lock on the grant's file. The kernel releases the lock however the
  * process exits. */
 

@@ -118,7 +118,7 @@ lapse_result changes_read_cluster(struct cli *cli, struct cli_changes *changes, 
                : result;
 }
 
-/* ---- Differences */
+/* --- Differences -------------------------------------------------------------------------------------------------- */
 
 static uint32_t roles_of(const struct folder_entry *entry)
 {
@@ -353,7 +353,7 @@ uint32_t changes_count_withheld(const struct cli_changes *changes)
     return n;
 }
 
-/* ---- Sending */
+/* --- Sending ------------------------------------------------------------------------------------------------------ */
 
 uint32_t changes_fit(const struct cli_changes *changes, uint32_t from)
 {

@@ -99,7 +99,7 @@ struct cli {
     char page_token[1024]; /* Token of the next page of the list being read; see lists.h. */
 };
 
-/* ---- parse.c */
+/* --- parse.c ------------------------------------------------------------------------------------------------------ */
 
 /* Parses the command line. Returns INVALID_ARGUMENT with the cause and a remedy. `cli->command` is set as soon as it is
  * known, even on failure, so that the error can refer to its help. If it is NULL and `cli->help` is set, the user
@@ -124,7 +124,7 @@ size_t cli_list(const struct cli *cli, const char *flag, char ***values);
 void cli_list_free(char **values, size_t n);
 enum cli_output cli_output(const struct cli *cli);
 
-/* ---- cluster.c */
+/* --- cluster.c ---------------------------------------------------------------------------------------------------- */
 
 /* Connects `cli->client`, and keeps a login renewed until cli_disconnect. Prints any error and returns an exit code. */
 int cli_connect(struct cli *cli);
@@ -148,7 +148,7 @@ int cli_connect_and_run(struct cli *cli, int (*run)(struct cli *cli));
 lapse_result cli_own_name(const struct cli *cli, char name[LIMIT_PRINCIPAL + 1],
                           struct lapse_error *error) LAPSE_MUST_USE;
 
-/* ---- help.c, man.c, completion.c */
+/* --- help.c, man.c, completion.c ---------------------------------------------------------------------------------- */
 
 /* Prints the overview of commands. With `all`, prints a line for each command, the global flags and the exit codes. */
 void cli_print_overview(FILE *out, bool all);
@@ -160,7 +160,7 @@ void cli_print_man(FILE *out);
 /* Returns false when `shell` is not bash, zsh or fish. */
 bool cli_print_completion(FILE *out, const char *shell);
 
-/* ---- exit.c */
+/* --- exit.c ------------------------------------------------------------------------------------------------------- */
 
 int cli_exit_code(enum lapse_code code);
 /* Records the last call for cli_fail and output_json_response. It is a callback for lapse_client_set_call_observer,

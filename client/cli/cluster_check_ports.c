@@ -40,7 +40,7 @@ bool cluster_check_port_is_open(const struct cluster_check *check, const char *a
     return is_open;
 }
 
-/* ---- Logins */
+/* --- Logins ------------------------------------------------------------------------------------------------------- */
 
 /* Returns the first closed endpoint among those to which the login port directs users, or NULL. */
 static const char *closed_endpoint(const struct cluster_check *check, char *endpoints)
@@ -144,7 +144,7 @@ void cluster_check_issuers(struct cluster_check *check)
     lapse_issuer_list_free(&list);
 }
 
-/* ---- Backups */
+/* --- Backups ------------------------------------------------------------------------------------------------------ */
 
 /* A test backup. It contains all grants in clear text, so its file is unlinked and disappears however this process
  * exits. */
@@ -248,7 +248,7 @@ void cluster_check_backup(struct cluster_check *check)
         cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "the newest stored backup: %s", when);
 }
 
-/* ---- Prometheus */
+/* --- Prometheus --------------------------------------------------------------------------------------------------- */
 
 static bool has_metric(const struct buf *page, const char *line)
 {

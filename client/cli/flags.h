@@ -17,7 +17,7 @@ struct cli_filter {
 
 void cli_filter_parse(const struct cli *cli, struct cli_filter *out);
 
-/* ---- --from and --to: a period */
+/* --- --from and --to: a period ------------------------------------------------------------------------------------ */
 
 struct cli_period {
     int64_t from_ms; /* Start of the period; 0 means from the first record. */

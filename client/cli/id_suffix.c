@@ -43,7 +43,7 @@ lapse_result id_search_finish(const struct id_search *search, struct lapse_error
                       search->suffix, list, search->n_candidates == ID_CANDIDATES_MAX ? " and possibly others" : "");
 }
 
-/* ---- Sources of candidates */
+/* --- Sources of candidates ---------------------------------------------------------------------------------------- */
 
 struct list_search {
     struct id_search *search;
@@ -128,7 +128,7 @@ static lapse_result find_candidates(struct cli *cli, bool is_task, struct id_sea
     return result;
 }
 
-/* ---- Arguments */
+/* --- Arguments ---------------------------------------------------------------------------------------------------- */
 
 struct resolved_ids {
     struct id_search searches[COMMAND_IDS_MAX];

@@ -7,7 +7,7 @@
 #include "client/rpc.h"
 #include "proto/policy/login.h"
 
-/* ---- Names of objects */
+/* --- Names of objects --------------------------------------------------------------------------------------------- */
 
 struct search {
     struct suggestion suggestion;
@@ -46,7 +46,7 @@ int known_name_fail(struct cli *cli, const struct cli_list *list, const struct l
     return code;
 }
 
-/* ---- Names of subjects, resources and enforcement points */
+/* --- Names of subjects, resources and enforcement points ---------------------------------------------------------- */
 
 static void print_unknown(const char *begin, enum lapse_lock_kind kind, const struct lapse_found *found)
 {

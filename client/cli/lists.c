@@ -83,7 +83,7 @@ lapse_result cli_list_each(struct cli *cli, const struct cli_list *list, const v
     return result;
 }
 
-/* ---- Printing */
+/* --- Printing ----------------------------------------------------------------------------------------------------- */
 
 const char *cli_id_hex(struct lapse_bytes id, char hex[CLI_ID_HEX_SIZE])
 {

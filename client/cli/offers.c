@@ -20,7 +20,7 @@
 #define WARNING_TIMEOUT_MS 2000
 #define WORDS_MAX 64
 
-/* ---- The list */
+/* --- The list ----------------------------------------------------------------------------------------------------- */
 
 /* Describes the approval steps, as in "user:lead-* or group:dba, then any 2 approvers". */
 static void describe_approval(const struct lapse_access_preview *access_preview, char text[CELL_SIZE])
@@ -147,7 +147,7 @@ int offers_print(struct cli *cli)
     return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
 }
 
-/* ---- Before a request */
+/* --- Before a request --------------------------------------------------------------------------------------------- */
 
 /* Looks up whether an enforcement point offers the access, and returns an exit code. If the node rejects the lookup,
  * `found` is empty, and the later request reports what is wrong with its caller or its parameters. */
@@ -222,7 +222,7 @@ int offers_find_action(struct cli *cli, const char *resource, char action[LIMIT_
     return code;
 }
 
-/* ---- After a request */
+/* --- After a request ---------------------------------------------------------------------------------------------- */
 
 void offers_warn_if_uncovered(struct cli *cli, const struct lapse_grant *grant)
 {
@@ -241,7 +241,7 @@ void offers_warn_if_uncovered(struct cli *cli, const struct lapse_grant *grant)
     lapse_offer_found_free(&found);
 }
 
-/* ---- Completion */
+/* --- Completion --------------------------------------------------------------------------------------------------- */
 
 /* Queries the cluster that `line` names, or the default cluster. Quotes are dropped, so no word can contain a space.
  * Nothing is freed, because the process exits afterwards. */

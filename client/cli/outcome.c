@@ -37,7 +37,7 @@ int outcome_worst(int code, int other)
     return code == CLI_OK || code == CLI_INCOMPLETE || code == CLI_NOT_ENDED ? other : code;
 }
 
-/* --- Waiting --- */
+/* --- Waiting ------------------------------------------------------------------------------------------------------ */
 
 static bool is_pending(const struct lapse_barrier_view *view)
 {
@@ -145,7 +145,7 @@ void outcome_poll(struct cli *cli, struct lapse_barrier_view *view)
     *view = outcome.view;
 }
 
-/* --- Printing --- */
+/* --- Printing ----------------------------------------------------------------------------------------------------- */
 
 struct attestation_search {
     uint64_t barrier;
@@ -207,7 +207,7 @@ void outcome_print_exposures(struct cli *cli, const struct lapse_barrier_view *v
     fflush(out);
 }
 
-/* --- Commands --- */
+/* --- Commands ----------------------------------------------------------------------------------------------------- */
 
 int outcome_begin(struct cli_outcome *outcome, struct cli *cli, const char **request_id)
 {

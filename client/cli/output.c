@@ -14,7 +14,7 @@
 #include "proto/grant/grant.h"
 #include "proto/grant/reasons.h"
 
-/* ---- JSON */
+/* --- JSON --------------------------------------------------------------------------------------------------------- */
 
 /* Prints JSON with \uXXXX for characters that a terminal would hide or reorder. */
 static void put_json(FILE *out, struct slice json)
@@ -93,7 +93,7 @@ void output_document(const struct cli *cli, json_t *document, layout_builder bui
     json_decref(document);
 }
 
-/* ---- Text */
+/* --- Text --------------------------------------------------------------------------------------------------------- */
 
 void output_join(const char *const *words, size_t n, const char *between, char *out, size_t size)
 {
@@ -116,7 +116,7 @@ static void print_state(FILE *out, enum lapse_grant_state state)
                 name);
 }
 
-/* ---- A grant */
+/* --- A grant ------------------------------------------------------------------------------------------------------ */
 
 void output_line(FILE *out, const char *name, const char *text)
 {

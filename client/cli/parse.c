@@ -44,7 +44,7 @@ const struct cli_command *cli_find(const char *const *words, int n, int *used)
     return NULL;
 }
 
-/* ---- Arguments */
+/* --- Arguments ---------------------------------------------------------------------------------------------------- */
 
 static bool is_help(const char *argument)
 {
@@ -272,7 +272,7 @@ lapse_result cli_parse(struct cli *cli, int argc, char *const *argv, struct laps
     return lapse_is_ok(result) ? check_required(cli, error) : result;
 }
 
-/* ---- Reading values */
+/* --- Reading values ----------------------------------------------------------------------------------------------- */
 
 bool cli_given(const struct cli *cli, const char *flag)
 {

@@ -113,9 +113,9 @@ void policy_change_print_losses(const struct cli *cli, FILE *out, const json_t *
     }
 }
 
-/* --- Revocations --------------------------------------------------------------------------------------------------
- *
- * If a new version affects few users, the command that applies it also revokes their grants, and returns the barrier.
+/* --- Revocations -------------------------------------------------------------------------------------------------- */
+
+/* If a new version affects few users, the command that applies it also revokes their grants, and returns the barrier.
  * Otherwise the cluster counts the users in the background (store/lifecycle/movers.c). It then revokes each grant under
  * its own barrier, or opens a hold. */
 

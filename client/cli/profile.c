@@ -63,7 +63,7 @@ static lapse_result lock_directory(struct profiles *profiles, struct lapse_error
     return lapse_ok();
 }
 
-/* ---- Reading */
+/* --- Reading ------------------------------------------------------------------------------------------------------ */
 
 static bool name_is_valid(const char *name)
 {
@@ -174,7 +174,7 @@ void profiles_close(struct profiles *profiles)
     memset(profiles, 0, sizeof *profiles);
 }
 
-/* ---- Writing */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
 /* Parses the new file before it replaces the old file. A value that contains a comment, or an overlong line, would make
  * it invalid. */

@@ -20,7 +20,7 @@ struct run {
     int64_t kill_us; /* Time at which the program is killed; 0 if it has not been sent SIGTERM. */
 };
 
-/* ---- Access */
+/* --- Access ------------------------------------------------------------------------------------------------------- */
 
 /* Returns false if access has ended. Prints a warning one minute before the access expires. */
 static bool monitor_access(struct run *run)

@@ -151,7 +151,7 @@ struct client_link {
     struct link_hedging hedging;
 };
 
-/* --- link.c --- */
+/* --- link.c ------------------------------------------------------------------------------------------------------- */
 uint32_t link_random_below(uint32_t bound);
 /* Starts a connection, without making it the current one. */
 lapse_result link_connect(struct client_link *link, struct link_endpoint *endpoint, bool is_hedge,
@@ -185,7 +185,7 @@ void link_round_failed(struct client_link *link, const struct lapse_error *cause
 /* Returns whether a connection that has failed with this code would fail again. */
 bool link_is_permanent_failure(enum lapse_code code);
 
-/* --- link_members.c --- */
+/* --- link_members.c ----------------------------------------------------------------------------------------------- */
 void link_endpoint_unref(struct link_endpoint *endpoint); /* Accepts NULL. */
 /* Returns whether standby connections, hedges and scouts may use the endpoint. That excludes the second address of a
  * member, and an address at which a non-member was found. However, every seed qualifies while a member is known only by
@@ -203,7 +203,7 @@ bool link_needs_poll(const struct client_link *link);
 void link_poll(struct client_link *link);
 void link_poll_closed(struct link_connection *connection, const struct lapse_error *cause);
 
-/* --- link_standby.c --- */
+/* --- link_standby.c ----------------------------------------------------------------------------------------------- */
 /* Schedules the standby connection. Call it when the endpoints change, and when the current connection is dialled or
  * receives its first open call. */
 void link_standby_schedule(struct client_link *link);
@@ -233,11 +233,11 @@ bool link_standby_is_missing(const struct client_link *link);
 /* Makes an open connection the standby connection, and closes the previous one. */
 void link_standby_replace(struct link_connection *connection);
 
-/* --- link_hedge.c --- */
+/* --- link_hedge.c ------------------------------------------------------------------------------------------------- */
 /* Uses a hedge connection. Call it when that connection has been verified. */
 void link_hedge_opened(struct link_connection *connection);
 
-/* --- link_near.c --- */
+/* --- link_near.c -------------------------------------------------------------------------------------------------- */
 /* Returns the connection's round trip in microseconds; 0 if TCP is not connected. */
 int64_t link_round_trip_us(const struct link_connection *connection);
 /* Starts the choice of the nearest node. Call it when the current connection has just been started. */

@@ -17,7 +17,7 @@
 /* Interval at which a plain client with an open call, such as a watch, requests the membership again. */
 #define REFRESH_MS 60000
 
-/* --- Endpoints --- */
+/* --- Endpoints ---------------------------------------------------------------------------------------------------- */
 
 void link_endpoint_unref(struct link_endpoint *endpoint)
 {
@@ -182,7 +182,7 @@ static void reject_other_cluster(struct link_connection *connection, const struc
                 received->cluster, connection->link->membership.cluster);
 }
 
-/* --- The request on a new connection --- */
+/* --- The request on a new connection ------------------------------------------------------------------------------ */
 
 static void on_response(struct grpc_request *request, struct slice message)
 {
@@ -236,7 +236,7 @@ static void on_refresh(uv_timer_t *timer)
         request_membership(link->current);
 }
 
-/* --- The poll of a guard --- */
+/* --- The poll of a guard ------------------------------------------------------------------------------------------ */
 
 bool link_needs_poll(const struct client_link *link)
 {
@@ -371,7 +371,7 @@ void link_poll(struct client_link *link)
         finish_poll(link);
 }
 
-/* --- New connections --- */
+/* --- New connections ---------------------------------------------------------------------------------------------- */
 
 void link_members_opened(struct link_connection *connection, const struct stream_peer *peer)
 {

@@ -70,7 +70,7 @@ void link_standby_release(struct client_link *link)
         drop_standby(link);
 }
 
-/* --- Opening --- */
+/* --- Opening ------------------------------------------------------------------------------------------------------ */
 
 /* Returns the time after which a handshake or a call on the current connection counts as slow. */
 static int64_t slow_after_ms(const struct client_link *link)
@@ -200,7 +200,7 @@ void link_standby_fail(struct client_link *link, int64_t least_backoff_ms)
     back_off(link, connection->endpoint, least_backoff_ms);
 }
 
-/* --- Overdue pings --- */
+/* --- Overdue pings ------------------------------------------------------------------------------------------------ */
 
 static bool is_ping_overdue(const struct client_link *link)
 {
@@ -224,7 +224,7 @@ void link_standby_await_ping(struct client_link *link)
         CHECK(uv_timer_start(&link->standby.timer, check_ping, overdue_after_ms(link) + 1, 0) == 0);
 }
 
-/* --- Moving --- */
+/* --- Moving ------------------------------------------------------------------------------------------------------- */
 
 static bool is_usable(struct client_link *link, const struct link_connection *standby)
 {
@@ -364,7 +364,7 @@ void link_standby_update(struct client_link *link)
         start_call(link);
 }
 
-/* --- Streams on the standby connection --- */
+/* --- Streams on the standby connection ---------------------------------------------------------------------------- */
 
 bool link_has_standby(struct client_link *link)
 {

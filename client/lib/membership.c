@@ -131,7 +131,7 @@ bool membership_update(struct membership *known, const struct membership *receiv
     return has_changed;
 }
 
-/* --- The file --- */
+/* --- The file ----------------------------------------------------------------------------------------------------- */
 
 static bool parse_line(const char *line, struct membership *membership)
 {

@@ -28,7 +28,7 @@ function callMiddleware(session, handler, self, args, options) {
   return callHandler(session, call, options);
 }
 
-// --- Express
+// --- Express ---------------------------------------------------------------------------------------------------------
 
 const trackedByExpress = new WeakSet(); // Applications, and prototypes of Layer.
 
@@ -73,7 +73,7 @@ function trackLayers(prototype) {
   }
 }
 
-// --- Fastify
+// --- Fastify ---------------------------------------------------------------------------------------------------------
 
 const FASTIFY_REQUEST_STEPS = ["onRequest", "preParsing", "preValidation", "preHandler", "handler"];
 const FASTIFY_RESPONSE_STEPS = ["preSerialization", "onSend", "onResponse", "onError", "onTimeout", "errorHandler"];
@@ -120,7 +120,7 @@ function trackFastifyStep(step, handler) {
   };
 }
 
-// --- ws and Socket.IO
+// --- ws and Socket.IO ------------------------------------------------------------------------------------------------
 
 // The listeners of these events release resources, so they also run after a termination.
 const CLEANUP_EVENTS = ["close", "error", "disconnecting", "disconnect"];

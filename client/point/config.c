@@ -14,7 +14,7 @@
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"
 
-/* ---- Values */
+/* --- Values ------------------------------------------------------------------------------------------------------- */
 
 bool point_address_parse(const char *text, bool *local)
 {
@@ -123,7 +123,7 @@ const struct setting point_settings[] = {
 #undef MEMBER
 };
 
-/* ---- The file */
+/* --- The file ----------------------------------------------------------------------------------------------------- */
 
 lapse_result point_config_finish(const char *file, struct point_config *config, struct lapse_error *error)
 {

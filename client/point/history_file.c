@@ -43,7 +43,7 @@ struct history_file {
     bool ends;
 };
 
-/* ---- The files */
+/* --- The files ---------------------------------------------------------------------------------------------------- */
 
 /* Reads the file into `text`, which is empty if the file does not exist. With `should_back_up`, first renames the file
  * to a name with a timestamp. */
@@ -114,7 +114,7 @@ static void schedule_write(struct history_file *file, struct saved_file *saved, 
     free(text);
 }
 
-/* ---- The head */
+/* --- The head ----------------------------------------------------------------------------------------------------- */
 
 static lapse_result read_head(struct history_file *file, const char *text, struct lapse_error *error)
 {

@@ -8,7 +8,7 @@
 #include "client/point/point.h"
 #include "net/tls/tls.h"
 
-/* ---- The page */
+/* --- The page ----------------------------------------------------------------------------------------------------- */
 
 static double certificate_left_s(const struct enforcement_point *point)
 {

@@ -24,7 +24,7 @@
 #define SINGLE_NODE_LOG_DELAY_MS 10000
 #define SINGLE_NODE_LOG_INTERVAL_MS (3600 * 1000)
 
-/* ---- The guard's thread */
+/* --- The guard's thread ------------------------------------------------------------------------------------------- */
 
 static void on_state(void *arg, enum lapse_guard_state state, const char *message)
 {
@@ -109,7 +109,7 @@ static lapse_result open_guard(struct enforcement_point *point, struct lapse_gua
     return guard_open_with_traits(&options, traits, &callbacks, point, &point->guard, error);
 }
 
-/* ---- The loop */
+/* --- The loop ----------------------------------------------------------------------------------------------------- */
 
 static struct tls_files get_certificate_files(const struct point_config *config)
 {

@@ -51,7 +51,7 @@ byte left_out = LEFT_OUT;
 #define BIT(i) (1 << (i))
 #define HAS(set, i) ((set & BIT(i)) != 0)
 
-/* --- The store. A set of instances is a bit mask, and revision 0 means "never". --- */
+/* --- The store. A set of instances is a bit mask, and revision 0 means "never". ----------------------------------- */
 
 byte revision = 1;
 byte grant_ended_at;
@@ -73,7 +73,7 @@ typedef Command {
 Command command[COMMANDS];
 byte n_commands;
 
-/* --- The resource and the instances --- */
+/* --- The resource and the instances ------------------------------------------------------------------------------- */
 
 bool has_started, is_running; /* The session can only start at location 0. */
 
@@ -83,7 +83,8 @@ byte received[INSTANCES];
 byte inspected[INSTANCES]; /* The predecessors whose sessions the instance has found by a scan or in its table. */
 byte retired;              /* The instances whose process has registered again. */
 
-/* --- The network. A message arrives at once, or it is delayed and arrives at any later time or never. Each instance
+/* --- The network -------------------------------------------------------------------------------------------------- */
+/* A message arrives at once, or it is delayed and arrives at any later time or never. Each instance
  * has a slot for a delayed report and one for a delayed confirmation. A delayed report is older than any report that is
  * committed in the meantime, so the model needs no version numbers. --- */
 
@@ -223,7 +224,7 @@ active [INSTANCES] proctype instance() provided (CAN_VIOLATE)
 #define i _pid
 end:
     do
-    /* --- The session --- */
+    /* --- The session ---------------------------------------------------------------------------------------------- */
     :: d_step { IS_ACTIVE(i) && received[i] > 0 && !KNOWS(i, grant_ended_at) && location[i] == 0 && !has_started ->
         has_started = true; is_running = true; table[i] = OPEN }
     /* Termination may begin early, by the instance's own clock or because its lease has expired. */
@@ -231,7 +232,7 @@ end:
     :: d_step { table[i] == CLOSING -> table[i] = UNVERIFIED }
     :: d_step { table[i] == CLOSING || table[i] == UNVERIFIED -> table[i] = 0; is_running = false }
 
-    /* --- The instance --- */
+    /* --- The instance --------------------------------------------------------------------------------------------- */
     :: d_step { IS_ACTIVE(i) && received[i] < revision ->
         received[i] = (received[i] < confirmed[i] -> confirmed[i] : received[i] + 1);
         table[i] = (table[i] == OPEN && KNOWS(i, grant_ended_at) -> CLOSING : table[i]) }
@@ -245,7 +246,7 @@ end:
                 (received[i] > 0 || !RULE(E4_CURRENT)) ->
         inspected[i] = inspected[i] | BIT(i - 1) }
 
-    /* --- The store --- */
+    /* --- The store ------------------------------------------------------------------------------------------------ */
     :: d_step { delayed[i].is_sent -> commit_report(i, delayed[i]) }
     :: d_step { confirmation[i] != 0 -> commit_confirmation(i, confirmation[i]); drop_delayed_confirmation(i) }
     /* The leader stops waiting for an instance that has received a command but has not confirmed it. */
@@ -266,7 +267,7 @@ end:
         end_instance(i) }
     :: d_step { IS_ACTIVE(i) && (table[i] == 0 || !RULE(E3_LEAVE)) -> end_instance(i) }
 
-    /* --- A successor registers: at the same location, at another location, or from the same process. --- */
+    /* --- A successor registers: at the same location, at another location, or from the same process. -------------- */
     :: d_step { i == n_instances -> register_instance(i, 0) }
     :: d_step { i == n_instances -> register_instance(i, 1) }
     :: d_step { i == n_instances ->

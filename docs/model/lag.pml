@@ -53,7 +53,7 @@ active proctype steps()
     :: d_step { keeps_up && (lease == 0 || !admitted) -> assert(false) }
     :: d_step { MAX(lease, pong) > L - OLDEST || (admitted && OLDEST >= L / 3) -> assert(false) }
 
-    /* --- Time advances only if the point is not about to exceed its lag or its ping interval --- */
+    /* --- Time advances only if the point is not about to exceed its lag or its ping interval ---------------------- */
     :: d_step { !keeps_up || (OLDEST < LAG && ping_age < PING && (pong == 0 || ping_age < LAG)) ->
         pending = (pending << 1 & 31) | (pending & 16);
         DOWN(lease); DOWN(pong);
@@ -61,7 +61,7 @@ active proctype steps()
         measure_lag();
         admitted = admitted && (lag < (RULE(P5_KEEP) -> L / 3 : 1) || !RULE(P5_WITHDRAW)); lag = 0 }
 
-    /* --- The node applies a barrier, responds to a ping, or obtains a new admission --- */
+    /* --- The node applies a barrier, responds to a ping, or obtains a new admission ------------------------------- */
     :: d_step { true -> pending = pending | 1 }
     :: d_step { pong == 0 ->
         measure_lag();
@@ -69,7 +69,7 @@ active proctype steps()
         ping_age = 0; lag = 0 }
     :: d_step { !admitted -> measure_lag(); admitted = (lag < L / 3); lag = 0 }
 
-    /* --- The point receives a renewal or the oldest barrier, starts to lag, reconnects, or exits --- */
+    /* --- The point receives a renewal or the oldest barrier, starts to lag, reconnects, or exits ------------------ */
     :: d_step { pong > 0 -> lease = MAX(lease, pong); pong = 0 }
     :: d_step { pending > 0 -> pending = pending - (1 << OLDEST) }
     :: d_step { keeps_up -> keeps_up = false }

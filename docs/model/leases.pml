@@ -146,12 +146,12 @@ active proctype steps()
     do
     :: d_step { done && promise > 0 && cached -> assert(false) }
 
-    /* --- Time --- */
+    /* --- Time ----------------------------------------------------------------------------------------------------- */
     :: d_step { true -> tick(true, true) }
     :: d_step { !missed -> missed = true; tick(false, true) }
     :: d_step { !missed -> missed = true; tick(false, false) }
 
-    /* --- The log --- */
+    /* --- The log -------------------------------------------------------------------------------------------------- */
     :: d_step { registered == 0 -> registered = 1 + won }
     :: d_step { revoked == 0 -> revoked = 1 + won; awaited = (registered > 0); done = (registered == 0 || ended) }
     /* The store has forgotten the ended instance, and registers it again. A complete barrier does not wait for it. */
@@ -161,14 +161,14 @@ active proctype steps()
     :: d_step { proposed -> proposed = false; ended = true; done = (revoked > 0) }
     :: d_step { lost && !RULE(P8_TERM) -> lost = false; ended = true; done = (revoked > 0) }
 
-    /* --- The point --- */
+    /* --- The point ------------------------------------------------------------------------------------------------ */
     :: d_step { pong > 0 -> promise = MAX(promise, pong); pong = 0 }
     :: atomic { admitted && applied -> cached = false; break } /* It receives the revocation, or completes a snapshot. */
     :: atomic { admitted && second > 0 && !resynced ->
         resynced = true; cached = (second == 2 || promise > 0 || !RULE(P1_CACHE));
         if :: !cached -> break :: else fi }
 
-    /* --- The node --- */
+    /* --- The node ------------------------------------------------------------------------------------------------- */
     :: d_step { revoked > 0 && revoked <= term && !applied -> applied = true }
     /* A point gets renewals while the barrier waits for it (lag.pml). A point that the barrier has skipped gets a lease
      * only after it has received its activation, and thus the revocation. */
@@ -190,7 +190,7 @@ active proctype steps()
         session = false; admitted = false; lease = 0; made = 0;
         answer = 0; admission = 0; report = 0; repeated = false }
 
-    /* --- The leader of term 1, which may be unaware that it has been replaced --- */
+    /* --- The leader of term 1, which may be unaware that it has been replaced ------------------------------------- */
     :: d_step { term == 1 && !RULE(P4_READ) -> looked = evidence }
     :: d_step { term == 1 && (won || session) && !(decided && RULE(P8_LEASE)) ->
         allowed = (RULE(P4_READ) -> evidence : looked);
@@ -201,12 +201,12 @@ active proctype steps()
     :: d_step { term == 1 && won && report > 0 ->
         admission = (registered == 1 && !decided -> 1 + (revoked == 1) : 0); report = 0; repeated = false }
 
-    /* --- A new leader is elected. The old leader's proposal is either in its log or lost --- */
+    /* --- A new leader is elected. The old leader's proposal is either in its log or lost -------------------------- */
     :: d_step { !won ->
         won = true; complete = false; session = false; lets = false; reported = 0; leased = 0;
         earlier = WAIT(X + LN_FAR + L); lost = (proposed && !RULE(P8_TERM)); proposed = false }
 
-    /* --- The current leader --- */
+    /* --- The current leader --------------------------------------------------------------------------------------- */
     :: d_step { term == 2 && session && !(OVER && RULE(P8_LEASE)) -> answer = LN; leased = WAIT(LN + L) }
     :: atomic { report > 0 && term == 1 + won ->
         if

@@ -92,7 +92,7 @@ active proctype steps()
     do
     :: d_step { true -> assert(!(is_ended && has_lease)) }
 
-    /* --- The first stream --- */
+    /* --- The first stream ----------------------------------------------------------------------------------------- */
     :: d_step { !is_open[FIRST] -> open(FIRST) }
     :: d_step { CAN_SEND(FIRST) -> sent[FIRST]++ }
     :: d_step { delivered[FIRST] < sent[FIRST] -> deliver(FIRST) }
@@ -101,7 +101,7 @@ active proctype steps()
     :: d_step { is_open[FIRST] && !is_ended -> has_lease = true; is_bound_pending = true }
     :: d_step { is_open[FIRST] -> close(FIRST) }
 
-    /* --- The second stream. In another history, the revocation has not happened --- */
+    /* --- The second stream. In another history, the revocation has not happened ----------------------------------- */
     :: d_step { !is_open[SECOND] -> open(SECOND); filter[SECOND] = (RULE(P11_FILTER) -> SELECTED : IN_SCOPE) }
     :: d_step { !is_open[SECOND] -> open(SECOND);
         sent[SECOND] = (RULE(P11_START) -> revision : MIN(revision + 1, LAST)); delivered[SECOND] = sent[SECOND] }
@@ -115,13 +115,13 @@ active proctype steps()
     :: d_step { ack[SECOND] > 0 -> assert(ack[SECOND] <= enforced); ack[SECOND] = 0 }
     :: d_step { is_open[SECOND] -> close(SECOND); is_bound_pending = (is_bound_pending && RULE(P11_BOUND)) }
 
-    /* --- The guard terminates sessions, or starts again as a new instance --- */
+    /* --- The guard terminates sessions, or starts again as a new instance ----------------------------------------- */
     :: d_step { enforced < revision -> enforced++ }
     :: d_step { !was_reset ->
         was_reset = true; revision = 0; applied = 0; enforced = 0; has_lease = false; is_ended = false; close(FIRST);
         if :: RULE(P11_RESET) -> close(SECOND) :: else -> ack[SECOND] = 0 fi }
 
-    /* --- Time passes, and the leader decides --- */
+    /* --- Time passes, and the leader decides ---------------------------------------------------------------------- */
     :: d_step { true -> has_lease = false }
     :: d_step { !has_lease -> is_bound_pending = false }
     :: d_step { !is_bound_pending -> is_ended = true }

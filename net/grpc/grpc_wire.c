@@ -6,7 +6,7 @@
 
 #include "base/check.h"
 
-/* --- Timeout: TimeoutValue TimeoutUnit --------------------------------------------------------------------------- */
+/* --- Timeout: TimeoutValue TimeoutUnit ---------------------------------------------------------------------------- */
 
 #define TIMEOUT_DIGITS 8
 #define TIMEOUT_VALUE_MAX 99999999

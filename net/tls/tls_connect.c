@@ -64,7 +64,7 @@ bool tls_stream_was_refused(const struct stream *stream)
     return ((const struct tls_stream *)stream)->refused;
 }
 
-/* ---- Attempts */
+/* --- Attempts ----------------------------------------------------------------------------------------------------- */
 
 int tls_dial_socket(const struct tls_dial *dial)
 {
@@ -257,7 +257,7 @@ static void duplicate_attempt(struct tls_stream *stream)
     (void)start_attempt(stream, original->index, slot); /* After a failure, the original attempt continues. */
 }
 
-/* ---- Resolving */
+/* --- Resolving ---------------------------------------------------------------------------------------------------- */
 
 static void close_wake_handle(struct tls_dial *dial)
 {
@@ -305,7 +305,7 @@ static lapse_result begin_resolving(struct tls_stream *stream, struct lapse_erro
     return result;
 }
 
-/* ---- The stream */
+/* --- The stream --------------------------------------------------------------------------------------------------- */
 
 void tls_dial_timed_out(struct tls_stream *stream)
 {

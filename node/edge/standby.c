@@ -47,7 +47,7 @@ static void end_standby(struct edge *edge, struct standby *standby, enum lapse_c
     grpc_call_finish(call, code, message);
 }
 
-/* --- Hints --- */
+/* --- Hints -------------------------------------------------------------------------------------------------------- */
 
 static void start_round(uv_timer_t *timer);
 
@@ -147,7 +147,7 @@ void standby_wake(struct edge *edge)
     edge->standbys.silence_version = version;
 }
 
-/* --- Streams --- */
+/* --- Streams ------------------------------------------------------------------------------------------------------ */
 
 /* Returns whether the connection may use the half of the standby connections that is reserved for operators and
  * enforcers. If its roles are not known yet, standby_tick checks it later. */

@@ -38,7 +38,7 @@ void lease_barriers_clear(struct lease_leader *leader)
     leader->scan_due_us = INT64_MAX;
 }
 
-/* --- Barriers --- */
+/* --- Barriers ----------------------------------------------------------------------------------------------------- */
 
 static uint32_t count_departed(const struct barrier *barrier)
 {
@@ -241,7 +241,7 @@ uint64_t lease_barriers_overdue(const struct lease_leader *leader, int64_t now_u
     return revision;
 }
 
-/* --- Receipts --- */
+/* --- Receipts ----------------------------------------------------------------------------------------------------- */
 
 static void add_receipt(struct lease_leader *leader, struct lease_barrier *barrier, struct lease_point *point,
                         enum receipt_level level, int64_t now_us)

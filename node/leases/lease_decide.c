@@ -88,7 +88,7 @@ static void decide_end(struct lease_leader *leader, struct lease_point *point, e
     propose_end(leader, point, now_us);
 }
 
-/* --- One point --- */
+/* --- One point ---------------------------------------------------------------------------------------------------- */
 
 static bool is_absent(const struct lease_point *point, int64_t now_us)
 {

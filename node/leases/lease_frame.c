@@ -7,7 +7,7 @@
 /* Maximum encoded size of one entry of any list in a frame. */
 #define ITEM_BYTES_MAX (LIMIT_RECEIPT_REASON + LIMIT_POINT_ID + 128u)
 
-/* --- Writing --- */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
 #define PUT(out, write, ...)                                                                                           \
     do {                                                                                                               \
@@ -61,7 +61,7 @@ void lease_frame_put_waiting(struct buf *out, const struct lease_waiting *waitin
     PUT(out, lease_waiting_put, FIELD_LEASE_FRAME_WAITING, waiting);
 }
 
-/* --- Reading --- */
+/* --- Reading ------------------------------------------------------------------------------------------------------ */
 
 bool lease_item_check(const struct lease_item *item)
 {

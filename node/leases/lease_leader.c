@@ -54,7 +54,7 @@ void lease_leader_free(struct lease_leader *leader)
     free(leader);
 }
 
-/* --- Members, terms, stores --- */
+/* --- Members, terms, stores --------------------------------------------------------------------------------------- */
 
 static bool contains_id(const uint64_t *ids, uint32_t n, uint64_t id)
 {
@@ -138,7 +138,7 @@ void lease_leader_applied(struct lease_leader *leader, bool ready, int64_t now_u
         lease_barriers_scan(leader, now_us);
 }
 
-/* --- Reports --- */
+/* --- Reports ------------------------------------------------------------------------------------------------------ */
 
 static void handle_acks(struct lease_leader *leader, struct lease_point *point, const struct lease_item *item,
                         int64_t now_us)
@@ -254,7 +254,7 @@ void lease_leader_refused(struct lease_leader *leader, int64_t now_us)
     leader->refused_us = now_us;
 }
 
-/* --- Admissions --- */
+/* --- Admissions --------------------------------------------------------------------------------------------------- */
 
 static void decide_admission(struct lease_leader *leader, const struct admission_request *request, int64_t now_us)
 {
@@ -299,7 +299,7 @@ static void decide_admissions(struct lease_leader *leader, int64_t now_us)
     leader->has_pending_admissions = n_decided > POINTS_AT_ONCE;
 }
 
-/* --- Responses --- */
+/* --- Responses ---------------------------------------------------------------------------------------------------- */
 
 /* Detects that the nodes are far apart. A majority's confirmation of the leader is at least one round trip old, so the
  * maximum age X must be raised if a round trip is too long for it. The change is committed before it is used, because
@@ -386,7 +386,7 @@ static bool is_response_due(const struct lease_slot *slot)
     return slot->id != 0 && slot->response_due && slot->echo_us != 0;
 }
 
-/* --- Time --- */
+/* --- Time --------------------------------------------------------------------------------------------------------- */
 
 void lease_leader_tick(struct lease_leader *leader, int64_t now_us)
 {

@@ -238,7 +238,7 @@ struct lease_leader {
     uint64_t decided_levels[RECEIPT_LEFT + 1]; /* Number of proposed receipts, by level. */
 };
 
-/* --- lease_table.c --- */
+/* --- lease_table.c ------------------------------------------------------------------------------------------------ */
 /* Returns the slot of a member, or NULL for any other node. */
 struct lease_slot *lease_slot_of(struct lease_leader *leader, uint64_t node);
 uint32_t lease_slot_index(const struct lease_leader *leader, const struct lease_slot *slot);
@@ -269,7 +269,7 @@ void lease_table_end_report(struct lease_leader *leader, uint32_t slot, int64_t 
  * with the new session number. */
 void lease_slot_new_session(struct lease_leader *leader, struct lease_slot *slot);
 
-/* --- lease_barrier.c --- */
+/* --- lease_barrier.c ---------------------------------------------------------------------------------------------- */
 void lease_barriers_clear(struct lease_leader *leader);
 /* Picks up the barriers and receipts that are new in the store. */
 void lease_barriers_scan(struct lease_leader *leader, int64_t now_us);
@@ -292,17 +292,17 @@ void lease_receipts_flush(struct lease_leader *leader, int64_t now_us);
 void lease_receipts_refused(struct lease_leader *leader, int64_t now_us);
 int64_t lease_barriers_due_us(const struct lease_leader *leader);
 
-/* --- lease_decide.c --- */
+/* --- lease_decide.c ----------------------------------------------------------------------------------------------- */
 /* Schedules the next check of the point, replacing any scheduled check. */
 void lease_schedule_check(struct lease_leader *leader, struct lease_point *point, int64_t due_us);
 void lease_cancel_check(struct lease_leader *leader, struct lease_point *point);
 void lease_decide_tick(struct lease_leader *leader, int64_t now_us);
 int64_t lease_decide_due_us(const struct lease_leader *leader);
 
-/* --- lease_pacing.c --- */
+/* --- lease_pacing.c ----------------------------------------------------------------------------------------------- */
 int64_t lease_pacing_due_us(const struct lease_pacing *pacing);
 
-/* --- lease_progress.c --- */
+/* --- lease_progress.c --------------------------------------------------------------------------------------------- */
 void lease_progress_clear(struct lease_leader *leader);
 void lease_progress_follow(struct lease_leader *leader, uint64_t node, uint64_t barrier);
 void lease_progress_unfollow(struct lease_leader *leader, uint64_t node, uint64_t barrier /* 0 for all */);

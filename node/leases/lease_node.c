@@ -146,7 +146,7 @@ void lease_entry_free(struct lease_node *node, struct lease_entry *entry)
     free(entry);
 }
 
-/* --- Streams --- */
+/* --- Streams ------------------------------------------------------------------------------------------------------ */
 
 static bool is_noted(const struct lease_stream *stream)
 {
@@ -364,7 +364,7 @@ void lease_node_deregister(struct lease_node *node, struct lease_stream *stream,
     lease_entry_mark_dirty(node, stream->entry, true);
 }
 
-/* --- Followed barriers --- */
+/* --- Followed barriers -------------------------------------------------------------------------------------------- */
 
 static struct lease_follow *find_follow(struct lease_node *node, uint64_t barrier)
 {
@@ -399,7 +399,7 @@ void lease_node_unfollow(struct lease_node *node, uint64_t barrier)
     lease_report_follow(node, barrier, false);
 }
 
-/* --- Terms and stores --- */
+/* --- Terms and stores --------------------------------------------------------------------------------------------- */
 
 void lease_node_set_term(struct lease_node *node, uint64_t term, uint64_t leader, int64_t now_us)
 {
@@ -426,7 +426,7 @@ void lease_node_set_store(struct lease_node *node, const struct store *store, in
     lease_suspend_scan(node, now_us);
 }
 
-/* --- Time --- */
+/* --- Time --------------------------------------------------------------------------------------------------------- */
 
 /* Runs the pending callbacks. They may open and close streams, so the list is read again after each one. */
 static void run_callbacks(struct lease_node *node)

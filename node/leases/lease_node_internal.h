@@ -140,7 +140,7 @@ struct lease_node {
     uint64_t renewals, refused_renewals;
 };
 
-/* --- lease_node.c --- */
+/* --- lease_node.c ------------------------------------------------------------------------------------------------- */
 /* Returns the entry of an instance, or NULL. */
 struct lease_entry *lease_entry_find(const struct lease_node *node, const struct random_id *instance);
 /* Changes an entry's state and updates the counts. No other function changes the state. */
@@ -157,7 +157,7 @@ void lease_entry_end_second(struct lease_node *node, struct lease_entry *entry, 
 void lease_entry_free(struct lease_node *node, struct lease_entry *entry);
 void lease_note_admitted(struct lease_node *node, struct lease_stream *stream, bool again);
 
-/* --- lease_suspend.c --- */
+/* --- lease_suspend.c ---------------------------------------------------------------------------------------------- */
 /* Limits the renewals of the points in the scope of new barriers, and closes the streams of points that the store has
  * fenced or deregistered. */
 void lease_suspend_scan(struct lease_node *node, int64_t now_us);
@@ -175,7 +175,7 @@ void lease_suspend_report(struct lease_node *node, int64_t now_us);
 /* Closes the entry's streams if its instance is fenced or no longer registered. */
 void lease_suspend_check_registration(struct lease_node *node, struct lease_entry *entry);
 
-/* --- lease_report.c --- */
+/* --- lease_report.c ----------------------------------------------------------------------------------------------- */
 void lease_report_send(struct lease_node *node, int64_t now_us);
 /* Starts a new report session. The leader has discarded everything that this node reported in the previous session. */
 void lease_report_restart(struct lease_node *node, uint64_t session);

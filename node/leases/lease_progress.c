@@ -53,7 +53,7 @@ void lease_progress_clear(struct lease_leader *leader)
         drop_follower(leader, TAILQ_FIRST(&leader->followers));
 }
 
-/* --- One frame --- */
+/* --- One frame ---------------------------------------------------------------------------------------------------- */
 
 struct listing {
     struct lease_leader *leader;

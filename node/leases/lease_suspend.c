@@ -215,7 +215,7 @@ void lease_suspend_report(struct lease_node *node, int64_t now_us)
     }
 }
 
-/* --- Registrations --- */
+/* --- Registrations ------------------------------------------------------------------------------------------------ */
 
 /* Returns the index of the first instance of point `id` that registered after `revision`. The store sorts points by
  * (id, revision), so this is a binary search. */

@@ -9,7 +9,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 
-/* --- Slots --- */
+/* --- Slots -------------------------------------------------------------------------------------------------------- */
 
 struct lease_slot *lease_slot_of(struct lease_leader *leader, uint64_t node)
 {
@@ -48,7 +48,7 @@ void lease_slot_new_session(struct lease_leader *leader, struct lease_slot *slot
     slot->n_admissions = 0;
 }
 
-/* --- Bounds --- */
+/* --- Bounds ------------------------------------------------------------------------------------------------------- */
 
 /* Returns whether the longer leases for distant nodes apply. They must be assumed until the leader has applied the
  * first entry of its term. */
@@ -128,7 +128,7 @@ void lease_table_retire(struct lease_leader *leader, uint32_t slot)
     }
 }
 
-/* --- Points --- */
+/* --- Points ------------------------------------------------------------------------------------------------------- */
 
 struct lease_point *lease_table_get(const struct lease_leader *leader, const struct random_id *instance)
 {
@@ -225,7 +225,7 @@ void lease_table_sync(struct lease_leader *leader, uint32_t max, int64_t now_us)
     leader->synced_revision = store_revision(store);
 }
 
-/* --- Reports --- */
+/* --- Reports ------------------------------------------------------------------------------------------------------ */
 
 static void set_present(struct lease_leader *leader, struct lease_point *point, uint32_t slot, bool present,
                         int64_t now_us)

@@ -37,8 +37,7 @@ static uint64_t read_number(const char *directory, const char *name, const char 
     return number;
 }
 
-/* --- cgroups
- * -------------------------------------------------------------------------------------------------------- */
+/* --- cgroups ------------------------------------------------------------------------------------------------------ */
 
 /* Returns whether the comma-separated `list` contains "memory". */
 static bool has_memory(const char *list)

@@ -87,7 +87,7 @@ struct consensus {
     struct log_entry *step_content;
 };
 
-/* --- consensus.c --- */
+/* --- consensus.c -------------------------------------------------------------------------------------------------- */
 /* Runs a step that must not fail. A configuration that the step commits is reported to libraft immediately instead of
  * when it is applied. Otherwise a later step could find two uncommitted configurations and revert to an older one. */
 lapse_result consensus_run(struct consensus *core, int64_t now_ms, struct raft_event *event, struct raft_update *update,
@@ -102,11 +102,11 @@ lapse_result consensus_load_configuration(struct slice bytes, struct raft_config
 lapse_result consensus_load_metadata(const struct snapshot_meta *meta, struct raft_snapshot_metadata *metadata,
                                      struct lapse_error *error) LAPSE_MUST_USE;
 
-/* --- consensus_receive.c --- */
+/* --- consensus_receive.c ------------------------------------------------------------------------------------------ */
 lapse_result consensus_deliver(struct consensus *core, int64_t now_ms, struct raft_message *message,
                                struct raft_update *update, const char *what, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* --- consensus_vote.c --- */
+/* --- consensus_vote.c --------------------------------------------------------------------------------------------- */
 /* Requests the write of a term and vote, unless the latest write has the same values. */
 void consensus_persist_vote(struct consensus *core, uint64_t term, uint64_t voted_for);
 /* Returns true while this node persists a term or vote, and until the election's result can have arrived. */
@@ -117,7 +117,7 @@ lapse_result consensus_receive_vote(struct consensus *core, int64_t now_ms, uint
  * still in progress. Otherwise the caller passes the timeout to libraft. */
 bool consensus_defer_timeout(struct consensus *core, int64_t now_ms);
 
-/* --- consensus_early_election.c --- */
+/* --- consensus_early_election.c ----------------------------------------------------------------------------------- */
 void consensus_early_init(struct consensus *core);
 /* Starts this node's early election sooner, because this node has rejected a candidate with a lower ID, for which it
  * would otherwise wait. */
@@ -125,7 +125,7 @@ void consensus_early_skip_delay(struct consensus *core, uint64_t candidate);
 /* Updates the early election state. Call it after every step. */
 void consensus_early_watch(struct consensus *core, int64_t now_ms);
 
-/* --- consensus_failure_detector.c --- */
+/* --- consensus_failure_detector.c --------------------------------------------------------------------------------- */
 /* Returns when to check next whether the leader has stopped sending frames. */
 int64_t consensus_silence_due_ms(const struct consensus *core);
 

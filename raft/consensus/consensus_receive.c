@@ -157,7 +157,7 @@ lapse_result consensus_check_terms(const struct consensus *core, int64_t wall_ms
     return lapse_ok();
 }
 
-/* --- AppendEntries --- */
+/* --- AppendEntries ------------------------------------------------------------------------------------------------ */
 
 /* The part of an AppendEntries that is passed to one step. */
 struct append {

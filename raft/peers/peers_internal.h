@@ -79,7 +79,7 @@ struct peers {
     void *closed_arg;
 };
 
-/* --- peers.c --- */
+/* --- peers.c ------------------------------------------------------------------------------------------------------ */
 struct transport_peer *peers_find(const struct peers *peers, uint64_t id);
 /* Returns the established incoming link from `id`, or NULL. */
 struct peer_link *peers_find_incoming(const struct peers *peers, uint64_t id);
@@ -97,7 +97,7 @@ void peers_link_take_over(struct peer_link *link);
 /* Dials `id` immediately if it is a peer that is waiting for a retry. */
 void peers_dial_soon(struct peers *peers, uint64_t id);
 
-/* --- peers_hello.c --- */
+/* --- peers_hello.c ------------------------------------------------------------------------------------------------ */
 /* Sends a Hello. `refusal` is empty for an acceptance or a repeated Hello. */
 void peers_link_hello(struct peer_link *link, const char *refusal);
 /* Queues a whole frame. Returns false if the queue is full or the stream is closing. */

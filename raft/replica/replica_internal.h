@@ -303,7 +303,7 @@ struct replica {
     uint64_t promoting; /* The new non-voting member that is catching up to become a voter, or 0. */
 };
 
-/* --- replica.c --- */
+/* --- replica.c ---------------------------------------------------------------------------------------------------- */
 /* Returns the deadline of a write or read that begins now, which is at most LIMIT_MAJORITY_MS away. */
 int64_t replica_deadline_us(const struct replica *replica, int64_t timeout_ms);
 /* Stops the replica permanently and notifies the driver once. Waiting operations fail in the next flush. */
@@ -315,11 +315,11 @@ void replica_warn(struct replica *replica, const struct lapse_error *error);
 void replica_watch(struct replica *replica);
 int64_t replica_now_ms(const struct replica *replica); /* Returns the boot time, for consensus. */
 
-/* --- replica_peer_auth.c --- */
+/* --- replica_peer_auth.c ------------------------------------------------------------------------------------------ */
 /* Records that the configuration at `index` is applied, and acquires a reference to it. */
 void replica_set_configuration(struct replica *replica, struct blob *configuration, uint64_t index);
 
-/* --- replica_link.c --- */
+/* --- replica_link.c ----------------------------------------------------------------------------------------------- */
 extern const struct consensus_effects replica_effects;
 void replica_send(struct replica *replica, uint64_t to, struct message *message);
 /* Like replica_send, for a frame with `bytes` of entries or snapshot data, which count against the link's window. */
@@ -342,7 +342,7 @@ int64_t replica_round_trip_us(const struct replica *replica, uint64_t id);
 /* Periodically sends probes to measure the round trip to all members. */
 void replica_measure(struct replica *replica);
 
-/* --- replica_silence.c --- */
+/* --- replica_silence.c -------------------------------------------------------------------------------------------- */
 /* On the leader, determines which members do not respond, and announces a change of that set to the followers. */
 void replica_silence_update(struct replica *replica);
 
@@ -357,12 +357,12 @@ void replica_meta_free(struct snapshot_meta *meta);
 void replica_unload(struct replica *replica);
 void replica_log_done(struct replica *replica, struct storage_job *job);
 
-/* --- replica_disk.c --- */
+/* --- replica_disk.c ----------------------------------------------------------------------------------------------- */
 bool replica_disk_hangs(const struct replica *replica);
 /* Transfers leadership if the disk is hung. It is called in every flush. */
 void replica_disk_check(struct replica *replica);
 
-/* --- replica_apply.c --- */
+/* --- replica_apply.c ---------------------------------------------------------------------------------------------- */
 /* Time after which a flush starts neither another entry nor the callback of another read. */
 #define REPLICA_ITERATION_US ((int64_t)(LIMIT_ITERATION_NS / 1000))
 /* Returns the current boot time without updating `replica->now`. */
@@ -374,7 +374,7 @@ void replica_apply(struct replica *replica);
 lapse_result replica_can_apply(const struct replica *replica, uint64_t index, const struct message_entry *entry,
                                struct lapse_error *error) LAPSE_MUST_USE;
 
-/* --- replica_batch.c --- */
+/* --- replica_batch.c ---------------------------------------------------------------------------------------------- */
 void replica_batch_forwarded(struct replica *replica, uint64_t from, const struct message *message);
 void replica_batch_flush(struct replica *replica);
 void replica_batch_clear(struct replica *replica);
@@ -387,13 +387,13 @@ void replica_batch_submit(struct replica *replica, struct log_entry *entries, ui
 void replica_batch_add_own(struct entry_writer *writer, const struct command *command, uint64_t sequence);
 int64_t replica_batch_due_us(const struct replica *replica);
 
-/* --- replica_classify.c --- */
+/* --- replica_classify.c ------------------------------------------------------------------------------------------- */
 enum write_lane replica_lane_of(const struct replica *replica, const struct command *command);
 /* Returns RESOURCE_EXHAUSTED for a command that needs disk space or memory while that resource is low. */
 lapse_result replica_admits(const struct replica *replica, struct slice command,
                             struct lapse_error *error) LAPSE_MUST_USE;
 
-/* --- replica_clock.c --- */
+/* --- replica_clock.c ---------------------------------------------------------------------------------------------- */
 /* Reads the clocks. It is called at each entry from the driver. */
 void replica_clock_read(struct replica *replica);
 /* Returns the wall clock to report to other nodes, or 0 if it may not be synchronized yet. */
@@ -417,7 +417,7 @@ int64_t replica_clock_due_us(const struct replica *replica);
 lapse_result replica_clock_admits(const struct replica *replica, int64_t time_ms,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 
-/* --- replica_write.c --- */
+/* --- replica_write.c ---------------------------------------------------------------------------------------------- */
 /* Requeues or fails all sent writes, because they may have been lost. */
 void replica_writes_lost(struct replica *replica);
 void replica_writes_leader_changed(struct replica *replica);
@@ -433,7 +433,7 @@ void replica_writes_end(struct replica *replica, const char *reason);
 void replica_writes_finish(struct replica *replica);
 int64_t replica_writes_due_us(const struct replica *replica);
 
-/* --- replica_read.c --- */
+/* --- replica_read.c ----------------------------------------------------------------------------------------------- */
 void replica_reads_leader_changed(struct replica *replica);
 void replica_reads_on_request(struct replica *replica, uint64_t from, const struct message *message);
 void replica_reads_on_response(struct replica *replica, uint64_t from, const struct message *message);
@@ -444,17 +444,17 @@ void replica_reads_stop(struct replica *replica);
 void replica_reads_finish(struct replica *replica, int64_t until_us);
 int64_t replica_reads_due_us(const struct replica *replica);
 
-/* --- replica_lease.c --- */
+/* --- replica_lease.c ---------------------------------------------------------------------------------------------- */
 void replica_lease_received(struct replica *replica, uint64_t from, const struct message *message);
 void replica_lease_flush(struct replica *replica);
 
-/* --- replica_memory.c --- */
+/* --- replica_memory.c --------------------------------------------------------------------------------------------- */
 void replica_shortage_received(struct replica *replica, uint64_t from, const struct message *message);
 /* Returns RESOURCE_EXHAUSTED if a memory shortage forbids `command`, which creates access. */
 lapse_result replica_memory_admits(const struct replica *replica, const struct command *command,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 
-/* --- replica_space.c --- */
+/* --- replica_space.c ---------------------------------------------------------------------------------------------- */
 /* Returns RESOURCE_EXHAUSTED if a lack of disk space forbids the commands that may not use the reserve. */
 lapse_result replica_space_admits(const struct replica *replica, struct lapse_error *error) LAPSE_MUST_USE;
 /* Transfers leadership if this node's disk is full. replica_flush always calls it. */
@@ -462,7 +462,7 @@ void replica_space_check(struct replica *replica);
 /* Returns true if the peer's disk was recently full, which disqualifies it as a transfer target. */
 bool replica_space_was_full(const struct replica *replica, const struct replica_peer *peer);
 
-/* --- replica_prefer.c --- */
+/* --- replica_prefer.c --------------------------------------------------------------------------------------------- */
 /* Records that the leader is transferring leadership to this node. */
 void replica_prefer_given(struct replica *replica, uint64_t from, const struct message *message);
 /* Transfers leadership to a healthy node that the operator's leader preference ranks higher, if there is one.
@@ -471,12 +471,12 @@ void replica_prefer_check(struct replica *replica);
 /* On the leader, returns the best-ranked other preferred node that is fit to lead, or 0. */
 uint64_t replica_prefer_successor(const struct replica *replica);
 
-/* --- replica_backup.c --- */
+/* --- replica_backup.c --------------------------------------------------------------------------------------------- */
 /* Starts saving a requested backup, if that is possible now. */
 void replica_backup_flush(struct replica *replica);
 void replica_backup_done(struct replica *replica, struct storage_job *job);
 
-/* --- replica_snapshot.c --- */
+/* --- replica_snapshot.c ------------------------------------------------------------------------------------------- */
 /* Returns the snapshot metadata for the current state, with its own reference to the configuration. */
 struct snapshot_meta replica_snapshot_meta(const struct replica *replica);
 void replica_snapshot_maybe_take(struct replica *replica);
@@ -488,7 +488,7 @@ void replica_snapshot_abandon(struct replica *replica);
 /* Replaces the store with one that was restored from a snapshot. */
 void replica_swap_store(struct replica *replica, struct store *store, const struct snapshot_meta *meta);
 
-/* --- transfer_send.c, transfer_receive.c --- */
+/* --- transfer_send.c, transfer_receive.c -------------------------------------------------------------------------- */
 void replica_sending_want(void *replica, uint64_t to);
 void replica_sending_ack(struct replica *replica, uint64_t from, const struct message *message);
 void replica_sending_read(struct replica *replica, struct storage_job *job);
@@ -505,7 +505,7 @@ bool replica_receiving_busy(const struct replica *replica);
 void replica_receiving_reset(struct replica *replica);
 void replica_receiving_tick(struct replica *replica);
 
-/* --- replica_members.c --- */
+/* --- replica_members.c -------------------------------------------------------------------------------------------- */
 void replica_members_changed(void *replica);
 void replica_members_tick(struct replica *replica);
 

@@ -86,7 +86,7 @@ static int64_t attest_time(const struct apply *apply, const struct reporter *rep
     return max_work_ms == 0 ? 0 : cluster_time_after(apply->store, apply->now_ms, delay_ms + max_work_ms);
 }
 
-/* --- Windows --- */
+/* --- Windows ------------------------------------------------------------------------------------------------------ */
 
 /* Returns true if the instance may have used a grant that the store does not have. */
 static bool may_miss_grants(const struct store *store, uint32_t point, uint64_t confirmed)
@@ -166,7 +166,7 @@ static uint64_t find_window_start(const struct store *store, const struct report
     return revision;
 }
 
-/* --- Reported sessions (E1, E5) --- */
+/* --- Reported sessions (E1, E5) ----------------------------------------------------------------------------------- */
 
 /* Lists the session's grants. Returns false if the grants cannot be listed, so that the exposure must cover the point's
  * whole scope. A grant outside the point's scope is ignored, so that a point cannot obstruct commands about resources
@@ -364,7 +364,7 @@ static const char *find_evidence(const struct reporter *reporter, const struct e
     return reports_session(report, &exposure->session.id) ? NULL : "the point verified the session's termination";
 }
 
-/* --- Scans (E4) --- */
+/* --- Scans (E4) --------------------------------------------------------------------------------------------------- */
 
 static bool has_location(struct slice locations, struct slice pattern, struct slice name)
 {
@@ -428,7 +428,7 @@ static void apply_scan(struct apply *apply, uint32_t i, struct slice scanned)
     buf_free(&grants);
 }
 
-/* --- Reports --- */
+/* --- Reports ------------------------------------------------------------------------------------------------------ */
 
 lapse_result exposures_validate_report(const struct command *command, struct lapse_error *error)
 {
@@ -506,7 +506,7 @@ lapse_result exposures_apply_report(struct apply *apply)
     return result;
 }
 
-/* --- Confirmations --- */
+/* --- Confirmations ------------------------------------------------------------------------------------------------ */
 
 void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revision, const struct receipt *receipt)
 {
@@ -542,7 +542,7 @@ void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revisi
     exposure_replace(apply, i, &exposure, "the point failed to confirm another revocation");
 }
 
-/* --- The end of an instance (E3) --- */
+/* --- The end of an instance (E3) ---------------------------------------------------------------------------------- */
 
 struct usable_grants {
     const struct store *store;

@@ -13,7 +13,7 @@
 #include "store/lookup/policy_index.h"
 #include "store/tasks/tasks.h"
 
-/* --- Preparing a selection --- */
+/* --- Preparing a selection ---------------------------------------------------------------------------------------- */
 
 /* Returns the time at which the first grant in a series of extensions became active, or 0 if none has. */
 static int64_t access_started_ms(const struct grant *grant)
@@ -84,7 +84,7 @@ void selection_release(struct exposure_selection *selection)
     selection->search = NULL;
 }
 
-/* --- Grants --- */
+/* --- Grants ------------------------------------------------------------------------------------------------------- */
 
 /* Returns all names of `filter.person` or, if the filter has no such person, of `filter.responsible`. */
 static const struct person_names *selected_names(const struct selector *selector)
@@ -238,7 +238,7 @@ bool selection_covers(const struct exposure_selection *selection, uint32_t slot)
     return false;
 }
 
-/* --- Sessions --- */
+/* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
 /* Returns true if the command terminates a session because of the principal that opened it, regardless of its grant.
  * These are the conditions of lock_denies(). */
@@ -272,7 +272,7 @@ bool selection_covers_use(const struct exposure_selection *selection, uint32_t s
     return selector->kind != SELECT_LOGOUT && selection_covers(selection, slot);
 }
 
-/* --- Exposures --- */
+/* --- Exposures ---------------------------------------------------------------------------------------------------- */
 
 /* The session's grant is unknown, so the selector is compared with the session's subject where that is possible. */
 static bool matches_unknown_grant(const struct exposure_selection *selection, const struct unverified_session *session)
@@ -349,7 +349,7 @@ bool exposure_matches(const struct exposure_selection *selection, const struct e
     return false;
 }
 
-/* --- Check-only points --- */
+/* --- Check-only points -------------------------------------------------------------------------------------------- */
 
 struct check_search {
     const struct exposure_selection *selection;

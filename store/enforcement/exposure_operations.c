@@ -188,7 +188,7 @@ lapse_result exposures_apply_attestation(struct apply *apply)
     return result;
 }
 
-/* --- Lists --- */
+/* --- Lists -------------------------------------------------------------------------------------------------------- */
 
 /* The cursor of a running check-only point is this character and the revision of its registration. The character sorts
  * after the names of all exposures. */

@@ -68,7 +68,7 @@ void exposure_search_free(struct exposure_search *search)
     free(search);
 }
 
-/* --- Candidates. Each function returns false if the search has reached its limit. --- */
+/* --- Candidates. Each function returns false if the search has reached its limit. --------------------------------- */
 
 static bool count_visit(struct exposure_search *search)
 {
@@ -268,7 +268,7 @@ static void find_candidates(struct exposure_search *search)
     search->n_keys = has_keys ? n_own_keys : 0;
 }
 
-/* --- Periods. Each function that returns a boolean returns false if the budget is spent. --- */
+/* --- Periods. Each function that returns a boolean returns false if the budget is spent. -------------------------- */
 
 static bool spend_budget(struct exposure_search *search, uint64_t cost)
 {
@@ -390,7 +390,7 @@ bool selection_overlaps_window(const struct exposure_selection *selection, struc
     return low > 0 && period_overlaps(search->periods[low - 1], window);
 }
 
-/* --- Bearer tokens --- */
+/* --- Bearer tokens ------------------------------------------------------------------------------------------------ */
 
 struct token_search {
     struct exposure_search *search;

@@ -35,7 +35,7 @@ enum relation {
     RELATION_EQUAL = 2   /* The resource is this subtree. A search finds it from the patterns below it. */
 };
 
-/* --- Buckets --- */
+/* --- Buckets ------------------------------------------------------------------------------------------------------ */
 
 static uint64_t hash_entry(uint64_t key, enum relation relation, struct slice pattern)
 {
@@ -112,7 +112,7 @@ static void add_entry(struct store *store, uint64_t hash, struct grant_period pe
     write_bucket(store, name, &bucket, object != NULL ? object->due_ms : first_cleanup_ms(store, number));
 }
 
-/* --- Adding a grant --- */
+/* --- Adding a grant ----------------------------------------------------------------------------------------------- */
 
 static bool is_subtree(struct slice pattern)
 {
@@ -255,7 +255,7 @@ uint32_t summary_add_grant(struct store *store, uint32_t slot)
     return n + add_task_members(store, slot);
 }
 
-/* --- Searching --- */
+/* --- Searching ---------------------------------------------------------------------------------------------------- */
 
 static void visit_entry(const struct store *store, uint64_t hash, summary_period_cb visit, void *arg)
 {
@@ -286,7 +286,7 @@ uint32_t summary_visit(const struct store *store, uint64_t key, struct slice pat
     return n;
 }
 
-/* --- The object module --- */
+/* --- The object module -------------------------------------------------------------------------------------------- */
 
 static void clean_bucket(struct apply *apply, const struct object *object)
 {

@@ -18,7 +18,7 @@
 #define HEX_DIGITS 16
 _Static_assert(LIMIT_PRINCIPAL + 2 * (1 + HEX_DIGITS) < LIMIT_OBJECT_NAME, "the name must fit in an object name");
 
-/* --- The table --- */
+/* --- The table ---------------------------------------------------------------------------------------------------- */
 
 static struct slice format_name(struct slice principal, struct slice point, uint64_t id, char buf[LIMIT_OBJECT_NAME])
 {
@@ -134,7 +134,7 @@ void exposure_replace(struct apply *apply, uint32_t i, const struct exposure *su
     exposure_resolve(apply, i, RESOLUTION_REPLACED, reason);
 }
 
-/* --- Limits (E6) --- */
+/* --- Limits (E6) -------------------------------------------------------------------------------------------------- */
 
 /* Appends the patterns of `scope` to `list`. Replaces each pattern with the widest pattern that `principal` may guard,
  * unless `principal` is empty. */
@@ -261,7 +261,7 @@ void exposure_open(struct apply *apply, const struct exposure *exposure)
         merge_exposure(apply, exposure);
 }
 
-/* --- Queries --- */
+/* --- Queries ------------------------------------------------------------------------------------------------------ */
 
 uint32_t store_exposures_open(const struct store *store)
 {
@@ -276,7 +276,7 @@ bool store_session_exposure(const struct store *store, struct random_id session,
     return false;
 }
 
-/* --- The object module --- */
+/* --- The object module -------------------------------------------------------------------------------------------- */
 
 bool exposure_may_have_grants(const struct store *store, const struct exposure *exposure, uint32_t limit)
 {

@@ -80,7 +80,7 @@ void lifted_locks_keep(struct apply *apply, struct lock lock)
     write_lifted_lock(apply, lock);
 }
 
-/* --- The object module --- */
+/* --- The object module -------------------------------------------------------------------------------------------- */
 
 static const char *check_lifted_lock(const struct store *store, const struct object *object)
 {

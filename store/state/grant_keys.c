@@ -12,7 +12,7 @@
 #define PAYLOAD_MASK 0xffffffu
 #define BLOCK_SLOTS 65536u
 
-/* --- Keys --- */
+/* --- Keys --------------------------------------------------------------------------------------------------------- */
 
 uint64_t grant_key(enum key_kind kind, struct slice value)
 {
@@ -87,7 +87,7 @@ uint32_t grant_keys_all(const struct grant *grant, const struct task *task, uint
     return task == NULL ? n : n + list_task_names(task, keys + n);
 }
 
-/* --- The index --- */
+/* --- The index ---------------------------------------------------------------------------------------------------- */
 
 static bool is_less(uint64_t value, const void *key)
 {
@@ -167,7 +167,7 @@ size_t key_index_bytes(const struct key_index *index)
     return bytes;
 }
 
-/* --- Searches --- */
+/* --- Searches ----------------------------------------------------------------------------------------------------- */
 
 static uint32_t find_first(const struct sorted_list *list, uint64_t key)
 {

@@ -59,7 +59,7 @@ uint32_t points_find(const struct points *points, const struct random_id *instan
     return item;
 }
 
-/* --- The lists --- */
+/* --- The lists ---------------------------------------------------------------------------------------------------- */
 
 /* The sort key of a list. The low 32 bits of a list's value are the item. In POINTS_BY_PATTERN, the upper bits hold the
  * offset and the length of the pattern in the point's scope, 16 bits each. */
@@ -242,7 +242,7 @@ bool points_visit_overlapping(const struct points *points, uint8_t *const *chunk
     return should_continue;
 }
 
-/* --- Changes --- */
+/* --- Changes ------------------------------------------------------------------------------------------------------ */
 
 uint32_t points_insert(struct points *points, uint8_t *const *chunks, const struct point_item *point)
 {

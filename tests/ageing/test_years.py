@@ -122,7 +122,7 @@ class Years(PlannedCase):
     def read_evidence(self, grant, *options):
         return json.loads(self.lapse("evidence", grant, "--format=json", *options))
 
-    # --- The machines and the users
+    # --- The machines and the users -----------------------------------------------------------------------------------
 
     def run_backup_jobs(self):
         """Runs both timers' services, and the steps that follow the audit backup if a copy program is installed."""
@@ -169,7 +169,7 @@ class Years(PlannedCase):
         job.wait(WAIT_TIMEOUT_S)
         return grant
 
-    # --- The operator
+    # --- The operator -------------------------------------------------------------------------------------------------
 
     def read_advice(self):
         """Returns the names of the alerts and findings that call for an action, each with its culprits."""
@@ -218,7 +218,7 @@ class Years(PlannedCase):
         self.assertTrue(all("job-" in point for point in points), points)
         self.jump(HOUR)
 
-    # --- The test
+    # --- The test -----------------------------------------------------------------------------------------------------
 
     def test_the_installation_works_for_800_days(self):
         self.request("dev1", "web/reports", "30d")

@@ -46,7 +46,7 @@ class Faults:
     def terminate(self, member, number):
         self.oracles.check_exit(member, number, member.stop(number))
 
-    # --- Faults of nodes and enforcement points
+    # --- Faults of nodes and enforcement points -----------------------------------------------------------------------
 
     @contextlib.contextmanager
     def kill(self, *members):
@@ -91,7 +91,7 @@ class Faults:
                 else:
                     source.reconnect(destination)
 
-    # --- Faults of enforcement points only
+    # --- Faults of enforcement points only ----------------------------------------------------------------------------
 
     @contextlib.contextmanager
     def restart_twice(self, point, uptime_s):
@@ -140,7 +140,7 @@ class Faults:
             yield
             restart_with("stock", "archive")
 
-    # --- Random faults
+    # --- Random faults ------------------------------------------------------------------------------------------------
 
     def draw(self, random):
         """Returns a random fault. The choice depends only on the generator `random`, never on the state of the

@@ -40,7 +40,7 @@ class Oracles:
         with self.counts_lock:
             self.counts[what] += 1
 
-    # --- Checks at the resource
+    # --- Checks at the resource ---------------------------------------------------------------------------------------
 
     def check_safety(self, command, outcome="exited 0"):
         """Checks G5: after a command exits with 0, no session that it covers is open and no new session is admitted."""
@@ -84,7 +84,7 @@ class Oracles:
 
         eventually(f"the access of {access} is terminated", is_closed, pause_s=0.1)
 
-    # --- Checks of processes
+    # --- Checks of processes ------------------------------------------------------------------------------------------
 
     def check_running(self, member):
         if member.process.poll() is not None:
@@ -98,7 +98,7 @@ class Oracles:
         if code < 0 and code != -signal_number:
             self.report(CRASH, f"{member} exited {code} after {signal_number.name}")
 
-    # --- Checks of the history
+    # --- Checks of the history ----------------------------------------------------------------------------------------
 
     def check_watch(self, what, revision, expected_revision):
         """Checks G7: a watch delivers consecutive revisions, unless it receives a resync message."""
@@ -208,7 +208,7 @@ class Oracles:
         for access, missing in find_audit_gaps(accesses, events):
             self.report(AUDIT, f"the audit log lacks the {missing} of a session of {access}")
 
-    # --- The check of the run itself
+    # --- The check of the run itself ----------------------------------------------------------------------------------
 
     def find_missing_coverage(self, points, operations):
         required = ["faults", "expiries of a used grant", "sessions of surviving points", "watched events"]

@@ -45,7 +45,7 @@ class Run:
         self.accesses, self.acknowledged, self.unsuccessful = [], [], []
         self.oracles.violations = []
 
-    # --- Threads
+    # --- Threads ------------------------------------------------------------------------------------------------------
 
     def spawn(self, function, *args):
         """Starts a thread. An exception in it means that the system did not recover, because every fault is repaired
@@ -82,7 +82,7 @@ class Run:
                 return
             running[0].join(0.2)
 
-    # --- The end of a round
+    # --- The end of a round -------------------------------------------------------------------------------------------
 
     def conclude_round(self):
         """Checks recovery and the history, after all faults have been repaired and all simulated users have
@@ -199,7 +199,7 @@ class Run:
                     self.timeline.from_unix(int(event["time_ms"]) / 1000),
                 )
 
-    # --- Results
+    # --- Results ------------------------------------------------------------------------------------------------------
 
     def fatal_violations(self):
         return [violation for violation in self.oracles.violations if violation.property in (CRASH, RECOVERY)]

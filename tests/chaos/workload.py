@@ -105,7 +105,7 @@ class Visit:
         eventually(f"a session of {access} is admitted", lambda: self.try_connect(access), pause_s=0.1)
         return access
 
-    # --- Commands that end access
+    # --- Commands that end access -------------------------------------------------------------------------------------
 
     def revoke(self, access):
         return self.execute("revoke", [access], "revoke", access.grant)

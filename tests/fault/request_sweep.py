@@ -170,7 +170,7 @@ class Sweep:
         self.cluster.wait_ready()
         self.open_point()
 
-    # --- Calls
+    # --- Calls --------------------------------------------------------------------------------------------------------
 
     def open_call(self, method, caller, is_json=False, may_be_silent=False):
         needs_standby = method == "Enforcement/OpenSecondStream"
@@ -245,7 +245,7 @@ class Sweep:
                 self.connections.pop(key).tls.close()
         return self.send(example, request, caller, encoding)
 
-    # --- Variants
+    # --- Variants -----------------------------------------------------------------------------------------------------
 
     def prepare(self, example):
         if example.before:
@@ -339,7 +339,7 @@ class Sweep:
         for sender in *list_senders(example), (example.caller, "padded"):
             self.send_variant(example, edits, *sender)
 
-    # --- Oracle
+    # --- Oracle -------------------------------------------------------------------------------------------------------
 
     def check_bystander(self, example):
         assert self.require("Grants/Check", BYSTANDER, "proxy1").allowed, example

@@ -179,7 +179,7 @@ class Points(unittest.TestCase):
         self.assertEqual(normal.terms, normal.terms_after, "a point has deposed a leader")
         print(f"{what}: p99 of normal calls {normal.p99_ms():.1f} ms, longest {1000 * max(normal.times):.1f} ms")
 
-    # --- streams
+    # --- streams ------------------------------------------------------------------------------------------------------
 
     def test_silent_streams_are_closed(self):
         with NormalUser(self.cluster, self.node) as normal:
@@ -324,7 +324,7 @@ class Points(unittest.TestCase):
             may_continue.set()
             over.set()
 
-    # --- floods
+    # --- floods -------------------------------------------------------------------------------------------------------
 
     def test_message_floods_end_their_stream_or_are_throttled(self):
         m = messages("enforcement")
@@ -418,7 +418,7 @@ class Points(unittest.TestCase):
                 attacked.assert_progress(300)
         self.assert_others_unaffected(attacked, "1,000 points that report without end")
 
-    # --- many points, and points that keep reconnecting
+    # --- many points, and points that keep reconnecting ---------------------------------------------------------------
 
     def test_the_leases_of_two_thousand_points_that_never_confirm_expire_together(self):
         stub = self.cluster.stub("auditor", "Enforcement", self.node)
@@ -576,7 +576,7 @@ class Points(unittest.TestCase):
             normal.assert_progress()
         self.assert_others_unaffected(normal, "points that fail and lag")
 
-    # --- visibility
+    # --- visibility ---------------------------------------------------------------------------------------------------
 
     def test_a_scoped_enforcer_sees_nothing_outside_its_scope(self):
         mine, theirs = [self.cluster.request_active(resource=resource) for resource in ("web/shop", "db/secret")]
@@ -642,7 +642,7 @@ class Points(unittest.TestCase):
             print(f"after the role was taken a revocation took {took:.2f} s")
         self.set_roles("webproxy", ["enforcer"], ["web/*"])
 
-    # --- reports
+    # --- reports ------------------------------------------------------------------------------------------------------
 
     def hand_over(self, leader):
         """Transfers leadership. On a busy machine, the transfer may exceed the election timeout and return ABORTED.

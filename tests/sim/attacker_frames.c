@@ -22,7 +22,7 @@ bool attacker_forged(const struct command *command)
     return memcmp(command->key.bytes, forged_key, sizeof(forged_key)) == 0;
 }
 
-/* --- Numbers --- */
+/* --- Numbers ------------------------------------------------------------------------------------------------------ */
 
 static uint64_t draw_number(struct sim *sim, uint64_t real)
 {
@@ -79,7 +79,7 @@ static struct message_envelope draw_envelope(struct sim *sim, const struct attac
     };
 }
 
-/* --- Commands and entries --- */
+/* --- Commands and entries ----------------------------------------------------------------------------------------- */
 
 /* Encodes a forged command with an operator as its principal. */
 static void draw_command(struct sim *sim, const struct attack_target *target, struct buf *out)
@@ -160,7 +160,7 @@ static void draw_entries(struct sim *sim, const struct attack_target *target, ui
     }
 }
 
-/* --- A snapshot --- */
+/* --- A snapshot --------------------------------------------------------------------------------------------------- */
 
 /* Serializes `view` into a snapshot with the same storage jobs that nodes use. */
 static struct blob *save_snapshot(struct store_view *view, const struct snapshot_meta *meta)
@@ -227,7 +227,7 @@ static struct message_chunk draw_chunk(struct sim *sim, const struct attack_targ
                                   .last = !endless};
 }
 
-/* --- Frames --- */
+/* --- Frames ------------------------------------------------------------------------------------------------------- */
 
 static struct message_append draw_append(struct sim *sim, const struct attack_target *target, uint64_t term,
                                          struct buf *bytes)

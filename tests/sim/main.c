@@ -90,7 +90,7 @@ static void prepare_crash_note(const struct settings *settings, uint64_t seed, c
              profile->name, SIM_COMMIT, replay);
 }
 
-/* --- Runs --- */
+/* --- Runs --------------------------------------------------------------------------------------------------------- */
 
 /* Adds up the structs as arrays, because they contain only counters. */
 static void add_governance(struct governance_counts *into, const struct governance_counts *from)
@@ -256,7 +256,7 @@ static struct totals run_jobs(const struct settings *settings)
     return totals;
 }
 
-/* --- Options --- */
+/* --- Options ------------------------------------------------------------------------------------------------------ */
 
 static enum sim_break parse_break(const char *name)
 {

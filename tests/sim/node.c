@@ -24,7 +24,7 @@ struct input {
     struct input *next;
 };
 
-/* --- Clocks --- */
+/* --- Clocks ------------------------------------------------------------------------------------------------------- */
 
 int64_t node_boot_us(const struct sim_node *node)
 {
@@ -75,7 +75,7 @@ static void on_clock(void *arg, struct replica_time *now)
     now->wall_is_set = !node->wall_is_wrong || node->sim->broken == BREAK_UNSET_CLOCK;
 }
 
-/* --- The loop --- */
+/* --- The loop ----------------------------------------------------------------------------------------------------- */
 
 static void run_loop(void *arg, uint64_t tag);
 

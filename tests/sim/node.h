@@ -73,7 +73,7 @@ const char *node_address(uint32_t place);
 /* Returns the feature level of the newest release in this run: THIS_LEVEL, unless the profile upgrades. */
 uint32_t nodes_new_level(const struct sim *sim);
 
-/* --- break_logins.c, break_peers.c, break_tasks.c --- */
+/* --- break_logins.c, break_peers.c, break_tasks.c ----------------------------------------------------------------- */
 
 void break_logins(enum sim_break broken);
 void break_tasks(enum sim_break broken);

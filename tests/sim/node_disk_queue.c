@@ -56,7 +56,7 @@ static struct storage_job *disk_queue_take(struct disk_queue *queue)
     return jobs;
 }
 
-/* --- --break durable and --break vote --- */
+/* --- --break durable and --break vote ----------------------------------------------------------------------------- */
 
 static struct storage_job *job_copy(const struct storage_job *job)
 {

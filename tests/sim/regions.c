@@ -32,7 +32,7 @@ struct regions {
     bool killed;             /* The last change of `healthy` was only that the leader's process exited. */
 };
 
-/* --- Distances --- */
+/* --- Distances ---------------------------------------------------------------------------------------------------- */
 
 int64_t regions_distance_us(const struct regions *regions, uint32_t a, uint32_t b)
 {
@@ -61,7 +61,7 @@ static void draw_distances(struct regions *regions)
     }
 }
 
-/* --- Cuts --- */
+/* --- Cuts --------------------------------------------------------------------------------------------------------- */
 
 static bool regions_are_apart(const struct regions *regions, uint32_t a, uint32_t b)
 {

@@ -487,7 +487,7 @@ class Cluster:
         shutil.rmtree(self.dir, ignore_errors=True)
         assert not reports, "\n".join(reports)
 
-    # --- The lapse command
+    # --- The lapse command --------------------------------------------------------------------------------------------
 
     def environment(self, user):
         """Returns the environment in which `lapse` runs as this user against all nodes."""
@@ -520,7 +520,7 @@ class Cluster:
         done = self.lapse(user, *args, *(["--endpoints", node.endpoint] if node else []), code=code)
         return done.stdout if code == 0 else done.stderr
 
-    # --- gRPC
+    # --- gRPC ---------------------------------------------------------------------------------------------------------
 
     def channel(self, user, node):
         channel = grpc.secure_channel(
@@ -626,7 +626,7 @@ class Cluster:
     def watch(self, user, node=None, **fields):
         return self.stub(user, "Grants", node).Watch(messages("grants").WatchRequest(**fields))
 
-    # --- Cluster state
+    # --- Cluster state ------------------------------------------------------------------------------------------------
 
     def status(self, node, timeout=10):
         return self.stub("operator", "Cluster", node).Status(messages("cluster").StatusRequest(), timeout=timeout)

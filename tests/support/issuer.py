@@ -88,7 +88,7 @@ class Issuer:
         self.server.shutdown()
         self.server.server_close()
 
-    # --- Keys and tokens
+    # --- Keys and tokens ----------------------------------------------------------------------------------------------
 
     def rotate(self):
         """Signs with a new key from now on, and publishes only that key."""
@@ -129,7 +129,7 @@ class Issuer:
             ),
         }
 
-    # --- Endpoints
+    # --- Endpoints ----------------------------------------------------------------------------------------------------
 
     def answer(self, request, form):
         url = urllib.parse.urlsplit(request.path)

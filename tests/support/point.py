@@ -188,7 +188,7 @@ class Point:
     def promised(self):
         return time.monotonic() < self.promised_until
 
-    # --- Threads
+    # --- Threads ------------------------------------------------------------------------------------------------------
 
     def ping(self):
         self.sent = {}

@@ -120,7 +120,7 @@ class Probe:
         if self.process is not None:
             self.kill()
 
-    # --- Process control
+    # --- Process control ----------------------------------------------------------------------------------------------
 
     def pause(self):
         self.process.send_signal(signal.SIGSTOP)
@@ -159,7 +159,7 @@ class Probe:
     def is_running(self):
         return self.process is not None and not self.is_paused
 
-    # --- Output
+    # --- Output -------------------------------------------------------------------------------------------------------
 
     def ask(self, kind, *words):
         """Sends a command and returns the response."""
@@ -205,7 +205,7 @@ class Probe:
         eventually(f"{self.name} decides", lambda: self.status()["state"] == "DECIDING")
         return self
 
-    # --- Decisions
+    # --- Decisions ----------------------------------------------------------------------------------------------------
 
     def check(self, grant):
         return self.ask("check", grant.subject, grant.resource, "read")

@@ -21,7 +21,7 @@
 #define LONG_TIMEOUT_S 1800 /* With LAPSE_LONG, tests run more rounds and with more sanitizer checks. */
 #define EXIT_SKIPPED 77
 
-/* ---- In the process of a test ---- */
+/* --- In the process of a test ------------------------------------------------------------------------------------- */
 
 static pid_t test_pid;
 static atomic_bool *has_failed; /* Shared with the children that the test forks. */
@@ -105,7 +105,7 @@ const char *unit_describe_comparison(const char *comparison, const char *convers
     return description;
 }
 
-/* ---- In the runner ---- */
+/* --- In the runner ------------------------------------------------------------------------------------------------ */
 
 static size_t n_run, n_torn_down, n_skipped, n_exited_early;
 

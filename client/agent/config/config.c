@@ -12,7 +12,7 @@
 #define HEADER_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
 #define PROXY_NAMES "nginx, haproxy, caddy, traefik, envoy or custom"
 
-/* ---- Values */
+/* --- Values ------------------------------------------------------------------------------------------------------- */
 
 /* Accepts only local addresses, because clients are not authenticated. */
 static lapse_result set_local_address(const struct setting *setting, const char *value, void *config,
@@ -220,7 +220,7 @@ static const struct setting *settings(void)
     return all;
 }
 
-/* ---- The file */
+/* --- The file ----------------------------------------------------------------------------------------------------- */
 
 static lapse_result get_map(void *config, const char *name, uint32_t line, void **item, struct lapse_error *error)
 {
@@ -361,7 +361,7 @@ void agent_config_apply_live(struct agent_config *config, const struct agent_con
     settings_take_live(settings(), NULL, config, fresh, changed, held);
 }
 
-/* ---- The example */
+/* --- The example -------------------------------------------------------------------------------------------------- */
 
 static const char example_maps[] = "\n# The first matching map gives a request's subject, resource and action.\n# A "
                                    "request that matches no map is denied.\n"

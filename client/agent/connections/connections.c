@@ -104,7 +104,7 @@ struct connections {
     _Atomic(size_t) n_leftovers;
 };
 
-/* ---- Bindings */
+/* --- Bindings ----------------------------------------------------------------------------------------------------- */
 
 /* Moves the binding to the end of `queue`, or out of its queue if that is NULL. The caller holds `ending_lock`. */
 static void binding_enqueue(struct binding *binding, struct binding_queue *queue)
@@ -170,7 +170,7 @@ static struct binding *find_binding(const struct connection *connection, uint64_
     return NULL;
 }
 
-/* ---- Connections */
+/* --- Connections -------------------------------------------------------------------------------------------------- */
 
 static struct connection *lookup_connection(const struct connections *connections, int family, uint64_t cookie)
 {

@@ -159,7 +159,7 @@ static _Noreturn void run_helper(int fd, const struct helper_ports *ports)
     _exit(0);
 }
 
-/* ---- The agent's side */
+/* --- The agent's side --------------------------------------------------------------------------------------------- */
 
 /* Reads the helper's status. Returns ESRCH if the helper has exited. */
 static int read_status(const struct privileged_helper *helper)

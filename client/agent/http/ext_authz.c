@@ -47,7 +47,7 @@ struct ext_authz {
     struct waiting *done_first;
 };
 
-/* ---- Calls */
+/* --- Calls -------------------------------------------------------------------------------------------------------- */
 
 static void send_response(struct grpc_call *call, const struct agent_response *response)
 {
@@ -126,7 +126,7 @@ static void on_call_closed(struct grpc_call *call)
         waiting->call = NULL;
 }
 
-/* ---- Connections */
+/* --- Connections -------------------------------------------------------------------------------------------------- */
 
 static void on_connection_closed(struct grpc_connection *grpc, const struct lapse_error *cause)
 {
@@ -168,7 +168,7 @@ static bool on_accept(void *arg, struct stream *stream)
     return true;
 }
 
-/* ---- Starting and stopping */
+/* --- Starting and stopping ---------------------------------------------------------------------------------------- */
 
 static void on_async_closed(uv_handle_t *handle)
 {

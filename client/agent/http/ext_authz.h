@@ -25,7 +25,8 @@ bool ext_authz_is_idle(const struct ext_authz *ext_authz);
  * afterwards. Accepts NULL. */
 void ext_authz_free(struct ext_authz *ext_authz);
 
-/* ---- Messages: ext_authz_message.c. Field numbers as published in envoy/service/auth/v3 and envoy/config/core/v3. */
+/* --- Messages (ext_authz_message.c) ------------------------------------------------------------------------------- */
+/* The field numbers are published in envoy/service/auth/v3 and envoy/config/core/v3. */
 
 /* Fills `request` from a CheckRequest, and borrows from `message`. Skips unknown fields. Returns false if it is
  * malformed. */

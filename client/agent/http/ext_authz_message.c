@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "base/wire.h"
 
-/* ---- CheckRequest */
+/* --- CheckRequest ------------------------------------------------------------------------------------------------- */
 
 /* Calls `take` for each field that is a message, a string or bytes. */
 static bool each_field(struct slice message,
@@ -142,7 +142,7 @@ bool ext_authz_decode(struct slice message, struct agent_request *request)
     return ok;
 }
 
-/* ---- CheckResponse */
+/* --- CheckResponse ------------------------------------------------------------------------------------------------ */
 
 /* google.rpc.Code. */
 enum { RPC_PERMISSION_DENIED = 7, RPC_UNAUTHENTICATED = 16 };

@@ -78,7 +78,7 @@ static bool is_caller_allowed(struct agent_http *http, struct MHD_Connection *co
     return false;
 }
 
-/* ---- Deciding */
+/* --- Deciding ----------------------------------------------------------------------------------------------------- */
 
 static enum MHD_Result add_header(void *arg, enum MHD_ValueKind kind, const char *name, size_t name_len,
                                   const char *value, size_t value_len)
@@ -182,7 +182,7 @@ static enum MHD_Result serve_body(struct exchange *exchange)
     return wait_or_respond(exchange);
 }
 
-/* ---- Routes */
+/* --- Routes ------------------------------------------------------------------------------------------------------- */
 
 static enum MHD_Result serve_health(struct MHD_Connection *connection)
 {
@@ -285,7 +285,7 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
     *state = NULL;
 }
 
-/* ---- Starting and stopping */
+/* --- Starting and stopping ---------------------------------------------------------------------------------------- */
 
 lapse_result agent_http_start(const struct agent_http_options *options, struct agent_http **http,
                               struct lapse_error *error)

@@ -73,7 +73,7 @@ enum MHD_Result http_respond_readiness(struct MHD_Connection *connection, struct
     return http_respond_text(connection, ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, line);
 }
 
-/* ---- Decisions */
+/* --- Decisions ---------------------------------------------------------------------------------------------------- */
 
 /* Sends a decision with the X-Lapse- headers. The body of a denial is `page`, or text if `page` is NULL. A permit has
  * no body, because nginx and Caddy would close the connection instead of reading it. */

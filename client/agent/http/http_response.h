@@ -49,7 +49,7 @@ lapse_result http_check_parse(struct slice json, struct agent_check_request *che
 lapse_result http_check_from_json(json_t *object, struct agent_check_request *check,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 
-/* ---- AuthZEN */
+/* --- AuthZEN ------------------------------------------------------------------------------------------------------ */
 
 /* Parses an AuthZEN evaluation request. Fails with INVALID_ARGUMENT. */
 lapse_result evaluation_parse(struct slice json, struct agent_check_request *check,

@@ -18,7 +18,7 @@ struct events {
     size_t sent;
 };
 
-/* ---- The stream */
+/* --- The stream --------------------------------------------------------------------------------------------------- */
 
 /* libmicrohttpd does not poll a suspended connection, so a disconnect is detected only by the next write. */
 static void suspend_stream(void *arg)

@@ -11,7 +11,7 @@
 #include "proto/grant/token.h"
 #include "proto/grant/grant.h"
 
-/* ---- Matching */
+/* --- Matching ----------------------------------------------------------------------------------------------------- */
 
 static bool host_matches(const char *pattern, const char *host)
 {
@@ -76,7 +76,7 @@ const struct agent_map *agent_maps_find_covering(const struct agent_maps *maps, 
     return NULL;
 }
 
-/* ---- Ambiguous paths */
+/* --- Ambiguous paths ---------------------------------------------------------------------------------------------- */
 
 static bool template_uses(const struct agent_template *template, enum agent_variable variable)
 {
@@ -269,7 +269,7 @@ enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct 
     return refusal == AGENT_MAPPED ? agent_check_request_validate(check, detail) : refusal;
 }
 
-/* ---- The list */
+/* --- The list ----------------------------------------------------------------------------------------------------- */
 
 struct agent_map *agent_maps_get(struct agent_maps *maps, const char *name)
 {

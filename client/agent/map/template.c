@@ -24,7 +24,7 @@ static const struct {
     {"source.principal", AGENT_SOURCE_PRINCIPAL},
 };
 
-/* ---- Parsing */
+/* --- Parsing ------------------------------------------------------------------------------------------------------ */
 
 static lapse_result add_piece(struct agent_template *template, struct agent_piece piece, struct lapse_error *error)
 {

@@ -86,7 +86,7 @@ struct programs {
     uint32_t n, n_unconfirmed;
 };
 
-/* ---- Connections */
+/* --- Connections -------------------------------------------------------------------------------------------------- */
 
 static struct connection *find_connection(const struct program *program, const char *name)
 {
@@ -125,7 +125,7 @@ static void release_connections(struct connection_list *over)
     }
 }
 
-/* ---- Programs */
+/* --- Programs ----------------------------------------------------------------------------------------------------- */
 
 static struct program *find_named(struct programs *programs, const char *name)
 {
@@ -177,7 +177,7 @@ static void drop_if_unused(struct programs *programs, struct program *program)
     free(program);
 }
 
-/* ---- Streams */
+/* --- Streams ------------------------------------------------------------------------------------------------------ */
 
 static void wake_stream(struct program_stream *stream)
 {

@@ -56,7 +56,7 @@ struct agent_local {
     struct local_sessions sessions;
 };
 
-/* ---- Clients */
+/* --- Clients ------------------------------------------------------------------------------------------------------ */
 
 /* Closes the client without freeing it, because the current batch of events may still refer to it. */
 static void client_close(struct local_client *client)
@@ -105,7 +105,7 @@ static void send_error(struct local_client *client, const struct lapse_error *er
     send_response(client, local_response_error(error));
 }
 
-/* ---- Requests */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
 /* Turns a permit into a denial, because the agent could not terminate the session later. */
 static void refuse_session(struct local_client *client, const struct local_request *request,
@@ -265,7 +265,7 @@ static void on_client(struct local_client *client)
     serve_request(client, slice_of(bytes, (size_t)n));
 }
 
-/* ---- Connections */
+/* --- Connections -------------------------------------------------------------------------------------------------- */
 
 /* Returns true if the client is accepted. Sends an error message and returns false if its user is not allowed or there
  * are too many clients. */
@@ -303,7 +303,7 @@ static void on_listener(struct agent_local *local)
         client_listen(client, true);
 }
 
-/* ---- The loop */
+/* --- The loop ----------------------------------------------------------------------------------------------------- */
 
 /* An event without a pointer means that the process that opened a session has exited. local_sessions_step handles the
  * exit. */
@@ -344,7 +344,7 @@ static void *run_loop(void *arg)
     return NULL;
 }
 
-/* ---- Starting and stopping */
+/* --- Starting and stopping ---------------------------------------------------------------------------------------- */
 
 /* If users other than root are allowed, the socket is open to all users, and the peer's credentials decide. */
 static lapse_result open_listener(const struct agent_config *config, int *listener, struct lapse_error *error)

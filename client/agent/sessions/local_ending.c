@@ -120,7 +120,7 @@ static void find_targets(struct local_session *session, struct process_table *ta
     }
 }
 
-/* ---- Signals */
+/* --- Signals ------------------------------------------------------------------------------------------------------ */
 
 static void signal_one(struct local_session *session, const struct process_handle *process, int signal)
 {
@@ -162,7 +162,7 @@ static void request_exit(struct local_session *session, int64_t now_us)
     }
 }
 
-/* ---- The reaper */
+/* --- The reaper --------------------------------------------------------------------------------------------------- */
 
 static bool is_stopped(const struct process_table *table, const struct process_handle *handle)
 {

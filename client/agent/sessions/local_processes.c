@@ -12,7 +12,7 @@
 
 #include "base/bytes.h"
 
-/* ---- One process */
+/* --- One process -------------------------------------------------------------------------------------------------- */
 
 static bool read_stat(pid_t pid, char *text, size_t size)
 {
@@ -163,7 +163,7 @@ void process_table_mark(struct process_table *table)
     }
 }
 
-/* ---- Handles */
+/* --- Handles ------------------------------------------------------------------------------------------------------ */
 
 bool process_open(const struct local_process *process, struct process_handle *handle)
 {

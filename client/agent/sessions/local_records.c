@@ -29,7 +29,7 @@ static void path_of(const char *directory, const char *id, char path[PATH_SIZE])
     CHECK(snprintf(path, PATH_SIZE, "%s/%s" SUFFIX, directory, id) < PATH_SIZE);
 }
 
-/* ---- Writing */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
 /* Uses the format that http_check_from_json parses. */
 static json_t *pack_check(const struct agent_check_request *check)
@@ -68,7 +68,7 @@ void local_record_remove(const char *directory, const char *id)
     (void)unlink(path);
 }
 
-/* ---- Reading */
+/* --- Reading ------------------------------------------------------------------------------------------------------ */
 
 static bool unpack_record(const json_t *object, struct local_record *record)
 {

@@ -261,7 +261,7 @@ lapse_result local_session_begin(struct local_sessions *sessions, const struct l
     return lapse_ok();
 }
 
-/* ---- Closing */
+/* --- Closing ------------------------------------------------------------------------------------------------------ */
 
 static void rewrite_record(const struct local_session *session)
 {
@@ -374,7 +374,7 @@ static void begin_ending(struct local_session *session, int64_t now_us)
     }
 }
 
-/* ---- Adopting */
+/* --- Adopting ----------------------------------------------------------------------------------------------------- */
 
 /* Registers a previous agent's session with the guard, which terminates the session if its grant is no longer active.
  * The registration fails while the guard is not deciding or has too many sessions, and the next step retries it. */

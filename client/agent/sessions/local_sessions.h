@@ -179,7 +179,7 @@ void local_session_mark(const struct local_session *session, struct process_tabl
  * abandoning the session. (local_sessions.c) */
 void local_session_report_to_guard(struct local_session *session, const char *failure);
 
-/* ---- Files (local_records.c) */
+/* --- Files (local_records.c) -------------------------------------------------------------------------------------- */
 
 /* Writes a record, and atomically replaces any older version. Fails with UNAVAILABLE. */
 lapse_result local_record_write(const char *directory, const struct local_record *record,

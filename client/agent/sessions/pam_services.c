@@ -26,7 +26,7 @@ struct stack {
     bool is_closed;      /* Only root can pass. */
 };
 
-/* ---- One line */
+/* --- One line ----------------------------------------------------------------------------------------------------- */
 
 static bool is_module(const char *path, const char *name)
 {
@@ -78,7 +78,7 @@ static void parse_line(struct stack *stack, char *line, int depth)
     }
 }
 
-/* ---- One service */
+/* --- One service -------------------------------------------------------------------------------------------------- */
 
 static FILE *open_service(const char *const *directories, const char *service)
 {

@@ -11,7 +11,7 @@
 #define PATH_SIZE (CGROUP_PATH_SIZE + 32)
 #define DEPTH_MAX 16 /* Maximum depth of cgroups below a session's, which nested sessions create. */
 
-/* ---- Files */
+/* --- Files -------------------------------------------------------------------------------------------------------- */
 
 static bool join_path(char *out, size_t size, const char *directory, const char *name)
 {

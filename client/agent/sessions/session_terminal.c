@@ -79,7 +79,7 @@ char *session_notice(const struct agent_check_request *check, const struct lapse
     return notice;
 }
 
-/* ---- The terminal */
+/* --- The terminal ------------------------------------------------------------------------------------------------- */
 
 static bool name_terminal(uint32_t terminal, char path[32])
 {

@@ -59,7 +59,7 @@ bool session_has_incomplete_statements(const json_t *session);
 /* Returns the total of the member `name` in the rows of `summarized`. */
 size_t evidence_sum_summarized(const struct grant_evidence *evidence, const char *name);
 
-/* --- audit_evidence_barrier.c --- */
+/* --- audit_evidence_barrier.c ------------------------------------------------------------------------------------- */
 
 /* Records the parent of the event's grant, and the barriers of this grant and its ancestors. Call it for every
  * event. */

@@ -79,7 +79,7 @@ json_t *exposure_of_event(const json_t *event)
     return exposure;
 }
 
-/* --- Trails --- */
+/* --- Trails ------------------------------------------------------------------------------------------------------- */
 
 static const char *format_key(const json_t *exposure, char key[KEY_SIZE])
 {

@@ -17,7 +17,7 @@
 
 #define ACCOUNT_SIZE (LIMIT_OBJECT_NAME + 1)
 
-/* ---- list */
+/* --- list --------------------------------------------------------------------------------------------------------- */
 
 static void add_account(struct output_table *table, const void *item, int64_t now_ms)
 {
@@ -57,7 +57,7 @@ static int cmd_account_list(struct cli *cli)
     return cli_list_print(cli, &cli_accounts, &args, &table);
 }
 
-/* ---- add, remove */
+/* --- add, remove -------------------------------------------------------------------------------------------------- */
 
 /* Returns the cluster's name for the issuer that the user typed. The word "certificate" maps to a reserved name that no
  * real issuer can have. */
@@ -97,7 +97,7 @@ static int cmd_account_remove(struct cli *cli)
     return side_effects_report(cli, NULL, name, "is removed", &done);
 }
 
-/* ---- move */
+/* --- move --------------------------------------------------------------------------------------------------------- */
 
 struct moving {
     struct cli *cli;

@@ -42,7 +42,7 @@ static const char *name_of(struct slice name, char text[LIMIT_PRINCIPAL + 1])
     return text;
 }
 
-/* ---- export */
+/* --- export ------------------------------------------------------------------------------------------------------- */
 
 static lapse_result write_file(const char *dir, const char *below, const char *name, struct buf *text,
                                struct lapse_error *error)
@@ -121,7 +121,7 @@ static int cmd_export(struct cli *cli)
     return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
 }
 
-/* ---- Showing a change */
+/* --- Showing a change --------------------------------------------------------------------------------------------- */
 
 static struct slice next_line(struct slice *text)
 {
@@ -332,7 +332,7 @@ static lapse_result warn_unmatched(struct cli *cli, const struct cli_changes *ch
     return result;
 }
 
-/* ---- diff */
+/* --- diff --------------------------------------------------------------------------------------------------------- */
 
 /* Sends a dry run. Auditors may compare, but only operators may send a dry run. */
 static int try_changes(struct cli *cli, const struct cli_changes *changes)
@@ -355,7 +355,7 @@ static int try_changes(struct cli *cli, const struct cli_changes *changes)
     return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
 }
 
-/* ---- apply */
+/* --- apply -------------------------------------------------------------------------------------------------------- */
 
 struct barrier_ids {
     uint64_t ids[LIMIT_CHANGE_ITEMS];

@@ -129,7 +129,7 @@ static lapse_result require_saved_records(const struct archiving *archiving, con
     return audit_source_behind(verify, &archiving->newest.head, error);
 }
 
-/* ---- The directory */
+/* --- The directory ------------------------------------------------------------------------------------------------ */
 
 static lapse_result create_directory(const char *path, struct lapse_error *error)
 {
@@ -280,7 +280,7 @@ static lapse_result advance_scrub(struct archiving *archiving, struct lapse_erro
     return lapse_is_ok(result) && to == n ? complete_scrub(archiving, scrub->verdict.last, error) : result;
 }
 
-/* ---- One file */
+/* --- One file ----------------------------------------------------------------------------------------------------- */
 
 struct output {
     gzFile file;

@@ -113,7 +113,7 @@ static void print_record(void *arg, const struct lapse_audit_record *record)
     }
 }
 
-/* ---- query and tail */
+/* --- query and tail ----------------------------------------------------------------------------------------------- */
 
 #define TYPES_MAX 64
 
@@ -276,7 +276,7 @@ static int cmd_audit_query(struct cli *cli)
                                    : query_cluster(cli, &terms.filter, in_force, most);
 }
 
-/* ---- export */
+/* --- export ------------------------------------------------------------------------------------------------------- */
 
 /* Writes a line without flushing, because there may be millions. main() reports a failed write. */
 static void write_text(void *out, struct slice line)
@@ -350,7 +350,7 @@ static int cmd_audit_export(struct cli *cli)
     return code;
 }
 
-/* ---- verify */
+/* --- verify ------------------------------------------------------------------------------------------------------- */
 
 struct found {
     struct audit_verdict records;
@@ -527,7 +527,7 @@ static int cmd_audit_verify(struct cli *cli)
     return verdict->signed_to < verdict->last || verdict->records == 0 || !covered ? CLI_CONFLICT : CLI_OK;
 }
 
-/* ---- head and keys */
+/* --- head and keys ------------------------------------------------------------------------------------------------ */
 
 static int cmd_audit_head(struct cli *cli)
 {

@@ -105,7 +105,7 @@ static lapse_result receive_backup(struct cli *cli, struct backup *backup, struc
     return result;
 }
 
-/* ---- The file */
+/* --- The file ----------------------------------------------------------------------------------------------------- */
 
 /* Returns whether `path` still refers to `fd`. The previous holder of the lock may have renamed the file. */
 static bool has_name(int fd, const char *path)
@@ -206,7 +206,7 @@ static int remove_oldest(const char *folder, int64_t keep)
     return code;
 }
 
-/* ---- The command */
+/* --- The command -------------------------------------------------------------------------------------------------- */
 
 static void print_backup(struct cli *cli, const struct backup *backup)
 {

@@ -25,7 +25,7 @@ static int report_mutation(struct cli *cli, lapse_result result, struct lapse_mu
     return CLI_OK;
 }
 
-/* ---- request */
+/* --- request ------------------------------------------------------------------------------------------------------ */
 
 struct request_lists {
     char **actions, **networks, **label_strings;

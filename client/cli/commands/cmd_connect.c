@@ -27,7 +27,7 @@ struct connect {
     char directory[32];       /* Directory of the socket, or "". */
 };
 
-/* ---- psql */
+/* --- psql --------------------------------------------------------------------------------------------------------- */
 
 static lapse_result create_socket_directory(struct connect *connect, struct lapse_error *error)
 {
@@ -82,7 +82,7 @@ static int run_psql(struct connect *connect)
     return run_program(&connect->access, argv);
 }
 
-/* ---- Other clients */
+/* --- Other clients ------------------------------------------------------------------------------------------------ */
 
 static int serve_other_clients(struct connect *connect, const struct relay *relay, const char *password)
 {

@@ -11,7 +11,7 @@
 #include "client/rpc.h"
 #include "proto/policy/admin_roles.h"
 
-/* ---- changes */
+/* --- changes ------------------------------------------------------------------------------------------------------ */
 
 /* Returns true if the cluster has no eligibility with this name. Creating one cannot cause a revocation. */
 static bool is_new_eligibility(struct cli *cli, const char *name)
@@ -143,7 +143,7 @@ static int cmd_end(struct cli *cli)
                : known_name_fail(cli, campaign ? &cli_campaigns : &cli_eligibilities, &error);
 }
 
-/* ---- lists */
+/* --- lists -------------------------------------------------------------------------------------------------------- */
 
 static void add_eligibility(struct output_table *table, const void *item, int64_t now_ms)
 {

@@ -15,7 +15,7 @@
 #include "client/lib/api.h"
 #include "client/lib/text/value.h"
 
-/* ---- barriers and receipts */
+/* --- barriers and receipts ---------------------------------------------------------------------------------------- */
 
 static void print_receipts(FILE *out, const struct lapse_receipt *receipts, size_t n, int64_t now_ms)
 {
@@ -104,7 +104,7 @@ static int cmd_barrier(struct cli *cli)
     return code;
 }
 
-/* ---- revoke */
+/* --- revoke ------------------------------------------------------------------------------------------------------- */
 
 /* One run of `lapse revoke`. */
 struct revocation {
@@ -288,7 +288,7 @@ static int cmd_revoke(struct cli *cli)
     return code;
 }
 
-/* ---- points */
+/* --- points ------------------------------------------------------------------------------------------------------- */
 
 static const char *describe_state(const struct lapse_point *point)
 {

@@ -109,7 +109,7 @@ static int cmd_exposures(struct cli *cli)
     return cli_list_print(cli, &cli_exposures, &args, &table);
 }
 
-/* --- Attestations --- */
+/* --- Attestations ------------------------------------------------------------------------------------------------- */
 
 static int parse_ids(const struct cli *cli, struct exposure_ids *list)
 {
@@ -328,7 +328,7 @@ static int cmd_exposures_resolve(struct cli *cli)
     return code;
 }
 
-/* --- Flags and help --- */
+/* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 #define SELECTOR_FLAGS \

@@ -15,7 +15,7 @@
 #include "client/rpc.h"
 #include "proto/api/claims.h"
 
-/* ---- apply */
+/* --- apply -------------------------------------------------------------------------------------------------------- */
 
 /* Converts an issuer to a message through its canonical encoding, as for policies. */
 static lapse_result to_message(const struct issuer *issuer, struct lapse_issuer *message, struct lapse_error *error)
@@ -56,7 +56,7 @@ static int cmd_issuer_apply(struct cli *cli)
     return lapse_is_ok(result) ? output_change(cli, name, "is applied", &done) : cli_fail(&error);
 }
 
-/* ---- remove, release-name */
+/* --- remove, release-name ----------------------------------------------------------------------------------------- */
 
 struct issuer_removal {
     struct cli *cli;
@@ -103,7 +103,7 @@ static int cmd_issuer_remove(struct cli *cli)
     return cli_fail(&error);
 }
 
-/* ---- list */
+/* --- list --------------------------------------------------------------------------------------------------------- */
 
 static void add_issuer(struct output_table *table, const void *item, int64_t now_ms)
 {
@@ -124,7 +124,7 @@ static int cmd_issuer_list(struct cli *cli)
         &(struct cli_table){6, titles, add_issuer, "No issuers are configured, so users cannot log in."});
 }
 
-/* ---- test */
+/* --- test --------------------------------------------------------------------------------------------------------- */
 
 static int print_identity(struct cli *cli, const struct issuer_identity *identity)
 {

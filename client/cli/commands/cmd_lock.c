@@ -133,7 +133,7 @@ static int cmd_unlock(struct cli *cli)
     return output_change(cli, cli->operands[0], "is unlocked", &done);
 }
 
-/* ---- the list */
+/* --- the list ----------------------------------------------------------------------------------------------------- */
 
 static void add_lock(struct output_table *table, const void *item, int64_t now_ms)
 {

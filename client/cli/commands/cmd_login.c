@@ -12,7 +12,7 @@
 #include "client/lib/text/value.h"
 #include "client/rpc.h"
 
-/* ---- logout */
+/* --- logout ------------------------------------------------------------------------------------------------------- */
 
 #define LOGOUT_NOTE                                                                                                    \
     "Note: sudo and ssh do not depend on logins, and the session cookie of a web gateway such as oauth2-proxy "        \
@@ -112,7 +112,7 @@ static int cmd_logout(struct cli *cli)
     return outcome_report_change(&outcome, target, "is logged out", &done);
 }
 
-/* ---- logins */
+/* --- logins ------------------------------------------------------------------------------------------------------- */
 
 static void add_login(struct output_table *table, const void *item, int64_t now_ms)
 {

@@ -20,7 +20,7 @@
 /* Maximum size of a policy as a file. */
 #define FILE_MAX (256u * 1024)
 
-/* ---- apply */
+/* --- apply -------------------------------------------------------------------------------------------------------- */
 
 enum applying { APPLY_NEW, APPLY_CHANGED, APPLY_SAME };
 
@@ -133,7 +133,7 @@ static int cmd_policy_apply(struct cli *cli)
     return lapse_is_ok(result) ? code : cli_fail(&error);
 }
 
-/* ---- list and show */
+/* --- list and show ------------------------------------------------------------------------------------------------ */
 
 static void add_row(struct output_table *table, const void *item, int64_t now_ms)
 {
@@ -269,7 +269,7 @@ static int cmd_policy_show(struct cli *cli)
     return lapse_is_ok(result) ? CLI_OK : known_name_fail(cli, &cli_policies, &error);
 }
 
-/* ---- remove and example */
+/* --- remove and example ------------------------------------------------------------------------------------------- */
 
 /* Fails for the last policy, whose removal would let every requester request any access and therefore requires
  * --last. */

@@ -15,7 +15,7 @@
 
 #define DIFF_MAX (512u * 1024)
 
-/* ---- test */
+/* --- test --------------------------------------------------------------------------------------------------------- */
 
 struct testing {
     struct policy_files files;
@@ -123,7 +123,7 @@ static int cmd_policy_test(struct cli *cli)
     return testing.failed == 0 ? CLI_OK : CLI_ERROR;
 }
 
-/* ---- diff */
+/* --- diff --------------------------------------------------------------------------------------------------------- */
 
 /* The comparison of one policy with the applied one. */
 struct comparison {

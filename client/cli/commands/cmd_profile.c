@@ -9,7 +9,7 @@
 
 #define FILE_SIZE 4096
 
-/* ---- add */
+/* --- add ---------------------------------------------------------------------------------------------------------- */
 
 /* Converts a path to an absolute path, because commands that use a profile run in any directory. */
 static bool make_absolute(const char *path, char out[FILE_SIZE])
@@ -73,7 +73,7 @@ static int add_and_save(struct cli *cli)
     return CLI_OK;
 }
 
-/* ---- use, remove */
+/* --- use, remove -------------------------------------------------------------------------------------------------- */
 
 static int use_profile(struct cli *cli)
 {
@@ -106,7 +106,7 @@ static int remove_one(struct cli *cli)
     return CLI_OK;
 }
 
-/* ---- list */
+/* --- list --------------------------------------------------------------------------------------------------------- */
 
 static const char *display_value(const struct profile *profile, enum profile_setting setting)
 {

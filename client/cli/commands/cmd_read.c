@@ -39,7 +39,7 @@ static int cmd_get(struct cli *cli)
     return CLI_OK;
 }
 
-/* ---- list */
+/* --- list --------------------------------------------------------------------------------------------------------- */
 
 static void add_row(struct output_table *table, const void *item, int64_t now_ms)
 {
@@ -94,7 +94,7 @@ static int cmd_list(struct cli *cli)
     return cli_list_print(cli, &cli_grants, &args, &table);
 }
 
-/* ---- check */
+/* --- check -------------------------------------------------------------------------------------------------------- */
 
 /* Suggests a resource of the subject's grants that resembles the requested one. */
 static void print_nearest_grant(struct cli *cli, const struct lapse_check_args *requested)

@@ -31,7 +31,7 @@ struct gathered {
     size_t n_spans, spans_capacity;
 };
 
-/* ---- grants */
+/* --- grants ------------------------------------------------------------------------------------------------------- */
 
 static void span_free(struct held_span *held)
 {
@@ -151,7 +151,7 @@ static lapse_result gather_findings(struct gathered *all, struct lapse_error *er
     return result;
 }
 
-/* ---- the report */
+/* --- the report --------------------------------------------------------------------------------------------------- */
 
 static void analyze_gathered(const struct gathered *all, struct review_result *review)
 {

@@ -19,7 +19,7 @@
 #define TOKEN_BYTES 32
 #define TIME_SIZE 96
 
-/* ---- add, rotate, remove */
+/* --- add, rotate, remove ------------------------------------------------------------------------------------------ */
 
 /* Adds a SCIM client or rotates its token. The cluster receives only the token's hash. */
 static int put_scim_client(struct cli *cli, bool rotate)
@@ -72,7 +72,7 @@ static int cmd_scim_remove(struct cli *cli)
     return side_effects_report(cli, NULL, args.name, "is removed", &done);
 }
 
-/* ---- list, leavers */
+/* --- list, leavers ------------------------------------------------------------------------------------------------ */
 
 static void add_scim_client(struct output_table *table, const void *item, int64_t now_ms)
 {
@@ -123,7 +123,7 @@ static int cmd_scim_leavers(struct cli *cli)
                           &(struct cli_table){7, titles, add_leaver, "No accounts are disabled."});
 }
 
-/* ---- enable */
+/* --- enable ------------------------------------------------------------------------------------------------------- */
 
 static int cmd_scim_enable(struct cli *cli)
 {
@@ -138,7 +138,7 @@ static int cmd_scim_enable(struct cli *cli)
     return output_change(cli, name, "is enabled", &done);
 }
 
-/* ---- check */
+/* --- check -------------------------------------------------------------------------------------------------------- */
 
 struct check {
     const char *sender;

@@ -27,7 +27,7 @@ static struct amount format_amount(uint32_t spent, uint32_t budget, bool is_limi
     return out;
 }
 
-/* ---- list */
+/* --- list --------------------------------------------------------------------------------------------------------- */
 
 static void add_task(struct output_table *table, const void *item, int64_t now_ms)
 {
@@ -59,7 +59,7 @@ static int cmd_list(struct cli *cli)
                                               .shows = all ? NULL : is_active});
 }
 
-/* ---- show */
+/* --- show --------------------------------------------------------------------------------------------------------- */
 
 static void print_task(FILE *out, const struct lapse_task *task, int64_t now_ms)
 {

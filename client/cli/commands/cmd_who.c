@@ -65,7 +65,7 @@ static int print_result(const struct access_query *access_query)
     return code;
 }
 
-/* ---- From the cluster */
+/* --- From the cluster --------------------------------------------------------------------------------------------- */
 
 static void add_record(void *arg, const struct lapse_audit_record *record)
 {

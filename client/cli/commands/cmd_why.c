@@ -369,7 +369,7 @@ static void print_all(struct cli *cli, const struct lapse_explanation *any, cons
     }
 }
 
-/* ---- The command */
+/* --- The command -------------------------------------------------------------------------------------------------- */
 
 static int print_explanation(struct cli *cli, const struct explain_state *state)
 {

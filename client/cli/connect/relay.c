@@ -28,7 +28,7 @@ struct relay {
     pthread_t thread;
 };
 
-/* ---- Connections */
+/* --- Connections -------------------------------------------------------------------------------------------------- */
 
 static bool on_accept(void *arg, struct stream *client)
 {
@@ -52,7 +52,7 @@ static void on_timeout_scan(uv_timer_t *timer)
             relay_connection_close(connection);
 }
 
-/* ---- Listening */
+/* --- Listening ---------------------------------------------------------------------------------------------------- */
 
 static lapse_result listen_on(struct relay *relay, const char *address, struct lapse_error *error)
 {

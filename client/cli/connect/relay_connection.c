@@ -84,7 +84,7 @@ static void on_proxy_drain(struct stream *proxy)
         stream_pause_reading(connection_of(proxy)->client, false);
 }
 
-/* ---- The proxy */
+/* --- The proxy ---------------------------------------------------------------------------------------------------- */
 
 static void on_proxy_open(struct stream *proxy, const struct stream_peer *peer)
 {

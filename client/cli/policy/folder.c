@@ -53,7 +53,7 @@ static const struct yaml_key file_keys[] = {
     {"policy", NULL, YAML_OWN},  {"issuer", NULL, YAML_OWN},      {.name = NULL},
 };
 
-/* ---- Entries */
+/* --- Entries ------------------------------------------------------------------------------------------------------ */
 
 static struct slice copy_slice(struct folder *folder, struct slice text)
 {
@@ -165,7 +165,7 @@ void folder_free(struct folder *folder)
     *folder = (struct folder){0};
 }
 
-/* ---- One file */
+/* --- One file ----------------------------------------------------------------------------------------------------- */
 
 static lapse_result add_at(struct folder *folder, const struct yaml_tree *tree, const struct yaml_at *at,
                            const struct change_item *item, struct lapse_error *error)
@@ -334,7 +334,7 @@ static lapse_result read_file(struct folder *folder, const char *path, struct la
     return result;
 }
 
-/* ---- Directories */
+/* --- Directories -------------------------------------------------------------------------------------------------- */
 
 static bool is_yaml(const char *path)
 {
@@ -377,7 +377,7 @@ lapse_result folder_read(struct folder *folder, const char *path, struct lapse_e
     return read_path(folder, path, 0, error);
 }
 
-/* ---- Names */
+/* --- Names -------------------------------------------------------------------------------------------------------- */
 
 static lapse_result name_entry(struct folder *folder, struct folder_entry *entry, struct slice own,
                                struct lapse_error *error)
@@ -420,7 +420,7 @@ lapse_result folder_name(struct folder *folder, struct slice own, struct lapse_e
     return result;
 }
 
-/* ---- Writing */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
 static lapse_result put_listed(const struct folder_entry *entry, struct buf *out)
 {

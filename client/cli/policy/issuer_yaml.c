@@ -81,7 +81,7 @@ static const struct yaml_key issuer_keys[] = {
     END,
 };
 
-/* ---- Patterns */
+/* --- Patterns ----------------------------------------------------------------------------------------------------- */
 
 static bool is_one_of(const char *set, uint8_t c)
 {
@@ -210,7 +210,7 @@ void issuer_file_free(struct issuer_file *file)
     *file = (struct issuer_file){0};
 }
 
-/* ---- Writing */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
 /* Reverses convert_pattern(). Returns the plain form of a regular expression if it has one, or else the expression. */
 static struct slice pattern_in_file(struct slice pattern, struct arena *arena)

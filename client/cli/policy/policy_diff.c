@@ -5,7 +5,7 @@
 /* Maximum size, in bytes, of the lines of one key. */
 #define LINES_MAX (64u * 1024)
 
-/* ---- Rules */
+/* --- Rules -------------------------------------------------------------------------------------------------------- */
 
 static const struct policy_rule *rule_find(const struct policy *policy, struct slice name)
 {
@@ -124,7 +124,7 @@ bool policy_same(const struct policy *a, const struct policy *b)
     return same;
 }
 
-/* ---- Grants */
+/* --- Grants ------------------------------------------------------------------------------------------------------- */
 
 /* Converts the fields of a grant that policy_still_allows needs. */
 static void convert_grant(const struct lapse_grant *from, struct grant *grant)

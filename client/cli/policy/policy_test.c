@@ -72,7 +72,7 @@ static const struct yaml_key file_keys[] = {
     END,
 };
 
-/* ---- Reading */
+/* --- Reading ------------------------------------------------------------------------------------------------------ */
 
 static lapse_result person_check(struct slice name, const struct policy_patterns *groups, const char *field,
                                  struct lapse_error *error)
@@ -202,7 +202,7 @@ void policy_tests_free(struct policy_tests *tests)
     *tests = (struct policy_tests){0};
 }
 
-/* ---- Deciding */
+/* --- Deciding ----------------------------------------------------------------------------------------------------- */
 
 lapse_result policy_case_name(struct policy_case *test_request, struct slice own, struct arena *arena,
                               struct lapse_error *error)

@@ -113,7 +113,7 @@ const struct yaml_key policy_keys[] = {
     END,
 };
 
-/* ---- Reading */
+/* --- Reading ------------------------------------------------------------------------------------------------------ */
 
 static lapse_result parse_rules(struct policy_file *file, struct lapse_error *error)
 {
@@ -214,7 +214,7 @@ void policy_file_free(struct policy_file *file)
     *file = (struct policy_file){0};
 }
 
-/* ---- Writing */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
 static lapse_result put_header(const struct policy *policy, struct buf *out)
 {

@@ -105,7 +105,7 @@ static lapse_result parse_duration(const struct yaml_tree *tree, const struct ya
     return lapse_ok();
 }
 
-/* ---- Choices */
+/* --- Choices ------------------------------------------------------------------------------------------------------ */
 
 static lapse_result parse_choice(const struct yaml_tree *tree, const struct yaml_at *at, const char *choices,
                                  int *choice_index, struct lapse_error *error)
@@ -142,7 +142,7 @@ static lapse_result parse_flags(const struct yaml_tree *tree, const struct yaml_
     return result;
 }
 
-/* ---- Lists and maps */
+/* --- Lists and maps ----------------------------------------------------------------------------------------------- */
 
 static lapse_result parse_strings(struct yaml_tree *tree, const struct yaml_at *list, struct policy_patterns *patterns,
                                   struct lapse_error *error)
@@ -220,7 +220,7 @@ static lapse_result parse_value(struct yaml_tree *tree, const struct yaml_at *at
     return result;
 }
 
-/* ---- Keys */
+/* --- Keys --------------------------------------------------------------------------------------------------------- */
 
 static lapse_result unknown_key(const struct yaml_tree *tree, const struct yaml_at *key, const struct yaml_key *keys,
                                 struct lapse_error *error)

@@ -128,7 +128,7 @@ static lapse_result put_strings(const struct policy_patterns *strings, unsigned 
     return result;
 }
 
-/* ---- Keys */
+/* --- Keys --------------------------------------------------------------------------------------------------------- */
 
 static bool is_empty(const struct yaml_key *key, const void *object);
 

@@ -145,7 +145,7 @@ static lapse_result syntax_error(struct reader *reader)
                      parser->context == NULL ? "" : parser->context);
 }
 
-/* ---- Events */
+/* --- Events ------------------------------------------------------------------------------------------------------- */
 
 static lapse_result next_event(struct reader *reader)
 {
@@ -287,7 +287,7 @@ static lapse_result value_read(struct reader *reader, uint32_t depth, struct yam
     return result;
 }
 
-/* ---- The document */
+/* --- The document ------------------------------------------------------------------------------------------------- */
 
 static lapse_result document_read(struct reader *reader)
 {

@@ -73,7 +73,7 @@ bool databases_subject_of(const char *user, const char *account, char out[LIMIT_
     return true;
 }
 
-/* ---- Reloads */
+/* --- Reloads ------------------------------------------------------------------------------------------------------ */
 
 void databases_apply_live(const struct databases *config, const struct databases *fresh, struct buf *changed,
                           struct buf *held)

@@ -23,7 +23,7 @@
  * requests. */
 #define APPROVAL_POLL_MS 500
 
-/* ---- Settings */
+/* --- Settings ----------------------------------------------------------------------------------------------------- */
 
 static const struct setting access_settings[] = {
 #define MEMBER(name) SETTING_MEMBER(struct mcp_access_config, name)
@@ -96,7 +96,7 @@ lapse_result mcp_access_identify(struct mcp_access *access, struct mcp_agent *ag
                       access->server, reason_text(decision.verdict), decision.verdict);
 }
 
-/* ---- Uses */
+/* --- Uses --------------------------------------------------------------------------------------------------------- */
 
 static void end_used_up(struct worker_job *job)
 {
@@ -296,7 +296,7 @@ static void query_cluster(struct mcp_authz *authz)
     hand_to_worker(authz, AUTHZ_QUERYING);
 }
 
-/* ---- The guard */
+/* --- The guard ---------------------------------------------------------------------------------------------------- */
 
 /* Begins the call's sessions under `authz->grant`. If that is empty, the guard chooses a grant from the AI agent's
  * credentials, which for a token is the token's own grant. Returns the guard's verdict, and sets `authz->grant` to the
@@ -422,7 +422,7 @@ static void try_guard(struct mcp_authz *authz)
     query_cluster(authz);
 }
 
-/* ---- Waiting */
+/* --- Waiting ------------------------------------------------------------------------------------------------------ */
 
 static void on_timer(uv_timer_t *timer)
 {
@@ -547,7 +547,7 @@ static void on_wake(struct async_notify *wake)
     }
 }
 
-/* ---- Authorizations */
+/* --- Authorizations ----------------------------------------------------------------------------------------------- */
 
 struct mcp_authz *mcp_authz_new(struct mcp_access *access, enum mcp_authz_purpose purpose,
                                 const struct mcp_agent *agent, void *arg)

@@ -172,7 +172,7 @@ struct mcp_access {
     uint32_t n_idle;
 };
 
-/* ---- access.c */
+/* --- access.c ----------------------------------------------------------------------------------------------------- */
 
 /* Creates an authorization, which the caller fills. The loop processes it later. */
 struct mcp_authz *mcp_authz_new(struct mcp_access *access, enum mcp_authz_purpose purpose,
@@ -180,7 +180,7 @@ struct mcp_authz *mcp_authz_new(struct mcp_access *access, enum mcp_authz_purpos
 /* Returns a guard query with all of the AI agent's credentials. It points into `agent`. */
 struct lapse_guard_query mcp_query_of(const struct mcp_agent *agent, const char *resource, const char *action);
 
-/* ---- access_agents.c */
+/* --- access_agents.c ---------------------------------------------------------------------------------------------- */
 
 struct mcp_agent_state *mcp_agent_hold(struct mcp_access *access, const struct mcp_agent *agent);
 void mcp_agent_release(struct mcp_access *access, struct mcp_agent_state *known);
@@ -190,7 +190,7 @@ void mcp_agents_free(struct mcp_access *access);
 /* Returns a cached grant for the target, or NULL. Clear its ID to evict it. */
 struct mcp_known_grant *mcp_agent_grant(struct mcp_agent_state *known, const struct mcp_target *target);
 
-/* ---- access_cluster.c */
+/* --- access_cluster.c --------------------------------------------------------------------------------------------- */
 
 /* Refuses a call with this verdict and message. */
 void mcp_authz_refuse(struct mcp_authz *authz, const char *verdict, const char *format, ...)
@@ -214,7 +214,7 @@ void mcp_cluster_spend(struct mcp_authz *authz);
 lapse_result mcp_cluster_preview(struct mcp_authz *authz, const struct lapse_preview_item *items, size_t n,
                                  struct lapse_preview *preview, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* ---- access_list.c */
+/* --- access_list.c ------------------------------------------------------------------------------------------------ */
 
 /* Sets `listed` to the server's whole subtree, once for each action that a call can require. */
 void mcp_list_whole_server(struct mcp_authz *authz);
@@ -223,7 +223,7 @@ void mcp_list_preview(struct mcp_authz *authz);
 /* Filters and annotates the list according to the known availability. */
 void mcp_list_finish(struct mcp_authz *authz);
 
-/* ---- access_renewal.c */
+/* --- access_renewal.c --------------------------------------------------------------------------------------------- */
 
 /* Starts or stops extending the grant of one authorization that has a session. */
 void mcp_renewal_set(struct mcp_authz *authz, bool is_running);

@@ -156,7 +156,7 @@ void mcp_call_abandon(struct mcp_call *call)
     mcp_call_cancel(call, false);
 }
 
-/* ---- Requests */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
 /* Forwards the request under an ID that the core assigns, because all clients count their IDs from 0 and may share a
  * server process. */
@@ -343,7 +343,7 @@ static struct mcp_dispatch_result handle_request(struct mcp_session *session, co
     return (struct mcp_dispatch_result){.call = call};
 }
 
-/* ---- Other messages */
+/* --- Other messages ----------------------------------------------------------------------------------------------- */
 
 static void handle_cancellation(struct mcp_session *session, const struct mcp_message *message)
 {

@@ -21,7 +21,7 @@ struct mcp_call *mcp_core_find_call(struct mcp_core *core, uintptr_t serial)
     return call;
 }
 
-/* ---- Sessions */
+/* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
 struct mcp_session *mcp_session_open(struct mcp_core *core, const struct mcp_agent *agent,
                                      const struct mcp_front_ops *ops, void *owner)

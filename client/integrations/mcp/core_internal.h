@@ -115,13 +115,13 @@ struct mcp_core {
     _Atomic(uint64_t) verdicts[LAPSE_TOOL_CALL_CANCEL_REQUESTED + 1], calls_refused, messages_refused, messages_dropped;
 };
 
-/* ---- core.c */
+/* --- core.c ------------------------------------------------------------------------------------------------------- */
 
 struct mcp_call *mcp_core_find_call(struct mcp_core *core, uintptr_t serial);
 /* Sends a message to the server. `call` is its call, or NULL if it is not a request. */
 void mcp_session_send(struct mcp_session *session, struct mcp_call *call, const json_t *message);
 
-/* ---- call.c */
+/* --- call.c ------------------------------------------------------------------------------------------------------- */
 
 /* Sends a request that the gateway itself has created. No AI agent receives the response. Returns NULL if a limit is
  * reached. */
@@ -142,7 +142,7 @@ void mcp_call_cancel(struct mcp_call *call, bool enforce);
 /* Reports the call's outcome to the guard, and frees the call. */
 void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict);
 
-/* ---- retained.c */
+/* --- retained.c --------------------------------------------------------------------------------------------------- */
 
 /* Moves the guard sessions of a call that has finished to its session. See mcp_retained_add. */
 void mcp_call_retain(struct mcp_call *call, enum lapse_tool_call_outcome outcome, const char *advisory);
@@ -151,7 +151,7 @@ void mcp_session_check_retained(struct mcp_session *session);
 /* Calls mcp_session_check_retained for all sessions. */
 void mcp_core_check_retained(struct mcp_core *core);
 
-/* ---- offered.c */
+/* --- offered.c ---------------------------------------------------------------------------------------------------- */
 
 /* Queries whether the server offers the call's tool or prompt, and then resumes the call's authorization. */
 void mcp_lookup_start(struct mcp_call *call);

@@ -119,7 +119,7 @@ static void handle_response(struct mcp_call *call, json_t *response)
         mcp_call_finish(call, LAPSE_TOOL_CALL_COMPLETED);
 }
 
-/* ---- Requests and notifications */
+/* --- Requests and notifications ----------------------------------------------------------------------------------- */
 
 /* Attributes a message that names no call to the newest running call. Returns NULL unless all calls that could have
  * caused it still have access. */

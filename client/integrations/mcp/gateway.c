@@ -72,7 +72,7 @@ static bool is_server_remote(const struct gateway *gateway)
     return gateway->source->command == NULL || gateway->config->is_relayed;
 }
 
-/* ---- On other threads */
+/* --- On other threads --------------------------------------------------------------------------------------------- */
 
 static void on_terminate_session(void *point, struct lapse_guard_session *session,
                                  const struct lapse_guard_termination *ending)
@@ -92,7 +92,7 @@ static void write_metrics(void *point, struct exposition *page)
         mcp_core_write_metrics(core, page);
 }
 
-/* ---- Stopping */
+/* --- Stopping ----------------------------------------------------------------------------------------------------- */
 
 static void on_server_closed(void *arg)
 {

@@ -210,7 +210,7 @@ static int on_complete(http_parser *parser)
     return 0;
 }
 
-/* ---- The stream's callbacks */
+/* --- The stream's callbacks --------------------------------------------------------------------------------------- */
 
 static void on_open(struct stream *stream, const struct stream_peer *peer)
 {

@@ -190,7 +190,7 @@ static void on_gone(void *owner, const char *reason)
     ((struct http_session *)owner)->over = true;
 }
 
-/* ---- HTTP sessions */
+/* --- HTTP sessions ------------------------------------------------------------------------------------------------ */
 
 static void http_session_close(struct http_session *http_session)
 {
@@ -390,7 +390,7 @@ static void on_head(struct http_connection *http)
     http->keep_alive = http->keep_alive && lapse_is_ok(client->admitted);
 }
 
-/* ---- Requests */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
 /* Builds the headers for the server from the body. Returns an error if the AI agent's own headers disagree with the
  * body. The gateway decides by the body alone, but an intermediary in front of it may have decided by a header. */
@@ -539,7 +539,7 @@ static void on_request(struct http_connection *http)
     }
 }
 
-/* ---- Connections */
+/* --- Connections -------------------------------------------------------------------------------------------------- */
 
 static void free_when_empty(struct http_listener *front)
 {

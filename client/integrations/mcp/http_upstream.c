@@ -438,7 +438,7 @@ static void finish_transfer(struct transfer *transfer)
     transfer_free(transfer);
 }
 
-/* ---- Steps */
+/* --- Steps -------------------------------------------------------------------------------------------------------- */
 
 /* Passes the received data to the core, as long as the core still wants it. */
 static void deliver_received(struct transfer *transfer)

@@ -34,7 +34,7 @@ struct lines {
     bool ended, closed;
 };
 
-/* ---- Reading */
+/* --- Reading ------------------------------------------------------------------------------------------------------ */
 
 static void finish_reading(struct lines *lines, const char *reason)
 {
@@ -88,7 +88,7 @@ void lines_drain(struct lines *lines)
         continue;
 }
 
-/* ---- Writing */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
 static void drop_message(struct lines *lines, struct outgoing *message)
 {

@@ -35,7 +35,7 @@ static struct slice text_of(const json_t *value)
     return slice_of(json_string_value(value), json_string_length(value));
 }
 
-/* ---- Templates: "${database}/${table}", "${file:path}", "${files[]:path}" */
+/* --- Templates: "${database}/${table}", "${file:path}", "${files[]:path}" ----------------------------------------- */
 
 struct segment {
     struct slice text; /* A literal, or an argument's name. */
@@ -138,7 +138,7 @@ struct settings_part mcp_mappings_part(struct mcp_mappings *mappings)
     return (struct settings_part){mapping_settings, mappings, "tool ", mapping_get};
 }
 
-/* ---- Resources */
+/* --- Resources ---------------------------------------------------------------------------------------------------- */
 
 /* Appends a slash and `text`. Returns false if it does not fit, or if `text` has a slash and is not a path. */
 static bool append_segment(struct mcp_target *target, struct slice text, bool is_path)

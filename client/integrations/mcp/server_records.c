@@ -35,7 +35,7 @@ struct record {
     uint64_t init_lock;
 };
 
-/* ---- In the supervisor */
+/* --- In the supervisor -------------------------------------------------------------------------------------------- */
 
 bool server_record_fill(int fd, uint64_t init_lock)
 {
@@ -54,7 +54,7 @@ void server_record_clear(int fd)
     (void)!ftruncate(fd, 0); /* After a failure, the record still shows the server as possibly alive, which is safe. */
 }
 
-/* ---- In the gateway */
+/* --- In the gateway ----------------------------------------------------------------------------------------------- */
 
 static struct flock describe_init_lock(short type, uint64_t offset)
 {

@@ -239,7 +239,7 @@ static bool may_write(void *arg, void *tag)
     return ((struct link *)arg)->state != LINK_KILLING && mcp_call_may_pass(request->call);
 }
 
-/* ---- Idle processes */
+/* --- Idle processes ----------------------------------------------------------------------------------------------- */
 
 static bool is_alive(const struct link *link)
 {
@@ -318,7 +318,7 @@ static void evict_if_unused(struct link *link, int64_t now_ms)
         evict_process(link, "its client has disconnected");
 }
 
-/* ---- A new process */
+/* --- A new process ------------------------------------------------------------------------------------------------ */
 
 /* Returns false if a limit of the machine is reached. */
 static bool start_process(struct link *link)
@@ -390,7 +390,7 @@ static const char *start_when_possible(struct link *link)
     return NULL;
 }
 
-/* ---- Requests */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
 /* Sets the time at which the supervisor terminates the server if this process is frozen. */
 static void update_supervisor_deadline(const struct link *link)

@@ -10,7 +10,7 @@
 /* Exceeds the agent's timeout for the cluster (LIMIT_AGENT_WAIT_MS), so that the agent's reason arrives. */
 #define TIMEOUT_MS_DEFAULT 6000u
 
-/* ---- Arguments */
+/* --- Arguments ---------------------------------------------------------------------------------------------------- */
 
 static lapse_result set_pointer(const struct setting *setting, const char *value, void *config,
                                 struct lapse_error *error)
@@ -73,7 +73,7 @@ lapse_result pam_arguments_parse(int argc, const char **argv, struct pam_argumen
     return lapse_ok();
 }
 
-/* ---- Templates */
+/* --- Templates ---------------------------------------------------------------------------------------------------- */
 
 static const char *placeholder_value(char letter, const struct pam_attributes *attributes, const char **name)
 {

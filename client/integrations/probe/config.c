@@ -71,7 +71,7 @@ static const struct setting of_probe[] = {
     {.key = NULL},
 };
 
-/* ---- The file */
+/* --- The file ----------------------------------------------------------------------------------------------------- */
 
 /* Finds the target with this name, or creates it. */
 static lapse_result get_target(void *arg, const char *name, uint32_t line, void **item, struct lapse_error *error)

@@ -41,7 +41,7 @@ struct probe_connection {
     int code; /* The program's exit code after it has exited, or -1. */
 };
 
-/* ---- The program */
+/* --- The program -------------------------------------------------------------------------------------------------- */
 
 struct words {
     char text[AGENT_PATH_SIZE];

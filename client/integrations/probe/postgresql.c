@@ -52,7 +52,7 @@ static void send_request(struct probe_connection *client, struct probe_response 
     run_query(client, client->target->query, NULL, response);
 }
 
-/* ---- A new connection */
+/* --- A new connection --------------------------------------------------------------------------------------------- */
 
 /* Parameters in `address` take precedence. */
 static PGconn *start_connection(const struct probe_target *target, const char *address,

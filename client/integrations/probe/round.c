@@ -86,7 +86,7 @@ static void record_finding(struct round *round, bool is_fault, const char *forma
     va_end(args);
 }
 
-/* ---- Access */
+/* --- Access ------------------------------------------------------------------------------------------------------- */
 
 static lapse_result get_access(struct round *round, struct lapse_error *error)
 {
@@ -171,7 +171,7 @@ static void return_access(struct round *round)
         lapse_mutation_free(&done);
 }
 
-/* ---- Without a grant */
+/* --- Without a grant ---------------------------------------------------------------------------------------------- */
 
 static bool is_open(struct round *round, const char *address, struct probe_response *response)
 {

@@ -9,7 +9,7 @@
 #include "client/integrations/provisioner/limits.h"
 #include "proto/grant/grant.h"
 
-/* ---- Settings of a database */
+/* --- Settings of a database --------------------------------------------------------------------------------------- */
 
 static lapse_result add_account(void *config, const char *name, const char *value, struct lapse_error *error)
 {
@@ -66,7 +66,7 @@ static const struct setting of_database[] = {
 #undef MEMBER
 };
 
-/* ---- The file */
+/* --- The file ----------------------------------------------------------------------------------------------------- */
 
 static struct databases databases_of(struct provisioner_config *config)
 {
@@ -152,7 +152,7 @@ void provisioner_config_apply_live(struct provisioner_config *config, struct pro
     databases_apply_live(&databases, &others, changed, held);
 }
 
-/* ---- Accounts */
+/* --- Accounts ----------------------------------------------------------------------------------------------------- */
 
 /* Derives account names only for users, so that a workload with the same name does not get a person's account. */
 static lapse_result derive_account(const struct provisioner_database *database, const char *subject,

@@ -81,7 +81,7 @@ void database_on_move_session(void *point, struct lapse_guard_session *session, 
     wake_thread(access->database, notice);
 }
 
-/* ---- Accesses */
+/* --- Accesses ----------------------------------------------------------------------------------------------------- */
 
 static struct provisioned_access *add_access(struct database *database, const struct server_access *at,
                                              enum access_phase phase)
@@ -745,7 +745,7 @@ static void poll_usage(struct database *database)
         database->use_us = clock_boot_us() + RECONCILE_MS * 1000;
 }
 
-/* ---- The thread */
+/* --- The thread --------------------------------------------------------------------------------------------------- */
 
 /* Starts the scan if the guard has requested it. Only data that is read from the server after this point counts as
  * evidence for the scan. */

@@ -47,7 +47,7 @@ static void close_server(struct server *server)
     free(server);
 }
 
-/* ---- One run */
+/* --- One run ------------------------------------------------------------------------------------------------------ */
 
 struct run {
     pid_t pid;

@@ -209,7 +209,7 @@ static lapse_result report_rows(MYSQL_RES *rows, lapse_result result, server_fau
     return result;
 }
 
-/* ---- Names */
+/* --- Names -------------------------------------------------------------------------------------------------------- */
 
 #define QUOTED_SIZE (2 * LIMIT_PROVISIONER_NAME + 3)
 
@@ -883,7 +883,7 @@ static lapse_result has_replayed(struct server *server, const char *position, bo
     return result;
 }
 
-/* ---- Its location */
+/* --- Its location ------------------------------------------------------------------------------------------------- */
 
 /* The option file selects the server, so the description has the file's lines that name a host, a port or a socket. */
 static void describe_server(const char *address, struct server_description *description)

@@ -849,7 +849,7 @@ static lapse_result list_owners(struct server *server, server_fault_cb each, voi
     return find_in_roles(server, pg_owner_roles, NULL, &(struct faults){each, arg}, error);
 }
 
-/* ---- Its location */
+/* --- Its location ------------------------------------------------------------------------------------------------- */
 
 /* Returns the value of a connection parameter, or its default from the environment. */
 static const char *find_parameter(const PQconninfoOption *options, const char *keyword)

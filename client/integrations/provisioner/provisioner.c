@@ -282,7 +282,7 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
     return result;
 }
 
-/* ---- lapse provisioner --check */
+/* --- lapse provisioner --check ------------------------------------------------------------------------------------ */
 
 struct checking {
     struct origin origin;

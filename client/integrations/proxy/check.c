@@ -39,7 +39,7 @@ static void report_fault(struct checking *checking, const char *format, ...)
     checking->n++;
 }
 
-/* ---- Roles */
+/* --- Roles -------------------------------------------------------------------------------------------------------- */
 
 /* Each query returns faults of the role $1, one per row. $2 is the role that terminates sessions. */
 static const char *const of_role[] = {

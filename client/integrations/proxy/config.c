@@ -7,7 +7,7 @@
 #include "client/limits.h"
 #include "client/integrations/proxy/limits.h"
 
-/* ---- [proxy] */
+/* --- [proxy] ------------------------------------------------------------------------------------------------------ */
 
 static lapse_result set_address(const struct setting *setting, const char *value, void *config,
                                 struct lapse_error *error)
@@ -38,7 +38,7 @@ static const struct setting of_proxy[] = {
 #undef MEMBER
 };
 
-/* ---- [database NAME] */
+/* --- [database NAME] ---------------------------------------------------------------------------------------------- */
 
 #define SIZE_SETTING_MIN (UINT64_C(1) << 20)
 #define SIZE_SETTING_MAX (UINT64_C(1) << 44)
@@ -119,7 +119,7 @@ static lapse_result get_database(void *config, const char *name, uint32_t line, 
     return result;
 }
 
-/* ---- The file */
+/* --- The file ----------------------------------------------------------------------------------------------------- */
 
 bool proxy_database_is_local(const struct proxy_database *database)
 {
@@ -179,7 +179,7 @@ lapse_result proxy_config_load(const char *file, struct proxy_config *config, st
     return result;
 }
 
-/* ---- A running proxy */
+/* --- A running proxy ---------------------------------------------------------------------------------------------- */
 
 static bool has_all_roles(const struct proxy_database *database, const struct proxy_database *other)
 {

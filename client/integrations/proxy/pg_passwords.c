@@ -25,7 +25,7 @@ static bool is_word_byte(uint8_t byte)
     return isalnum(byte) || byte == '_' || byte >= 0x80;
 }
 
-/* ---- Tokens */
+/* --- Tokens ------------------------------------------------------------------------------------------------------- */
 
 static size_t skip_comment(struct slice text, size_t i)
 {
@@ -129,7 +129,7 @@ static struct token next_token(struct slice text, size_t i)
     return token;
 }
 
-/* ---- Passwords */
+/* --- Passwords ---------------------------------------------------------------------------------------------------- */
 
 static bool is_word(struct slice text, const struct token *token, const char *const *words)
 {

@@ -156,7 +156,7 @@ static void text_unref(struct pg_trace *trace, struct text *text)
     free(text);
 }
 
-/* ---- Values */
+/* --- Values ------------------------------------------------------------------------------------------------------- */
 
 /* `list` holds the formats, the count and the values. If the count is truncated, at least one value is assumed. */
 static struct values read_values(struct pg_trace *trace, struct slice list, uint32_t len)
@@ -180,7 +180,7 @@ static void set_values(struct pg_trace *trace, struct values *there, struct valu
     *values = (struct values){.n = 0};
 }
 
-/* ---- Names */
+/* --- Names -------------------------------------------------------------------------------------------------------- */
 
 static struct named *find_named(const struct names *names, const char *name)
 {
@@ -276,7 +276,7 @@ static struct step *oldest_step(struct pg_trace *trace)
     return trace->n == 0 ? NULL : &trace->steps[trace->first];
 }
 
-/* ---- The client's messages */
+/* --- The client's messages ---------------------------------------------------------------------------------------- */
 
 /* Reads the string at the start of `rest`, which may be truncated. `len` is the remaining length of the full body. */
 static struct text *read_text(struct pg_trace *trace, struct slice rest, uint32_t len)

@@ -84,7 +84,7 @@ static void on_scan(void *point)
     CONTAINER_OF(point, struct proxy, point)->scan_requested_us = clock_boot_us();
 }
 
-/* ---- Databases */
+/* --- Databases ---------------------------------------------------------------------------------------------------- */
 
 /* Runs the scans that the guard has requested, or that are needed because a role has accepted passwords
  * (open_roles.h). */
@@ -163,7 +163,7 @@ static void before_poll(uv_prepare_t *prepare)
         uv_stop(prepare->loop);
 }
 
-/* ---- The port */
+/* --- The port ----------------------------------------------------------------------------------------------------- */
 
 static lapse_result load_identity(const struct proxy_config *config, struct tls_identity **identity,
                                   struct lapse_error *error)

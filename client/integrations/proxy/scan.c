@@ -68,7 +68,8 @@ static bool next_address(const struct proxy_database *database, const char **res
     return len > 0;
 }
 
-/* ---- On the worker. Each function returns false if the step must be retried. It sets `error`, unless the wait is a
+/* --- On the worker ------------------------------------------------------------------------------------------------ */
+/* Each function returns false if the step must be retried. It sets `error`, unless the wait is a
  * normal part of the scan. */
 
 static bool is_empty(const char *pids)
@@ -344,7 +345,7 @@ static void *identify_servers(void *arg)
     return NULL;
 }
 
-/* ---- On the loop */
+/* --- On the loop -------------------------------------------------------------------------------------------------- */
 
 struct proxy_scan *scan_new(const struct proxy_config *config, uint32_t database,
                             const struct backend_file *backend_file)

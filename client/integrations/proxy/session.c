@@ -87,7 +87,7 @@ void session_release_access(struct proxy_session *session, const char *record, c
         lapse_guard_session_close(access, &(struct lapse_guard_session_result){.record = record, .failure = failure});
 }
 
-/* ---- The client's connection */
+/* --- The client's connection -------------------------------------------------------------------------------------- */
 
 static void on_client_open(struct stream *client, const struct stream_peer *peer)
 {

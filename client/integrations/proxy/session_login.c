@@ -12,7 +12,7 @@
 
 #define USE_TIMEOUT_MS 5000u
 
-/* ---- LOGIN */
+/* --- LOGIN -------------------------------------------------------------------------------------------------------- */
 
 static void write_query(const struct proxy_session *session, const char *action, struct lapse_guard_query *query)
 {

@@ -336,7 +336,7 @@ static json_t *text_of(struct slice text)
     return made;
 }
 
-/* ---- Values */
+/* --- Values ------------------------------------------------------------------------------------------------------- */
 
 static uint32_t read_number(struct slice *rest, size_t size)
 {
@@ -384,7 +384,7 @@ static json_t *values_of(struct slice bound)
     return values;
 }
 
-/* ---- A session's lines */
+/* --- A session's lines -------------------------------------------------------------------------------------------- */
 
 /* Returns the members that are common to all of a session's lines, without braces. */
 static char *write_head(const struct statement_author *author)

@@ -94,7 +94,7 @@ static void queue_report(struct state *state, enum watchdog_report_kind kind, vo
     CHECK(lapse_is_ok(buf_append(&state->unsent_reports, reason, report.len)));
 }
 
-/* ---- Backends */
+/* --- Backends ----------------------------------------------------------------------------------------------------- */
 
 static struct backend *find_backend(struct state *state, const void *session)
 {
@@ -481,7 +481,7 @@ static void connect_to_server(struct state *state)
     queue_report(state, ready ? WATCHDOG_READY : WATCHDOG_NOT_READY, NULL, now);
 }
 
-/* ---- Commands */
+/* --- Commands ----------------------------------------------------------------------------------------------------- */
 
 /* Applies a command, and returns the actions that it requires on the server. */
 static unsigned apply_command(struct state *state, const struct watchdog_command *command)

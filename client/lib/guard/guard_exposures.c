@@ -68,7 +68,7 @@ void guard_exposures_reset(struct guard_exposures *exposures)
     exposures->scan.wanted = exposures->scan.started = exposures->scan.verified = 0;
 }
 
-/* --- The set --- */
+/* --- The set ------------------------------------------------------------------------------------------------------ */
 
 /* Returns true if a recent abandoned entry already represents `session`: every revocation or lock that covers `session`
  * also covers that entry. */
@@ -198,7 +198,7 @@ void guard_exposures_list_grants(struct guard_exposures *exposures, struct slice
     exposures->version++;
 }
 
-/* --- Evidence --- */
+/* --- Evidence ----------------------------------------------------------------------------------------------------- */
 
 void guard_exposures_request(struct guard_exposures *exposures, uint64_t revision, bool needs_scan)
 {
@@ -232,7 +232,7 @@ void guard_exposures_settle_scan(struct guard_exposures *exposures, int64_t clos
     exposures->scan.verified = exposures->scan.started;
 }
 
-/* --- Reports --- */
+/* --- Reports ------------------------------------------------------------------------------------------------------ */
 
 uint64_t guard_exposures_confirmable(const struct guard_exposures *exposures, uint64_t settled)
 {

@@ -53,7 +53,7 @@ extern "C" {
 /* Returns the version of the library as a static string, for example "0.5.0". */
 const char *lapse_version(void);
 
-/* ---- The client ------------------------------------------------------------------------------------------------ */
+/* --- The client --------------------------------------------------------------------------------------------------- */
 
 struct lapse_client;
 
@@ -123,7 +123,7 @@ void lapse_client_set_call_observer(struct lapse_client *client, lapse_call_info
 /* Writes a random UUID (version 4) to `id`, for use as a request_id. */
 void lapse_request_id_generate(char id[LAPSE_REQUEST_ID_SIZE]);
 
-/* ---- Grant calls ----------------------------------------------------------------------------------------------- */
+/* --- Grant calls -------------------------------------------------------------------------------------------------- */
 
 /* Each call blocks until it has a result or `timeout_ms` has passed. The timeout is at most 3,600,000; 0 means 10,000.
  * lapse_types.h documents the arguments and results.
@@ -226,7 +226,7 @@ const char *lapse_grant_state_name(enum lapse_grant_state state);
 /* Returns true for the states that a grant never leaves, and false for PENDING, APPROVED, ACTIVE and unknown values. */
 bool lapse_grant_state_is_terminal(enum lapse_grant_state state);
 
-/* ---- Watches --------------------------------------------------------------------------------------------------- */
+/* --- Watches ------------------------------------------------------------------------------------------------------ */
 
 struct lapse_watch;
 

@@ -46,7 +46,7 @@ extern "C" {
 struct lapse_guard;
 struct lapse_guard_session;
 
-/* ---- Opening and closing --------------------------------------------------------------------------------------- */
+/* --- Opening and closing ------------------------------------------------------------------------------------------ */
 
 /* The latest position in the cluster's history that a guard has received. A cluster that was rolled back lacks this
  * position and may allow revoked grants. The guard is then FAILED until a node presents a history that continues from
@@ -234,7 +234,7 @@ lapse_result lapse_guard_wait_ready(struct lapse_guard *guard, uint32_t timeout_
 lapse_result lapse_guard_wait_revision(struct lapse_guard *guard, uint64_t revision, uint32_t timeout_ms,
                                        struct lapse_error *error) LAPSE_MUST_USE;
 
-/* ---- Checks ---------------------------------------------------------------------------------------------------- */
+/* --- Checks ------------------------------------------------------------------------------------------------------- */
 
 /* An access to check. The application must have authenticated everything that it passes about the user. */
 struct lapse_guard_query {
@@ -317,7 +317,7 @@ void lapse_guard_record_use(struct lapse_guard *guard, const char *grant);
  * also hold the token. Writes "" if the subject requested the grant, or if no cached grant has this token. */
 void lapse_guard_requester(struct lapse_guard *guard, const struct lapse_guard_query *query, char requester[257]);
 
-/* ---- Sessions -------------------------------------------------------------------------------------------------- */
+/* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
 /* A session is an access that lasts, such as a shell or a connection. It must be terminated when its grant is revoked,
  * or when its subject or resource is locked. When its grant expires or is completed, the session moves to another grant
@@ -410,7 +410,7 @@ void lapse_guard_session_failed(struct lapse_guard_session *session, const char 
  * verified as terminated, or has become a session of this guard. Does nothing if no scan is running. */
 void lapse_guard_scan_complete(struct lapse_guard *guard);
 
-/* ---- Status ---------------------------------------------------------------------------------------------------- */
+/* --- Status ------------------------------------------------------------------------------------------------------- */
 
 /* Reports why this point cannot serve its users, for example because it cannot reach the resource that it guards. NULL
  * or "" reports that it can serve, which is the initial state. `problem` is one line, is copied, and is truncated to

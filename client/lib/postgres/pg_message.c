@@ -8,7 +8,7 @@
 #define CODE_GSS 80877104u
 #define VERSION_3 3u
 
-/* ---- Reading */
+/* --- Reading ------------------------------------------------------------------------------------------------------ */
 
 /* A list consists of alternating NUL-terminated names and values, followed by a final NUL. */
 static bool is_parameter_list(struct slice list)
@@ -94,7 +94,7 @@ bool pg_parameter_is_extension(const struct pg_parameter *parameter)
     return slice_starts_with(slice_str(parameter->name), slice_str("_pq_."));
 }
 
-/* ---- Writing */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
 static void put_number(uint8_t *at, uint32_t number)
 {

@@ -294,7 +294,7 @@ class Conformance:
         self.send_http1(*headers, **options)
         self.send_http2(*headers, **options)
 
-    # --- Requests
+    # --- Requests -----------------------------------------------------------------------------------------------------
 
     def test_only_the_granted_request_is_forwarded(self):
         self.send(("User-Agent", "browser"), forwarded=True)
@@ -512,7 +512,7 @@ class Conformance:
             users = {value for meaning, value in interpretations(self.application.requests[0]) if meaning == "user"}
             self.assertEqual(users, {"dev1"})
 
-    # --- Streams
+    # --- Streams ------------------------------------------------------------------------------------------------------
 
     def open_streams(self, path):
         """Opens a WebSocket, and an event stream over each HTTP version. Each request has a forged X-Client-Connection

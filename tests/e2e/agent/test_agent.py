@@ -253,7 +253,7 @@ action.* = write
         self.cluster.lapse("operator", "account", "remove", "certificate", second)
         expect_locked(second)
 
-    # --- Proxies
+    # --- Proxies ------------------------------------------------------------------------------------------------------
 
     def through(self, port, path, name="dev1", **headers):
         return fetch(port, path, {**user(name), **headers})
@@ -292,7 +292,7 @@ action.* = write
         for i in range(5):
             self.pass_and_revoke(self.haproxy_port, f"reports/h{i}")
 
-    # --- Request IDs
+    # --- Request IDs --------------------------------------------------------------------------------------------------
 
     def logged(self, request_id, code):
         """Waits for the log entry of this call with this status. On a busy machine, another node may have rejected an
@@ -556,7 +556,7 @@ action.* = write
             wrong = {"Authorization": "Basic " + base64.b64encode(b"dev1:guess").decode()}
             self.assertIn(fetch(port, "/page", wrong, "OPTIONS")[0], (401, 403), "a name without its password")
 
-    # --- Several agents
+    # --- Several agents -----------------------------------------------------------------------------------------------
 
     def second_agent(self, name, point, *before, more=""):
         (port,) = free_ports(1)
@@ -708,7 +708,7 @@ action.* = write
         self.wait_deciding()
         self.assertEqual(self.through(self.nginx_port, "/partition")[0], 200)
 
-    # --- Programs
+    # --- Programs -----------------------------------------------------------------------------------------------------
 
     def test_a_new_grant_works_on_first_use_when_the_check_names_its_revision(self):
         for i in range(20):
@@ -816,7 +816,7 @@ action.* = write
         eventually("Prometheus reads them", lambda: "lapse_guard_ready 0" in read(prometheus))
         self.assertEqual(read(other), "")
 
-    # --- Envoy
+    # --- Envoy --------------------------------------------------------------------------------------------------------
 
     @classmethod
     def authorization(cls):

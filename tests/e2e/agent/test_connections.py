@@ -176,7 +176,7 @@ action = read
             with self.subTest(name):
                 check(name, port)
 
-    # --- Transfers in progress
+    # --- Transfers in progress ----------------------------------------------------------------------------------------
 
     def flows_until_revoked(self, name, port, send):
         grant, path = self.grant("upload" if send else "download")
@@ -369,7 +369,7 @@ action = read
         self.lock(f"{parent}/a")
         self.assertTrue(client.ended.wait(harness.WAIT_TIMEOUT_S), "G5: the connection is open after an enforced lock")
 
-    # --- Connections that the agent cannot track
+    # --- Connections that the agent cannot track ----------------------------------------------------------------------
 
     def test_a_request_that_cannot_be_tracked_is_denied_and_leaves_no_exposure(self):
         grant, path = self.grant("page")
@@ -404,7 +404,7 @@ action = read
         self.assertFalse(any(client.echoes() for client in clients))
         eventually("the new agent resolves the exposure", lambda: not self.absences())
 
-    # --- Connections of other sites on the same port
+    # --- Connections of other sites on the same port ------------------------------------------------------------------
 
     def open_unknown_connection(self):
         """Returns a client that nginx has accepted, and that the agent has never admitted."""

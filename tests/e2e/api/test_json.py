@@ -48,7 +48,7 @@ class Calls(unittest.TestCase):
             "proxy1", "Check", subject=principal("dev1"), resource=resource, action="read"
         ).allowed
 
-    # --- Calls
+    # --- Calls --------------------------------------------------------------------------------------------------------
 
     def test_access_is_requested_approved_listed_and_revoked(self):
         dev1, oncall, operator = (Api(self.cluster, user) for user in ("dev1", "oncall", "operator"))
@@ -79,7 +79,7 @@ class Calls(unittest.TestCase):
         )
         self.assertIn("user:dev1", log[0])
 
-    # --- Invalid requests
+    # --- Invalid requests ---------------------------------------------------------------------------------------------
 
     def curl(self, path, *args):
         """Sends a request with curl as dev1, and returns (status, body)."""
@@ -144,7 +144,7 @@ class Calls(unittest.TestCase):
                 self.assertEqual(answered, status, body)
                 self.assertIn(word, body["message"])
 
-    # --- Streams
+    # --- Streams ------------------------------------------------------------------------------------------------------
 
     def test_G7_gapless_an_interrupted_watch_resumes_at_another_node(self):
         resources, seen = [f"json/watch/{i}" for i in range(6)], []
@@ -217,7 +217,7 @@ class Calls(unittest.TestCase):
         self.assertTrue(progress[-1][1]["last"])
         self.assertFalse(self.allows("json/follow"))
 
-    # --- The OpenAPI document
+    # --- The OpenAPI document -----------------------------------------------------------------------------------------
 
     def test_every_call_in_the_document_is_served(self):
         operator = Api(self.cluster, "operator")

@@ -153,7 +153,7 @@ class BenchTest(unittest.TestCase):
         self.assertIn(scenario, done.stdout)
         return report
 
-    # --- Scenarios
+    # --- Scenarios ----------------------------------------------------------------------------------------------------
 
     def test_every_scenario_has_a_test(self):
         self.assertEqual(set(known_scenarios()) - set(SCENARIOS), set())
@@ -436,7 +436,7 @@ class BenchTest(unittest.TestCase):
             eventually("node 3 leads", leads)
             self.measure("revocation", *self.connection_flags(cluster, cluster.nodes[1:]))
 
-    # --- Usage errors
+    # --- Usage errors -------------------------------------------------------------------------------------------------
 
     def test_usage_errors_are_rejected_before_anything_starts(self):
         for args, words in {
@@ -513,7 +513,7 @@ class BenchTest(unittest.TestCase):
         self.assertIn("/nowhere/report.json", done.stderr)
         self.assertIn("memory", done.stdout)
 
-    # --- Failures during a run
+    # --- Failures during a run ----------------------------------------------------------------------------------------
 
     def start(self, *args, stderr=subprocess.PIPE):
         """Starts a run, and returns the process and the pids of its nodes once it is measuring."""
@@ -614,7 +614,7 @@ class BenchTest(unittest.TestCase):
             eventually("the node is gone", lambda: not is_alive(node))
         self.dir.cleanup()
 
-    # --- Documentation
+    # --- Documentation ------------------------------------------------------------------------------------------------
 
     def the_schema_is_documented(self, report):
         page, guide = (

@@ -37,7 +37,7 @@ init() {
   "$lapsed" init --cluster prod --members "$members" --operator "$operator" "$@"
 }
 
-# --- Help and version
+# --- Help and version -------------------------------------------------------------------------------------------------
 expect 0 'Usage: lapsed' "$lapsed" --help
 expect 0 '--raft-heartbeat-ms, LAPSED_RAFT_HEARTBEAT_MS' "$lapsed" --help
 expect 0 'Usage: lapsed' "$lapsed" help
@@ -49,7 +49,7 @@ done
 
 expect 0 'warning: the cluster has no recovery key' init --node-id 1 --data-dir "$dir/without-key"
 
-# --- Usage errors
+# --- Usage errors -----------------------------------------------------------------------------------------------------
 expect 64 'did you mean verify?' "$lapsed" verfy
 expect 64 'lapsed --config /etc/lapse/lapsed.conf' "$lapsed" /etc/lapse/lapsed.conf
 expect 64 'Try: lapsed --help' "$lapsed" nonsense
@@ -80,7 +80,7 @@ expect 64 '--data-dir is missing' "$lapsed" verify
 expect 64 "specify exactly one backup file" "$lapsed" inspect
 expect 64 'Try: lapsed verify --help' "$lapsed" verify
 
-# --- Invalid arguments of init
+# --- Invalid arguments of init ----------------------------------------------------------------------------------------
 bad() { # bad TEXT NAME MEMBERS OPERATOR NODE-ID: asserts that init rejects these arguments with TEXT.
   expect 64 "$1" "$lapsed" init --cluster "$2" --members "$3" --operator "$4" --node-id "$5" --data-dir "$dir/never"
 }
@@ -101,7 +101,7 @@ bad 'at most 9 members' prod 1=h:1,2=h:2,3=h:3,4=h:4,5=h:5,6=h:6,7=h:7,8=h:8,9=h
 bad 'brackets' prod 1=::1:7401 "$operator" 1
 hold 'a refused init makes nothing' test ! -e "$dir/never"
 
-# --- The same arguments of init create the same cluster on every node, and no directory is initialised twice.
+# --- The same arguments of init create the same cluster on every node, and no directory is initialised twice. ---------
 expect 0 'cluster prod-' init --node-id 1 --data-dir "$dir/1"
 first=$(init --node-id 2 --data-dir "$dir/2" | sed 's/:.*//')
 members=3=127.0.0.1:7421,2=127.0.0.1:7411,1=127.0.0.1:7401
@@ -124,7 +124,7 @@ hold 'the data is inaccessible to other users' test -z "$(find "$dir/1" -perm /0
 members=1=127.0.0.1:7401,2=127.0.0.1:7411
 expect 0 'warning: a cluster of 2 members' init --node-id 1 --data-dir "$dir/7"
 
-# --- The join command
+# --- The join command -------------------------------------------------------------------------------------------------
 expect 0 'is ready to join cluster demo-0123456789abcdef' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/8"
 expect 73 'is not empty' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/8"
 mkdir -m 700 "$dir/10" && mkdir "$dir/10/lost+found" "$dir/10/.old"
@@ -132,7 +132,7 @@ mkdir -m 700 "$dir/10" && mkdir "$dir/10/lost+found" "$dir/10/.old"
 expect 0 'is ready to join cluster' "$lapsed" join --cluster demo-0123456789abcdef --node-id 4 --data-dir "$dir/10"
 expect 64 '--cluster is missing' "$lapsed" join --node-id 4 --data-dir "$dir/9"
 
-# --- The verify command
+# --- The verify command -----------------------------------------------------------------------------------------------
 for i in 1 2 3 8; do
   expect 0 'no errors found' "$lapsed" verify --data-dir "$dir/$i"
 done
@@ -146,7 +146,7 @@ before=$(cksum "$dir"/2/*)
 expect 65 'segment' "$lapsed" verify --data-dir "$dir/2"
 hold 'verify changes nothing' test "$before" = "$(cksum "$dir"/2/*)"
 
-# --- Configuration
+# --- Configuration ----------------------------------------------------------------------------------------------------
 for file in node.pem node.key authorities.pem; do echo x >"$dir/$file"; done
 sed "s,/etc/lapse,$dir,; s,^# data-dir = .*,data-dir = $dir/1," "$root/dist/lapsed.conf" >"$dir/lapsed.conf"
 expect 74 'node.pem contains no usable PEM certificate' "$lapsed" --config "$dir/lapsed.conf" --check-config
@@ -168,7 +168,7 @@ expect 78 "lapsed.conf:$(wc -l <"$dir/lapsed.conf"): log.colour: unknown setting
 chmod 644 "$dir/node.key"
 expect 78 'chmod 600' "$lapsed" --config "$dir/printed.conf"
 
-# --- A development cluster starts, serves, stops, and restarts with its data.
+# --- A development cluster starts, serves, stops, and restarts with its data. -----------------------------------------
 pid=
 trap 'if [ -n "$pid" ]; then kill -9 "$pid"; fi; rm -rf "$dir"' EXIT
 start_dev() {
@@ -203,7 +203,7 @@ hold 'it starts again' start_dev
 hold 'SIGINT stops it with 0' stop_dev INT
 expect 0 'no errors found' "$lapsed" verify --data-dir "$dir/dev/data"
 
-# --- Startup failures
+# --- Startup failures -------------------------------------------------------------------------------------------------
 conf=(--config "$dir/dev/lapsed.conf" --listen-client 127.0.0.1:0 --listen-peer 127.0.0.1:0 --listen-http 127.0.0.1:0)
 expect 0 'the configuration is valid' "$lapsed" "${conf[@]}" --check-config
 expect 0 'is still empty: run lapsed init' "$lapsed" "${conf[@]}" --data-dir "$dir/empty" --check-config
@@ -214,7 +214,7 @@ expect 74 'node.pem' "$lapsed" "${conf[@]}" --tls-certificate "$dir/node.pem"
 expect 77 'accessible to other users' "$lapsed" "${conf[@]}" --data-dir "$dir/6"
 expect 74 'listen.http' "$lapsed" "${conf[@]:0:6}" --listen-http 192.0.2.1:7402
 
-# --- Group access, as the fsGroup of a Kubernetes pod produces it
+# --- Group access, as the fsGroup of a Kubernetes pod produces it -----------------------------------------------------
 key=$(sed -n 's/^key = //p' "$dir/dev/lapsed.conf")
 # Runs a command until its node serves, and then stops the node. serve COMMAND...
 serve() {
@@ -251,7 +251,7 @@ for case in "$key 440 78" "$dir/dev/data 2770 77" "$dir/dev/data/audit.key 660 7
   chmod g= "$file"
 done
 
-# --- With --await-data, the data directory determines the node ID.
+# --- With --await-data, the data directory determines the node ID. ----------------------------------------------------
 sed '/^id = /d' "$dir/dev/lapsed.conf" >"$dir/shared.conf"
 cp "$key" "$dir/node-1.key"
 awaiting=("$lapsed" --config "$dir/shared.conf" "${conf[@]:2}" --await-data --data-dir "$dir/awaited" --tls-key "$dir/node-\${node-id}.key")
@@ -274,7 +274,7 @@ expect 78 'belongs to node 1' "${awaiting[@]}" --node-id 2
 printf 'XXXX' | dd of="$dir/awaited/identity" bs=1 seek=16 conv=notrunc status=none
 expect 65 'identity' "${awaiting[@]}"
 
-# --- Damaged data
+# --- Damaged data -----------------------------------------------------------------------------------------------------
 segment=$(find "$dir/dev/data" -name '*.segment' | sort | head -n 1)
 printf 'XXXX' | dd of="$segment" bs=1 seek=64 conv=notrunc status=none
 expect 65 'DATA_LOSS' "$lapsed" "${conf[@]}"

@@ -174,7 +174,7 @@ class Enforcement(unittest.TestCase):
         for word in words:
             self.assertIn(word, details)
 
-    # --- Normal operation
+    # --- Normal operation ---------------------------------------------------------------------------------------------
 
     def test_a_point_on_any_node_receives_the_usable_grants_of_its_scope_and_their_events(self):
         cluster, g = self.cluster, messages("grant")
@@ -352,7 +352,7 @@ class Enforcement(unittest.TestCase):
         found = self.cluster.call("dev1", "Enforcement", "FindPoints", grant_id=grant.id).points
         self.assertEqual((found[0].id, len(found)), ("order-2", 3))
 
-    # --- Ending a registration
+    # --- Ending a registration ----------------------------------------------------------------------------------------
 
     def test_a_newer_instance_fences_the_older_one(self):
         older = self.point(id="edge-fenced")
@@ -406,7 +406,7 @@ class Enforcement(unittest.TestCase):
         self.assert_ended(point, grpc.StatusCode.PERMISSION_DENIED)
         cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("outsider"), "roles": []})
 
-    # --- Protocol violations
+    # --- Protocol violations ------------------------------------------------------------------------------------------
 
     def test_a_foreign_scope_is_refused(self):
         for scope in (["db/*"], ["db/prod/*", "db/test/a"], ["*"]):
@@ -481,7 +481,7 @@ class Enforcement(unittest.TestCase):
         self.assert_ended(point, grpc.StatusCode.RESOURCE_EXHAUSTED, "pings")
         self.point().wait_served()
 
-    # --- Visibility for an enforcer with a scope
+    # --- Visibility for an enforcer with a scope ----------------------------------------------------------------------
 
     def test_an_enforcer_with_a_scope_sees_only_grants_that_overlap_it(self):
         cluster = self.cluster

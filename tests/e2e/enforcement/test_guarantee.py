@@ -25,7 +25,7 @@ BUSY_NS = 10 * SECOND if is_sanitized() else 5 * SECOND
 
 
 class Guarantee(WithProbes):
-    # --- G5
+    # --- G5 -----------------------------------------------------------------------------------------------------------
 
     def revoke_by_command(self, grant):
         done = cli(self.cluster, "operator", "revoke", grant.id, "--reason", "over")
@@ -134,7 +134,7 @@ class Guarantee(WithProbes):
         self.assertEqual(done.returncode, 4, done.stderr)
         self.assertRegex(done.stderr, f"PENDING.*{stopped.name}|the outcome is unknown")  # See test_barrier.py.
 
-    # --- G5 during failures
+    # --- G5 during failures -------------------------------------------------------------------------------------------
 
     def test_G5_holds_while_guards_nodes_and_leaders_die_and_stop(self):
         probes = [self.probe(f"edge-{i}", lease_ms=1000).wait_deciding() for i in (1, 2, 3)]
@@ -243,7 +243,7 @@ class Guarantee(WithProbes):
     def stop_leader(self, victim):
         return self.stop(self.cluster.leader())
 
-    # --- G6, G3
+    # --- G6, G3 -------------------------------------------------------------------------------------------------------
 
     def test_G6_without_a_cluster_every_guard_denies_within_its_lease_and_then_recovers(self):
         probes = self.one_per_node(lease_ms=2000, pause_us=50)

@@ -47,7 +47,7 @@ class Guard(WithProbes):
                 return message.event
         raise AssertionError("the watch ended")
 
-    # --- Grants
+    # --- Grants -------------------------------------------------------------------------------------------------------
 
     def test_a_new_grant_works_on_first_use_once_its_revision_has_arrived(self):
         probes, took = self.one_per_node(), []
@@ -125,7 +125,7 @@ class Guard(WithProbes):
             grants += [call.result().grant for call in approved]
         return grants
 
-    # --- Fencing
+    # --- Fencing ------------------------------------------------------------------------------------------------------
 
     def test_a_second_process_with_the_same_id_fences_the_first(self):
         first = self.probe("edge-1", lease_ms=3000).wait_deciding()
@@ -171,7 +171,7 @@ class Guard(WithProbes):
         self.assertLess(returned_ns - began_ns, 50 * SECOND, "the revocation must not wait for the lease")
         self.assertIn((response.barrier.enforced, response.barrier.left), [(1, 0), (1, 1)])
 
-    # --- Uses
+    # --- Uses ---------------------------------------------------------------------------------------------------------
 
     def test_uses_are_counted_over_all_guards(self):
         probes, rounds, permitted, grants = self.one_per_node(), 10, 0, []
@@ -212,7 +212,7 @@ class Guard(WithProbes):
         self.assertLessEqual(spent, 10)
         self.assertGreaterEqual(spent, 1)
 
-    # --- Sessions
+    # --- Sessions -----------------------------------------------------------------------------------------------------
 
     def begin_session(self, probe, grant, description="psql"):
         number = probe.session(grant, description)
@@ -293,7 +293,7 @@ class Guard(WithProbes):
             node.kill()
         self.assertEqual(probe.wait_for("end_session", number=stays)["reason"], "STALE")
 
-    # --- Receipts
+    # --- Receipts -----------------------------------------------------------------------------------------------------
 
     def test_receipts_are_shown_and_published_as_an_event(self):
         g, probes = messages("grant"), self.one_per_node(lease_ms=2000)

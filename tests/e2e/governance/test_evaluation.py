@@ -101,7 +101,7 @@ class WithAgent(unittest.TestCase):
         response = self.evaluate(question)
         return response["decision"], response["context"]["reason"]
 
-    # --- AuthZEN
+    # --- AuthZEN ------------------------------------------------------------------------------------------------------
 
     def test_AuthZEN_is_served_by_the_agent_and_not_by_nodes(self):
         self.wait_ready()
@@ -130,7 +130,7 @@ class WithAgent(unittest.TestCase):
         self.assertEqual(fetch(self.port, "/access/v1/evaluation")[0], 405)
         self.assertEqual(fetch(self.cluster.nodes[0].http_port, "/access/v1/evaluation")[0], 404)
 
-    # --- tokens
+    # --- tokens -------------------------------------------------------------------------------------------------------
 
     def test_bearer_token_allows_access_until_its_grant_ends_and_is_never_logged(self):
         self.wait_ready()
@@ -160,7 +160,7 @@ class WithAgent(unittest.TestCase):
         self.assertIn("permitted", logs)
         self.assertNotIn(token, logs)
 
-    # --- Restored clusters
+    # --- Restored clusters --------------------------------------------------------------------------------------------
 
     def kept(self):
         file = self.state / "history.json"

@@ -57,7 +57,7 @@ class Calls(unittest.TestCase):
         for node in self.cluster.nodes:
             self.cluster.grants("auditor", "List", node, page_size=1)
 
-    # --- calls
+    # --- calls --------------------------------------------------------------------------------------------------------
 
     def raw(self, path, payload, user="operator", node=None):
         """Sends the bytes unchanged. Returns the status code and the error message."""
@@ -121,7 +121,7 @@ class Calls(unittest.TestCase):
             ),
         ]
 
-    # --- retries
+    # --- retries ------------------------------------------------------------------------------------------------------
 
     def test_retry_with_the_same_request_id_is_replayed_and_other_content_is_rejected(self):
         for service, method, fields, other in self.changes("again"):
@@ -146,7 +146,7 @@ class Calls(unittest.TestCase):
                 with self.subTest(call=f"{service}.{method}", node=node.id):
                     self.assertGreater(self.call(service, method, node=node, **fields).revision, 0)
 
-    # --- authorization
+    # --- authorization ------------------------------------------------------------------------------------------------
 
     def test_only_operators_change_governance_settings(self):
         for user in ("auditor", "oncall", "dev1"):
@@ -172,7 +172,7 @@ class Calls(unittest.TestCase):
                         with refused(self, C.PERMISSION_DENIED):
                             self.call(service, method, user=user)
 
-    # --- lists
+    # --- lists --------------------------------------------------------------------------------------------------------
 
     def test_pages_list_each_item_once_and_reject_a_token_of_another_list(self):
         names = sorted(f"page-{i}" for i in range(5))
@@ -208,7 +208,7 @@ class Calls(unittest.TestCase):
             with refused(self, C.INVALID_ARGUMENT):
                 self.call("Eligibilities", "List", **fields)
 
-    # --- waiting
+    # --- waiting ------------------------------------------------------------------------------------------------------
 
     def test_unsupported_wait_levels_are_rejected(self):
         with refused(self, C.INVALID_ARGUMENT, "wait"):
@@ -250,7 +250,7 @@ class Calls(unittest.TestCase):
                 raise
             return False
 
-    # --- other encodings
+    # --- other encodings ----------------------------------------------------------------------------------------------
 
     def test_unusual_protobuf_encodings_are_accepted_or_rejected_with_a_reason(self):
         rule = field(1, b"all") + field(4, b"*") + field(6, b"*")

@@ -85,7 +85,7 @@ class Insider(unittest.TestCase):
         }
         return self.cluster.grants(user, "Request", node, **fields).grant
 
-    # --- bypassing deny rules
+    # --- bypassing deny rules -----------------------------------------------------------------------------------------
 
     def test_no_other_name_and_no_wider_request_gets_past_a_deny_rule(self):
         card = "db/prod/payments/cards"
@@ -117,7 +117,7 @@ class Insider(unittest.TestCase):
         self.apply(PACED)
         self.assertIn("paced: removed", self.lapse("operator", "policy", "remove", "paced"))
 
-    # --- bypassing limits
+    # --- bypassing limits ---------------------------------------------------------------------------------------------
 
     def test_cancelling_completing_or_an_alias_does_not_reset_the_request_limit(self):
         self.apply(PACED)
@@ -131,7 +131,7 @@ class Insider(unittest.TestCase):
             self.cluster.grants("dev1", "Cancel", grant_id=held.id)
         self.assertRegex(self.lapse("dev1", "get", held.id), r"\n  held +a limit of its rule is exceeded")
 
-    # --- output
+    # --- output -------------------------------------------------------------------------------------------------------
 
     def test_grant_shows_its_conditions_and_pending_approvers(self):
         version = self.cluster.call("auditor", "Policies", "List").policies[0].version
@@ -153,7 +153,7 @@ class Insider(unittest.TestCase):
         output = self.lapse("dev1", "get", grant)
         self.assertEqual(re.findall(r"waits for +(.*)", output), ["step 2 of 2: 2 more of user:dba*"])
 
-    # --- self-granted eligibility
+    # --- self-granted eligibility -------------------------------------------------------------------------------------
 
     def test_operator_cannot_make_themselves_eligible(self):
         self.cluster.call(

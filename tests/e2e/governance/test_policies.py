@@ -82,7 +82,7 @@ class Policies(unittest.TestCase):
     def state(self, grant):
         return self.cluster.grants("operator", "Get", grant_id=grant.id).grant.state
 
-    # --- applying
+    # --- applying -----------------------------------------------------------------------------------------------------
 
     def test_applied_policy_is_shown_as_a_file_that_applies_without_changes(self):
         for name in ("production.yaml", "agents.yaml"):
@@ -164,7 +164,7 @@ class Policies(unittest.TestCase):
         self.assertIn('there is no policy "others"', self.lapse("policy", "show", "others", code=3).stderr)
         self.lapse("policy", "remove", "others", code=3)
 
-    # --- deciding
+    # --- deciding -----------------------------------------------------------------------------------------------------
 
     def test_a_grant_records_policy_version_and_rule(self):
         first = self.apply(DATABASES)
@@ -241,7 +241,7 @@ class Policies(unittest.TestCase):
             self.ask(user="dev2", resource="db/prod/payments/cards")
         self.assertEqual(self.ask(resource="db/prod/payments/cards").state, ACTIVE)
 
-    # --- changing
+    # --- changing -----------------------------------------------------------------------------------------------------
 
     CHANGED = DATABASES.replace("resources: [db/prod/*]", "resources: [db/prod/orders]")
 
@@ -289,7 +289,7 @@ class Policies(unittest.TestCase):
             self.ask(resource="db/prod/customers")
         self.cluster.assert_one_history()
 
-    # --- testing
+    # --- testing ------------------------------------------------------------------------------------------------------
 
     def test_offline_tests_agree_with_the_cluster(self):
         policies = ROOT / "dist" / "policies"

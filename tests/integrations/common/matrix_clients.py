@@ -77,7 +77,7 @@ def assert_succeeds(process):
     return output
 
 
-# --- Commands
+# --- Commands ---------------------------------------------------------------------------------------------------------
 
 
 class NewCommand(Client):
@@ -160,7 +160,7 @@ class IsolatedCommand(Client):
         return "exit code 4"
 
 
-# --- Logins
+# --- Logins -----------------------------------------------------------------------------------------------------------
 
 
 class Login(Client):
@@ -204,7 +204,7 @@ class Renewal(Login):
         """The next command renews the certificate."""
 
 
-# --- Subscribers
+# --- Subscribers ------------------------------------------------------------------------------------------------------
 
 
 class Subscriber(Client):
@@ -294,7 +294,7 @@ class WebConsole(Subscriber):
             assert self.console.call("Grants/Get", grant_id=grant)["grant"]["state"] == "REVOKED"
 
 
-# --- Enforcement points
+# --- Enforcement points -----------------------------------------------------------------------------------------------
 
 
 class EnforcementPoint(Client):
@@ -337,7 +337,7 @@ class EnforcementPoint(Client):
         return "continues"
 
 
-# --- Other clients
+# --- Other clients ----------------------------------------------------------------------------------------------------
 
 
 class Probe(Client):

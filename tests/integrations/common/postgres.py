@@ -178,7 +178,7 @@ class Postgres:
     def _run(self, program, *args):
         return harness.run(self.programs / program, *args, cwd=self.dir, **unprivileged())
 
-    # --- server
+    # --- server -------------------------------------------------------------------------------------------------------
 
     def configure(self, settings):
         with open(self.data / "postgresql.conf", "a") as file:
@@ -251,7 +251,7 @@ class Postgres:
         self.stop()
         shutil.rmtree(self.dir, ignore_errors=True)
 
-    # --- clients
+    # --- clients ------------------------------------------------------------------------------------------------------
 
     @property
     def socket(self):

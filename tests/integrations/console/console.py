@@ -61,7 +61,7 @@ class Console:
         with open(self.file, encoding="utf-8") as page:
             return re.search(r"#login=([0-9a-f]+)", page.read())[1]
 
-    # --- Browser requests
+    # --- Browser requests ---------------------------------------------------------------------------------------------
 
     def open(self, path, body=None, headers=None, method=None, timeout=WAIT_TIMEOUT_S):
         """Sends a request and returns the response without reading its body."""

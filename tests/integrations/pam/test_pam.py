@@ -284,7 +284,7 @@ Defaults:sys pam_service=lapse-test-account
 """
         )
 
-    # --- Grants
+    # --- Grants -------------------------------------------------------------------------------------------------------
 
     def grant(self, user, resource, action, duration_ms=600_000, **fields):
         """Creates an active grant and waits until the agent has received it."""
@@ -329,7 +329,7 @@ Defaults:sys pam_service=lapse-test-account
         response = self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id)
         return {(receipt.point, receipt.level): receipt.reason for receipt in response.receipts}
 
-    # --- Programs
+    # --- Programs -----------------------------------------------------------------------------------------------------
 
     def pamtester(self, service, user, *operations):
         done = subprocess.run(
@@ -391,7 +391,7 @@ Defaults:sys pam_service=lapse-test-account
             self.agent.stop()
             self.agent.start()
 
-    # --- Admission
+    # --- Admission ----------------------------------------------------------------------------------------------------
 
     def test_without_a_grant_access_is_denied_with_a_reason(self):
         host = socket.gethostname().lower()
@@ -684,7 +684,7 @@ Defaults:sys pam_service=lapse-test-account
             self.agent.process.send_signal(signal.SIGCONT)
         eventually("the agent decides again", self.agent.is_ready)
 
-    # --- Termination
+    # --- Termination --------------------------------------------------------------------------------------------------
 
     @with_bystander
     def test_an_enforced_revocation_leaves_no_process_of_the_session(self):
@@ -1235,7 +1235,7 @@ if {closes}:
         self.assertEqual(len(session.alive()), 4)
         self.assertEqual((self.revoke(second).failed, session.alive()), (0, []))
 
-    # --- Agent restarts
+    # --- Agent restarts -----------------------------------------------------------------------------------------------
 
     def test_a_session_outlives_the_agent_and_is_ended_by_the_next_one(self):
         grant = self.grant(USER, "host/web1", "sudo")
@@ -1272,7 +1272,7 @@ if {closes}:
         barrier = self.revoke(grant)
         self.assertEqual((session.alive(), barrier.failed), ([], 0))
 
-    # --- sshd
+    # --- sshd ---------------------------------------------------------------------------------------------------------
 
     def sshd(self):
         """Starts Debian's sshd with new keys on a free port, and returns the ssh command for it."""
@@ -1361,7 +1361,7 @@ UseDNS no
         output = process.communicate(timeout=harness.WAIT_TIMEOUT_S)[0]
         self.assertIn("your access to host/ssh (ssh) has ended: it was revoked: no longer needed", output)
 
-    # --- lapse probe
+    # --- lapse probe --------------------------------------------------------------------------------------------------
 
     def probed(self, identity, target, **how):
         """Probes the target once as `identity`, which is also the Unix user name. Returns the exit code and the
@@ -1400,7 +1400,7 @@ UseDNS no
         code, output = self.probed(USER, sudo, **as_user)
         self.assertEqual((code, "FAULT: login-shell is accessible without a grant" in output), (FAULT, True), output)
 
-    # --- The socket
+    # --- The socket ---------------------------------------------------------------------------------------------------
 
     def test_the_socket_is_accessible_only_to_root(self):
         self.assertEqual(self.agent.socket.stat().st_mode & 0o777, 0o600)

@@ -126,7 +126,7 @@ balance roundrobin
             server.sql("select count(*) from pg_stat_activity where usename like 'orders%' and state = 'active'") != "0"
         )
 
-    # --- intermediaries
+    # --- intermediaries -----------------------------------------------------------------------------------------------
 
     @unittest.skipUnless(shutil.which("pgbouncer"), "PgBouncer is not installed: install pgbouncer")
     def test_pooler_prevents_all_sessions_and_check_reports_it(self):
@@ -271,7 +271,7 @@ balance roundrobin
         self.wait_enforced(grant)
         self.assertFalse(self.has_running_statement(self.server))
 
-    # --- prepared transactions, which outlive their session and keep their locks
+    # --- prepared transactions, which outlive their session and keep their locks --------------------------------------
 
     def prepare(self, session, name, row=1):
         self.assertEqual(
@@ -390,7 +390,7 @@ balance roundrobin
         eventually("the prepared transaction is rolled back", lambda: self.prepared_leftovers() == ("0", "0"))
         self.proxy.start()
 
-    # --- failovers
+    # --- failovers ----------------------------------------------------------------------------------------------------
 
     def work(self, proxy):
         """Opens a session with a running UPDATE, which would continue after its client disconnects."""

@@ -99,7 +99,7 @@ class RecoveryTest(ProxyCase):
         (self.sockets / "new").symlink_to(server.socket)
         return f"unix:{(self.sockets / 'new').rename(self.sockets / '.s.PGSQL.5432')}"
 
-    # --- several proxies
+    # --- several proxies ----------------------------------------------------------------------------------------------
 
     def test_G5_a_restarted_proxy_terminates_its_orphan_and_no_session_of_a_sibling(self):
         first, sibling = self.start_proxy("first"), self.start_proxy("sibling")
@@ -209,7 +209,7 @@ class RecoveryTest(ProxyCase):
         self.assertEqual(self.server.sql("select gid from pg_prepared_xacts"), "")
         self.assertEqual(bystander.ask("select count(*) from orders where state = 'new'"), "100")
 
-    # --- starting backends
+    # --- starting backends --------------------------------------------------------------------------------------------
 
     def test_G5_a_scan_waits_for_a_backend_that_is_still_starting(self):
         """The user has logged in directly while the role accepted passwords."""
@@ -236,7 +236,7 @@ class RecoveryTest(ProxyCase):
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGTERM)
 
-    # --- recreated containers
+    # --- recreated containers -----------------------------------------------------------------------------------------
 
     def test_G5_a_container_with_a_new_host_name_resolves_exposures_only_at_the_same_server(self):
         if run(*UNSHARE, "true", check=False).returncode != 0:
@@ -265,7 +265,7 @@ class RecoveryTest(ProxyCase):
         self.assertIn("outlive a container", self.cluster.lapse(*attest, "--container-gone", code=5).stderr)
         self.cluster.lapse(*attest, "--include-active")
 
-    # --- addresses that move
+    # --- addresses that move ------------------------------------------------------------------------------------------
 
     def test_G5_a_scan_of_another_server_at_the_same_address_is_no_evidence(self):
         """The servers differ only in their timeline, and the proxies have no state directory."""
@@ -344,7 +344,7 @@ class RecoveryTest(ProxyCase):
         self.link_socket(self.server)
         self.wait_enforced(grant)
 
-    # --- restarts and switchovers
+    # --- restarts and switchovers -------------------------------------------------------------------------------------
 
     def test_G5_sessions_of_a_restarted_standby_count_as_terminated(self):
         self.server.enable_tls(self.cluster.pki)

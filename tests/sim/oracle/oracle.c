@@ -107,7 +107,7 @@ void *model_grown(void *array, uint32_t n, uint32_t *max, size_t size)
     return mem_realloc(array, *max * size);
 }
 
-/* --- Hashes --- */
+/* --- Hashes ------------------------------------------------------------------------------------------------------- */
 
 static uint64_t hash_id(struct grant_id id)
 {
@@ -164,7 +164,7 @@ static uint64_t hash_command(const struct command *command, const struct store_o
     return sim_mix(hash, (uint64_t)time_ms);
 }
 
-/* --- G2: positions --- */
+/* --- G2: positions ------------------------------------------------------------------------------------------------ */
 
 /* Returns the position in the history of the first command after log entry `index`. */
 static size_t find_position_after(const struct oracle *oracle, uint64_t index)
@@ -236,7 +236,7 @@ void oracle_node_ends(struct oracle *oracle, uint32_t place)
     clock_model_recount(&oracle->clock);
 }
 
-/* --- G4, G7: events --- */
+/* --- G4, G7: events ----------------------------------------------------------------------------------------------- */
 
 void oracle_event(struct oracle *oracle, uint32_t place, uint64_t epoch, const struct store_event *event)
 {
@@ -302,7 +302,7 @@ void oracle_inspect(struct oracle *oracle, uint32_t place, const struct store *s
     }
 }
 
-/* --- G1, G2: commands --- */
+/* --- G1, G2: commands --------------------------------------------------------------------------------------------- */
 
 static struct history_key *find_key(const struct oracle *oracle, struct request_key key)
 {
@@ -495,7 +495,7 @@ void oracle_acknowledged(struct oracle *oracle, struct request_key key, const st
     }
 }
 
-/* --- Reads --- */
+/* --- Reads -------------------------------------------------------------------------------------------------------- */
 
 void oracle_read_begins(struct oracle *oracle, struct oracle_read *read)
 {

@@ -33,7 +33,7 @@ static bool any_matches(const struct policy_patterns *patterns, struct slice pri
     return false;
 }
 
-/* --- Requests --- */
+/* --- Requests ----------------------------------------------------------------------------------------------------- */
 
 static bool shares_action(const struct policy_rule *rule, const struct grant *grant)
 {
@@ -109,7 +109,7 @@ static bool has_ended_by(const struct governance_model *model, const struct gove
     return false;
 }
 
-/* --- Extensions --- */
+/* --- Extensions --------------------------------------------------------------------------------------------------- */
 
 static const struct governed_grant_seen *find_extended(const struct governance_model *model, struct grant_id extends)
 {
@@ -303,7 +303,7 @@ static void check_requested(struct governance_model *model, const struct store_e
     }
 }
 
-/* --- revoke_disallowed --- */
+/* --- revoke_disallowed -------------------------------------------------------------------------------------------- */
 
 /* Returns true if no rule of the policy still covers the grant. Such a grant must be revoked, although the store may
  * also revoke others. */
@@ -333,7 +333,7 @@ void access_swept(struct governance_model *model, const struct store_event *even
     model->counts.disallowed++;
 }
 
-/* --- Approvals --- */
+/* --- Approvals ---------------------------------------------------------------------------------------------------- */
 
 static const char *check_approver(const struct governance_model *model, const struct store_event *event)
 {
@@ -422,7 +422,7 @@ static void check_approved(struct governance_model *model, const struct store_ev
     }
 }
 
-/* --- Use --- */
+/* --- Use ---------------------------------------------------------------------------------------------------------- */
 
 static void check_activated(struct governance_model *model, const struct store_event *event)
 {

@@ -268,7 +268,7 @@ static void close_barrier(struct enforcement_model *model, struct known_barrier 
     }
 }
 
-/* --- Receipts --- */
+/* --- Receipts ----------------------------------------------------------------------------------------------------- */
 
 void model_note_receipt(const struct enforcement_model *model, struct known_barrier *barrier,
                         const struct known_instance *instance)
@@ -417,7 +417,7 @@ void enforcement_model_applied(struct enforcement_model *model, const struct com
     }
 }
 
-/* --- The end of a run --- */
+/* --- The end of a run --------------------------------------------------------------------------------------------- */
 
 bool enforcement_model_has_open_barrier(const struct enforcement_model *model)
 {

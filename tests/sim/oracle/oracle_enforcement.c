@@ -31,7 +31,7 @@ void enforcement_model_free(struct enforcement_model *model)
     free(model);
 }
 
-/* --- Grants --- */
+/* --- Grants ------------------------------------------------------------------------------------------------------- */
 
 static uint32_t *slot_of(const struct enforcement_model *model, struct grant_id id)
 {
@@ -103,7 +103,7 @@ bool model_is_below(const struct enforcement_model *model, struct grant_id id, s
     return true;
 }
 
-/* --- Instances --- */
+/* --- Instances ---------------------------------------------------------------------------------------------------- */
 
 struct known_instance *model_find_instance(const struct enforcement_model *model, struct random_id id)
 {
@@ -146,7 +146,7 @@ static void point_ended(struct enforcement_model *model, const struct store_even
     }
 }
 
-/* --- Locks --- */
+/* --- Locks -------------------------------------------------------------------------------------------------------- */
 
 struct known_lock *model_find_lock(const struct enforcement_model *model, enum lock_kind kind, struct slice target)
 {
@@ -188,7 +188,7 @@ static void lock_event(struct enforcement_model *model, const struct store_event
     }
 }
 
-/* --- Exposures --- */
+/* --- Exposures ---------------------------------------------------------------------------------------------------- */
 
 static void track_exposure(struct enforcement_model *model, const struct store_event *event)
 {
@@ -206,7 +206,7 @@ static void track_exposure(struct enforcement_model *model, const struct store_e
     }
 }
 
-/* --- The history --- */
+/* --- The history -------------------------------------------------------------------------------------------------- */
 
 void enforcement_model_event(struct enforcement_model *model, const struct store_event *event)
 {

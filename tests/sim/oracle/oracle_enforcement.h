@@ -89,7 +89,7 @@ struct enforcement_model {
     uint64_t n_completed;
 };
 
-/* --- oracle_enforcement.c --- */
+/* --- oracle_enforcement.c ----------------------------------------------------------------------------------------- */
 
 struct known_grant *model_find_grant(const struct enforcement_model *model, struct grant_id id);
 /* Returns whether `id` is `above` or one of its descendants. */
@@ -98,7 +98,7 @@ struct known_instance *model_find_instance(const struct enforcement_model *model
 /* Returns NULL if this target was never locked. */
 struct known_lock *model_find_lock(const struct enforcement_model *model, enum lock_kind kind, struct slice target);
 
-/* --- oracle_barriers.c --- */
+/* --- oracle_barriers.c -------------------------------------------------------------------------------------------- */
 
 struct named_barrier model_named_barrier(const struct store_event *event);
 /* Checks an event that ended a grant. A revocation must name a barrier; a bulk revocation must be in progress and

@@ -38,7 +38,7 @@ static void copy_string(struct slice text, char out[TEXT])
     CHECK(slice_to_cstr(text, out, TEXT));
 }
 
-/* --- Names --- */
+/* --- Names -------------------------------------------------------------------------------------------------------- */
 
 static bool has_string_prefix(struct slice text, const char *with)
 {
@@ -92,7 +92,7 @@ bool governed_matches(struct slice pattern, struct slice principal)
     return matches_name(pattern, slice_of(other, strlen("user:") + user.len));
 }
 
-/* --- Locks --- */
+/* --- Locks -------------------------------------------------------------------------------------------------------- */
 
 static void end_span(struct governance_model *model, const struct lock *lock, uint64_t revision)
 {
@@ -148,7 +148,7 @@ const struct lock_span *governed_lock(const struct governance_model *model, uint
     return NULL;
 }
 
-/* --- Policies --- */
+/* --- Policies ----------------------------------------------------------------------------------------------------- */
 
 static void remove_policy(struct governance_model *model, struct slice name)
 {
@@ -177,7 +177,7 @@ static void policy_event(struct governance_model *model, const struct store_even
     model->counts.policies++;
 }
 
-/* --- Eligibility and campaigns --- */
+/* --- Eligibility and campaigns ------------------------------------------------------------------------------------ */
 
 static struct live_eligibility *find_eligibility(const struct governance_model *model, struct slice name)
 {
@@ -267,7 +267,7 @@ static void check_campaign_end(struct governance_model *model, const struct stor
     }
 }
 
-/* --- Reviews --- */
+/* --- Reviews ------------------------------------------------------------------------------------------------------ */
 
 static struct open_review *find_review(const struct governance_model *model, struct slice name)
 {
@@ -331,7 +331,7 @@ static void review_event(struct governance_model *model, const struct store_even
     }
 }
 
-/* --- The history --- */
+/* --- The history -------------------------------------------------------------------------------------------------- */
 
 static void object_event(struct governance_model *model, const struct store_event *event)
 {

@@ -88,7 +88,7 @@ struct governance_model {
     struct governance_counts counts;
 };
 
-/* --- oracle_governance.c --- */
+/* --- oracle_governance.c ------------------------------------------------------------------------------------------ */
 
 bool governed_same(struct slice a, struct slice b);
 /* Returns whether `pattern` ("*", a principal, or a prefix) matches the principal. For a user, it may match user:NAME
@@ -99,7 +99,7 @@ bool governed_matches(struct slice pattern, struct slice principal);
 const struct lock_span *governed_lock(const struct governance_model *model, uint64_t revision, int64_t time_ms,
                                       struct slice subject, struct slice resource);
 
-/* --- oracle_logins.c --- */
+/* --- oracle_logins.c ---------------------------------------------------------------------------------------------- */
 
 /* Returns the login with this key, or NULL. */
 struct seen_login *login_find(const struct governance_model *model, struct slice key);
@@ -122,13 +122,13 @@ bool login_of_token_has_ended(const struct governance_model *model, const struct
 /* Verifies an allowed access check that presented `key`, which may be empty. */
 void login_allowed(struct governance_model *model, const struct store *store, struct slice key, int64_t time_ms);
 
-/* --- oracle_accounts.c --- */
+/* --- oracle_accounts.c -------------------------------------------------------------------------------------------- */
 
 /* Processes the event of a new or renewed login. */
 void account_login(struct governance_model *model, const struct login *login, uint64_t revision);
 void account_event(struct governance_model *model, const struct store_event *event);
 
-/* --- oracle_access.c --- */
+/* --- oracle_access.c ---------------------------------------------------------------------------------------------- */
 
 void access_event(struct governance_model *model, const struct store_event *event);
 /* Processes the completion of a bulk revocation of the grants that a policy's current version does not allow. */

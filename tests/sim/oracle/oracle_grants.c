@@ -60,7 +60,7 @@ void grants_model_free(struct grants_model *model)
     free(model);
 }
 
-/* --- A table of grants --- */
+/* --- A table of grants -------------------------------------------------------------------------------------------- */
 
 static uint32_t *slot_of(const struct grants_model *model, struct grant_id id)
 {

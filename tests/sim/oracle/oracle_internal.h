@@ -7,7 +7,7 @@
 /* Returns `array`, which has `n` elements and a capacity of `*max`, with capacity for one more. */
 void *model_grown(void *array, uint32_t n, uint32_t *max, size_t size);
 
-/* --- oracle_tasks.c --- */
+/* --- oracle_tasks.c ----------------------------------------------------------------------------------------------- */
 
 struct tasks_model;
 struct tasks_model *tasks_model_new(struct sim *sim);
@@ -20,7 +20,7 @@ void tasks_model_applied(struct tasks_model *model, const struct command *comman
  * task. */
 int64_t tasks_model_end_ms(const struct tasks_model *model, struct grant_id id, int64_t now_ms);
 
-/* --- oracle_grants.c --- */
+/* --- oracle_grants.c ---------------------------------------------------------------------------------------------- */
 
 struct grants_model;
 struct grants_model *grants_model_new(struct sim *sim, const struct tasks_model *tasks);
@@ -33,7 +33,7 @@ bool grants_model_ended(const struct grants_model *model, struct grant_id id, ui
 /* Returns the earliest deadline of an active grant, or INT64_MAX if there is none. */
 int64_t grants_model_next_deadline(const struct grants_model *model);
 
-/* --- oracle_governance.c, oracle_access.c --- */
+/* --- oracle_governance.c, oracle_access.c ------------------------------------------------------------------------- */
 
 struct governance_model;
 struct governance_model *governance_model_new(struct sim *sim);
@@ -52,7 +52,7 @@ void governance_model_allowed(struct governance_model *model, const struct store
 const char *governance_model_login(const struct governance_model *model, struct slice key);
 void governance_model_counts(const struct governance_model *model, struct governance_counts *counts);
 
-/* --- oracle_enforcement.c, oracle_barriers.c --- */
+/* --- oracle_enforcement.c, oracle_barriers.c ---------------------------------------------------------------------- */
 
 struct enforcement_model;
 struct enforcement_model *enforcement_model_new(struct sim *sim);
@@ -66,7 +66,7 @@ bool enforcement_model_has_open_barrier(const struct enforcement_model *model);
 /* Returns the number of barriers that were completed by receipts. */
 uint64_t enforcement_model_count_completed(const struct enforcement_model *model);
 
-/* --- oracle_chain.c --- */
+/* --- oracle_chain.c ----------------------------------------------------------------------------------------------- */
 
 struct chain_model;
 struct chain_model *chain_model_new(struct sim *sim);
@@ -76,7 +76,7 @@ void chain_model_event(struct chain_model *model, uint32_t place, uint64_t epoch
 /* Checks the store's current chain head. `when` is included in the failure message. */
 void chain_model_store(struct chain_model *model, uint32_t place, const struct store *store, const char *when);
 
-/* --- oracle_clock.c --- */
+/* --- oracle_clock.c ----------------------------------------------------------------------------------------------- */
 
 /* Bounds of cluster time, from observations at true times. Each bound is a line through an observation, with a slope
  * for the drift that clocks may have. */

@@ -35,7 +35,7 @@ bool login_of_token_has_ended(const struct governance_model *model, const struct
            !is_login_valid(login_find(model, slice_of(grant->token_login, LOGIN_KEY_BYTES)), revision, time_ms);
 }
 
-/* --- The history --- */
+/* --- The history -------------------------------------------------------------------------------------------------- */
 
 static void record_login(struct governance_model *model, const struct store_event *event)
 {

@@ -167,7 +167,7 @@ void ageing_prolong_fault(void)
         thread_sleep(100 * MILLISECOND);
 }
 
-/* --- Evidence that the constants expire --- */
+/* --- Evidence that the constants expire --------------------------------------------------------------------------- */
 
 WRAP(void, keys_evict,
      (struct keys * keys, uint32_t n_needed, uint32_t n_max, int64_t now_ms, struct store_digest *sum))

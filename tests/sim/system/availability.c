@@ -46,7 +46,7 @@ bool availability_owns_subject(struct slice subject)
     return slice_starts_with(subject, slice_str(LOAD_SUBJECT_PREFIX));
 }
 
-/* --- Load --- */
+/* --- Load --------------------------------------------------------------------------------------------------------- */
 
 /* Requests a grant for all resources, so that it is in the scope of every enforcement point. */
 static bool request_grant(struct lapse_client *client, struct lapse_request_args args, char id[GRANT_ID_TEXT_SIZE])
@@ -183,7 +183,7 @@ static void revoke_batch(void *unused)
             oracle_report(NO_PERMIT_AFTER_SUCCESS, "%s permits a grant of the revoked batch", point->id);
 }
 
-/* --- Conditions --- */
+/* --- Conditions --------------------------------------------------------------------------------------------------- */
 
 void availability_connect_host(const struct host *host)
 {
@@ -301,7 +301,7 @@ void availability_run(void *unused)
         thread_join(*--end);
 }
 
-/* --- The oracle --- */
+/* --- The oracle --------------------------------------------------------------------------------------------------- */
 
 /* Returns whether the instance holds a lease that was not shortened, for a ping that it sent after `since_us`. */
 static bool has_full_lease_since(const struct instance *instance, int64_t since_us)

@@ -47,7 +47,7 @@ bool is_broken(enum planted_break asked)
     return planted == asked;
 }
 
-/* --- Nodes --- */
+/* --- Nodes -------------------------------------------------------------------------------------------------------- */
 
 WRAP(bool, grpc_call_send, (struct grpc_call * call, struct blob *message))
 {
@@ -201,7 +201,7 @@ WRAP(void, point_write_begin, (struct point_stream * stream, struct point_write 
     }
 }
 
-/* --- The store --- */
+/* --- The store ---------------------------------------------------------------------------------------------------- */
 
 /* With the feature low-limits, the maximum number of exposures per principal, and the maximum size of an exposure's
  * list of grants. */
@@ -366,7 +366,7 @@ WRAP(bool, selection_was_checked, (const struct exposure_selection *selection, s
     return !is_broken(BREAK_CHECK_ONLY) && __real_selection_was_checked(selection, scope);
 }
 
-/* --- Guards --- */
+/* --- Guards ------------------------------------------------------------------------------------------------------- */
 
 /* Returns whether guards do not check that their cache belongs to their registration, as in 0.6.0. */
 static bool has_old_guards(void)

@@ -36,7 +36,7 @@ static const struct store *get_store(void)
     return replica_store(leader->core->replica);
 }
 
-/* --- Commands --- */
+/* --- Commands ----------------------------------------------------------------------------------------------------- */
 
 struct grant_id burst_get_grant(uint32_t number)
 {
@@ -116,7 +116,7 @@ static void commit_commands(void)
     free(threads);
 }
 
-/* --- Expiries --- */
+/* --- Expiries ----------------------------------------------------------------------------------------------------- */
 
 /* Counts the timers of the current burst that are due by `until_ms`. Lowers `*first_ms` to the earliest of them. */
 static uint32_t count_timers(int64_t until_ms, int64_t *first_ms)
@@ -173,7 +173,7 @@ static void await_timers(void)
                           (int)current->state);
 }
 
-/* --- A series --- */
+/* --- A series ----------------------------------------------------------------------------------------------------- */
 
 /* A thread's function: revokes one grant after another in the scope of a point. A lagging point loses its lease only
  * while a revocation waits for it (rule P5). */

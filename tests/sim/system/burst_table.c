@@ -51,7 +51,7 @@ static void name_object(struct burst_item *item)
     command_set_name(&item->command, format_name("burst", item));
 }
 
-/* --- Policies and grants --- */
+/* --- Policies and grants ------------------------------------------------------------------------------------------ */
 
 static void write_policy(struct burst_item *item, struct policy_rule rule)
 {
@@ -165,7 +165,7 @@ static void close_review(struct burst_item *item)
     item->command.close_review.comment = slice_str("the incident was real");
 }
 
-/* --- Roles and eligibility --- */
+/* --- Roles and eligibility ---------------------------------------------------------------------------------------- */
 
 static void appoint_approver(struct burst_item *item)
 {
@@ -232,7 +232,7 @@ static void name_hold(struct burst_item *item)
     command_set_name(&item->command, slice_str("eligibility"));
 }
 
-/* --- Locks --- */
+/* --- Locks -------------------------------------------------------------------------------------------------------- */
 
 static void write_lock(struct burst_item *item, enum lock_kind kind, struct slice target, int64_t until_ms)
 {
@@ -267,7 +267,7 @@ static void offboard_user(struct burst_item *item)
     item->command.offboard.subject = format_user(item);
 }
 
-/* --- Logins and accounts --- */
+/* --- Logins and accounts ------------------------------------------------------------------------------------------ */
 
 static void put_issuer(struct burst_item *item)
 {
@@ -337,7 +337,7 @@ static void name_user(struct burst_item *item)
     command_set_name(&item->command, format_user(item));
 }
 
-/* --- SCIM --- */
+/* --- SCIM --------------------------------------------------------------------------------------------------------- */
 
 static void put_scim_client(struct burst_item *item)
 {
@@ -391,7 +391,7 @@ static void name_scim_hold(struct burst_item *item)
     command_set_name(&item->command, slice_str("leavers:" FIRST_NAME));
 }
 
-/* --- Enforcement points. These instances have no stream, like those of a fleet that has crashed. --- */
+/* --- Enforcement points. These instances have no stream, like those of a fleet that has crashed. ------------------ */
 
 static void register_point(struct burst_item *item)
 {
@@ -488,7 +488,7 @@ static void report_standing_access(struct burst_item *item)
                          &(struct standing_finding){.kind = slice_str("login"), .account = slice_str("app")});
 }
 
-/* --- The cluster --- */
+/* --- The cluster -------------------------------------------------------------------------------------------------- */
 
 static void remove_domain(struct burst_item *item)
 {
@@ -506,7 +506,7 @@ static void prefer_leader(struct burst_item *item)
     leader_preference_write(&item->object, &(struct leader_preference){{{1 + item->number % cluster.n_nodes}}, 1});
 }
 
-/* --- The series --- */
+/* --- The series --------------------------------------------------------------------------------------------------- */
 
 /* clang-format off */
 #define SERIES(name, ...) {name, (const struct burst[]){__VA_ARGS__, {0}}}
@@ -664,7 +664,7 @@ const struct burst_series burst_series[] = {
 };
 /* clang-format on */
 
-/* --- Coverage --- */
+/* --- Coverage ----------------------------------------------------------------------------------------------------- */
 
 static const char *const exempt_commands[COMMAND_LAST + 1] = {
     [COMMAND_RECORD_RECEIPTS] = "Only the leader issues it. Each burst of revocations or locks causes a burst of it.",

@@ -53,7 +53,7 @@ static void run_subcommand(int (*subcommand)(int n, char **arguments), char *lin
     CHECK(subcommand(n, arguments) == 0);
 }
 
-/* --- Nodes --- */
+/* --- Nodes -------------------------------------------------------------------------------------------------------- */
 
 WRAP(lapse_result, core_open,
      (uv_loop_t * loop, const struct config *config, struct tls_identity *identity, const struct core_handler *handler,
@@ -215,7 +215,7 @@ bool cluster_has_converged(void)
     return true;
 }
 
-/* --- Batches of reports --- */
+/* --- Batches of reports ------------------------------------------------------------------------------------------- */
 
 WRAP(bool, replica_batch_expedite_reports, (struct replica * replica))
 {
@@ -225,7 +225,7 @@ WRAP(bool, replica_batch_expedite_reports, (struct replica * replica))
     return were_waiting;
 }
 
-/* --- The feature level --- */
+/* --- The feature level -------------------------------------------------------------------------------------------- */
 
 /* With level-changes, the cluster starts at the level of the previous release. */
 WRAP(void, store_apply,
@@ -259,7 +259,7 @@ void cluster_raise_level(void *unused)
     lapse_client_free(operator);
 }
 
-/* --- Clients --- */
+/* --- Clients ------------------------------------------------------------------------------------------------------ */
 
 struct lapse_client_options cluster_client_options(const char *name)
 {
@@ -326,7 +326,7 @@ bool cluster_commit(enum core_op op, struct command *command)
     return lapse_is_ok(cluster_submit(&cluster.nodes[sim_below(cluster.n_nodes)], op, command, NULL));
 }
 
-/* --- Restore and rollback --- */
+/* --- Restore and rollback ----------------------------------------------------------------------------------------- */
 
 static bool append_backup_chunk(void *arg, const struct lapse_backup_chunk *chunk)
 {

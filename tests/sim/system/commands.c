@@ -131,7 +131,7 @@ static bool review_failure(struct lapse_client *client, struct command_run *run)
     return view.barrier.done;
 }
 
-/* --- Revocations --- */
+/* --- Revocations -------------------------------------------------------------------------------------------------- */
 
 static void on_progress(void *arg, const struct lapse_revoke_progress *progress)
 {
@@ -199,7 +199,7 @@ static enum lapse_code end_one_session(struct execution *execution)
     return LAPSE_CANCELLED;
 }
 
-/* --- Locks --- */
+/* --- Locks -------------------------------------------------------------------------------------------------------- */
 
 static enum lapse_code lock_target(struct execution *execution, enum lapse_lock_kind kind, const char *target)
 {
@@ -238,7 +238,7 @@ void commands_unlock(struct lapse_client *operator, const char * name)
         thread_sleep(POLL_US);
 }
 
-/* --- People --- */
+/* --- People ------------------------------------------------------------------------------------------------------- */
 
 static enum lapse_code offboard_person(struct execution *execution)
 {
@@ -298,7 +298,7 @@ static enum lapse_code disable_by_scim(struct execution *execution)
     return wait_for_barrier(execution, &(struct lapse_get_barrier_args){.barrier = list.leavers[0].barrier});
 }
 
-/* --- Changes that revoke grants indirectly --- */
+/* --- Changes that revoke grants indirectly ------------------------------------------------------------------------ */
 
 static enum lapse_code wait_for_revocation(struct execution *execution)
 {
@@ -337,7 +337,7 @@ static enum lapse_code remove_from_group(struct execution *execution)
     return is_committed ? wait_for_revocation(execution) : LAPSE_UNKNOWN;
 }
 
-/* --- Operators --- */
+/* --- Operators ---------------------------------------------------------------------------------------------------- */
 
 static const struct {
     enum lapse_code (*execute)(struct execution *execution);

@@ -52,7 +52,7 @@ static struct interruption {
     bool is_too_early; /* It began less than INTERRUPTION_GAP_US_MIN after the previous interruption. */
 } interruptions[POINTS_MAX];
 
-/* --- Leases --- */
+/* --- Leases ------------------------------------------------------------------------------------------------------- */
 
 void envelope_override_lease(uint32_t lease_ms)
 {
@@ -91,7 +91,7 @@ static bool is_lease_too_short(const struct enforcement_point *point, const stru
     return faults_occurred(ALL_FAULTS, point, from_us, FOREVER) && point->lease_ms < find_lease_ms(temporary);
 }
 
-/* --- Limits --- */
+/* --- Limits ------------------------------------------------------------------------------------------------------- */
 
 /* Returns whether the routes between two hosts are within the limits. A congested route is slower than the minimum. */
 static bool is_link_usable(const struct host *a, const struct host *b, int64_t round_trip_us_max, bool must_be_open)

@@ -67,7 +67,7 @@ static bool may_widen(struct slice scope)
            burst_has_started() || ageing_may_have_passed(LIMIT_ENDED_RETENTION_MS / 2, 0);
 }
 
-/* --- The history --- */
+/* --- The history -------------------------------------------------------------------------------------------------- */
 
 static void check_cause(const struct known_exposure *known)
 {
@@ -143,7 +143,7 @@ void exposures_begin_epoch(uint64_t revision)
     }
 }
 
-/* --- Precision --- */
+/* --- Precision ---------------------------------------------------------------------------------------------------- */
 
 /* Returns whether a grant of this series of extensions has the ticket. `grant` may be NULL. */
 static bool has_ticket_in_series(const struct known_grant *grant, const char *ticket)
@@ -275,7 +275,7 @@ void exposures_check_barrier(const struct command_run *command, const struct lap
                       command->grant->number);
 }
 
-/* --- Attestations --- */
+/* --- Attestations ------------------------------------------------------------------------------------------------- */
 
 /* Returns whether an operator who verifies the exposure has to inspect this access. */
 static bool is_exposed(const struct known_exposure *known, const struct access *access)
@@ -346,7 +346,7 @@ void exposures_run_attestations(void *unused)
     lapse_client_free(client);
 }
 
-/* --- Liveness --- */
+/* --- Liveness ----------------------------------------------------------------------------------------------------- */
 
 /* Returns whether neither a running point nor the passing of time can resolve the exposure. */
 static bool needs_attestation(const struct lapse_exposure *exposure)

@@ -58,7 +58,7 @@ static void wait_for_exit(const struct process *process)
         thread_sleep(5 * MILLISECOND);
 }
 
-/* --- Nodes --- */
+/* --- Nodes -------------------------------------------------------------------------------------------------------- */
 
 static void kill_node(struct cluster_node *node)
 {
@@ -156,7 +156,7 @@ static void slow_down_disk(struct cluster_node *node)
     node->host->sync_us -= delay_us;
 }
 
-/* --- Enforcement points --- */
+/* --- Enforcement points ------------------------------------------------------------------------------------------- */
 
 static void restart_point(struct enforcement_point *point)
 {
@@ -311,7 +311,7 @@ static void lock_point(struct enforcement_point *point)
     point_start(point, false);
 }
 
-/* --- Scheduling --- */
+/* --- Scheduling --------------------------------------------------------------------------------------------------- */
 
 static const struct {
     void (*at_node)(struct cluster_node *node);

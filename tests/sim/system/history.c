@@ -74,7 +74,7 @@ int64_t history_time_ms(void)
     return history.time_ms;
 }
 
-/* --- Grants --- */
+/* --- Grants ------------------------------------------------------------------------------------------------------- */
 
 struct known_grant *history_find_grant_by_id(struct grant_id id)
 {
@@ -170,7 +170,7 @@ static void update_grant(const struct store_event *event)
     }
 }
 
-/* --- Events --- */
+/* --- Events ------------------------------------------------------------------------------------------------------- */
 
 /* A forgotten instance that has never completed a snapshot is equivalent to a new one, so it may register again. */
 static void forget_expiry_without_cache(struct random_id instance)
@@ -323,7 +323,7 @@ bool history_is_frozen(void)
     return history.is_frozen;
 }
 
-/* --- The subscriber --- */
+/* --- The subscriber ----------------------------------------------------------------------------------------------- */
 
 static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *event)
 {

@@ -64,7 +64,7 @@ int __lsan_is_turned_off(void)
     return 1;
 }
 
-/* --- Options --- */
+/* --- Options ------------------------------------------------------------------------------------------------------ */
 
 static void print_usage(void)
 {
@@ -212,7 +212,7 @@ static void parse_options(int argc, char **argv)
             reject_argument("--with and --without both name", feature_name(feature));
 }
 
-/* --- One seed --- */
+/* --- One seed ----------------------------------------------------------------------------------------------------- */
 
 static _Noreturn void run_child(uint64_t seed, const char *directory, struct result *result)
 {
@@ -282,7 +282,7 @@ static void print_replay(const char *heading, uint64_t seed, const char *message
            settings.planted != BREAK_NOTHING ? breaks[settings.planted].name : "");
 }
 
-/* --- All seeds --- */
+/* --- All seeds ---------------------------------------------------------------------------------------------------- */
 
 static struct {
     uint64_t runs, failures;

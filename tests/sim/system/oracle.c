@@ -61,7 +61,7 @@ void oracle_abort(const char *operation, const struct lapse_error *error)
     abort();
 }
 
-/* --- What a command covers --- */
+/* --- What a command covers ---------------------------------------------------------------------------------------- */
 
 bool command_covers_grant(const struct command_run *command, const struct known_grant *grant)
 {
@@ -124,7 +124,7 @@ static bool ends_grants(const struct command_run *command)
            command->coverage != COVERS_LOGIN;
 }
 
-/* --- Decisions of guards --- */
+/* --- Decisions of guards ------------------------------------------------------------------------------------------ */
 
 /* Returns the successful command that prohibits this use of the grant, or NULL. */
 static const struct command_run *find_prohibition(const struct known_grant *grant, const struct known_login *login)
@@ -184,7 +184,7 @@ void oracle_count_use(const struct enforcement_point *point, struct known_grant 
         oracle_report(BOUNDED_USES, "grant-%u was used %u times", grant->number, grant->uses_permitted);
 }
 
-/* --- Results of commands --- */
+/* --- Results of commands ------------------------------------------------------------------------------------------ */
 
 void oracle_check_success(struct command_run *command)
 {
@@ -224,7 +224,7 @@ void oracle_forget_locks(void)
     SLIST_INIT(&successes);
 }
 
-/* --- Leases --- */
+/* --- Leases ------------------------------------------------------------------------------------------------------- */
 
 static bool is_running(const struct cluster_node *node)
 {
@@ -322,7 +322,7 @@ void oracle_monitor(void *unused)
     }
 }
 
-/* --- The audit log --- */
+/* --- The audit log ------------------------------------------------------------------------------------------------ */
 
 static bool must_be_audited(const struct known_session *session)
 {

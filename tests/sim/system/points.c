@@ -65,7 +65,7 @@ static struct lapse_guard_query build_query(const struct known_grant *grant, con
                                       .key_sha256 = {login != NULL ? login->key : NULL, login != NULL ? 32 : 0}};
 }
 
-/* --- What the oracle inspects --- */
+/* --- What the oracle inspects ------------------------------------------------------------------------------------- */
 
 bool instance_has_guard(const struct instance *instance)
 {
@@ -150,7 +150,7 @@ void accesses_release_all(void)
     }
 }
 
-/* --- The life of an access --- */
+/* --- The life of an access ---------------------------------------------------------------------------------------- */
 
 /* Blocks until `deadline_us` or until the access has closed by itself. */
 static void wait_while_open(struct access *access, int64_t deadline_us)
@@ -307,7 +307,7 @@ static void admit_user(struct instance *instance, struct known_grant *grant, boo
               access->has_statement ? ", with a statement" : "", access->stuck_until_us != 0 ? ", stuck" : "");
 }
 
-/* --- Scans --- */
+/* --- Scans -------------------------------------------------------------------------------------------------------- */
 
 /* Returns whether a scan by the instance finds the access, and the access was admitted by another instance. */
 static bool is_orphan_of(const struct access *access, const struct instance *instance)
@@ -351,7 +351,7 @@ static void run_scan(void *arg)
     instance->guard_calls--;
 }
 
-/* --- The guard's callbacks --- */
+/* --- The guard's callbacks ---------------------------------------------------------------------------------------- */
 
 static void on_terminate_session(void *arg, struct lapse_guard_session *handle,
                                  const struct lapse_guard_termination *ending)
@@ -421,7 +421,7 @@ static void on_history(void *arg, const struct lapse_guard_history *history)
     ((struct instance *)arg)->point->history = *history;
 }
 
-/* --- An instance --- */
+/* --- An instance -------------------------------------------------------------------------------------------------- */
 
 /* Writes one pattern of the instance's scope. Only the pattern for its area has grants, and the position of that
  * pattern differs between points. */
@@ -664,7 +664,7 @@ void points_create(void)
         points_add();
 }
 
-/* --- Transient enforcement points --- */
+/* --- Transient enforcement points --------------------------------------------------------------------------------- */
 
 static void keep_session(void *arg, struct lapse_guard_session *session, const struct lapse_guard_termination *ending)
 {

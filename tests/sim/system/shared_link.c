@@ -35,7 +35,7 @@ static struct {
     int64_t snapshots_before; /* The number of snapshots that do not count for the current incident. */
 } site;
 
-/* --- Points and grants --- */
+/* --- Points and grants -------------------------------------------------------------------------------------------- */
 
 static void open_guard(void *arg)
 {
@@ -127,7 +127,7 @@ static int64_t count_snapshots(void)
     return (int64_t)n;
 }
 
-/* --- Incidents --- */
+/* --- Incidents ---------------------------------------------------------------------------------------------------- */
 
 static void partition_from_nodes(const struct host *host, int change)
 {
@@ -193,7 +193,7 @@ static const struct incident {
     {"a cut and the loss of a node", cut_link, lose_node},
 };
 
-/* --- The oracle --- */
+/* --- The oracle --------------------------------------------------------------------------------------------------- */
 
 static uint32_t count_recovered(const struct incident *incident)
 {

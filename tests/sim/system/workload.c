@@ -21,7 +21,7 @@
 /* A list of strings and its length, as consecutive members of liblapse's structs. */
 #define STRINGS(...) (const char *const[]){__VA_ARGS__}, sizeof((const char *[]){__VA_ARGS__}) / sizeof(char *)
 
-/* --- Configuration --- */
+/* --- Configuration ------------------------------------------------------------------------------------------------ */
 
 static lapse_result apply_policy(struct lapse_client *operator, const char * name, const char *requesters,
                                  const char *action, struct lapse_error *error)
@@ -112,7 +112,7 @@ void workload_configure(struct lapse_client *operator)
         oracle_abort("lapse_apply_policy", &error);
 }
 
-/* --- Logins --- */
+/* --- Logins ------------------------------------------------------------------------------------------------------- */
 
 bool workload_log_in(struct person *person)
 {
@@ -139,7 +139,7 @@ bool workload_log_in(struct person *person)
     return is_committed;
 }
 
-/* --- Grants --- */
+/* --- Grants ------------------------------------------------------------------------------------------------------- */
 
 /* Returns NULL if the request was rejected or its outcome is unknown. */
 static struct known_grant *request_grant(struct lapse_client *client, struct lapse_request_args *args)

@@ -35,7 +35,7 @@
 /* A session's description is this prefix, the number of its access, a full stop, and its own number. */
 #define ACCESS_PREFIX "access-"
 
-/* --- People and grants --- */
+/* --- People and grants -------------------------------------------------------------------------------------------- */
 
 struct known_login {
     uint8_t key[32];
@@ -77,7 +77,7 @@ struct known_grant {
     const struct command_run *revoked_by; /* The first successful command that covers it permanently. */
 };
 
-/* --- Enforcement points and resources --- */
+/* --- Enforcement points and resources ----------------------------------------------------------------------------- */
 
 enum point_kind {
     POINT_RELAY, /* Only forwards data, so no work continues while its process is dead or frozen. */
@@ -163,7 +163,7 @@ struct known_session {
     bool has_start_record, has_end_record; /* Whether the audit log has the session's start and end. */
 };
 
-/* --- Commands that end access --- */
+/* --- Commands that end access ------------------------------------------------------------------------------------- */
 
 enum coverage {
     COVERS_GRANT,     /* A grant with its extensions and descendants, and its task if it is the task's root. */
@@ -190,7 +190,7 @@ struct command_run {
     SLIST_ENTRY(command_run) entry;
 };
 
-/* --- Faults --- */
+/* --- Faults ------------------------------------------------------------------------------------------------------- */
 
 struct fault {
     enum feature kind;

@@ -46,7 +46,7 @@ void workload_free(struct workload *workload)
     free(workload);
 }
 
-/* --- Names --- */
+/* --- Names -------------------------------------------------------------------------------------------------------- */
 
 static struct slice name_in(char out[32], const char *prefix, uint64_t number)
 {

@@ -24,7 +24,7 @@
 #include "tests/support/stream_pair.h"
 #include "tests/unit/unit.h"
 
-/* ---- result ---- */
+/* --- result ------------------------------------------------------------------------------------------------------- */
 
 Test(result, a_long_message_is_truncated_at_a_character_boundary)
 {
@@ -47,7 +47,7 @@ Test(result, codes_have_the_grpc_names)
     expect_eq(lapse_fail(NULL, LAPSE_ABORTED, "no place for it").code, LAPSE_ABORTED);
 }
 
-/* ---- bytes ---- */
+/* --- bytes -------------------------------------------------------------------------------------------------------- */
 
 Test(bytes, slices_compare_like_strings)
 {
@@ -128,7 +128,7 @@ Test(bytes, a_buffer_never_exceeds_its_limit)
     buf_free(&buf);
 }
 
-/* ---- wire ---- */
+/* --- wire --------------------------------------------------------------------------------------------------------- */
 
 Test(wire, written_fields_are_read_back)
 {
@@ -194,7 +194,7 @@ Test(wire, a_full_buffer_fails_the_whole_message)
     buf_free(&out);
 }
 
-/* ---- text ---- */
+/* --- text --------------------------------------------------------------------------------------------------------- */
 
 static const char *escape_text(const char *raw)
 {
@@ -230,7 +230,7 @@ Test(text, whitespace_only_strings_are_blank)
     expect_eq(text_length(slice_str("\u00e9\u00e9")), 2);
 }
 
-/* ---- log ---- */
+/* --- log ---------------------------------------------------------------------------------------------------------- */
 
 /* Closes the pipe and returns everything that was written to it. */
 static const char *read_log(int ends[2])
@@ -417,7 +417,7 @@ Test(liveness, one_stalled_loop_fails_the_check_until_it_runs_again)
     expect_not_null(strstr(line, "the edge event loop"), "%s", line);
 }
 
-/* ---- SPIFFE IDs ---- */
+/* --- SPIFFE IDs --------------------------------------------------------------------------------------------------- */
 
 static bool is_spiffe_id(const char *text)
 {
@@ -475,7 +475,7 @@ Test(spiffe, the_length_of_an_id_is_limited)
     expect_not(is_spiffe_id(text));
 }
 
-/* ---- stream pairs ---- */
+/* --- stream pairs ------------------------------------------------------------------------------------------------- */
 
 struct end {
     struct stream *stream;
@@ -576,7 +576,7 @@ Test(stream_pair, a_paused_side_applies_backpressure_until_it_resumes)
     finish_pair();
 }
 
-/* ---- random ---- */
+/* --- random ------------------------------------------------------------------------------------------------------- */
 
 #define IDS 1000
 
@@ -638,7 +638,7 @@ Test(random, a_child_process_does_not_repeat_the_bytes_of_its_parent)
     expect(memcmp(ours, theirs, sizeof ours) != 0);
 }
 
-/* ---- sha256 ---- */
+/* --- sha256 ------------------------------------------------------------------------------------------------------- */
 
 /* FIPS 180-2, B.1 and B.2. */
 Test(sha256, hashes_pieces_as_their_concatenation)
@@ -655,7 +655,7 @@ Test(sha256, hashes_pieces_as_their_concatenation)
     }
 }
 
-/* ---- wake ---- */
+/* --- wake --------------------------------------------------------------------------------------------------------- */
 
 #define SENDERS 4
 #define SENDINGS 20000
@@ -708,7 +708,7 @@ Test(async_notify, no_notification_is_lost_and_none_arrives_after_the_close)
     expect_eq(uv_loop_close(&woken.loop), 0);
 }
 
-/* ---- threads ---- */
+/* --- threads ------------------------------------------------------------------------------------------------------ */
 
 static void *name_itself(void *arg)
 {
@@ -729,7 +729,7 @@ Test(thread, the_kernel_shows_the_truncated_thread_name)
     expect_str_eq(name, "a-name-that-is-\n");
 }
 
-/* ---- fair queue ---- */
+/* --- fair queue --------------------------------------------------------------------------------------------------- */
 
 Test(fair_queue, owners_are_served_in_round_robin_order_regardless_of_their_entry_count)
 {

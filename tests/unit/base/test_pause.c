@@ -127,7 +127,7 @@ Test(pause, a_counter_that_decreases_is_detected)
     expect(pause_counter_went_back(&machine.mark, now));
 }
 
-/* ---- this machine */
+/* --- this machine ------------------------------------------------------------------------------------------------- */
 
 static void *watch_clock(void *arg)
 {

@@ -165,7 +165,7 @@ Test(resolver, a_full_cache_evicts_the_least_recently_used_name)
     expect_eq(resolver_resolve("name0", RESOLVER_CLUSTER, LONG_MS, &found, NULL).code, LAPSE_UNAVAILABLE);
 }
 
-/* ---- Connection attempts */
+/* --- Connection attempts ------------------------------------------------------------------------------------------ */
 
 static void connect_by_name(uint16_t port, const char *expected, struct end *client)
 {

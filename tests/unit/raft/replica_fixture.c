@@ -261,7 +261,7 @@ void fixture_free(struct fixture *fixture)
     free(fixture);
 }
 
-/* --- Running --- */
+/* --- Running ------------------------------------------------------------------------------------------------------ */
 
 bool fixture_do_job(struct fixture_node *node)
 {
@@ -402,7 +402,7 @@ struct fixture_node *fixture_follower(struct fixture *fixture)
     return NULL;
 }
 
-/* --- Operations --- */
+/* --- Operations --------------------------------------------------------------------------------------------------- */
 
 static void write_done(struct replica_write *write, const struct store_outcome *outcome)
 {

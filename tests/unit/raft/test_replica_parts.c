@@ -14,7 +14,7 @@
 
 static const uint64_t trio[] = {1, 2, 3}, alone = 3;
 
-/* --- Cluster time --- */
+/* --- Cluster time ------------------------------------------------------------------------------------------------- */
 
 /* Establishes cluster time as node 3, whose wall clock reads `wall_us`. The other voters have one second to respond. */
 static bool establish_time(struct cluster_clock *clock, const uint64_t *voters, uint32_t n, int64_t now_us,
@@ -433,7 +433,7 @@ Test(cluster_clock, a_slowed_clock_runs_at_half_speed_however_often_it_is_read)
     }
 }
 
-/* --- Evidence --- */
+/* --- Evidence ----------------------------------------------------------------------------------------------------- */
 
 Test(quorum_evidence, the_oldest_response_of_a_majority_dates_the_evidence)
 {
@@ -484,7 +484,7 @@ Test(quorum_evidence, remaining_voters_keep_their_responses)
     expect_eq(quorum_evidence_since(&evidence, 9), 0);
 }
 
-/* --- The tail --- */
+/* --- The tail ----------------------------------------------------------------------------------------------------- */
 
 static void append_entry(struct consensus_tail *tail, uint64_t term, size_t bytes)
 {
@@ -522,7 +522,7 @@ Test(tail, tracks_terms_and_sums_through_appends_truncations_and_snapshots)
     tail_free(&tail);
 }
 
-/* --- Flow control --- */
+/* --- Flow control ------------------------------------------------------------------------------------------------- */
 
 struct flow {
     struct sender sender;
@@ -676,7 +676,7 @@ Test(sender, after_a_rejection_a_commit_is_announced_only_as_far_as_it_was_ackno
     tail_free(&flow.tail);
 }
 
-/* --- Members --- */
+/* --- Members ------------------------------------------------------------------------------------------------------ */
 
 Test(members, libraft_and_lapse_decode_the_same_bytes)
 {
@@ -703,7 +703,7 @@ Test(members, an_id_or_address_is_used_once)
     expect_eq(members_add(&members, &same, NULL).code, LAPSE_ALREADY_EXISTS);
 }
 
-/* --- The outbox --- */
+/* --- The outbox --------------------------------------------------------------------------------------------------- */
 
 static void record_frame(void *arg, uint64_t to, struct slice frame)
 {

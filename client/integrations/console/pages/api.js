@@ -187,7 +187,7 @@ export async function* pages(method, message, options) {
   } while (page_token !== '');
 }
 
-// ---- Streams
+// --- Streams ---------------------------------------------------------------------------------------------------------
 
 /** Parses server-sent events from the chunks of a response body. */
 async function* readEvents(body) {

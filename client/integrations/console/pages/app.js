@@ -188,7 +188,7 @@ function ErrorBoundary({ children }) {
     <div class="empty"><h2>This page could not be displayed</h2><p>${plain(error.message)}</p><${Button} onClick=${again}>Retry<//></div>`;
 }
 
-// ---- Login and authentication problems
+// --- Login and authentication problems -------------------------------------------------------------------------------
 
 /** Shows a message, and the command that it mentions with a Copy button. */
 function Advice({ message }) {

@@ -93,7 +93,7 @@ function useEachNode() {
   return each;
 }
 
-// ---- The selection of a view, which follows the rules of client/cli/cluster_view.h
+// --- The selection of a view, which follows the rules of client/cli/cluster_view.h -----------------------------------
 
 const MINORITY_REMEDY =
   "The other nodes have a quorum. Restore this node's connections: docs/operations/alerts.md#lapsenodenotready";
@@ -127,7 +127,7 @@ function withOwnFindings(status, responses) {
   return { ...status, findings: [...findings, ...own] };
 }
 
-// ---- Findings
+// --- Findings --------------------------------------------------------------------------------------------------------
 
 const SEVERITIES = { critical: 'Critical', warning: 'Warning', notice: 'Notice' };
 const toSentence = text => `${text[0].toUpperCase()}${text.slice(1)}.`;
@@ -171,7 +171,7 @@ const Finding = ({ severity, text, remedy }) => html`
     ${remedy && html`<p class="small">${prose(remedy)}</p>`}
   </li>`;
 
-// ---- Figures
+// --- Figures ---------------------------------------------------------------------------------------------------------
 
 const Figure = ({ value, children }) => html`<div><dt>${children}</dt><dd>${value}</dd></div>`;
 
@@ -198,7 +198,7 @@ function Latency() {
     <//>`;
 }
 
-// ---- Nodes and points
+// --- Nodes and points ------------------------------------------------------------------------------------------------
 
 const Dot = ({ isHealthy }) => html`<span class="dot ${isHealthy ? '' : 'open'}"></span>`;
 

@@ -53,7 +53,7 @@ function WithLapse({ grant }) {
     <p class="soft">You do not need a password or a server address. Open connections are terminated when your access ends.</p>`;
 }
 
-// ---- With a password
+// --- With a password -------------------------------------------------------------------------------------------------
 
 /** Calls POST /console/connect once. See client/integrations/console/connect.h. */
 async function requestConnection(request) {

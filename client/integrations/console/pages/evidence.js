@@ -48,7 +48,7 @@ function useDocument(name, query) {
   return view;
 }
 
-// ---- Access to a resource in a period
+// --- Access to a resource in a period --------------------------------------------------------------------------------
 
 function Search({ query }) {
   const [resource, setResource] = useState(query.get('resource') ?? '');
@@ -125,7 +125,7 @@ const AccessRow = ({ grant, started_ms, ended_ms, live, use }) => html`
     <td><a href=${link('evidence', grant.id)}>Evidence</a></td>
   </tr>`;
 
-// ---- Documents
+// --- Documents -------------------------------------------------------------------------------------------------------
 
 function Timeline({ grant, listsAll }) {
   const all = { 'all-sessions': 'true' };

@@ -69,7 +69,7 @@ export function Lock() {
     <${Locks} />`;
 }
 
-// ---- Active locks
+// --- Active locks ----------------------------------------------------------------------------------------------------
 
 function Locks() {
   const { response, error } = useQuery(
@@ -124,7 +124,7 @@ function Lift({ lock, onClose }) {
     <//>`;
 }
 
-// ---- Offboarding
+// --- Offboarding -----------------------------------------------------------------------------------------------------
 
 export function Offboard() {
   const [subject, setSubject] = useState(''),

@@ -107,7 +107,7 @@ function Overview({ grants }) {
     }`;
 }
 
-// ---- Current access
+// --- Current access --------------------------------------------------------------------------------------------------
 
 export function Access({ grant, extension }) {
   const [Open, setOpen] = useState(null); // The component of the open dialog, or null.
@@ -194,7 +194,7 @@ function Finish({ grant, onClose }) {
     <//>`;
 }
 
-// ---- Pending requests and ended grants
+// --- Pending requests and ended grants -------------------------------------------------------------------------------
 
 export function Waiting({ grant }) {
   const [isConfirming, setConfirming] = useState(false);

@@ -91,7 +91,7 @@ export async function begin() {
   }
 }
 
-// ---- The banner
+// --- The banner ------------------------------------------------------------------------------------------------------
 
 const nodesOf = away =>
   `${away.length === 1 ? 'node' : 'nodes'} ${list(away.map(node => `${node.id} (${plain(node.address)})`))}`;

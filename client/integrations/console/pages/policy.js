@@ -110,7 +110,7 @@ export function predictRule(rules, request) {
   return { rule, denied: false, missing: rule ? unmet(rule, request) : [], quicker };
 }
 
-// ---- Approvals
+// --- Approvals -------------------------------------------------------------------------------------------------------
 
 /** Returns a grant's approval steps as [{count, approvers, by: [Approval]}]. Each approval counts for the first incomplete step. */
 export function progress(grant) {

@@ -201,7 +201,7 @@ function Form({ rules, query }) {
     </form>`;
 }
 
-// ---- The fields
+// --- The fields ------------------------------------------------------------------------------------------------------
 
 function What({ rules, offers, request, set }) {
   const allowing = rules.filter(rule => !rule.deny && Boolean(rule.break_glass) === request.emergency);
@@ -299,7 +299,7 @@ function exampleOf(pattern) {
   return new RegExp(`^(?:${pattern})$`).test(example) ? example : pattern;
 }
 
-// ---- The predicted decision
+// --- The predicted decision ------------------------------------------------------------------------------------------
 
 const MISSING = {
   duration: rule => `At most ${duration(longest(rule))} at a time`,

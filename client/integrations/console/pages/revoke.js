@@ -59,7 +59,7 @@ const Progress = ({ barrier }) => html`
 const Back = () =>
   html`<div class="buttons"><a class="button quiet" href=${link('revoke')}>Back to all grants</a></div>`;
 
-// ---- Active grants
+// --- Active grants ---------------------------------------------------------------------------------------------------
 
 const isActive = grant => grant.state === 'ACTIVE';
 
@@ -100,7 +100,7 @@ const Row = ({ grant, isOver }) => html`
     }
   </div>`;
 
-// ---- One grant
+// --- One grant -------------------------------------------------------------------------------------------------------
 
 function RevokeOne({ id }) {
   const { grant, error } = useGrant(id);

@@ -84,7 +84,7 @@ function forget(canLogIn) {
   state.set(hasRequestedToken || canLogIn ? OUT : STARTING);
 }
 
-// ---- Logging in
+// --- Logging in ------------------------------------------------------------------------------------------------------
 
 /** Returns the one-time login parameters from the URL, and removes them from the address bar and the history. */
 function takeFromAddress() {
@@ -175,7 +175,7 @@ export async function logOut() {
   forget(true);
 }
 
-// ---- Drafts
+// --- Drafts ----------------------------------------------------------------------------------------------------------
 
 /** Saves the user's form input in this tab, so that it survives an expired login. Pass null to discard it. */
 export function keepDraft(typed) {
@@ -189,7 +189,7 @@ export function findDraft() {
   return kept?.person === info.get().name && kept.place === location.hash ? kept.typed : null;
 }
 
-// ---- The user's identity
+// --- The user's identity ---------------------------------------------------------------------------------------------
 
 /** Reloads the user's identity. The previous values are kept while the cluster cannot provide them. */
 export async function refreshInfo() {

@@ -7,7 +7,7 @@ import { link } from './route.js';
 import { count, plain, prose, shown } from './text.js';
 import { countdown, useNow } from './time.js';
 
-// ---- Display components
+// --- Display components ----------------------------------------------------------------------------------------------
 
 const ICONS = {
   agents: 'M3 5.5h10v8H3zM8 5.5v-3M6 9v1M10 9v1',
@@ -87,7 +87,7 @@ export function PageHead({ title, lead, children }) {
     </header>`;
 }
 
-// ---- Controls
+// --- Controls --------------------------------------------------------------------------------------------------------
 
 /** Returns {run, busy, error}. `run` calls the action unless it is already running, and stores an exception in `error`. */
 export function useAction(action) {
@@ -173,7 +173,7 @@ export function Dialog({ title, onClose, ignoresBackdrop = false, children }) {
     </dialog>`;
 }
 
-// ---- Notices
+// --- Notices ---------------------------------------------------------------------------------------------------------
 
 const currentNotice = observable(null);
 
@@ -190,7 +190,7 @@ export function Notices() {
   return html`<div class="notices" role="status">${notice && html`<p><${Icon} name="check" />${notice.text}</p>`}</div>`;
 }
 
-// ---- Stable lists
+// --- Stable lists ----------------------------------------------------------------------------------------------------
 
 /**
  * Keeps the rows of a list in fixed positions, so that no button moves while the user is about to press it. Removed items keep their
@@ -229,7 +229,7 @@ export function ignoreSecondClicks() {
   );
 }
 
-// ---- Long lists
+// --- Long lists ------------------------------------------------------------------------------------------------------
 
 const MORE = 20;
 

@@ -68,7 +68,7 @@ export function WithWaiting({ me, children }) {
 
 export const useWaiting = () => useContext(ForMe);
 
-// ---- One request
+// --- One request -----------------------------------------------------------------------------------------------------
 
 export function OneRequest({ id }) {
   const me = useValue(info),
@@ -212,7 +212,7 @@ export function RequestDetails({ grant, description, unusual, isOver = false }) 
     ${(!grant.automatic || awaitsLogin(grant)) && html`<${Steps} grant=${grant} />`}`;
 }
 
-// ---- Deciding
+// --- Deciding --------------------------------------------------------------------------------------------------------
 
 /** Shows a notice instead of an error if the request is no longer pending, for example because another approver decided first. */
 function reportAlreadyDecided(error) {

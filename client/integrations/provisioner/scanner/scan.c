@@ -169,7 +169,7 @@ lapse_result scan_read_stored(struct scanner_scan *scan, struct lapse_error *err
     return result;
 }
 
-/* ---- The difference */
+/* --- The difference ----------------------------------------------------------------------------------------------- */
 
 /* Computes the changes, with removals first because they free capacity. Returns their number. The strings are borrowed
  * from the scan. */

@@ -35,7 +35,7 @@ struct scanner {
     uint32_t counts[FINDING_KINDS][2];
 };
 
-/* ---- The thread */
+/* --- The thread --------------------------------------------------------------------------------------------------- */
 
 /* Runs one scan, and returns false if it should be retried early. Logs each problem once, and the counts when they
  * change. */
@@ -198,7 +198,7 @@ void scanners_write_metrics(struct scanner *const *scanners, uint32_t n, struct 
     }
 }
 
-/* ---- --check */
+/* --- --check ------------------------------------------------------------------------------------------------------ */
 
 void standing_check(struct standing_target target, standing_line_cb each, void *arg)
 {

@@ -176,7 +176,7 @@ class Deployment(contextlib.ExitStack):
         for point in self.points.values():
             point.stop(signal.SIGINT)
 
-    # --- Enforcement points
+    # --- Enforcement points -------------------------------------------------------------------------------------------
 
     def add_point(self, name, program, settings, *arguments):
         """`settings` continues the section [point]."""
@@ -233,7 +233,7 @@ class Deployment(contextlib.ExitStack):
             )
             assert point.process.poll() is None, point.log()
 
-    # --- Operators and users
+    # --- Operators and users ------------------------------------------------------------------------------------------
 
     def lapse(self, *arguments, code=0):
         return self.cluster.lapse("operator", *arguments, code=code)

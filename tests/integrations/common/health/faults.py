@@ -59,7 +59,7 @@ def wait_for_nodes(deployment):
     deployment.cluster.wait_ready()
 
 
-# --- Nodes
+# --- Nodes ------------------------------------------------------------------------------------------------------------
 
 
 def kill_nodes(deployment, *ids):
@@ -127,7 +127,7 @@ def shorten_certificates(deployment):
     install(365, "-9d")
 
 
-# --- The store
+# --- The store --------------------------------------------------------------------------------------------------------
 
 
 def expire_role(deployment, member, role):
@@ -150,7 +150,7 @@ def add_campaigns(deployment, n):
         deployment.cluster.call("operator", "Eligibilities", "CloseCampaign", name=name)
 
 
-# --- Enforcement points
+# --- Enforcement points -----------------------------------------------------------------------------------------------
 
 
 def freeze_point(deployment, name):
@@ -230,7 +230,7 @@ def remove_command(deployment):
     moved.rename(deployment.files_command)
 
 
-# --- The table
+# --- The table --------------------------------------------------------------------------------------------------------
 
 
 def frozen(kind, point):

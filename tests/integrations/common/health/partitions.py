@@ -130,7 +130,7 @@ class Partitions(contextlib.ExitStack):
                 stack.enter_context(self.hosts[a].blocked(self.hosts[b], self.nodes[b].peer_port))
             yield
 
-    # --- The displays
+    # --- The displays -------------------------------------------------------------------------------------------------
 
     def assert_local_views(self, model):
         for i, node in self.nodes.items():

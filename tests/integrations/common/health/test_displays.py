@@ -129,7 +129,7 @@ def test_all_displays_name_the_fault_until_it_is_repaired(shared, fault):
         displays.expect(fault)
 
 
-# --- Routine operations
+# --- Routine operations -----------------------------------------------------------------------------------------------
 
 
 def restart_nodes(deployment, alerts):

@@ -148,7 +148,7 @@ class SingleSignOn:
         grant = cls.cluster.output(name, "request", *flags, "--output", "id").strip()
         cls.cluster.output("oncall", "approve", grant)
 
-    # --- Identity
+    # --- Identity -----------------------------------------------------------------------------------------------------
 
     def test_a_client_without_a_login_cannot_claim_a_name(self):
         names = "X-Forwarded-User", "X-Auth-Request-Email", "X-Auth-Request-User", "X-Lapse-Subject"
@@ -209,7 +209,7 @@ class SingleSignOn:
         self.assertEqual(thief.send(BUILD_INFO)[0], 401)
         self.bystander.log_in("sub-dev1")
 
-    # --- Denials
+    # --- Denials ------------------------------------------------------------------------------------------------------
 
     def test_a_browser_receives_the_page_and_a_program_receives_text(self):
         client = self.log_in("dev5", 403)
@@ -222,7 +222,7 @@ class SingleSignOn:
             self.assertEqual((status, headers.get_content_type()), (403, "text/plain"))
             self.assertIn("(NO_GRANT)", text)
 
-    # --- In Chromium
+    # --- In Chromium --------------------------------------------------------------------------------------------------
 
     def complete_login(self, visitor, account, *expected):
         def advance():

@@ -75,7 +75,7 @@ class Visitor:
     def go(self, route):
         self.browser.execute_script("location.hash = arguments[0]", f"#/{route}")
 
-    # --- reading the page
+    # --- reading the page ---------------------------------------------------------------------------------------------
 
     def text(self):
         return self.browser.execute_script("return document.body.innerText")
@@ -97,7 +97,7 @@ class Visitor:
             "field.value).join('')"
         )
 
-    # --- actions
+    # --- actions ------------------------------------------------------------------------------------------------------
 
     def finds(self, words, selector="button, a, label", beside=""):
         return eventually(
@@ -126,7 +126,7 @@ class Visitor:
 
         self._use(label, "input, textarea", beside, write)
 
-    # --- performance
+    # --- performance --------------------------------------------------------------------------------------------------
 
     def worked_ms(self):
         """Returns the time that the page's thread has spent running tasks, which is not affected by other processes."""
@@ -136,7 +136,7 @@ class Visitor:
             if each["name"] == "TaskDuration"
         )
 
-    # --- keyboard
+    # --- keyboard -----------------------------------------------------------------------------------------------------
 
     def keys(self, text):
         self.browser.switch_to.active_element.send_keys(text)

@@ -97,7 +97,7 @@ class Glewlwyd(Process):
             f"{types}\n)\n"
         )
 
-    # --- administration API
+    # --- administration API -------------------------------------------------------------------------------------------
 
     def answers(self):
         assert self.process.poll() is None, self.log()
@@ -195,7 +195,7 @@ class Glewlwyd(Process):
     def remove_person(self, name):
         self.ask("DELETE", f"user/{name}")
 
-    # --- login pages
+    # --- login pages --------------------------------------------------------------------------------------------------
 
     @staticmethod
     def type_into(browser, name):

@@ -46,7 +46,7 @@ static struct handle *get_handle(const void *uv)
     return ((const uv_handle_t *)uv)->u.reserved[0];
 }
 
-/* --- Handles --- */
+/* --- Handles ------------------------------------------------------------------------------------------------------ */
 
 static int init_handle(uv_loop_t *loop, void *any, uv_handle_type type)
 {
@@ -171,7 +171,7 @@ uint64_t uv_timer_get_due_in(const uv_timer_t *uv)
     return due_ms > now_ms ? due_ms - now_ms : 0;
 }
 
-/* --- Wake-ups from other threads and from the network --- */
+/* --- Wake-ups from other threads and from the network ------------------------------------------------------------- */
 
 void loop_post(uv_loop_t *uv, struct loop_io *io)
 {
@@ -245,7 +245,7 @@ bool async_notify_is_closing(const struct async_notify *notify)
     return uv_is_closing((const uv_handle_t *)&notify->poll) != 0;
 }
 
-/* --- The loop --- */
+/* --- The loop ----------------------------------------------------------------------------------------------------- */
 
 int uv_loop_init(uv_loop_t *uv)
 {

@@ -83,7 +83,7 @@ static struct {
     int n_sockets;
 } network;
 
-/* --- Routes --- */
+/* --- Routes ------------------------------------------------------------------------------------------------------- */
 
 struct route *network_route(const struct host *from, const struct host *to)
 {
@@ -128,7 +128,7 @@ static int64_t draw_latency_us(const struct host *from, const struct host *to)
     return get_base_latency_us(from, to) + network_route(from, to)->delay_us + sim_between(0, 200);
 }
 
-/* --- The kernel side --- */
+/* --- The kernel side ---------------------------------------------------------------------------------------------- */
 
 static void notify_process(struct socket *socket)
 {
@@ -302,7 +302,7 @@ void network_reset_connections(const struct host *host)
             receive_reset(network.sockets[fd], 0);
 }
 
-/* --- The process side --- */
+/* --- The process side --------------------------------------------------------------------------------------------- */
 
 static lapse_result write_stream(struct stream *stream, struct slice bytes)
 {
@@ -411,7 +411,7 @@ static void run_socket_io(struct loop_io *io)
         stream->handler.on_close(stream, &socket->error);
 }
 
-/* --- Connecting --- */
+/* --- Connecting --------------------------------------------------------------------------------------------------- */
 
 static void expire_state(void *arg, uint64_t state)
 {
@@ -541,7 +541,7 @@ int64_t round_trip_us(int fd)
     return is_connected ? 2 * (get_base_latency_us(host, socket->remote_host) + permanent_delay_us) : 0;
 }
 
-/* --- Listening --- */
+/* --- Listening ---------------------------------------------------------------------------------------------------- */
 
 static void finish_listener_close(struct loop_io *io)
 {
@@ -583,7 +583,7 @@ void tls_listener_close(struct tls_listener *listener, void (*closed)(void *arg)
     loop_post(listener->loop, &listener->close_io);
 }
 
-/* --- Identities: they are immutable, never freed, and valid throughout the run --- */
+/* --- Identities: they are immutable, never freed, and valid throughout the run ------------------------------------ */
 
 lapse_result tls_identity_load(const struct tls_files *files, struct tls_identity **identity, struct lapse_error *error)
 {

@@ -28,7 +28,7 @@
 #define START_WALL_MS INT64_C(1800000000000)
 #define DIRECTORIES_MAX 16u
 
-/* --- Clocks --- */
+/* --- Clocks ------------------------------------------------------------------------------------------------------- */
 
 WRAP(int64_t, clock_boot_us, (void))
 {
@@ -63,7 +63,7 @@ WRAP(int, adjtimex, (struct timex * state))
     return TIME_OK;
 }
 
-/* --- Randomness --- */
+/* --- Randomness --------------------------------------------------------------------------------------------------- */
 
 static int generate_random_bytes(unsigned char *bytes, int len)
 {
@@ -77,7 +77,7 @@ WRAP(int, getentropy, (void *bytes, size_t len))
     return generate_random_bytes(bytes, (int)len) == 1 ? 0 : -1;
 }
 
-/* --- The virtual disk --- */
+/* --- The virtual disk --------------------------------------------------------------------------------------------- */
 
 static struct directory {
     char path[64];
@@ -132,7 +132,7 @@ WRAP(lapse_result, disk_posix_open_readonly, (const char *path, struct disk **di
     return disk_posix_open(path, disk, error);
 }
 
-/* --- SQLite: the death of a process rolls back its transactions and releases its locks --- */
+/* --- SQLite: the death of a process rolls back its transactions and releases its locks ---------------------------- */
 
 static LIST_HEAD(, database) databases;
 
@@ -170,7 +170,7 @@ WRAP(int, sqlite3_open_v2, (const char *path, sqlite3 **connection, int flags, c
     return status;
 }
 
-/* --- The real machine must not influence a run, and a run must not change the real process --- */
+/* --- The real machine must not influence a run, and a run must not change the real process ------------------------ */
 
 WRAP(void, memory_measure, (const struct memory *memory, struct memory_use *use))
 {

@@ -73,7 +73,7 @@ static struct {
     struct process *globals_owner; /* The process whose values are currently in the registered global variables. */
 } sim;
 
-/* --- The run --- */
+/* --- The run ------------------------------------------------------------------------------------------------------ */
 
 void sim_init(uint64_t seed, int trace_fd)
 {
@@ -174,7 +174,7 @@ bool sim_chance(uint32_t percent)
     return prng_chance(&sim.prng, percent);
 }
 
-/* --- Hosts --- */
+/* --- Hosts -------------------------------------------------------------------------------------------------------- */
 
 void host_set_drift(int32_t ppm)
 {
@@ -227,7 +227,7 @@ int64_t sim_skipped_us(void)
     return sim.skipped_us;
 }
 
-/* --- Processes --- */
+/* --- Processes ---------------------------------------------------------------------------------------------------- */
 
 void process_register_global(void *address, size_t size)
 {
@@ -309,7 +309,7 @@ void process_set_paused(struct process *process, bool is_paused)
         thread_wake_all(&process->deferred);
 }
 
-/* --- Threads --- */
+/* --- Threads ------------------------------------------------------------------------------------------------------ */
 
 static void enqueue_thread(struct thread *thread, struct thread_queue *queue)
 {

@@ -48,7 +48,7 @@ struct process {
     SLIST_HEAD(, process_cleanup) cleanups;
 };
 
-/* --- The run --- */
+/* --- The run ------------------------------------------------------------------------------------------------------ */
 
 /* Initializes the scheduler. With `trace_fd` >= 0, sim_trace writes to that descriptor. */
 void sim_init(uint64_t seed, int trace_fd);
@@ -79,7 +79,7 @@ int64_t sim_between(int64_t low, int64_t high); /* Returns a number in [low, hig
 int64_t sim_spread(int64_t low, int64_t high);
 bool sim_chance(uint32_t percent);
 
-/* --- Hosts and processes --- */
+/* --- Hosts and processes ------------------------------------------------------------------------------------------ */
 
 /* Sets the largest error, in parts per million, of the boot clocks of hosts that are created afterwards. */
 void host_set_drift(int32_t ppm);
@@ -109,7 +109,7 @@ void process_register_global(void *address, size_t size);
 struct process *process_enter(struct process *process);
 void process_leave(struct process *previous);
 
-/* --- Threads --- */
+/* --- Threads ------------------------------------------------------------------------------------------------------ */
 
 /* Starts a thread in the current process. */
 struct thread *thread_spawn(void (*run)(void *arg), void *arg);

@@ -19,7 +19,7 @@ struct mutex {
 _Static_assert(sizeof(struct mutex) <= sizeof(pthread_mutex_t), "the state fits into a mutex");
 _Static_assert(sizeof(struct thread_queue) <= sizeof(pthread_cond_t), "the state fits into a condition variable");
 
-/* --- Threads --- */
+/* --- Threads ------------------------------------------------------------------------------------------------------ */
 
 struct start {
     void *(*run)(void *arg);
@@ -62,7 +62,7 @@ WRAP(void, client_exit_remove, (struct client_exit_thread * thread))
 {
 }
 
-/* --- Mutexes --- */
+/* --- Mutexes ------------------------------------------------------------------------------------------------------ */
 
 WRAP(int, pthread_mutex_init, (pthread_mutex_t * mutex, const pthread_mutexattr_t *attributes))
 {
@@ -103,7 +103,7 @@ WRAP(int, pthread_mutex_unlock, (pthread_mutex_t * posix))
     return 0;
 }
 
-/* --- Condition variables --- */
+/* --- Condition variables ------------------------------------------------------------------------------------------ */
 
 WRAP(int, pthread_cond_init, (pthread_cond_t * condition, const pthread_condattr_t *attributes))
 {
@@ -148,7 +148,7 @@ WRAP(int, pthread_cond_broadcast, (pthread_cond_t * condition))
     return 0;
 }
 
-/* --- Read-copy-update: a reader is never preempted, so a grace period is over at once --- */
+/* --- Read-copy-update: a reader is never preempted, so a grace period is over at once ----------------------------- */
 
 static unsigned rcu_readers;
 

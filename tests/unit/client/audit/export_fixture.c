@@ -80,7 +80,7 @@ json_t *export_fixture_event(const struct export_fixture *fixture, uint64_t revi
     return event;
 }
 
-/* ---- Signing */
+/* --- Signing ------------------------------------------------------------------------------------------------------ */
 
 static EVP_PKEY *key_of(const struct fixture_signer *signer)
 {
@@ -134,7 +134,7 @@ const struct lapse_signed_head *fixture_sign(struct fixture_signer *signer, cons
     return &signer->head;
 }
 
-/* ---- Exports */
+/* --- Exports ------------------------------------------------------------------------------------------------------ */
 
 static void line_add(struct fixture_lines *lines, json_t *json)
 {

@@ -217,7 +217,7 @@ Test(cli, lists_are_split_at_commas_and_may_be_repeated)
     expect_eq(filter.states[2], LAPSE_STATE_TIMED_OUT);
 }
 
-/* ---- Values */
+/* --- Values ------------------------------------------------------------------------------------------------------- */
 
 Test(cli, durations_have_units_in_descending_order)
 {
@@ -303,7 +303,7 @@ Test(cli, thumbprints_are_hex_of_the_exact_length)
     expect(!value_parse_hex("00ffg1", bytes, 3));
 }
 
-/* ---- Output */
+/* --- Output ------------------------------------------------------------------------------------------------------- */
 
 static char *captured(void (*print)(FILE *out, const void *arg), const void *arg)
 {
@@ -411,7 +411,7 @@ Test(cli, each_grant_string_is_accepted_by_request_and_extend_and_is_shown)
     free(text);
 }
 
-/* ---- The command table */
+/* --- The command table -------------------------------------------------------------------------------------------- */
 
 Test(cli, every_command_can_be_found_and_has_examples_that_parse)
 {

@@ -133,7 +133,7 @@ Test(profile, an_invalid_or_world_readable_file_is_rejected_with_the_next_step)
     }
 }
 
-/* ---- Settings that a command reads from a profile */
+/* --- Settings that a command reads from a profile ----------------------------------------------------------------- */
 
 /* Parses `lapse whoami` followed by these arguments. */
 static void parse_whoami(struct cli *cli, int n, char *const *words)

@@ -59,7 +59,7 @@ struct fake_edge_node {
     TAILQ_HEAD(, fake_stream) streams;
 };
 
-/* ---- Grants */
+/* --- Grants ------------------------------------------------------------------------------------------------------- */
 
 static struct grant_id id_of(uint32_t number)
 {
@@ -126,7 +126,7 @@ static uint32_t event_type(const struct fake_grant *grant)
     }
 }
 
-/* --- Sending. The caller holds the lock of struct fake_edge. */
+/* --- Sending. The caller holds the lock of struct fake_edge. ------------------------------------------------------ */
 
 static void send_buf(struct grpc_call *call, struct buf *bytes)
 {
@@ -257,7 +257,7 @@ static void push_event(struct fake_edge *edge, struct fake_stream *stream)
     }
 }
 
-/* ---- Messages from the guard */
+/* --- Messages from the guard -------------------------------------------------------------------------------------- */
 
 static struct fake_edge_node *node_of(struct grpc_call *call)
 {
@@ -636,7 +636,7 @@ static const struct grpc_method methods[] = {
     {.path = "/grpc.health.v1.Health/Watch", .on_message = on_health},
 };
 
-/* ---- Connections and threads */
+/* --- Connections and threads -------------------------------------------------------------------------------------- */
 
 static bool on_open(struct grpc_connection *connection, const struct stream_peer *peer)
 {
@@ -869,7 +869,7 @@ void fake_edge_mute(struct fake_edge_node *node, bool mute)
     pthread_mutex_unlock(&node->edge->lock);
 }
 
-/* ---- The history */
+/* --- The history -------------------------------------------------------------------------------------------------- */
 
 struct fake_edge *fake_edge_new(void)
 {

@@ -41,7 +41,7 @@ struct fake_node {
     TAILQ_HEAD(, watch) watches;
 };
 
-/* ---- Grants and events, derived deterministically from a number */
+/* --- Grants and events, derived deterministically from a number --------------------------------------------------- */
 
 static void grant_of(uint64_t number, struct grant *grant)
 {
@@ -79,7 +79,7 @@ static void send_buf(struct grpc_call *call, struct buf *bytes)
     buf_clear(bytes);
 }
 
-/* ---- Unary calls */
+/* --- Unary calls -------------------------------------------------------------------------------------------------- */
 
 static struct fake_node *node_of(struct grpc_call *call)
 {
@@ -244,7 +244,7 @@ static void on_backup(struct grpc_call *call, struct slice message)
     buf_free(&bytes);
 }
 
-/* ---- Watches */
+/* --- Watches ------------------------------------------------------------------------------------------------------ */
 
 static void send_event(struct grpc_call *call, uint64_t epoch, uint64_t revision)
 {
@@ -407,7 +407,7 @@ static const struct grpc_method methods[] = {
     {.path = "/grpc.health.v1.Health/Watch", .on_message = on_health, .on_close = on_call_close},
 };
 
-/* ---- Connections and threads */
+/* --- Connections and threads -------------------------------------------------------------------------------------- */
 
 static bool on_open(struct grpc_connection *connection, const struct stream_peer *peer)
 {
@@ -579,7 +579,7 @@ uint32_t fake_node_standbys(struct fake_node *node)
     return atomic_load(&node->open_standbys);
 }
 
-/* ---- The cluster */
+/* --- The cluster -------------------------------------------------------------------------------------------------- */
 
 struct fake_cluster *fake_cluster_new(void)
 {

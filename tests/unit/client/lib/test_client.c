@@ -55,7 +55,7 @@ static enum lapse_code revoke_now(struct lapse_client *client, uint32_t timeout_
     return result.code;
 }
 
-/* ---- Outcomes */
+/* --- Outcomes ----------------------------------------------------------------------------------------------------- */
 
 Test(client, a_call_returns_the_response_of_the_node)
 {
@@ -313,7 +313,7 @@ Test(client, arguments_reach_the_node_unchanged)
     fake_cluster_free(cluster);
 }
 
-/* ---- Backups */
+/* --- Backups ------------------------------------------------------------------------------------------------------ */
 
 struct pieces {
     uint32_t n, wanted;
@@ -355,7 +355,7 @@ Test(client, a_backup_stops_when_it_cannot_be_written)
     expect_eq(pieces.n, 2);
 }
 
-/* ---- Retries */
+/* --- Retries ------------------------------------------------------------------------------------------------------ */
 
 Test(client, a_write_with_a_lost_response_is_retried_and_applied_once)
 {
@@ -519,7 +519,7 @@ Test(client, an_untrusted_client_fails_immediately)
     fake_cluster_free(other);
 }
 
-/* ---- Asynchronous calls */
+/* --- Asynchronous calls ------------------------------------------------------------------------------------------- */
 
 struct outcome {
     _Atomic int calls;
@@ -683,7 +683,7 @@ Test(client, invalid_options_are_rejected_with_the_next_step)
     fake_cluster_free(cluster);
 }
 
-/* ---- The codec */
+/* --- The codec ---------------------------------------------------------------------------------------------------- */
 
 /* The public struct must encode to the same bytes as the generated codec produces, and decode from them. */
 Test(client, a_request_has_the_bytes_that_the_generated_codec_reads_and_writes)

@@ -30,7 +30,7 @@ static void tear_down_logins(void)
 
 TestSuite(login_certificate, .init = set_up_logins, .fini = tear_down_logins, .timeout = TEST_TIMEOUT_S);
 
-/* ---- Signing ---- */
+/* --- Signing ------------------------------------------------------------------------------------------------------ */
 
 /* Returns a certificate request in static memory. It is signed with `by`, which equals `key` in a valid request. */
 static struct slice request_for(EVP_PKEY *key, EVP_PKEY *by)
@@ -234,7 +234,7 @@ Test(login_certificate, only_a_signer_certificate_is_accepted_as_a_signer)
     refuse_signer(SIGNER ".pem", SIGNER ".key", "can be read by others");
 }
 
-/* ---- Names ---- */
+/* --- Names -------------------------------------------------------------------------------------------------------- */
 
 static void named(const char *principal, const char *expected)
 {
@@ -300,7 +300,7 @@ Test(login_certificate, names_are_accepted_up_to_the_maximum_length)
     }
 }
 
-/* ---- What a stolen signer can't do ---- */
+/* --- What a stolen signer can't do -------------------------------------------------------------------------------- */
 
 #define DEV1 "URI:spiffe://example.org/user/dev1"
 #define NODE1 "URI:spiffe://example.org/lapse/node/1"
@@ -469,7 +469,7 @@ Test(login_certificate, a_revoked_signer_is_not_usable_with_an_older_ca_file)
     buf_free(&older);
 }
 
-/* ---- Time ---- */
+/* --- Time --------------------------------------------------------------------------------------------------------- */
 
 Test(login_certificate, a_connection_outlives_its_certificate_but_not_its_login)
 {

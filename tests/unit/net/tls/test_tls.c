@@ -7,7 +7,7 @@
 
 TestSuite(tls, .init = set_up, .fini = tear_down, .timeout = TEST_TIMEOUT_S);
 
-/* ---- handshakes ---- */
+/* --- handshakes --------------------------------------------------------------------------------------------------- */
 
 Test(tls, two_peers_of_one_domain_authenticate_each_other)
 {
@@ -299,7 +299,7 @@ Test(tls, a_loop_that_was_busy_before_a_connect_does_not_shorten_its_deadline)
     close_both(&client);
 }
 
-/* ---- server verification by the client ---- */
+/* --- server verification by the client ---------------------------------------------------------------------------- */
 
 Test(tls, a_server_that_is_not_the_expected_one_is_refused)
 {
@@ -346,7 +346,7 @@ Test(tls, a_rejected_client_receives_the_reason)
     expect_not_null(strstr(client.why.message, "see its log for the reason"), "%s", client.why.message);
 }
 
-/* ---- reload ---- */
+/* --- reload ------------------------------------------------------------------------------------------------------- */
 
 static struct tls_identity *denying_identity(const char *word)
 {
@@ -394,7 +394,7 @@ Test(tls, a_removed_ca_invalidates_old_streams)
     close_both(&client);
 }
 
-/* ---- files ---- */
+/* --- files -------------------------------------------------------------------------------------------------------- */
 
 static void refuse_files(struct tls_files files, const char *message)
 {

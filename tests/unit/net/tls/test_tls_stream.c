@@ -9,7 +9,7 @@
 
 TestSuite(tls_stream, .init = set_up, .fini = tear_down, .timeout = TEST_TIMEOUT_S);
 
-/* ---- bytes ---- */
+/* --- bytes -------------------------------------------------------------------------------------------------------- */
 
 Test(tls_stream, fifty_megabytes_are_echoed_under_backpressure)
 {
@@ -472,7 +472,7 @@ Test(tls_stream, a_close_while_its_input_is_queued_calls_back_once)
     close_both(&client);
 }
 
-/* ---- closing ---- */
+/* --- closing ------------------------------------------------------------------------------------------------------ */
 
 Test(tls_stream, simultaneous_closes_are_spread_over_many_iterations)
 {

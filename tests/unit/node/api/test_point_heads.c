@@ -133,7 +133,7 @@ Test(point_heads, a_malformed_head_is_rejected_before_it_reaches_the_core)
     expect_eq(f.n_guard, 0);
 }
 
-/* ---- New heads */
+/* --- New heads ---------------------------------------------------------------------------------------------------- */
 
 static void make_head(uint64_t revision)
 {

@@ -168,7 +168,7 @@ Test(audit, the_public_key_that_auditors_collect_is_that_of_the_key)
     audit_world_free(world);
 }
 
-/* ---- Untrusted data */
+/* --- Untrusted data ----------------------------------------------------------------------------------------------- */
 
 /* Returns the revision of the signed head at the end of an evidence response. */
 static uint64_t signed_now(struct audit_node *node)

@@ -13,7 +13,7 @@
 #include "base/suggest.h"
 #include "tests/unit/unit.h"
 
-/* ---- helpers ---- */
+/* --- helpers ------------------------------------------------------------------------------------------------------ */
 
 static char directory[64];
 
@@ -85,7 +85,7 @@ static void assert_flag_refused(const char *flag, const char *expected)
     expect_not_null(strstr(error.message, expected), "\"%s\" is not in: %s", expected, error.message);
 }
 
-/* ---- where settings come from ---- */
+/* --- where settings come from ------------------------------------------------------------------------------------- */
 
 Test(config, the_defaults_apply_without_any_source)
 {
@@ -171,7 +171,7 @@ Test(config, node_settings_have_short_names)
     expect_str_eq(config.data_dir, "/x");
 }
 
-/* ---- what is refused ---- */
+/* --- what is refused ---------------------------------------------------------------------------------------------- */
 
 Test(config, an_unknown_key_is_refused_with_its_line_and_the_nearest_name)
 {
@@ -345,7 +345,7 @@ Test(config, invalid_flags_are_a_usage_error)
     expect_not_null(strstr(error.message, "given twice"), "%s", error.message);
 }
 
-/* ---- what is printed ---- */
+/* --- what is printed ---------------------------------------------------------------------------------------------- */
 
 Test(config, the_printed_settings_read_back_to_the_same_configuration)
 {
@@ -431,7 +431,7 @@ Test(config, the_example_file_contains_every_setting)
     free(example);
 }
 
-/* ---- live reload ---- */
+/* --- live reload -------------------------------------------------------------------------------------------------- */
 
 Test(config, only_live_settings_are_reloaded_and_the_others_are_reported)
 {
@@ -456,7 +456,7 @@ Test(config, only_live_settings_are_reloaded_and_the_others_are_reported)
     buf_free(&held);
 }
 
-/* ---- consistency checks ---- */
+/* --- consistency checks ------------------------------------------------------------------------------------------- */
 
 static void make_checked(struct config *config)
 {
@@ -543,7 +543,7 @@ Test(config, files_that_are_missing_or_accessible_to_others_are_rejected)
     assert_check_fails(&good, "chmod 600");
 }
 
-/* ---- addresses and suggestions ---- */
+/* --- addresses and suggestions ------------------------------------------------------------------------------------ */
 
 static void assert_address(const char *text, const char *host, uint16_t port, const char *again)
 {

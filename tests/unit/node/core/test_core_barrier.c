@@ -554,7 +554,7 @@ Test(core_barrier, a_wait_ends_when_a_replacement_store_lacks_its_barrier)
     core_call_free(call);
 }
 
-/* --- BulkRevoke ----------------------------------------------------------------------------------------------- */
+/* --- BulkRevoke --------------------------------------------------------------------------------------------------- */
 
 Test(core_barrier, a_bulk_revocation_completes_after_its_scan_and_its_points)
 {

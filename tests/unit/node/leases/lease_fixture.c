@@ -28,7 +28,7 @@ struct world_node *world_leader(struct world *world)
     return &world->nodes[world->leader];
 }
 
-/* --- The network --- */
+/* --- The network -------------------------------------------------------------------------------------------------- */
 
 static void post_frame(struct world *world, const struct world_node *from, uint64_t to, struct slice bytes)
 {
@@ -105,7 +105,7 @@ static bool deliver_due(struct world *world)
     return any;
 }
 
-/* --- The oracle --- */
+/* --- The oracle --------------------------------------------------------------------------------------------------- */
 
 static struct world_point *point_of(struct world *world, const struct random_id *instance)
 {
@@ -163,7 +163,7 @@ static void check_proposal(struct world *world, const struct command *command)
         check_over(world, &command->deregister_point.instance);
 }
 
-/* --- The log --- */
+/* --- The log ------------------------------------------------------------------------------------------------------ */
 
 static void append_entry(struct world *world, const struct buf *bytes)
 {
@@ -294,7 +294,7 @@ uint64_t world_revoke(struct world *world)
     return barrier.id;
 }
 
-/* --- Nodes --- */
+/* --- Nodes -------------------------------------------------------------------------------------------------------- */
 
 static void on_admitted(void *arg, void *owner, uint64_t revision, bool again)
 {
@@ -441,7 +441,7 @@ static void flush_node(struct world *world, struct world_node *node)
     lease_leader_flush(node->leader, world_clock(node));
 }
 
-/* --- Points --- */
+/* --- Points ------------------------------------------------------------------------------------------------------- */
 
 static void send_ping(struct world *world, struct world_point *point)
 {

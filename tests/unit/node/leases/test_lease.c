@@ -35,7 +35,7 @@ static void finish_scenario(struct world *world)
     world_free(world);
 }
 
-/* --- The good case --- */
+/* --- The good case ------------------------------------------------------------------------------------------------ */
 
 Test(lease, a_revocation_is_enforced_within_a_millisecond_when_all_points_confirm)
 {
@@ -67,7 +67,7 @@ Test(lease, several_barriers_are_closed_by_one_command)
     finish_scenario(world);
 }
 
-/* --- Receipts that complete no barrier --- */
+/* --- Receipts that complete no barrier ---------------------------------------------------------------------------- */
 
 /* Lets a point that had stopped acknowledging confirm everything that its node has applied. */
 static void confirm_now(struct world *world, struct world_point *point)
@@ -198,7 +198,7 @@ Test(lease, a_refused_last_receipt_does_not_wait_for_further_receipts)
     finish_scenario(world);
 }
 
-/* --- Renewals during revocations --- */
+/* --- Renewals during revocations ---------------------------------------------------------------------------------- */
 
 Test(lease, a_point_keeps_getting_renewals_during_many_revocations)
 {
@@ -213,7 +213,7 @@ Test(lease, a_point_keeps_getting_renewals_during_many_revocations)
     finish_scenario(world);
 }
 
-/* --- The table of bounds --- */
+/* --- The table of bounds ------------------------------------------------------------------------------------------ */
 
 static void a_deaf_point(enum lease_broken broken)
 {
@@ -500,7 +500,7 @@ Test(lease, the_oracle_detects_a_skipped_wait_for_removed_nodes)
     a_removed_node(LEASE_BROKEN_TERM, true);
 }
 
-/* --- Admissions --- */
+/* --- Admissions --------------------------------------------------------------------------------------------------- */
 
 Test(lease, a_returning_node_does_not_renew_a_point_that_was_already_decided)
 {
@@ -570,7 +570,7 @@ Test(lease, G11_a_batch_waits_for_a_lagging_point_but_not_for_a_stalled_one)
     finish_scenario(world);
 }
 
-/* --- Second streams (P11) --- */
+/* --- Second streams (P11) ----------------------------------------------------------------------------------------- */
 
 static struct lease_stream *open_second_stream(struct world_node *node, struct world_point *point)
 {
@@ -640,7 +640,7 @@ Test(lease, G11_a_batch_waits_for_the_first_stream_although_the_second_has_confi
     finish_scenario(world);
 }
 
-/* --- Reports --- */
+/* --- Reports ------------------------------------------------------------------------------------------------------ */
 
 Test(lease, a_duplicate_report_counts_once)
 {
@@ -1021,7 +1021,7 @@ Test(lease, lost_proposals_are_retried)
     finish_scenario(world);
 }
 
-/* --- after a restore --- */
+/* --- after a restore ---------------------------------------------------------------------------------------------- */
 
 static uint64_t open_barrier(const struct store *store)
 {
@@ -1074,7 +1074,7 @@ Test(lease, G10_restorable_received_is_not_reported_before_the_cluster_is_open)
     world_free(world);
 }
 
-/* --- Progress --- */
+/* --- Progress ----------------------------------------------------------------------------------------------------- */
 
 Test(lease, a_barrier_follower_is_notified_of_missing_points_and_completion)
 {
@@ -1096,7 +1096,7 @@ Test(lease, a_barrier_follower_is_notified_of_missing_points_and_completion)
     finish_scenario(world);
 }
 
-/* --- Any schedule --- */
+/* --- Any schedule ------------------------------------------------------------------------------------------------- */
 
 static void chaos_step(struct world *world, uint32_t *cut)
 {

@@ -348,7 +348,7 @@ Test(lease_races, many_expired_points_with_many_barriers_are_ended_in_small_batc
     harness_free(harness);
 }
 
-/* --- A leader that is not ready --- */
+/* --- A leader that is not ready ----------------------------------------------------------------------------------- */
 
 Test(lease_races, a_leader_learns_of_leases_of_points_whose_registration_it_has_not_applied)
 {

@@ -38,7 +38,7 @@ Test(expiry, the_earliest_client_expiry_is_tracked_and_is_0_without_clients)
     expect(left_s - expiry_clients_left_s() >= 10000000000);
 }
 
-/* ---- choice of clock ---- */
+/* --- choice of clock ---------------------------------------------------------------------------------------------- */
 
 #define YEAR_MS (365LL * DAY_S * 1000)
 #define NOW_MS (50 * YEAR_MS)

@@ -104,8 +104,7 @@ Test(memory, the_cgroup_version_1_limit_is_read_inside_a_container)
     expect_eq(measure_memory(0).max, 8192 * MIB, "no limit");
 }
 
-/* --- malloc itself
- * ------------------------------------------------------------------------------------------------- */
+/* --- malloc itself ------------------------------------------------------------------------------------------------ */
 
 #if defined LAPSE_JEMALLOC /* A sanitizer's allocator releases no memory. */
 

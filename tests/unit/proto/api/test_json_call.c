@@ -45,7 +45,7 @@ static void expect_message(const char *name, const char *wanted)
     expect_out(wanted);
 }
 
-/* ---- Calls */
+/* --- Calls -------------------------------------------------------------------------------------------------------- */
 
 Test(json_call, a_method_is_found_by_its_path)
 {
@@ -116,7 +116,7 @@ Test(json_call, an_error_has_connects_code_and_status)
     expect_eq(json_call_http_status((enum lapse_code)99), 500);
 }
 
-/* ---- Watch */
+/* --- Watch -------------------------------------------------------------------------------------------------------- */
 
 static struct json_stream stream;
 
@@ -196,7 +196,7 @@ Test(json_call, an_id_of_another_stream_is_refused)
     expect_eq(open_stream("/lapse.v1.Audit/Evidence", "{}", "7").code, LAPSE_INVALID_ARGUMENT);
 }
 
-/* ---- Audit */
+/* --- Audit -------------------------------------------------------------------------------------------------------- */
 
 /* `event` is a lapse.v1.Event: revision 5. */
 Test(json_call, a_record_is_readable)

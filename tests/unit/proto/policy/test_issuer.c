@@ -91,7 +91,7 @@ static void expect_chosen(const char *members, const char *json, const char *par
     expect_str_eq(identity.subject + identity.given, part);
 }
 
-/* ---- Documents */
+/* --- Documents ---------------------------------------------------------------------------------------------------- */
 
 Test(issuer, an_inconsistent_document_is_rejected_with_the_reason)
 {
@@ -168,7 +168,7 @@ Test(issuer, a_url_must_be_https_or_loopback)
     }
 }
 
-/* ---- People */
+/* --- People ------------------------------------------------------------------------------------------------------- */
 
 #define BY_EMAIL PEOPLE ", \"person\": {\"name\": \"email\", \"groups\": \"groups\"}"
 #define BY_NAME PEOPLE ", \"person\": {\"name\": \"name\"}"
@@ -306,7 +306,7 @@ Test(issuer, groups_and_users_can_be_filtered)
     expect_nobody(members, "{\"sub\": \"7\", \"email\": \"a@b\"}", LAPSE_PERMISSION_DENIED, "claim hd");
 }
 
-/* ---- Workloads */
+/* --- Workloads ---------------------------------------------------------------------------------------------------- */
 
 Test(issuer, a_pipeline_and_a_service_account_get_exactly_their_identity)
 {

@@ -297,7 +297,7 @@ Test(early_election, a_write_on_a_follower_survives_the_death_of_the_leader)
     fixture_free(fixture);
 }
 
-/* --- far nodes --- */
+/* --- far nodes ---------------------------------------------------------------------------------------------------- */
 
 /* Returns a cluster with a one-way latency of 100 ms and an election timeout of ten round trips. */
 static struct fixture *far_apart(uint32_t n)

@@ -31,7 +31,7 @@ struct model {
     uint64_t append_at; /* First index that the APPEND in progress replaces, or 0. */
 };
 
-/* ---- what the log must hold ---- */
+/* --- what the log must hold --------------------------------------------------------------------------------------- */
 
 static bool entries_match(const struct log_state *state, const struct model_state *model, uint64_t last)
 {
@@ -82,7 +82,7 @@ static void model_acknowledge(struct model *model)
     model->append_at = 0;
 }
 
-/* ---- operations: each sets `next`, acts, and returns whether it was acknowledged ---- */
+/* --- operations: each sets `next`, acts, and returns whether it was acknowledged ---------------------------------- */
 
 static bool op_format(struct model *model)
 {
@@ -190,7 +190,7 @@ static bool op_any(struct model *model)
     return choice < 94 ? op_snapshot(model) : op_install(model);
 }
 
-/* ---- crash and recovery ---- */
+/* --- crash and recovery ------------------------------------------------------------------------------------------- */
 
 static void model_check(struct model *model, const char *what, uint64_t step)
 {
@@ -275,7 +275,7 @@ Test(log_crash, acknowledged_entries_and_votes_survive_random_crashes, .timeout 
     expect(steps >= wanted);
 }
 
-/* ---- a crash at every operation of a fixed scenario ---- */
+/* --- a crash at every operation of a fixed scenario --------------------------------------------------------------- */
 
 /* Runs the scenario until an operation is not acknowledged. Returns true if the scenario completed. */
 static bool run_scenario(struct model *model)

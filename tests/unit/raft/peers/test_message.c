@@ -276,7 +276,7 @@ Test(message, damaged_frames_are_rejected_or_read_within_their_bounds)
     }
 }
 
-/* --- What a log entry holds --- */
+/* --- What a log entry holds --------------------------------------------------------------------------------------- */
 
 Test(entry, a_batch_survives_a_round_trip)
 {

@@ -194,7 +194,7 @@ static void tear_down(void)
 
 TestSuite(peers, .init = set_up, .fini = tear_down, .timeout = 300);
 
-/* ---- frames ---- */
+/* --- frames ------------------------------------------------------------------------------------------------------- */
 
 Test(peers, three_nodes_exchange_frames_both_ways)
 {
@@ -305,7 +305,7 @@ Test(peers, a_full_queue_and_a_missing_link_drop_whole_frames_and_count_them)
     expect_eq(nodes[2].last_len, 17);
 }
 
-/* ---- disconnects and reconnects ---- */
+/* --- disconnects and reconnects ----------------------------------------------------------------------------------- */
 
 Test(peers, a_restarted_peer_is_found_again)
 {
@@ -386,7 +386,7 @@ Test(peers, a_set_may_be_closed_from_its_own_callback)
     expect_eq(nodes[2].frames, 1);
 }
 
-/* ---- detecting that a process has exited ---- */
+/* --- detecting that a process has exited -------------------------------------------------------------------------- */
 
 static void run_loop(unsigned times)
 {
@@ -445,7 +445,7 @@ Test(peers, a_peer_that_never_connected_is_not_reported_as_exited)
     expect_eq(nodes[1].gone, 0);
 }
 
-/* ---- refusals ---- */
+/* --- refusals ----------------------------------------------------------------------------------------------------- */
 
 Test(peers, another_cluster_is_rejected_with_the_reason)
 {
@@ -541,7 +541,7 @@ Test(peers, an_invalid_address_is_rejected)
         expect_eq(peers_set(nodes[1].peers, 2, bad[i], &error).code, LAPSE_INVALID_ARGUMENT, "%s", bad[i]);
 }
 
-/* ---- a peer that misbehaves: a bare TLS stream with a node's certificate ---- */
+/* --- a peer that misbehaves: a bare TLS stream with a node's certificate ------------------------------------------ */
 
 struct rogue {
     struct stream *stream;
@@ -734,7 +734,7 @@ Test(peers, a_process_that_reconnects_replaces_its_old_link)
     buf_free(&second.received);
 }
 
-/* ---- reload ---- */
+/* --- reload ------------------------------------------------------------------------------------------------------- */
 
 Test(peers, a_peer_denied_by_a_new_identity_loses_its_links)
 {

@@ -8,7 +8,7 @@
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
 
-/* --- Elections --- */
+/* --- Elections ---------------------------------------------------------------------------------------------------- */
 
 Test(replica, three_nodes_elect_one_leader_and_apply_the_first_command)
 {
@@ -92,7 +92,7 @@ Test(replica, leadership_is_handed_over_on_request)
     fixture_free(fixture);
 }
 
-/* --- Writes --- */
+/* --- Writes ------------------------------------------------------------------------------------------------------- */
 
 Test(replica, a_write_on_any_node_is_applied_there_before_it_completes)
 {
@@ -556,7 +556,7 @@ Test(replica, a_cancelled_write_is_not_called_back)
     fixture_free(fixture);
 }
 
-/* --- Reads --- */
+/* --- Reads -------------------------------------------------------------------------------------------------------- */
 
 Test(replica, followers_learn_of_each_commit_immediately_and_do_not_acknowledge_it)
 {

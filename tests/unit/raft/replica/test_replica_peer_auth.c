@@ -7,7 +7,7 @@
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
 
-/* --- What is acknowledged to a leader --- */
+/* --- What is acknowledged to a leader ----------------------------------------------------------------------------- */
 
 static struct blob *entry_of(const struct command *command, int64_t time_ms)
 {

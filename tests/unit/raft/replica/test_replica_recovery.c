@@ -8,7 +8,7 @@
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
 
-/* --- Snapshots and restarts --- */
+/* --- Snapshots and restarts --------------------------------------------------------------------------------------- */
 
 Test(replica, a_cluster_restarts_with_everything_acknowledged)
 {
@@ -147,7 +147,7 @@ Test(replica, a_delayed_local_snapshot_is_superseded_by_that_of_the_leader)
     fixture_free(fixture);
 }
 
-/* --- Faults --- */
+/* --- Faults ------------------------------------------------------------------------------------------------------- */
 
 Test(replica, a_failed_write_of_the_log_stops_the_node)
 {
@@ -185,7 +185,7 @@ Test(replica, freeing_completes_pending_requests)
     fixture_free(fixture);
 }
 
-/* --- Members --- */
+/* --- Members ------------------------------------------------------------------------------------------------------ */
 
 Test(replica, a_new_node_is_added_catches_up_and_votes)
 {

@@ -7,7 +7,7 @@
 #define MILLISECOND 1000ll
 #define SECOND (1000 * MILLISECOND)
 
-/* --- Entries and forwarded writes --- */
+/* --- Entries and forwarded writes --------------------------------------------------------------------------------- */
 
 static void hold_all_disks(struct fixture *fixture, bool hold)
 {
@@ -50,7 +50,7 @@ Test(replica_resend, a_forwarded_write_that_was_lost_is_resent)
     fixture_free(fixture);
 }
 
-/* --- Snapshots --- */
+/* --- Snapshots ---------------------------------------------------------------------------------------------------- */
 
 /* Returns a follower to which the leader has just sent the second of several chunks of a snapshot. */
 static struct fixture_node *begin_transfer(struct fixture *fixture)
@@ -118,7 +118,7 @@ Test(replica_resend, the_leader_keeps_the_log_that_follows_a_snapshot_in_transit
     fixture_free(fixture);
 }
 
-/* --- The link's window --- */
+/* --- The link's window -------------------------------------------------------------------------------------------- */
 
 struct link_model {
     struct link_window window;

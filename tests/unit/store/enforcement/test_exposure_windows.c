@@ -15,7 +15,7 @@
 #define AVAILABILITY_MS (6 * MINUTE_MS) /* One period of store/state/availability.h, with a margin. */
 #define FILLER "spiffe://a/filler"
 
-/* --- Helpers. They apply each command at the store's current time. --- */
+/* --- Helpers. They apply each command at the store's current time. ------------------------------------------------ */
 
 static uint64_t must_apply(struct store *store, struct command command)
 {
@@ -161,7 +161,7 @@ static const char *format_name(const char *prefix, uint64_t number, char name[64
     return name;
 }
 
-/* --- Registered instances --- */
+/* --- Registered instances ----------------------------------------------------------------------------------------- */
 
 #define EARLY "spiffe://a/early"
 #define UNRELATED "spiffe://a/unrelated"
@@ -390,7 +390,7 @@ Test(store_exposure_windows, E6_a_truncated_exposure_inherits_nothing_at_feature
     points_finish(store);
 }
 
-/* --- A large scope --- */
+/* --- A large scope ------------------------------------------------------------------------------------------------ */
 
 Test(store_exposure_windows, E3_a_lost_fleet_affects_only_the_users_of_100000_grants_also_after_their_removal)
 {
@@ -580,7 +580,7 @@ Test(store_exposure_windows, E6_a_subject_with_too_many_grants_is_compared_from_
     }
 }
 
-/* --- A comparison with lists --- */
+/* --- A comparison with lists -------------------------------------------------------------------------------------- */
 
 enum probe {
     REVOKE_GRANT,
@@ -832,7 +832,7 @@ Test(store_exposure_windows, E7_a_window_matches_every_command_that_a_list_of_it
     expect_lt(tally.false_alarms, tally.enforced / 8, "%u of %u", tally.false_alarms, tally.enforced);
 }
 
-/* --- Points that name their sessions --- */
+/* --- Points that name their sessions ------------------------------------------------------------------------------ */
 
 Test(store_exposure_windows, E3_the_grants_that_a_deregistering_point_reports_are_trusted_unless_it_is_locked)
 {
@@ -863,7 +863,7 @@ Test(store_exposure_windows, E3_the_grants_that_a_deregistering_point_reports_ar
     }
 }
 
-/* --- Check-only points --- */
+/* --- Check-only points -------------------------------------------------------------------------------------------- */
 
 Test(store_exposure_windows, a_stopped_check_only_point_counts_until_an_hour_after_the_end_of_each_grant)
 {

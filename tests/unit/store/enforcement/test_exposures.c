@@ -17,7 +17,7 @@
 #define LOCATIONS "db/* db-1"
 #define EVERYTHING ((struct exposure_selector){.grant = {{0}}})
 
-/* --- Helpers. They apply each command at the store's current time. --- */
+/* --- Helpers. They apply each command at the store's current time. ------------------------------------------------ */
 
 static uint64_t must_apply(struct store *store, struct command command)
 {
@@ -194,7 +194,7 @@ static void extend_grant(struct store *store, uint64_t number, uint64_t old, con
     expect_eq(fixture_state(store, number), GRANT_ACTIVE);
 }
 
-/* --- Reports (E1, E2, E5) --- */
+/* --- Reports (E1, E2, E5) ----------------------------------------------------------------------------------------- */
 
 Test(store_exposures, E1_a_repeated_or_delayed_report_changes_nothing)
 {
@@ -331,7 +331,7 @@ Test(store_exposures, an_invalid_report_is_rejected_and_a_point_cannot_obstruct_
     points_finish(store);
 }
 
-/* --- Absence (E3) --- */
+/* --- Absence (E3) ------------------------------------------------------------------------------------------------- */
 
 Test(store_exposures, E3_an_instance_leaves_an_exposure_if_its_work_can_continue)
 {
@@ -424,7 +424,7 @@ Test(store_exposures, E3_a_widened_exposure_shows_when_its_grants_may_have_been_
     }
 }
 
-/* --- Scans (E4) --- */
+/* --- Scans (E4) --------------------------------------------------------------------------------------------------- */
 
 Test(store_exposures, E4_a_scan_counts_only_from_the_same_principal_and_location_and_after_the_end)
 {
@@ -522,7 +522,7 @@ Test(store_exposures, E4_the_report_of_a_locked_point_that_deregisters_is_not_tr
     }
 }
 
-/* --- Attestations --- */
+/* --- Attestations ------------------------------------------------------------------------------------------------- */
 
 Test(store_exposures, the_maximum_duration_of_work_starts_when_the_instance_ends)
 {
@@ -657,7 +657,7 @@ Test(store_exposures, only_an_attestation_of_everything_resolves_a_restore)
     points_finish(store);
 }
 
-/* --- Limits (E6) --- */
+/* --- Limits (E6) -------------------------------------------------------------------------------------------------- */
 
 /* Reports `n` abandoned sessions of grant 1. */
 static void abandon_sessions(struct store *store, const char *principal, uint64_t instance, uint32_t n)
@@ -810,7 +810,7 @@ Test(store_exposures, E6_the_table_is_bounded_for_any_number_of_principals)
     points_finish(store);
 }
 
-/* --- Outcomes and selectors (E7) --- */
+/* --- Outcomes and selectors (E7) ---------------------------------------------------------------------------------- */
 
 Test(store_exposures, E7_success_is_final_and_any_other_outcome_is_evaluated_again)
 {
@@ -1043,7 +1043,7 @@ Test(store_exposures, E7_a_session_with_an_unknown_grant_matches_if_a_descendant
     points_finish(store);
 }
 
-/* --- Tasks --- */
+/* --- Tasks -------------------------------------------------------------------------------------------------------- */
 
 /* A grant on mcp/work/a starts a task. Instance 1 guards that resource, and instance 2 guards db/x. */
 static struct store *store_for_tasks(void)
@@ -1250,7 +1250,7 @@ Test(store_exposures, a_filter_that_selects_only_an_extension_of_a_task_root_wai
     points_finish(store);
 }
 
-/* --- Retention --- */
+/* --- Retention ---------------------------------------------------------------------------------------------------- */
 
 Test(store_exposures, a_grant_its_ancestor_and_its_task_are_kept_while_an_exposure_names_them)
 {
@@ -1296,7 +1296,7 @@ Test(store_exposures, a_full_store_keeps_named_grants_and_widens_for_dropped_one
     store_free(store);
 }
 
-/* --- Check-only points --- */
+/* --- Check-only points -------------------------------------------------------------------------------------------- */
 
 Test(store_exposures, a_check_only_point_counts_for_an_hour_and_only_for_access_in_its_scope)
 {
@@ -1319,7 +1319,7 @@ Test(store_exposures, a_check_only_point_counts_for_an_hour_and_only_for_access_
     }
 }
 
-/* --- Session reports (E8) --- */
+/* --- Session reports (E8) ----------------------------------------------------------------------------------------- */
 
 Test(store_exposures, E8_a_session_is_recorded_with_its_own_time_after_its_grant_has_ended)
 {
@@ -1353,7 +1353,7 @@ Test(store_exposures, E8_a_later_instance_reports_the_end_of_a_forgotten_session
     points_finish(store);
 }
 
-/* --- Locks on points, and lifted locks --- */
+/* --- Locks on points, and lifted locks ---------------------------------------------------------------------------- */
 
 static struct command unlock_command(const char *name)
 {

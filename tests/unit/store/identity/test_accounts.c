@@ -353,7 +353,7 @@ Test(accounts, a_lock_on_a_person_holds_for_the_certificate_of_another_name)
     points_finish(store);
 }
 
-/* ---- several names of one person */
+/* --- several names of one person ---------------------------------------------------------------------------------- */
 
 static struct command offboard_command(const char *by, const char *whom)
 {
@@ -450,7 +450,7 @@ Test(accounts, a_user_cannot_remove_the_account_of_their_current_login)
     points_finish(store);
 }
 
-/* ---- limits */
+/* --- limits ------------------------------------------------------------------------------------------------------- */
 
 /* Each request of a person scans all of that person's accounts, on every node. */
 Test(accounts, accounts_per_user_are_limited)
@@ -485,7 +485,7 @@ Test(accounts, one_issuer_cannot_use_the_quota_of_others)
     points_finish(store);
 }
 
-/* ---- every login of an account */
+/* --- every login of an account ------------------------------------------------------------------------------------ */
 
 Test(accounts, logins_stay_with_their_account_when_the_issuer_changes_its_name_claim)
 {

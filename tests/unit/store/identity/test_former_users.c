@@ -73,7 +73,7 @@ static bool is_denied(const struct store *store, const char *name)
     return locks_deny(store, &(struct grant_query){.subject = S(name), .resource = S("db/x")}, T0);
 }
 
-/* --- Offboardings --- */
+/* --- Offboardings ------------------------------------------------------------------------------------------------- */
 
 Test(former_users, offboardings_and_locks_have_separate_limits_from_the_third_level)
 {
@@ -149,7 +149,7 @@ Test(former_users, G11_the_search_for_a_name_does_not_visit_all_offboardings)
     store_free(store);
 }
 
-/* --- Accounts --- */
+/* --- Accounts ----------------------------------------------------------------------------------------------------- */
 
 static void expect_counted(const struct store *store, uint32_t at_corp, uint32_t in_total)
 {

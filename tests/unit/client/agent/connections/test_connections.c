@@ -240,7 +240,7 @@ Test(agent_connections, the_helper_exits_if_it_cannot_install_its_seccomp_filter
     expect_str_eq(error.message, "the helper process cannot install its seccomp filter");
 }
 
-/* ---- Admitted connections */
+/* --- Admitted connections ----------------------------------------------------------------------------------------- */
 
 static struct connections_config config;
 static struct lapse_guard_decision decision;

@@ -113,7 +113,7 @@ Test(ext_authz, truncated_or_corrupted_messages_are_harmless)
         }
 }
 
-/* ---- Over gRPC */
+/* --- Over gRPC ---------------------------------------------------------------------------------------------------- */
 
 static struct {
     struct lapse_guard guard;

@@ -345,7 +345,7 @@ Test(agent_http, connections_are_kept_alive)
     (void)close(fd);
 }
 
-/* ---- Programs */
+/* --- Programs ----------------------------------------------------------------------------------------------------- */
 
 Test(agent_http, programs_send_checks_as_json)
 {
@@ -407,7 +407,7 @@ Test(agent_http, invalid_requests_get_a_specific_error)
     assert_says(ask_at(agent_http_port(http), "GET /v1/check HTTP/1.1\r\n" END), "HTTP/1.1 405 ");
 }
 
-/* ---- Requests from web pages in a browser on this machine */
+/* --- Requests from web pages in a browser on this machine --------------------------------------------------------- */
 
 #define QUESTION "{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\"}"
 
@@ -535,7 +535,7 @@ Test(agent_http, a_proxy_may_forward_the_client_origin_but_not_its_host)
                 "X-Lapse-Reason: FOREIGN_CALLER\r\n");
 }
 
-/* ---- Bearer tokens */
+/* --- Bearer tokens ------------------------------------------------------------------------------------------------ */
 
 #define TOKEN "lps_AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8"
 #define OTHER_TOKEN "lps_zzECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8"
@@ -635,7 +635,7 @@ Test(agent_http, programs_may_send_checks_with_a_token)
     assert_says(request_check("{\"token\":7}"), "token must be");
 }
 
-/* ---- AuthZEN */
+/* --- AuthZEN ------------------------------------------------------------------------------------------------------ */
 
 static const char *evaluate_as(const char *type, const char *more, const char *json)
 {
@@ -712,7 +712,7 @@ Test(agent_http, an_invalid_evaluation_gets_the_right_status)
                 "HTTP/1.1 405 ");
 }
 
-/* ---- Health and metrics */
+/* --- Health and metrics ------------------------------------------------------------------------------------------- */
 
 Test(agent_http, readiness_follows_the_state_of_the_guard)
 {
@@ -775,7 +775,7 @@ Test(agent_http, maps_can_be_replaced_at_run_time)
     assert_says(request_auth(ASKED), "HTTP/1.1 200 ");
 }
 
-/* ---- Unix sockets */
+/* --- Unix sockets ------------------------------------------------------------------------------------------------- */
 
 Test(agent_http, a_unix_socket_is_for_its_owner_and_group_and_outlives_a_crash)
 {

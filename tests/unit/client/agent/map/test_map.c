@@ -50,7 +50,7 @@ static enum agent_refusal map_request(const char *target)
     return agent_maps_apply(&maps, &request, &question, detail);
 }
 
-/* ---- Matching */
+/* --- Matching ----------------------------------------------------------------------------------------------------- */
 
 Test(agent_map, the_first_map_that_matches_decides)
 {
@@ -131,7 +131,7 @@ Test(agent_map, a_public_path_needs_no_check)
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_SUBJECT);
 }
 
-/* ---- Normalization */
+/* --- Normalization ------------------------------------------------------------------------------------------------ */
 
 Test(agent_map, paths_are_decoded_once_into_a_canonical_form)
 {
@@ -378,7 +378,7 @@ Test(agent_map, a_tunnel_is_opened_for_a_websocket_only)
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
 }
 
-/* ---- Templates */
+/* --- Templates ---------------------------------------------------------------------------------------------------- */
 
 static enum agent_refusal ask_resource(const char *template, const char *target)
 {
@@ -468,7 +468,7 @@ Test(agent_map, invalid_templates_are_rejected_with_the_accepted_syntax)
     expect_not_null(strstr(error.message, "${path}"), "%s", error.message);
 }
 
-/* ---- Certificates */
+/* --- Certificates ------------------------------------------------------------------------------------------------- */
 
 static void read_file(const char *path, char *out, size_t size)
 {

@@ -71,7 +71,7 @@ static void teardown(void)
 
 TestSuite(agent_programs, .init = setup, .fini = teardown);
 
-/* ---- Requests and events of a program */
+/* --- Requests and events of a program ----------------------------------------------------------------------------- */
 
 struct reader {
     int fd;
@@ -159,7 +159,7 @@ static void end_access(uint32_t session)
     programs_on_end_session(&guard.sessions[session], &ending);
 }
 
-/* ---- The tests */
+/* --- The tests ---------------------------------------------------------------------------------------------------- */
 
 Test(agent_programs, a_connection_ends_only_when_the_program_reports_it)
 {

@@ -9,7 +9,7 @@
 #include "client/agent/sessions/local_processes.h"
 #include "tests/unit/unit.h"
 
-/* ---- Messages */
+/* --- Messages ----------------------------------------------------------------------------------------------------- */
 
 static bool parse_request(const char *text, struct local_request *request, struct lapse_error *error)
 {
@@ -53,7 +53,7 @@ Test(agent_local, a_malformed_request_is_rejected)
     }
 }
 
-/* ---- Processes */
+/* --- Processes ---------------------------------------------------------------------------------------------------- */
 
 static bool is_marked(const struct process_table *table, pid_t pid)
 {

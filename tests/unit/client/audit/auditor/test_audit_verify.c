@@ -444,7 +444,7 @@ Test(audit_verify, accepts_records_of_a_newer_cluster)
     expect_eq(verdict.newer, 1u);
 }
 
-/* ---- Several exports */
+/* --- Several exports ---------------------------------------------------------------------------------------------- */
 
 static void must_be_next(void *told, const struct lapse_audit_record *record, const json_t *event)
 {
@@ -512,7 +512,7 @@ Test(audit_verify, finds_an_export_of_another_history)
                     error.message);
 }
 
-/* ---- Keys and files */
+/* --- Keys and files ----------------------------------------------------------------------------------------------- */
 
 static char path[64];
 
@@ -573,7 +573,7 @@ Test(audit_verify, rejects_an_unterminated_line)
     free(text);
 }
 
-/* ---- The readable form */
+/* --- The readable form -------------------------------------------------------------------------------------------- */
 
 Test(audit_verify, shows_all_fields_of_an_event_by_their_names)
 {
@@ -606,7 +606,7 @@ Test(audit_verify, rejects_bytes_that_are_not_an_event)
     expect_eq(error.code, LAPSE_DATA_LOSS);
 }
 
-/* ---- Plausible forgeries */
+/* --- Plausible forgeries ------------------------------------------------------------------------------------------ */
 
 Test(audit_verify, finds_a_header_that_names_an_earlier_epoch)
 {

@@ -41,7 +41,7 @@ static void teardown(void)
 
 TestSuite(signed_records, .init = setup, .fini = teardown);
 
-/* ---- The node */
+/* --- The node ----------------------------------------------------------------------------------------------------- */
 
 static void send_record(const struct lapse_audit_callbacks *callbacks, void *arg, uint64_t revision)
 {
@@ -92,7 +92,7 @@ lapse_result record_source_previous(struct lapse_client *client, uint32_t timeou
     return lapse_ok();
 }
 
-/* ---- The client */
+/* --- The client --------------------------------------------------------------------------------------------------- */
 
 static void on_record(void *arg, const struct lapse_audit_record *record, const json_t *event)
 {

@@ -74,7 +74,7 @@ static const char everything[] =
     "    review: {within: 8h, reviewers: [user:sec-*]}\n"
     "    token: bound\n";
 
-/* ---- Reading */
+/* --- Reading ------------------------------------------------------------------------------------------------------ */
 
 Test(policy_yaml, every_key_sets_its_field)
 {
@@ -252,7 +252,7 @@ Test(policy_yaml, a_missing_file_is_not_found)
     expect_not_null(strstr(error.message, "/tmp: "), "%s", error.message);
 }
 
-/* ---- Writing */
+/* --- Writing ------------------------------------------------------------------------------------------------------ */
 
 static struct buf encode_policy(const struct policy *policy)
 {
@@ -362,7 +362,7 @@ Test(policy_yaml, fields_added_by_the_store_are_printed_as_comments)
     policy_file_free(&file);
 }
 
-/* ---- Expected decisions */
+/* --- Expected decisions ------------------------------------------------------------------------------------------- */
 
 static void assert_tests_refused(const char *text, const char *place, const char *words)
 {
@@ -540,7 +540,7 @@ Test(policy_test, the_examples_that_come_with_lapse_pass_their_tests)
     assert_examples_pass("agents.yaml", "agents-tests.yaml", 8);
 }
 
-/* ---- Differences */
+/* --- Differences -------------------------------------------------------------------------------------------------- */
 
 static void assert_diff(const char *before, const char *after, const char *wanted)
 {
@@ -628,7 +628,7 @@ Test(policy_diff, predicts_the_effect_on_a_live_grant)
     policy_file_free(&shorter);
 }
 
-/* ---- The manual */
+/* --- The manual --------------------------------------------------------------------------------------------------- */
 
 static char *read_manual(void)
 {

@@ -5,7 +5,7 @@
 #include "proto/api/encode.h"
 #include "tests/unit/client/lib/guard_fixture.h"
 
-/* ---- Startup */
+/* --- Startup ------------------------------------------------------------------------------------------------------ */
 
 Test(guard, denies_everything_until_it_has_a_complete_cache_and_a_lease)
 {
@@ -113,7 +113,7 @@ Test(guard, rejects_options_that_no_cluster_accepts)
     end(&f);
 }
 
-/* ---- Revocation and expiry */
+/* --- Revocation and expiry ---------------------------------------------------------------------------------------- */
 
 Test(guard, a_revocation_is_denied_before_it_is_confirmed)
 {
@@ -232,7 +232,7 @@ Test(guard, without_cluster_time_nothing_with_a_deadline_is_permitted)
     end(&f);
 }
 
-/* ---- Connections */
+/* --- Connections -------------------------------------------------------------------------------------------------- */
 
 Test(guard, decides_while_its_lease_lasts_and_resumes_at_its_position)
 {
@@ -597,7 +597,7 @@ Test(guard, denies_after_the_machine_resumes_from_suspension)
     end(&f);
 }
 
-/* ---- The cluster's decisions about the instance */
+/* --- The cluster's decisions about the instance ------------------------------------------------------------------- */
 
 Test(guard, an_instance_whose_lease_expired_restarts_with_an_empty_cache)
 {
@@ -678,7 +678,7 @@ Test(guard, restarts_when_the_cluster_has_lost_its_history)
     end(&f);
 }
 
-/* ---- Hostile nodes */
+/* --- Hostile nodes ------------------------------------------------------------------------------------------------ */
 
 /* Waits until the guard has abandoned the stream and registered again, and checks that it still denies the action
  * "write". */
@@ -766,7 +766,7 @@ Test(guard, an_invalid_grant_empties_the_cache)
     end(&f);
 }
 
-/* ---- Renewed certificates */
+/* --- Renewed certificates ----------------------------------------------------------------------------------------- */
 
 static void write_file(const char *path, const char *text)
 {

@@ -74,7 +74,7 @@ static void put_grant(struct guard_cache *cache, const struct lapse_grant *grant
     expect(guard_cache_put(cache, grant, NULL, NULL));
 }
 
-/* ---- Comparison with grant_allows */
+/* --- Comparison with grant_allows --------------------------------------------------------------------------------- */
 
 struct model {
     struct lapse_grant grants[MODEL];
@@ -178,7 +178,7 @@ Test(guard_cache, agrees_with_grant_allows_for_all_grants)
     guard_cache_free(cache);
 }
 
-/* ---- Paths */
+/* --- Paths -------------------------------------------------------------------------------------------------------- */
 
 Test(guard_cache, a_path_cannot_escape_a_subtree)
 {
@@ -212,7 +212,7 @@ Test(guard_cache, the_longest_and_deepest_paths_are_found)
     guard_cache_free(cache);
 }
 
-/* ---- Families */
+/* --- Families ----------------------------------------------------------------------------------------------------- */
 
 struct gone {
     uint32_t n;
@@ -333,7 +333,7 @@ Test(guard_cache, an_invalid_grant_changes_nothing)
     guard_cache_free(cache);
 }
 
-/* ---- Tokens */
+/* --- Tokens ------------------------------------------------------------------------------------------------------- */
 
 static const uint8_t token[32] = {1, 2, 3}, other_token[32] = {1, 2, 4};
 
@@ -416,7 +416,7 @@ Test(guard_cache, a_token_is_added_by_a_grant_update_and_removed_with_its_ancest
     guard_cache_free(cache);
 }
 
-/* ---- Readers and the writer */
+/* --- Readers and the writer --------------------------------------------------------------------------------------- */
 
 struct readers {
     struct guard_cache *cache;

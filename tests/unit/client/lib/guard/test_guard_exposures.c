@@ -133,7 +133,7 @@ static int64_t close_guard(struct fixture *f)
     return clock_boot_ms() - start_ms;
 }
 
-/* ---- The set and the confirmation (E1, E2) */
+/* --- The set and the confirmation (E1, E2) ------------------------------------------------------------------------ */
 
 Test(guard_exposures, a_revocation_whose_sessions_are_terminated_needs_no_report)
 {
@@ -294,7 +294,7 @@ Test(guard_exposures, G5_a_session_with_a_malformed_resource_does_not_invalidate
     end(&f);
 }
 
-/* ---- Aggregates (E6) */
+/* --- Aggregates (E6) ---------------------------------------------------------------------------------------------- */
 
 enum { MANY = 300 };
 
@@ -456,7 +456,7 @@ Test(guard_exposures, G8_a_long_path_is_reported_as_a_subtree)
     end(&f);
 }
 
-/* ---- Abandoned sessions */
+/* --- Abandoned sessions ------------------------------------------------------------------------------------------- */
 
 Test(guard_exposures, G5_an_abandoned_session_is_reported_when_its_access_ends)
 {
@@ -537,7 +537,7 @@ Test(guard_exposures, G5_abandoned_sessions_beyond_one_report_follow_in_later_re
     end(&f);
 }
 
-/* ---- New instances and scans (E4) */
+/* --- New instances and scans (E4) --------------------------------------------------------------------------------- */
 
 Test(guard_exposures, G5_a_new_instance_reports_the_sessions_of_its_process_before_it_confirms)
 {
@@ -776,7 +776,7 @@ Test(guard_exposures, a_check_only_point_neither_scans_nor_reports)
     end(&f);
 }
 
-/* ---- Session reports (E8) and closing */
+/* --- Session reports (E8) and closing ----------------------------------------------------------------------------- */
 
 Test(guard_exposures, a_session_report_is_kept_until_its_result_and_the_end_follows_the_start)
 {

@@ -3,7 +3,7 @@
 #include "client/lib/guard/guard_locks.h"
 #include "tests/unit/client/lib/guard_fixture.h"
 
-/* ---- The lock set in isolation */
+/* --- The lock set in isolation ------------------------------------------------------------------------------------ */
 
 static struct lapse_lock build_lock(enum lapse_lock_kind kind, const char *target, uint64_t revision)
 {
@@ -196,7 +196,7 @@ Test(guard_locks, G11_a_change_copies_one_shard_and_leaves_earlier_sets_unchange
     guard_locks_free(locks);
 }
 
-/* ---- A guard */
+/* --- A guard ------------------------------------------------------------------------------------------------------ */
 
 static void wait_acknowledged(struct fixture *f, uint64_t revision)
 {
@@ -400,7 +400,7 @@ Test(guard_locks, locks_can_be_added_and_removed_under_concurrent_readers)
     end(&f);
 }
 
-/* ---- Heads of the audit log */
+/* --- Heads of the audit log --------------------------------------------------------------------------------------- */
 
 Test(guard_heads, the_newest_head_is_saved_and_sent_at_registration)
 {

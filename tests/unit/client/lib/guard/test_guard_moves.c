@@ -250,7 +250,7 @@ Test(guard_moves, a_lock_ends_a_session_that_has_moved)
     close_session(&f, session);
 }
 
-/* ---- Warnings */
+/* --- Warnings ----------------------------------------------------------------------------------------------------- */
 
 static struct lapse_guard_session *begin_with_minutes_left(struct fixture *f, int64_t left_ms)
 {

@@ -124,7 +124,7 @@ Test(guard_second_stream, a_first_stream_that_it_has_passed_resumes_instead_of_l
     end(&f);
 }
 
-/* --- A last use whose result is late --- */
+/* --- A last use whose result is late ------------------------------------------------------------------------------ */
 
 struct pending_use {
     struct lapse_guard *guard;
@@ -194,7 +194,7 @@ Test(guard_second_stream, G5_a_last_use_is_denied_if_the_confirmation_cannot_wai
     end(&f);
 }
 
-/* --- Errors --- */
+/* --- Errors ------------------------------------------------------------------------------------------------------- */
 
 /* Checks that the guard has closed only its second stream, and will not reopen it at once. */
 static void expect_harmless_failure(struct fixture *f)

@@ -2,7 +2,7 @@
 #include "client/lib/guard/deferred_sessions.h"
 #include "tests/unit/client/lib/guard_fixture.h"
 
-/* ---- Sessions */
+/* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
 static struct lapse_guard_session *enter_for(struct fixture *f, const char *action)
 {
@@ -475,7 +475,7 @@ Test(guard_sessions, the_maximum_duration_of_work_limits_sessions_without_a_leas
     end(&f);
 }
 
-/* ---- Uses */
+/* --- Uses --------------------------------------------------------------------------------------------------------- */
 
 static lapse_result use_grant(struct fixture *f, uint32_t timeout_ms, struct lapse_guard_decision *decision)
 {
@@ -636,7 +636,7 @@ Test(guard_sessions, confirms_nothing_to_a_node_with_another_history)
     end(&f);
 }
 
-/* ---- Limits and concurrency */
+/* --- Limits and concurrency --------------------------------------------------------------------------------------- */
 
 Test(guard_sessions, grants_beyond_its_limit_are_denied_and_reported)
 {

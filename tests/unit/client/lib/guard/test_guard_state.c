@@ -215,7 +215,7 @@ Test(guard_state, an_interrupted_snapshot_is_discarded)
     expect(guard_state_event(&state, EPOCH, 11));
 }
 
-/* --- registrations --- */
+/* --- registrations ------------------------------------------------------------------------------------------------ */
 
 Test(guard_state, G5_a_second_registration_is_refused_and_a_resumption_is_not)
 {
