@@ -56,7 +56,10 @@ foreach name, program : programs
     dependencies: [program[2], program[1]], install: true)
 endforeach
 # `link_depends` makes the target client/lapse build them, too.
-lapse_exe = executable('lapse', 'cli/main.c', 'cli/curl_loader.c', crash_sources, implicit_include_directories: false,
+lapse_exe = executable('lapse',
+  'cli/main.c',
+  'cli/curl_loader.c',
+  crash_sources, implicit_include_directories: false,
   dependencies: [cli_dep, dependency('dl')], link_depends: command_executables, install: true)
 
 custom_target('manual page', output: 'lapse.1', capture: true, command: [lapse_exe, 'help', '--man'],

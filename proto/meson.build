@@ -7,9 +7,19 @@ proto_build_root = meson.current_build_dir()
 subdir('lapse/v1')
 
 served_protos = [
-  'lapse/v1/objects.proto', 'lapse/v1/grant.proto', 'lapse/v1/grants.proto', 'lapse/v1/cluster.proto', 'lapse/v1/audit.proto', 'lapse/v1/enforcement.proto',
-  'lapse/v1/governance.proto', 'lapse/v1/login.proto', 'lapse/v1/export.proto',
-  'grpc/health/v1/health.proto', 'grpc/reflection/v1/reflection.proto', 'grpc/reflection/v1alpha/reflection.proto']
+  'lapse/v1/objects.proto',
+  'lapse/v1/grant.proto',
+  'lapse/v1/grants.proto',
+  'lapse/v1/cluster.proto',
+  'lapse/v1/audit.proto',
+  'lapse/v1/enforcement.proto',
+  'lapse/v1/governance.proto',
+  'lapse/v1/login.proto',
+  'lapse/v1/export.proto',
+  'grpc/health/v1/health.proto',
+  'grpc/reflection/v1/reflection.proto',
+  'grpc/reflection/v1alpha/reflection.proto',
+]
 
 # The descriptors for server reflection: all served files with their dependencies, in the order that protoc chooses.
 descriptor_set = custom_target('descriptor set',
@@ -20,8 +30,15 @@ descriptor_array = custom_target('descriptor array',
   command: [python, '@INPUT0@', '@INPUT1@', '@OUTPUT@', 'proto_descriptors'])
 
 # The OpenAPI description of the JSON API. Nodes serve it, and it is installed with the .proto files.
-described_protos = ['lapse/v1/grants.proto', 'lapse/v1/governance.proto', 'lapse/v1/login.proto', 'lapse/v1/audit.proto', 'lapse/v1/enforcement.proto',
-  'lapse/v1/cluster.proto', 'lapse/v1/export.proto']
+described_protos = [
+  'lapse/v1/grants.proto',
+  'lapse/v1/governance.proto',
+  'lapse/v1/login.proto',
+  'lapse/v1/audit.proto',
+  'lapse/v1/enforcement.proto',
+  'lapse/v1/cluster.proto',
+  'lapse/v1/export.proto',
+]
 described_set = custom_target('descriptor set with comments',
   input: files(described_protos), output: 'described.binpb',
   command: [protoc, '-I', proto_root, '--include_imports', '--include_source_info', '--descriptor_set_out=@OUTPUT@', described_protos])
@@ -43,7 +60,12 @@ foreach generated : lapse_v1_pb
 endforeach
 
 # Codecs of plain structs, from the same schemas (docs/design/store.md#schemas-and-codecs).
-model_protos = ['lapse/disk/v1/command.proto', 'lapse/disk/v1/snapshot.proto', 'lapse/v1/grant.proto', 'lapse/v1/objects.proto']
+model_protos = [
+  'lapse/disk/v1/command.proto',
+  'lapse/disk/v1/snapshot.proto',
+  'lapse/v1/grant.proto',
+  'lapse/v1/objects.proto',
+]
 model_descriptors = custom_target('model descriptors',
   input: files(model_protos), output: 'model.binpb',
   command: [protoc, '-I', proto_root, '--include_imports', '--descriptor_set_out=@OUTPUT@', model_protos])
@@ -65,19 +87,59 @@ command_codecs = custom_target('command codecs',
 # Grants, commands and policies with their encodings. Nodes, enforcement points and clients share this library.
 model_lib = static_library('lapse-model', model_codecs, command_codecs, grant_attributes,
   files(
-  'grant/catalog.c', 'grant/chain.c', 'grant/probe_report.c', 'grant/grant.c', 'grant/identifiers.c', 'grant/lock.c', 'grant/network.c', 'grant/network_list.c', 'grant/principal.c', 'grant/standing.c', 'grant/terms.c', 'grant/token.c'),
-  files('grant/reasons.c', 'grant/use.c', 'grant/use_ledger.c'),
-  files(
-  'command/command.c', 'command/event.c', 'command/exposure.c', 'command/filter.c', 'command/levels.c', 'command/levels_table.c', 'command/receipts.c'),
-  files(
-  'policy/account.c', 'policy/change_set.c', 'policy/eligibility.c', 'policy/identity_template.c', 'policy/issuer.c', 'policy/issuer_identify.c', 'policy/login.c', 'policy/names.c',
-  'policy/policy.c', 'policy/policy_codec.c', 'policy/policy_cover.c',
-  'policy/policy_decide.c', 'policy/policy_purposes.c', 'policy/policy_validate.c', 'policy/admin_roles.c', 'policy/review.c', 'policy/scim.c', 'policy/starter.c',
-  'policy/text_pattern.c'),
+    'grant/catalog.c',
+    'grant/chain.c',
+    'grant/probe_report.c',
+    'grant/grant.c',
+    'grant/identifiers.c',
+    'grant/lock.c',
+    'grant/network.c',
+    'grant/network_list.c',
+    'grant/principal.c',
+    'grant/standing.c',
+    'grant/terms.c',
+    'grant/token.c',
+    'grant/reasons.c',
+    'grant/use.c',
+    'grant/use_ledger.c',
+    'command/command.c',
+    'command/event.c',
+    'command/exposure.c',
+    'command/filter.c',
+    'command/levels.c',
+    'command/levels_table.c',
+    'command/receipts.c',
+    'policy/account.c',
+    'policy/change_set.c',
+    'policy/eligibility.c',
+    'policy/identity_template.c',
+    'policy/issuer.c',
+    'policy/issuer_identify.c',
+    'policy/login.c',
+    'policy/names.c',
+    'policy/policy.c',
+    'policy/policy_codec.c',
+    'policy/policy_cover.c',
+    'policy/policy_decide.c',
+    'policy/policy_purposes.c',
+    'policy/policy_validate.c',
+    'policy/admin_roles.c',
+    'policy/review.c',
+    'policy/scim.c',
+    'policy/starter.c',
+    'policy/text_pattern.c',
+  ),
   implicit_include_directories: false, override_options: busy_options, dependencies: [base_dep, ssl_dep, utf8proc_dep, xxhash_dep])
 model_dep = declare_dependency(link_with: model_lib, sources: [command_codecs[0], model_codecs[0], grant_attributes], dependencies: [base_dep, ssl_dep, utf8proc_dep, xxhash_dep])
 
-response_protos = model_protos + ['lapse/v1/grants.proto', 'lapse/v1/cluster.proto', 'lapse/v1/audit.proto', 'lapse/v1/enforcement.proto', 'lapse/v1/governance.proto', 'lapse/v1/login.proto']
+response_protos = model_protos + [
+  'lapse/v1/grants.proto',
+  'lapse/v1/cluster.proto',
+  'lapse/v1/audit.proto',
+  'lapse/v1/enforcement.proto',
+  'lapse/v1/governance.proto',
+  'lapse/v1/login.proto',
+]
 response_descriptors = custom_target('response descriptors',
   input: files(response_protos), output: 'responses.binpb',
   command: [protoc, '-I', proto_root, '--include_imports', '--descriptor_set_out=@OUTPUT@', response_protos])
@@ -88,24 +150,49 @@ response_codecs = custom_target('response codecs',
 proto_deps = [model_dep, net_dep, nanopb_dep]
 proto_lib = static_library('lapse-proto', response_codecs,
   files(
-  'api/codec.c', 'api/convert.c', 'api/decode_fault.c', 'api/descriptors_index.c', 'api/encode.c', 'api/health.c', 'api/reflection.c',
-  'api/schema_index.c'),
+    'api/codec.c',
+    'api/convert.c',
+    'api/decode_fault.c',
+    'api/descriptors_index.c',
+    'api/encode.c',
+    'api/health.c',
+    'api/reflection.c',
+    'api/schema_index.c',
+  ),
   pb_headers, implicit_include_directories: false, link_with: pb_lib, dependencies: proto_deps)
 proto_dep = declare_dependency(link_with: proto_lib, sources: [pb_headers, response_codecs[0]], dependencies: proto_deps)
 
 # AuthZEN messages and the checks of local HTTP callers. A separate library keeps liblapse independent of JSON.
-authzen_lib = static_library('lapse-authzen', 'api/authzen.c', 'api/local_http.c', implicit_include_directories: false,
+authzen_lib = static_library('lapse-authzen',
+  'api/authzen.c',
+  'api/local_http.c',
+  implicit_include_directories: false,
   dependencies: [model_dep, jansson_dep])
 authzen_dep = declare_dependency(link_with: authzen_lib, dependencies: [model_dep, jansson_dep])
 
 # Messages and calls in JSON. A separate library keeps liblapse independent of JSON.
 json_deps = [proto_dep, authzen_dep, jansson_dep, ssl_dep]
 json_lib = static_library('lapse-json', openapi_array,
-  'api/claims.c', 'api/json_call.c', 'api/json_read.c', 'api/json_record.c', 'api/json_text.c', 'api/json_transcoder.c', 'api/json_write.c',
+  'api/claims.c',
+  'api/json_call.c',
+  'api/json_read.c',
+  'api/json_record.c',
+  'api/json_text.c',
+  'api/json_transcoder.c',
+  'api/json_write.c',
   implicit_include_directories: false, dependencies: json_deps)
 json_dep = declare_dependency(link_with: json_lib, dependencies: json_deps)
 
-foreach proto : ['lapse/v1/objects.proto', 'lapse/v1/grant.proto', 'lapse/v1/grants.proto', 'lapse/v1/cluster.proto', 'lapse/v1/audit.proto', 'lapse/v1/enforcement.proto',
-    'lapse/v1/governance.proto', 'lapse/v1/login.proto', 'lapse/v1/export.proto']
+foreach proto : [
+  'lapse/v1/objects.proto',
+  'lapse/v1/grant.proto',
+  'lapse/v1/grants.proto',
+  'lapse/v1/cluster.proto',
+  'lapse/v1/audit.proto',
+  'lapse/v1/enforcement.proto',
+  'lapse/v1/governance.proto',
+  'lapse/v1/login.proto',
+  'lapse/v1/export.proto',
+]
   install_data(proto, install_dir: get_option('datadir') / 'lapse/proto/lapse/v1')
 endforeach

@@ -1,15 +1,46 @@
 # The internal library that the command, the benchmark and the tests link with.
 client_lib = static_library('lapse-client',
   files(
-  'api.c', 'audit_api.c', 'call.c', 'client.c', 'client_exit.c', 'client_thread.c', 'codec.c',
-  'link.c', 'link_hedge.c', 'link_members.c', 'link_near.c', 'link_standby.c', 'membership.c', 'watch.c'),
-  files(
-  'guard/ending_times.c', 'guard/guard.c', 'guard/guard_api.c', 'guard/guard_cache.c', 'guard/guard_check.c', 'guard/guard_exposures.c', 'guard/guard_find.c',
-  'guard/guard_history.c', 'guard/guard_locks.c', 'guard/guard_reaper.c', 'guard/guard_refusals.c', 'guard/guard_reports.c', 'guard/guard_send.c',
-  'guard/guard_batches.c', 'guard/guard_session_groups.c', 'guard/guard_session_index.c',
-  'guard/guard_tally.c', 'guard/guard_sessions.c',
-  'guard/guard_failover.c', 'guard/guard_hedge.c', 'guard/guard_second_stream.c', 'guard/guard_state.c',
-  'guard/guard_retainers.c', 'guard/guard_stream.c', 'guard/guard_uses.c'),
+    'api.c',
+    'audit_api.c',
+    'call.c',
+    'client.c',
+    'client_exit.c',
+    'client_thread.c',
+    'codec.c',
+    'link.c',
+    'link_hedge.c',
+    'link_members.c',
+    'link_near.c',
+    'link_standby.c',
+    'membership.c',
+    'watch.c',
+    'guard/ending_times.c',
+    'guard/guard.c',
+    'guard/guard_api.c',
+    'guard/guard_cache.c',
+    'guard/guard_check.c',
+    'guard/guard_exposures.c',
+    'guard/guard_find.c',
+    'guard/guard_history.c',
+    'guard/guard_locks.c',
+    'guard/guard_reaper.c',
+    'guard/guard_refusals.c',
+    'guard/guard_reports.c',
+    'guard/guard_send.c',
+    'guard/guard_batches.c',
+    'guard/guard_session_groups.c',
+    'guard/guard_session_index.c',
+    'guard/guard_tally.c',
+    'guard/guard_sessions.c',
+    'guard/guard_failover.c',
+    'guard/guard_hedge.c',
+    'guard/guard_second_stream.c',
+    'guard/guard_state.c',
+    'guard/guard_retainers.c',
+    'guard/guard_stream.c',
+    'guard/guard_uses.c',
+  ),
   client_rpc[2],
   c_args: ['-DLAPSE_VERSION="@0@"'.format(meson.project_version())],
   implicit_include_directories: false, # Keeps link.h in this directory from shadowing libc's <link.h>.
@@ -19,12 +50,21 @@ client_dep = declare_dependency(link_with: client_lib, dependencies: client_deps
 # Parsing and formatting of values and tables, and the lines of an audit export.
 text_lib = static_library('lapse-text',
   files(
-  'text/audit_line.c', 'text/audit_record.c', 'text/message_json.c', 'text/output_table.c', 'text/value.c'),
+    'text/audit_line.c',
+    'text/audit_record.c',
+    'text/message_json.c',
+    'text/output_table.c',
+    'text/value.c',
+  ),
   implicit_include_directories: false, dependencies: [client_dep, json_dep])
 text_dep = declare_dependency(link_with: text_lib, dependencies: [client_dep, json_dep])
 
 # Supervision of programs that must be terminated when their access ends.
-program_dep = declare_dependency(link_with: static_library('lapse-program', files('program/init.c', 'program/supervisor.c', 'program/program.c'),
+program_dep = declare_dependency(link_with: static_library('lapse-program', files(
+  'program/init.c',
+  'program/supervisor.c',
+  'program/program.c',
+),
   implicit_include_directories: false, dependencies: client_dep))
 
 # The startup and framing of PostgreSQL's protocol, which `lapse connect` relays.

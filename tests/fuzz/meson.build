@@ -41,8 +41,24 @@ endforeach
 
 # Regenerates the seed corpus: make-corpus tests/fuzz/corpus.
 make_corpus = executable('make-corpus',
-  'seeds/make_corpus.c', 'seeds/make_corpus_agent.c', 'seeds/make_corpus_scim.c', 'seeds/make_corpus_events.c', 'seeds/make_corpus_h2.c', 'seeds/make_corpus_issuer.c', 'seeds/make_corpus_lease.c', 'seeds/make_corpus_messages.c', 'seeds/make_corpus_peers.c', 'seeds/make_corpus_policy.c', 'seeds/make_corpus_store.c',
-  seed_writer, stream_pair, lease_frame_sources, files('../e2e/grpc_echo/echo_service.c', '../sim/virtual_disk.c', '../unit/store/governed_fixture.c', '../unit/raft/log/log_fixture.c', '../unit/store/store_fixture.c'),
+  'seeds/make_corpus.c',
+  'seeds/make_corpus_agent.c',
+  'seeds/make_corpus_scim.c',
+  'seeds/make_corpus_events.c',
+  'seeds/make_corpus_h2.c',
+  'seeds/make_corpus_issuer.c',
+  'seeds/make_corpus_lease.c',
+  'seeds/make_corpus_messages.c',
+  'seeds/make_corpus_peers.c',
+  'seeds/make_corpus_policy.c',
+  'seeds/make_corpus_store.c',
+  seed_writer, stream_pair, lease_frame_sources, files(
+    '../e2e/grpc_echo/echo_service.c',
+    '../sim/virtual_disk.c',
+    '../unit/store/governed_fixture.c',
+    '../unit/raft/log/log_fixture.c',
+    '../unit/store/store_fixture.c',
+  ),
   implicit_include_directories: false, build_by_default: false, dependencies: [json_dep, replica_dep])
 alias_target('make-corpus', make_corpus)
 

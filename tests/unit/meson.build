@@ -7,7 +7,10 @@
 # LAPSE_FEW shortens long random runs, which sanitizers make ten times slower. scripts/test also sets it for the suite "quick".
 unit_env = ['SOURCE_ROOT=' + meson.project_source_root()] + (get_option('b_sanitize') == 'none' ? [] : ['LAPSE_FEW=1'])
 unit_dep = declare_dependency(dependencies: criterion_dep,
-  link_whole: static_library('unit', 'unit.c', 'no_certificates.c', dependencies: criterion_dep),
+  link_whole: static_library('unit',
+  'unit.c',
+  'no_certificates.c',
+  dependencies: criterion_dep),
   link_args: '-Wl,--export-dynamic-symbol=mbedtls_x509_crt_parse_file')
 virtual_disk = files('../sim/virtual_disk.c')
 break_leases_dep = declare_dependency(sources: files('../sim/break_leases.c'),

@@ -1,7 +1,14 @@
 probe_deps = [database_dep, http1_dep, http_client_dep, mariadb_dep, notify_dep]
 probe_dep = declare_dependency(dependencies: probe_deps, link_with: static_library('lapse-probe',
   files(
-    'config.c', 'exec.c', 'http.c', 'probe.c', 'round.c', 'tally.c', 'target.c'),
+    'config.c',
+    'exec.c',
+    'http.c',
+    'probe.c',
+    'round.c',
+    'tally.c',
+    'target.c',
+  ),
   features['postgresql'] ? files('postgresql.c') : [],
   features['mariadb'] ? files('mariadb.c') : [],
   c_args: features['postgresql'] ? '-DLAPSE_POSTGRESQL' : [],

@@ -1,5 +1,9 @@
 # The messages that AI agents and MCP servers send to the MCP gateway.
-unit_programs += {'mcp': [files('unit/test_mapping.c', 'unit/test_message.c', 'unit/test_relay.c'), mcp_dep]}
+unit_programs += {'mcp': [files(
+  'unit/test_mapping.c',
+  'unit/test_message.c',
+  'unit/test_relay.c',
+), mcp_dep]}
 
 # The functions that fuzz_mcp_gateway.c replaces.
 gateway_wraps = []

@@ -1,3 +1,9 @@
 unit_programs += {'base': [files(
-    'test_base.c', 'test_base64.c', 'test_hash_table.c', 'test_histogram.c', 'test_pause.c',
-    'test_priority_queue.c', 'test_replace_file.c') + stream_pair, net_dep]}
+  'test_base.c',
+  'test_base64.c',
+  'test_hash_table.c',
+  'test_histogram.c',
+  'test_pause.c',
+  'test_priority_queue.c',
+  'test_replace_file.c',
+) + stream_pair, net_dep]}

@@ -2,6 +2,10 @@
 scanner_deps = [database_dep, mariadb_dep]
 scanner_dep = declare_dependency(dependencies: scanner_deps, link_with: static_library('lapse-scanner',
   files(
-    'findings.c', 'postgresql.c', 'scan.c', 'scanner.c'),
+    'findings.c',
+    'postgresql.c',
+    'scan.c',
+    'scanner.c',
+  ),
   features['mariadb'] ? files('mariadb.c') : [],
   implicit_include_directories: false, dependencies: scanner_deps))
