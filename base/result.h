@@ -11,6 +11,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #if defined(__GNUC__)
 #define LAPSE_MUST_USE __attribute__((warn_unused_result))
@@ -55,6 +56,7 @@ typedef struct lapse_result {
 struct lapse_error {
     enum lapse_code code;
     char message[LAPSE_ERROR_MESSAGE_SIZE];
+    uint64_t reserved[4]; /* Space for the members of later releases (lapse.h). */
 };
 
 static inline lapse_result lapse_ok(void)

@@ -1,4 +1,4 @@
-# liblapse (shared and static), its header, its pkg-config file, and the `lapse` command.
+# liblapse, its headers, its pkg-config file, and the `lapse` command.
 # The structs, enums and calls of the API, generated from its schema. Only lapse_types.h is installed.
 client_rpc = custom_target('client rpc',
   input: ['../proto/client_tables.py', described_set, 'lib/schema.ini'],
@@ -25,16 +25,15 @@ units = files(
   dist / 'lapse-audit-backup.timer', dist / 'lapse-backup.service', dist / 'lapse-backup.timer')
 subdir('integrations')
 
-# The installed libraries. The shared one exports only the symbols in lapse.map. The static one includes the internal libraries that it uses.
+# The installed library exports only the symbols in lapse.map. There is no static form, which would expose all internal symbols.
 client_map = meson.current_source_dir() / 'lib/lapse.map'
-liblapse = shared_library('lapse', soversion: '4', version: meson.project_version().split('~')[0],
+liblapse = shared_library('lapse', soversion: '5',
   link_whole: client_lib,
   # The thread of a DNS lookup may outlive its client, so dlclose must not unmap the code.
   link_args: ['-Wl,--version-script=' + client_map, '-Wl,-z,nodelete'],
   link_depends: client_map,
   dependencies: client_deps,
   install: true)
-static_library('lapse', link_whole: [client_lib, base_lib, net_lib, model_lib, proto_lib], install: true)
 # The headers include each other without a directory, so that both <lapse.h> (pkg-config) and <lapse/lapse.h> work.
 install_headers('lib/include/lapse.h', 'lib/include/lapse_guard.h', subdir: 'lapse')
 install_headers('../base/result.h', subdir: 'lapse/base')

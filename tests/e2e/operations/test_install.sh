@@ -1,5 +1,5 @@
 #!/bin/bash
-# Tests the installed library: the examples in docs/examples compile through pkg-config, shared and static, and run. Each header compiles
+# Tests the installed library: the examples in docs/examples compile through pkg-config, and run. Each header compiles
 # alone as C and C++. The exported symbols are exactly the functions of the installed headers, and match the Debian symbols file.
 #
 #   test_install.sh SOURCE BUILD LAPSED
@@ -25,10 +25,14 @@ fi
 PKG_CONFIG_PATH=$(dirname "$pc")
 export PKG_CONFIG_PATH PKG_CONFIG_SYSROOT_DIR=$work LD_LIBRARY_PATH=$lib
 
+# The only installed library is the file that the soname names.
+soname=$(objdump -p "$lib/liblapse.so" | awk '$1 == "SONAME" {print $2}')
+diff -u <(echo "$lib/$soname") <(find "$work" -type f -name 'liblapse*')
+
 include=$(find "$work" -path '*/include/lapse')
 nm -D --defined-only "$lib/liblapse.so" | awk '$3 !~ /^LAPSE_/ {sub(/@.*/, "", $3); print $3}' | sort >"$work/exported"
 grep -rhE '^[a-z][a-z_ *]*\blapse_[a-z_]+\(' "$include" | grep -v '^static' | grep -oE '\blapse_[a-z_]+\(' | tr -d '(' | sort >"$work/declared"
-grep -oE '^ lapse_[a-z_]+' "$source/debian/liblapse4.symbols" | tr -d ' ' | sort >"$work/packaged"
+grep -oE '^ lapse_[a-z_]+' "$source/debian/liblapse5.symbols" | tr -d ' ' | sort >"$work/packaged"
 diff -u "$work/declared" "$work/exported"
 diff -u "$work/packaged" "$work/exported"
 while read -r name; do
@@ -38,8 +42,6 @@ done <"$work/exported"
 for example in grants revoke watch guard; do
     cc -Wall -Wextra -Werror "$source/docs/examples/$example.c" $(pkg-config --cflags --libs lapse) -pthread -o "$work/$example"
 done
-cc -Wall "$source/docs/examples/revoke.c" $(pkg-config --cflags lapse) "$lib/liblapse.a" \
-    $(PKG_CONFIG_SYSROOT_DIR='' pkg-config --libs libuv openssl libnghttp2 libxxhash liburcu-bp) -lprotobuf-nanopb -pthread -o "$work/revoke-static"
 # The library is also usable from the build directory, and its include path hides no system header.
 printf '#include <limits.h>\n#include <lapse_guard.h>\nint main(void) { return lapse_version()[0] == 0 || PATH_MAX == 0; }\n' >"$work/uninstalled.c"
 cc "$work/uninstalled.c" -o "$work/uninstalled" \
@@ -79,7 +81,7 @@ as proxy1 "$work/guard" 'db/prod/*' spiffe://dev.lapse/user/dev1 db/prod/orders 
 grep -q "permitted by $grant" "$work/out"
 as operator "$work/revoke" "$grant" "laptop lost" >"$work/out"
 grep -q "$grant is REVOKED" "$work/out"
-as operator "$work/revoke-static" "$grant" again >"$work/out" 2>&1 && { echo "a grant was revoked twice"; exit 1; }
+as operator "$work/revoke" "$grant" again >"$work/out" 2>&1 && { echo "a grant was revoked twice"; exit 1; }
 grep -q FAILED_PRECONDITION "$work/out"
 as proxy1 "$work/guard" 'db/prod/*' spiffe://dev.lapse/user/dev1 db/prod/orders read >"$work/out" && { echo "permitted after its end"; exit 1; }
 grep -q "denied: NO_GRANT" "$work/out"
