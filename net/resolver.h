@@ -1,5 +1,5 @@
 /* Resolves host names in the background and remembers the last good addresses of each
- * (docs/concepts/node-discovery.md).
+ * (docs/concepts/failover.md).
  *
  * The cache belongs to the process, and any thread may call these functions. A name has at most one lookup in progress.
  * It runs getaddrinfo on a detached thread, so it occupies no shared thread pool and does not delay the process's exit.

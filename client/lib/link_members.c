@@ -1,4 +1,4 @@
-/* Which nodes the link connects to, and which ones it trusts. The rules are in docs/concepts/node-discovery.md.
+/* Which nodes the link connects to, and which ones it trusts. The rules are in docs/concepts/failover.md.
  *
  * The endpoints are the configured seeds and the addresses that the members advertise. A plain client requests the
  * membership on each new connection. A guard receives it on its stream, and trusts a node that it does not know only

@@ -1,4 +1,4 @@
-/* The cluster's membership as a client knows it, and the file that stores it. See docs/concepts/node-discovery.md.
+/* The cluster's membership as a client knows it, and the file that stores it. See docs/concepts/failover.md.
  *
  * These functions keep no state of their own, and may be called on any thread. */
 #ifndef LAPSE_CLIENT_LIB_MEMBERSHIP_H

@@ -1,4 +1,4 @@
-/* The membership that clients learn (docs/concepts/node-discovery.md): the applied Raft configuration, with the client
+/* The membership that clients learn (docs/concepts/failover.md): the applied Raft configuration, with the client
  * endpoint that each member has advertised on its peer connection. */
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 """Nodes, enforcement points and commands while DNS is slow or silent, with the C library's own resolver
-(docs/concepts/node-discovery.md)."""
+(docs/concepts/failover.md)."""
 
 import math
 import signal

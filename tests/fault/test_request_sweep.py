@@ -1,5 +1,5 @@
 """Sends missing, empty, boundary and huge values in every field of every request, and checks that no caller can abort a
-node or affect another user (docs/internals/fuzzing.md#requests)."""
+node or affect another user (docs/internals/testing.md#requests)."""
 
 import pytest
 

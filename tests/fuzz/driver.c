@@ -1,6 +1,6 @@
 /* Runs a fuzz target without a fuzzer. It runs every corpus file, and then mutations from a seeded generator, so that
  * CI covers the same inputs each time. For real fuzzing, link the target with -fsanitize=fuzzer instead
- * (docs/internals/fuzzing.md).
+ * (docs/internals/testing.md#fuzzing).
  *
  *    fuzz-NAME CORPUS-DIRECTORY [MUTATIONS [SEED]]
  *

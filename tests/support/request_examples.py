@@ -1,5 +1,5 @@
 """At least one valid request for each RPC, from which the request sweep and the fuzz target `request` derive their
-inputs (docs/internals/fuzzing.md#requests). A new RPC needs a row here. A new field needs nothing.
+inputs (docs/internals/testing.md#requests). A new RPC needs a row here. A new field needs nothing.
 
 A string that starts with "$" is a placeholder for a value of the running cluster, such as the ID of a new grant.
 

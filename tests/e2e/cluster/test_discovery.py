@@ -1,5 +1,5 @@
 """Tests that clients discover the cluster's members, and that they no longer trust a removed node
-(docs/concepts/node-discovery.md)."""
+(docs/concepts/failover.md)."""
 
 import json
 import signal

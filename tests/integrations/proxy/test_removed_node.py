@@ -1,5 +1,5 @@
 """Tests that the proxy and the agent no longer trust the login certificates that a removed node has signed
-(docs/concepts/node-discovery.md)."""
+(docs/concepts/failover.md)."""
 
 import datetime
 import signal
