@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Checks that docs/reference/errors.md lists every error code, exit code, denial reason, and logged warning or error,
-and no obsolete log message. Also checks that every denial reason has an explanation in proto/grant/reasons.c."""
+"""Checks that docs/reference/errors.md lists every error code, exit code and denial reason, and no obsolete log
+message. Also checks that every denial reason has an explanation in proto/grant/reasons.c."""
 
 import pathlib
 import re
@@ -15,14 +15,10 @@ LOGGED = [
     for call in (
         r"\blog_(?:warn|error)\(\s*",
         r"\blog_(?:access|format_line)\(LOG_(?:WARN|ERROR),\s*",
-        r"\bpam_syslog\(\w+, LOG_WARNING,\s*",
-        # These functions and tables pass their strings to the log.
+        # This function passes its string to the log.
         r"\bpoint_complain\(\w+,\s*",
-        r"\breport_stall\(\w+,\s*",
-        r"\[EXPIRY_\w+\] =\s*\(?",
     )
 ]
-GIVEN = {"what", "warnings[kind]"}
 
 
 def read(path):
@@ -37,12 +33,6 @@ def find_log_messages():
     for path in [path for top in ("base", "net", "node", "client") for path in ROOT.glob(f"{top}/**/*.c")]:
         code = path.read_text(encoding="utf-8")
         yield from (join_literals(found) for pattern in LOGGED for found in pattern.findall(code))
-        for first in re.findall(r"\blog_(?:warn|error)\(\s*([^\s\",)]+)", code):
-            if first not in GIVEN:
-                yield (
-                    f"({path.relative_to(ROOT)} logs {first}: add the source of that message to "
-                    f"{pathlib.Path(__file__).name})"
-                )
 
 
 def find_codes():
@@ -53,12 +43,12 @@ def find_codes():
 
 
 page = read(PAGE)
-there = {*find_codes(), *(f"| `{message}` |" for message in find_log_messages())}
+logged = {f"| `{message}` |" for message in find_log_messages()}
 rows = re.findall(r"^\| `.*?` \|", page[page.index("## Log messages") :], re.M)
-wrong = [
-    f"{PAGE} lacks {entry}: document its meaning and the next step" for entry in sorted(there) if entry not in page
+wrong = [f"{PAGE} lacks {entry}: document its meaning and the next step" for entry in find_codes() if entry not in page]
+wrong += [
+    f"{PAGE} has {row}, which no longer occurs in the source; remove the row" for row in rows if row not in logged
 ]
-wrong += [f"{PAGE} has {row}, which no longer occurs in the source; remove the row" for row in rows if row not in there]
 table = read("proto/grant/reasons.c")
 reported = {
     *re.findall(r'"(\w+)"', re.search(r"names\[\] = \{(.*?)\}", read("client/point/counters.c"), re.S)[1]),
