@@ -3,7 +3,7 @@
  * Each test grows one kind of data a hundredfold, runs the same operations on the small and on the large store, and
  * compares the numbers of basic blocks that the store executes. The operations must include every command type and
  * every query that the store's headers declare. `known_costs` lists the exceptions, which docs/design/store.md
- * explains. With LAPSE_VERBOSE set, the tests print all counts. */
+ * summarizes. With LAPSE_VERBOSE set, the tests print all counts. */
 #include <stdio.h>
 #include <stdlib.h>
 
