@@ -247,7 +247,7 @@ class Struct:
 
     def element_type(self, field, stored_as):
         """Returns the codec kind and C type of one value of a field, and further initializers for its table row."""
-        type_name = f"{PACKAGE}.{stored_as}" if stored_as else field.type_name.removeprefix(".")
+        type_name = field.type_name.removeprefix(".")
         if stored_as == "bytes":
             return *SCALARS[Field.TYPE_BYTES], []
         if type_name in self.schema.enums:

@@ -248,7 +248,7 @@ static lapse_result parse_types(const lapse_v1_AuditFilter *message, struct even
                                 struct lapse_error *error)
 {
     for (pb_size_t i = 0; i < message->types_count; i++) {
-        if (message->types[i] == 0 || message->types[i] > STORE_EVENT_LAST)
+        if (message->types[i] == 0 || (uint32_t)message->types[i] > STORE_EVENT_LAST)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "filter.types: %" PRIu32 " is not a valid event type",
                               message->types[i]);
         event_types_add(types, message->types[i]);

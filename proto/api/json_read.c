@@ -61,9 +61,10 @@ static bool read_enum(const struct schema_enum *enumeration, const json_t *value
 {
     const char *name = json_string_value(value);
     const struct schema_value *found = name == NULL ? NULL : schema_value_by_name(enumeration, slice_str(name));
-    int64_t given = found != NULL ? found->number : json_integer_value(value);
+    int64_t given = found != NULL ? found->number : 0;
+    const bool is_valid = found != NULL || (read_signed(value, &given) && given >= INT32_MIN && given <= INT32_MAX);
     *number = (uint64_t)given;
-    return found != NULL || (json_is_integer(value) && given >= INT32_MIN && given <= INT32_MAX);
+    return is_valid;
 }
 
 static lapse_result read_number(const struct parser *parser, const struct schema_field *field, const json_t *value,
