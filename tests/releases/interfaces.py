@@ -1,10 +1,11 @@
 """Describes the protobuf schema and the ABI of liblapse, and compares them with those of a release. Additions are
 compatible."""
 
+import re
 import shutil
 import tempfile
 
-from google.protobuf import descriptor_pb2
+from google.protobuf import descriptor_pb2, descriptor_pool, text_format
 
 from tests.support.harness import BUILD, ROOT, run
 
@@ -17,10 +18,40 @@ RETYPED = {
 }
 
 
-def write_schema(path):
-    """Writes the descriptor set of the API, the peer protocol and the disk formats."""
+def compile_schema():
+    """Returns the FileDescriptorSet of the API, the peer protocol and the disk formats."""
     files = sorted(file.relative_to(ROOT / "proto") for file in (ROOT / "proto/lapse").rglob("*.proto"))
-    run("protoc", "-I", ROOT / "proto", f"--descriptor_set_out={path}", "--include_imports", *files)
+    with tempfile.NamedTemporaryFile() as output:
+        run("protoc", "-I", ROOT / "proto", f"--descriptor_set_out={output.name}", "--include_imports", *files)
+        return descriptor_pb2.FileDescriptorSet.FromString(output.read())
+
+
+def write_schema(release, schema):
+    """Records a FileDescriptorSet in protobuf's text format, with one field, enum value or method per line."""
+    definition = re.compile(r"^( +)(field|value|method) {$.*?^\1}$", re.MULTILINE | re.DOTALL)
+    text = definition.sub(lambda match: re.sub(r"\n +", " ", match[0]), text_format.MessageToString(schema))
+    (release / "schema.txtpb").write_text(text)
+
+
+def read_schema(release):
+    """Returns the FileDescriptorSet that write_schema has recorded."""
+    return text_format.Parse((release / "schema.txtpb").read_text(), descriptor_pb2.FileDescriptorSet())
+
+
+def list_event_members(schema):
+    """Returns the names of the fields or values of each type that an event can contain, by the type's full name."""
+    pool, members = descriptor_pool.DescriptorPool(), {}
+    for file in schema.file:
+        pool.Add(file)
+    messages = [pool.FindMessageTypeByName("lapse.v1.Event")]
+    for message in messages:
+        members[message.full_name] = sorted(message.fields_by_name)
+        for field in message.fields:
+            if field.message_type:
+                messages.append(field.message_type)
+            if field.enum_type:
+                members[field.enum_type.full_name] = sorted(field.enum_type.values_by_name)
+    return members
 
 
 def list_definitions(schema):

@@ -6,7 +6,6 @@ README.md in this directory describes the files."""
 
 import argparse
 import json
-import lzma
 import pathlib
 import shutil
 import signal
@@ -36,12 +35,12 @@ rules:
 QUERIES = ["list", "locks", "policy list", "issuer list", "account list", "cluster roles list"]
 
 
-def write_compressed(path, data):
-    path.write_bytes(lzma.compress(data))
-
-
 def write_steps(path, steps):
-    write_compressed(path, "".join(json.dumps(step) + "\n" for step in steps).encode())
+    path.write_text("".join(json.dumps(step) + "\n" for step in steps))
+
+
+def write_json(path, value):
+    path.write_text(json.dumps(value, indent=1) + "\n")
 
 
 def request_access(cluster, resource, approve=True):
@@ -97,7 +96,7 @@ def write_archive(path, directory, names):
 
 
 def record_files(release):
-    """Writes files.tar.xz and expected.json, and returns the content of the latter."""
+    """Writes files.tar.xz, the audit export with its keys, and expected.json, whose content it returns."""
     with RecordedCluster(START_S) as cluster:
         run(BUILD / "tests/releases/make-history", cluster.node.dir, "{}:{}".format(*PEER_ADDRESSES[1]))
         cluster.start_node()
@@ -114,8 +113,8 @@ def record_files(release):
         eventually(
             "the agent has deregistered", lambda: all(point["id"] != "web1" for point in cluster.query("points"))
         )
-        (cluster.dir / "keys.json").write_text(cluster.output("ops", "audit", "keys"))
-        (cluster.dir / "audit.jsonl").write_text(cluster.output("ops", "audit", "export"))
+        (release / "keys.json").write_text(cluster.output("ops", "audit", "keys"))
+        (release / "audit.jsonl").write_text(cluster.output("ops", "audit", "export"))
         (status,) = cluster.query("cluster", "status")
         expected = {
             "time_s": int(status["time_ms"]) // 1000 + 10,
@@ -128,10 +127,8 @@ def record_files(release):
             cluster.dir / "lapse.backup",
             cluster.node.dir / f"{int(at_backup['applied_index']):020}-{int(at_backup['term']):020}.snapshot",
         )
-        write_archive(
-            release / "files.tar.xz", cluster.dir, ["node1", "agent", "lapse.backup", "keys.json", "audit.jsonl"]
-        )
-    (release / "expected.json").write_text(json.dumps(expected, indent=1) + "\n")
+        write_archive(release / "files.tar.xz", cluster.dir, ["node1", "agent", "lapse.backup"])
+    write_json(release / "expected.json", expected)
     return expected
 
 
@@ -165,7 +162,7 @@ def record_api(release, expected):
             "oncall", "deny", request_access(cluster, "recorded/denied", approve=False), "--reason", "recording"
         )
         assert agent.stop() == 0
-        write_steps(release / "api.jsonl.xz", wire.record_calls(relay.chunks))
+        write_steps(release / "api.jsonl", wire.record_calls(relay.chunks))
 
 
 def record_peer(release, expected, snapshot):
@@ -212,14 +209,14 @@ def main():
     run("ninja", "-C", BUILD, "node/lapsed", "client/lapse", "tests/releases/make-history")
     target = HERE / run(LAPSED, "--version").stdout.split()[1]
     with tempfile.TemporaryDirectory() as temporary:
-        release, scratch = pathlib.Path(temporary, "release"), pathlib.Path(temporary, "scratch")
+        release, schema = pathlib.Path(temporary, "release"), interfaces.compile_schema()
         release.mkdir()
-        for name, write in (("schema.binpb.xz", interfaces.write_schema), ("liblapse.abi.xz", interfaces.write_abi)):
-            write(scratch)
-            write_compressed(release / name, scratch.read_bytes())
+        interfaces.write_schema(release, schema)
+        write_json(release / "event.json", interfaces.list_event_members(schema))
+        interfaces.write_abi(release / "liblapse.abi")
         expected = record_files(release)
         record_api(release, expected)
-        write_steps(release / "peer.jsonl.xz", [record_peer(release, expected, snapshot) for snapshot in (False, True)])
+        write_steps(release / "peer.jsonl", [record_peer(release, expected, snapshot) for snapshot in (False, True)])
         shutil.rmtree(target, ignore_errors=True)
         shutil.copytree(release, target)
     print(f"recorded {target}")

@@ -3,9 +3,9 @@ them."""
 
 import contextlib
 import json
-import lzma
 import os
 import pathlib
+import shutil
 import signal
 import tarfile
 import time
@@ -16,6 +16,8 @@ from tests.support.proxies import Process, fetch
 
 HERE = pathlib.Path(__file__).resolve().parent
 RELEASES = sorted(path for path in HERE.glob("[0-9]*") if path.is_dir())
+# The releases that may run beside the current version. The others keep only the recordings of their files.
+SUPPORTED_RELEASES = [release for release in RELEASES if (release / "peer.jsonl").exists()]
 # The peer addresses are part of the recorded Raft configuration, so they cannot be chosen for each run. The nodes
 # listen on other ports.
 PEER_ADDRESSES = {1: ("127.0.0.1", 19401), 2: ("127.0.0.1", 19402)}
@@ -38,12 +40,8 @@ listen = 127.0.0.1:{port}
 """
 
 
-def read_compressed(path):
-    return lzma.decompress(path.read_bytes())
-
-
 def read_steps(path):
-    return [json.loads(line) for line in read_compressed(path).splitlines()]
+    return [json.loads(line) for line in path.read_text().splitlines()]
 
 
 class RecordedCluster(Cluster):
@@ -90,6 +88,8 @@ class RecordedCluster(Cluster):
                 elif snapshot or path.suffix != ".snapshot":
                     path.touch(mode=0o600)
                     path.write_bytes(archive.extractfile(member).read())
+        for name in ("audit.jsonl", "keys.json"):
+            shutil.copy(release / name, self.dir)
         run(LAPSED, "confirm-move", "--data-dir", self.node.dir)
 
     def start_node(self):

@@ -1,16 +1,17 @@
 """The protobuf schema and the ABI of liblapse are compatible with every recorded release."""
 
 import copy
+import json
 import pathlib
 import re
 import tempfile
 import unittest
 
 import pytest
-from google.protobuf import descriptor_pb2, descriptor_pool
+from google.protobuf import descriptor_pb2
 
 from tests.releases import interfaces
-from tests.releases.recording import RELEASES, read_compressed
+from tests.releases.recording import RELEASES, SUPPORTED_RELEASES
 from tests.support.harness import LAPSED, ROOT, run
 
 pytestmark = pytest.mark.no_sanitizer
@@ -20,54 +21,30 @@ def find(items, name):
     return next(item for item in items if item.name == name)
 
 
-def list_event_members(schema):
-    """Returns the names of the fields or values of each type that an event can contain, by the type's full name."""
-    pool, members = descriptor_pool.DescriptorPool(), {}
-    for file in schema.file:
-        pool.Add(file)
-    messages = [pool.FindMessageTypeByName("lapse.v1.Event")]
-    for message in messages:
-        members[message.full_name] = set(message.fields_by_name)
-        for field in message.fields:
-            if field.message_type:
-                messages.append(field.message_type)
-            if field.enum_type:
-                members[field.enum_type.full_name] = set(field.enum_type.values_by_name)
-    return members
-
-
 class Interfaces(unittest.TestCase):
     def setUp(self):
         self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
 
-    def read_current_schema(self):
-        interfaces.write_schema(self.dir / "schema")
-        return descriptor_pb2.FileDescriptorSet.FromString((self.dir / "schema").read_bytes())
-
     def test_the_current_version_is_recorded(self):
         version = run(LAPSED, "--version").stdout.split()[1]
-        self.assertTrue(RELEASES)
+        self.assertTrue(SUPPORTED_RELEASES)
         if re.fullmatch(r"[0-9.]+", version):
             self.assertIn(version, [release.name for release in RELEASES], "see tests/releases/record.py")
 
     def test_the_schema_is_compatible(self):
-        current = self.read_current_schema()
-        for release in RELEASES:
+        current = interfaces.compile_schema()
+        for release in SUPPORTED_RELEASES:
             with self.subTest(release=release.name):
-                released = descriptor_pb2.FileDescriptorSet.FromString(read_compressed(release / "schema.binpb.xz"))
+                released = interfaces.read_schema(release)
                 self.assertEqual(interfaces.find_schema_breaks(released, current), [])
 
     def test_the_verifier_lists_exactly_the_additions_to_events(self):
-        schemas = [
-            descriptor_pb2.FileDescriptorSet.FromString(read_compressed(release / "schema.binpb.xz"))
-            for release in RELEASES
-        ]
-        current = list_event_members(self.read_current_schema())
+        current = interfaces.list_event_members(interfaces.compile_schema())
         added = {
             (type_name, member)
-            for schema in schemas
-            for type_name, members in list_event_members(schema).items()
-            for member in current[type_name] - members
+            for release in RELEASES
+            for type_name, members in json.loads((release / "event.json").read_text()).items()
+            for member in set(current[type_name]) - set(members)
         }
         table = ROOT / "client/audit/auditor/audit_readable.c"
         self.assertEqual(set(re.findall(r'{"([\w.]+)", "(\w+)"}', table.read_text())), added, f"update {table}")
@@ -87,7 +64,7 @@ class Interfaces(unittest.TestCase):
             change(lambda name: find(changed.file, f"lapse/v1/{name}.proto"))
             return len(interfaces.find_schema_breaks(schema, changed))
 
-        schema, types = self.read_current_schema(), descriptor_pb2.FieldDescriptorProto
+        schema, types = interfaces.compile_schema(), descriptor_pb2.FieldDescriptorProto
         for name, (change, expected) in {
             "new field": (lambda file: grant(file).field.add(name="added", number=999, type=types.TYPE_BOOL), 0),
             "new enum value": (lambda file: file("grant").enum_type[0].value.add(name="ADDED", number=999), 0),
@@ -107,10 +84,10 @@ class Interfaces(unittest.TestCase):
         def read_attribute(path, name):
             return re.search(f"{name}='([^']+)'", path.read_text())[1]
 
-        released, current = self.dir / "released.abi", self.dir / "current.abi"
+        current = self.dir / "current.abi"
         interfaces.write_abi(current)
-        for release in RELEASES:
-            released.write_bytes(read_compressed(release / "liblapse.abi.xz"))
+        for release in SUPPORTED_RELEASES:
+            released = release / "liblapse.abi"
             if read_attribute(released, "architecture") != read_attribute(current, "architecture"):
                 self.skipTest("the ABI was recorded for another architecture")
             if read_attribute(released, "soname") == read_attribute(current, "soname"):

@@ -2,15 +2,23 @@
 describes the recordings."""
 
 import collections
+import functools
 import json
 import re
 import unittest
 
 import pytest
-from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
+from google.protobuf import descriptor_pool, json_format, message_factory
 
-from tests.releases import wire
-from tests.releases.recording import PEER_ADDRESSES, RELEASES, RecordedCluster, is_allowed, read_compressed, read_steps
+from tests.releases import interfaces, wire
+from tests.releases.recording import (
+    PEER_ADDRESSES,
+    RELEASES,
+    SUPPORTED_RELEASES,
+    RecordedCluster,
+    is_allowed,
+    read_steps,
+)
 from tests.support.harness import LAPSED, eventually, run
 
 pytestmark = pytest.mark.no_sanitizer
@@ -30,7 +38,7 @@ class Schema:
 
     def __init__(self, release):
         self.pool = descriptor_pool.DescriptorPool()
-        for file in descriptor_pb2.FileDescriptorSet.FromString(read_compressed(release / "schema.binpb.xz")).file:
+        for file in interfaces.read_schema(release).file:
             self.pool.Add(file)
         self.factory = message_factory.MessageFactory(self.pool)
 
@@ -68,7 +76,7 @@ class Recordings:
     def setUp(self):
         self.expected = json.loads((self.release / "expected.json").read_text())
         self.cluster = self.enterContext(RecordedCluster(self.expected["time_s"]))
-        self.node, self.schema = self.cluster.node, Schema(self.release)
+        self.node = self.cluster.node
 
     def assert_compatible(self, recorded, current, name):
         self.assertEqual(list(find_differences(recorded, current, {}, name)), [])
@@ -140,11 +148,19 @@ class Recordings:
             [("recorded/in-snapshot", "ACTIVE")],
         )
 
+
+class SupportedRecordings(Recordings):
+    """The further tests of a release that may run beside the current version."""
+
+    @functools.cached_property
+    def schema(self):
+        return Schema(self.release)
+
     def test_the_calls_of_clients_and_an_agent_get_the_recorded_responses(self):
         self.cluster.unpack(self.release)
         self.cluster.start_node()
         calls, ids, unmatched = {}, {}, collections.defaultdict(list)
-        for step in read_steps(self.release / "api.jsonl.xz"):
+        for step in read_steps(self.release / "api.jsonl"):
             call = calls.get(step["call"])
             if "headers" in step:
                 calls[step["call"]] = wire.Call(
@@ -242,12 +258,13 @@ class Recordings:
             )
 
     def test_a_node_follows_a_leader_that_sends_its_log(self):
-        self.replay_leader(read_steps(self.release / "peer.jsonl.xz")[0])
+        self.replay_leader(read_steps(self.release / "peer.jsonl")[0])
 
     def test_a_node_follows_a_leader_that_sends_a_snapshot(self):
-        self.replay_leader(read_steps(self.release / "peer.jsonl.xz")[1])
+        self.replay_leader(read_steps(self.release / "peer.jsonl")[1])
 
 
 for directory in RELEASES:
     name = "Release_" + directory.name.replace(".", "_")
-    globals()[name] = type(name, (Recordings, unittest.TestCase), {"release": directory})
+    tests = SupportedRecordings if directory in SUPPORTED_RELEASES else Recordings
+    globals()[name] = type(name, (tests, unittest.TestCase), {"release": directory})
