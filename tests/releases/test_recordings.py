@@ -228,6 +228,8 @@ class SupportedRecordings(Recordings):
         hello, *frames = map(wire.decode, recording["frames"])
         leader = wire.RecordedLeader(self.cluster.pki, PEER_ADDRESSES[1], hello)
         self.addCleanup(leader.close)
+        # A recording sends no heartbeats while node 2 loads a snapshot, which it discards if it has lost its leader.
+        self.cluster.settings["raft-election-timeout-ms"] = 60000
         follower = self.cluster.start_follower(recording["cluster"])
         link = self.enterContext(
             wire.connect(self.cluster.pki, "node1", wire.PEER_ALPN, (follower.host, follower.peer_port))
