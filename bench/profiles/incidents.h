@@ -25,7 +25,7 @@ struct incident {
 size_t incidents_find(const struct workload *workload, int64_t usual_ns, struct incident incidents[INCIDENTS_MAX]);
 
 /* Sets the members "reported" and "observation" of a row for a period of the measurement (see
- * docs/reference/benchmark-reports.md). The monitor must have been stopped. `incident` is NULL for the whole
+ * docs/reference/benchmark.md). The monitor must have been stopped. `incident` is NULL for the whole
  * measurement. */
 void incidents_describe(const struct monitor *monitor, const struct incident *incident, json_t *row);
 /* Joins an array of strings with commas. Those that do not fit into `length_max` bytes become "and N more". Returns a

@@ -23,7 +23,7 @@ struct row_options {
     bool has_agents;                 /* Agents defer their session reports, so the row has no backlog to measure. */
 };
 
-/* Measures the row, and appends it to `rows` with the members in docs/reference/benchmark-reports.md, except those of
+/* Measures the row, and appends it to `rows` with the members in docs/reference/benchmark.md, except those of
  * verdict.h. For a running cluster, it also appends a row for each incident. After a failure, the row has the results
  * so far and the error, and the system cannot be used again. */
 lapse_result row_measure(struct workload *workload, const struct row_options *options, json_t *rows,

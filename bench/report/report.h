@@ -1,5 +1,5 @@
 /* The results of a run: sets of samples, values, and time series. They can be written as a table and as JSON
- * (docs/reference/benchmark-reports.md has the schema, "lapse-bench/1").
+ * (docs/reference/benchmark.md has the schema, "lapse-bench/1").
  *
  * A report can be written at any time. The results of a failed run are marked "partial", with the reason. Times are
  * nanoseconds of bench_now_ns(). Samples are durations in nanoseconds unless they have another unit. */

@@ -1,4 +1,4 @@
-/* Writes a report as JSON, in the schema "lapse-bench/1" of docs/reference/benchmark-reports.md. */
+/* Writes a report as JSON, in the schema "lapse-bench/1" of docs/reference/benchmark.md. */
 #include <errno.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* Reads the result of `lapse-bench report`, which is a JSON object with the schema in
- * docs/reference/benchmark-reports.md. The verdict, the page and the documents are all derived from that object.
+ * docs/reference/benchmark.md. The verdict, the page and the documents are all derived from that object.
  *
  * A path names a nested member, as in "enforced.p50". The accessors accept any JSON, including NULL. */
 #ifndef LAPSE_BENCH_REPORT_RESULT_H

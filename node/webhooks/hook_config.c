@@ -235,7 +235,7 @@ static const char *fault_of(const struct hook_options *hook)
     return hook->kind == HOOK_CAEP
                ? "kind = caep supports only the events REVOKED, EXPIRED, COMPLETED, EXHAUSTED and LOCKED"
                : "kind = slack and teams support only events about requests, grants, locks and reviews; see "
-                 "docs/reference/webhooks.md";
+                 "docs/guides/webhooks.md";
 }
 
 static lapse_result finish_options(const char *file, struct hook_options *hook, struct lapse_error *error)

@@ -103,7 +103,10 @@ echo 'dev1 ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/dev1
 END
 
 say "docs/guides/tutorial-*.md"
-printed_commands <(cat "$root"/docs/guides/tutorial-{node,postgresql,nginx,ssh}.md) | on_machine web1 | tee "$work/printed"
+{
+  runbook docs/getting-started/install.md "Start a node"
+  printed_commands <(cat "$root"/docs/guides/tutorial-{postgresql,nginx,ssh}.md)
+} | on_machine web1 | tee "$work/printed"
 # Checks nginx's responses before the approval, after the approval, and after the revocation.
 [ "$(grep -oE 'NO_GRANT|^the reports' "$work/printed" | tr '\n' ' ')" = "NO_GRANT the reports NO_GRANT " ] ||
   die "nginx must admit dev1 only between the approval and the revocation"

@@ -44,7 +44,7 @@ marked() { pgrep -fc '^sh -c .* marker$' || true; }
 until_marked() { until [ "$(marked)" = "$1" ]; do sleep 0.1; done; }
 SH
 END
-{ runbook docs/guides/tutorial-node.md "Start a node"; runbook docs/guides/tutorial-ssh.md "Protect ssh and sudo" 1 2; } | on_machine web1 >"$work/printed"
+{ runbook docs/getting-started/install.md "Start a node"; runbook docs/guides/tutorial-ssh.md "Protect ssh and sudo" 1 2; } | on_machine web1 >"$work/printed"
 
 say "a revocation terminates every process of a login, including those under sudo"
 on_machine web1 <<'END'

@@ -80,11 +80,12 @@ class Point:
 
 
 class Reader:
-    """Starts a cluster as CONTRIBUTING.md describes, and runs a document's commands in order."""
+    """Starts a cluster as CONTRIBUTING.md describes, and runs the commands of a document or of one section in order."""
 
-    def __init__(self, test, path, nodes=1, port=None):
+    def __init__(self, test, path, nodes=1, port=None, heading=None):
         self.test, self.path, self.values, self.n_outputs = test, path, {}, 0
-        self.commands = [command for block in documents.blocks(path, "sh") for command in documents.commands(block)]
+        blocks = documents.blocks(path, "sh", heading)
+        self.commands = [command for block in blocks for command in documents.commands(block)]
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="lapse-e2e-"))
         test.addCleanup(shutil.rmtree, self.dir, ignore_errors=True)
         self.work = self.dir / "work"

@@ -4,7 +4,7 @@
  *        `--> the first node that responds receives the request, on the same connection
  *
  * A probe is a Describe call. It carries no credential, and it succeeds only at a node that has a quorum. Credentials
- * therefore go to one healthy node at a time. See docs/reference/logins.md, "Failover between nodes". */
+ * therefore go to one healthy node at a time. See docs/guides/single-sign-on.md, "Failover between nodes". */
 #ifndef LAPSE_CLIENT_CLI_LOGIN_LOGIN_CALL_H
 #define LAPSE_CLIENT_CLI_LOGIN_LOGIN_CALL_H
 

@@ -99,7 +99,7 @@ class BenchTest(unittest.TestCase):
         return done
 
     def report(self):
-        """Returns the JSON report, after validating it against docs/reference/benchmark-reports.md."""
+        """Returns the JSON report, after validating it against docs/reference/benchmark.md."""
         report = json.loads(self.report_path.read_text())
         self.assertEqual(report["schema"], "lapse-bench/1")
         self.assertEqual(
@@ -618,7 +618,7 @@ class BenchTest(unittest.TestCase):
 
     def the_schema_is_documented(self, report):
         page, guide = (
-            (ROOT / name).read_text() for name in ("docs/reference/benchmark-reports.md", "docs/guides/benchmark.md")
+            (ROOT / name).read_text() for name in ("docs/reference/benchmark.md", "docs/guides/benchmark.md")
         )
         self.assertIn("lapse-bench/1", page)
         for key in [*report, *PERCENTILES, "distribution", "points", "moments"]:

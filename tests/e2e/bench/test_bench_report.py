@@ -121,7 +121,7 @@ class ReportTest(unittest.TestCase):
             self.assertAlmostEqual(rows[fault]["targets"][statistic], rows[fault]["floor"] + ms, delta=0.1)
         self.assertEqual(len(self.timeline.findall("{*}path")), len(rows))
         self.assertEqual(len(self.timeline.findall("{*}rect[@opacity]")), len(rows) - 1, "each fault is marked")
-        schema = (ROOT / "docs/reference/benchmark-reports.md").read_text()
+        schema = (ROOT / "docs/reference/benchmark.md").read_text()
         members = {*self.result, *(name for row in rows.values() for name in row)}
         self.assertEqual([name for name in members if f"`{name}`" not in schema], [])
 
@@ -243,7 +243,7 @@ class ReportTest(unittest.TestCase):
             self.assertTrue([label for label in labels if f"node {victim.id} unreachable" in label], labels)
             self.assertLessEqual(set(labels), {text.text for text in self.timeline.findall("{*}text")})
             self.assertEqual(len(self.timeline.findall("{*}rect[@opacity]")), len(incidents))
-            schema = (ROOT / "docs/reference/benchmark-reports.md").read_text()
+            schema = (ROOT / "docs/reference/benchmark.md").read_text()
             self.assertEqual([name for name in {*row, *incidents[0]} if f"`{name}`" not in schema], [])
 
     def test_a_pause_of_the_benchmark_is_no_node_failure_and_a_missed_target_fails(self):

@@ -190,11 +190,11 @@ class DocumentsTest(unittest.TestCase):
         eventually("the grant is completed when the program exits", lambda: reader.state(asked) == "COMPLETED")
         self.assertEqual((reader.work / "migrated").read_text().strip(), asked)
 
-        reader.run_command("lapse cluster domains add")
-        self.permitted(point, "user:dev1@corp.example", "db/staging/orders")
+        reader.values["GRANT"] = reader.grant("dev1", "db/prod/orders", "--bind-network 192.0.2.0/24", action="read")
+        reader.run_command("lapse token", "dev1")
+        self.assertIn("yes", reader.run_command("lapse check --token-file", "proxy1"))
 
-        reader.run_command("lapse policy example")
-        reader.run_command("lapse policy apply")
+        reader.shell("operator", "lapse policy example >production.yaml && lapse policy apply production.yaml")
         reader.shell(
             "dev1",
             "lapse request --resource db/prod/orders --action read --duration 15m --reason 'without a ticket'",
@@ -203,13 +203,6 @@ class DocumentsTest(unittest.TestCase):
         reader.shell("operator", "lapse cluster roles set user:oncall approver requester")
         reader.run_command("lapse request --break-glass", "oncall")
         self.permitted(point, "user:oncall", "db/prod/orders", "read")
-        reader.grant("dev2", "db/prod/orders", "--ticket INC-1", action="read")
-        self.permitted(point, "user:dev2", "db/prod/orders", "read")
-        reader.run_command("lapse lock subject user:dev2")
-        self.denied(point, "user:dev2", "db/prod/orders", "read")
-        reader.run_command("lapse offboard user:dev2")
-        self.denied(point, "user:dev2", "db/prod/orders", "read")
-        self.assertNotIn("user:dev2 ", reader.shell("operator", "lapse cluster roles list"))
         reader.assert_all_commands_ran()
 
     def test_user_names_commands_work(self):
@@ -409,7 +402,7 @@ class DocumentsTest(unittest.TestCase):
         reader.assert_all_commands_ran()
 
     def test_recertification_commands_work(self):
-        reader = Reader(self, "docs/guides/recertification.md")
+        reader = Reader(self, "docs/guides/lifecycle.md", heading="## Manage eligibility")
         reader.grant("dev1", "db/prod/orders", action="read")  # Makes the user name known to the cluster.
         reader.run_command("lapse eligibility put orders-dev1")
         listed = json.loads(reader.shell("operator", "lapse eligibility list --output json").splitlines()[0])
@@ -424,10 +417,7 @@ class DocumentsTest(unittest.TestCase):
             "lapse eligibility put soon --member user:dev2 --resource host/web1 --expires +7d --reason 'two "
             "shifts' --yes",
         )
-        self.assertIn("ENDS_SOON", reader.run_command("lapse review"))
-        reader.values["GRANT"] = reader.grant("dev1", "db/prod/orders", "--bind-network 192.0.2.0/24", action="read")
-        reader.run_command("lapse token", "dev1")
-        self.assertIn("yes", reader.run_command("lapse check --token-file", "proxy1"))
+        self.assertIn("ENDS_SOON", reader.shell("operator", documents.block(reader.path, "lapse review")))
         reader.assert_all_commands_ran()
 
     def test_json_commands_work(self):
@@ -543,16 +533,7 @@ class DocumentsTest(unittest.TestCase):
             self.assertIn(f"127.0.0.1:{peer}", status)
 
     def test_lifecycle_admin_roles_commands_work(self):
-        reader = Reader(self, "docs/guides/lifecycle.md")
-        reader.commands = [
-            command
-            for block in re.findall(
-                r"```sh\n(.*?)```",
-                (ROOT / reader.path).read_text().split("## Administrative roles\n")[1].split("\n## ")[0],
-                re.S,
-            )
-            for command in documents.commands(block)
-        ]
+        reader = Reader(self, "docs/guides/lifecycle.md", heading="## Administrative roles")
         reader.run_command("cat >roles.yaml")
         reader.run_command("lapse policy apply")
         reader.values["GRANT"] = re.search(r"\b[0-9A-Z]{26}\b", reader.run_command("lapse request", "dev1"))[0]
