@@ -630,27 +630,35 @@ static const json_t *find_row(const json_t *result, const char *profile, const c
     return NULL;
 }
 
+/* Writes the median latency on loopback, and a table of the main faults. Writes nothing if one was not measured. */
 static void write_loopback_latency(FILE *out, const json_t *result)
 {
+    static const char *const faults[] = {"none", "follower-killed", "leader-killed", "leader-frozen"};
+    static const struct table table = {.columns = {FAULT_COLUMN,
+                                                   {"Median, ms", "enforced.p50", format_ms},
+                                                   {"p99, ms", "enforced.p99", format_ms},
+                                                   {"Slowest, ms", "enforced.max", format_ms}}};
     const bool has_agents = find_row(result, "agents", "none") != NULL;
-    const char *profile = has_agents ? "agents" : "idle";
-    const json_t *steady = find_row(result, profile, "none"), *killed = find_row(result, profile, "leader-killed"),
-                 *frozen = find_row(result, profile, "leader-frozen");
-    char text[3][RESULT_TEXT_SIZE];
-    if (steady == NULL || killed == NULL || frozen == NULL)
-        return;
-    const double max_ms = result_number(steady, "enforced.max"), pause_ms = result_number(steady, "disk_pause");
+    const json_t *rows[ARRAY_LEN(faults)];
+    char text[RESULT_TEXT_SIZE];
+    for (size_t i = 0; i < ARRAY_LEN(faults); i++) {
+        rows[i] = find_row(result, has_agents ? "agents" : "idle", faults[i]);
+        if (rows[i] == NULL)
+            return;
+    }
+    const double pause_ms = result_number(rows[0], "disk_pause");
     fputs("<!-- lapse-bench loopback -->\n", out);
-    fprintf(out, "**On loopback, a revocation is enforced in %s ms** %s (median; p99 %s ms; maximum %s ms",
-            result_format_ms(result_number(steady, "enforced.p50"), text[0]),
-            has_agents ? "through `lapse agent` and its revocation stream" : "by embedded guards",
-            result_format_ms(result_number(steady, "enforced.p99"), text[1]), result_format_ms(max_ms, text[2]));
-    if (pause_ms >= max_ms / 2)
-        fprintf(out, ", while the disk paused for %s ms", result_format_ms(pause_ms, text[0]));
-    fprintf(out, "). The slowest revocation took %s ms when the leader was killed, and %s ms when it was frozen.\n",
-            result_format_ms(result_number(killed, "enforced.max"), text[0]),
-            result_format_ms(result_number(frozen, "enforced.max"), text[1]));
-    fputs(BLOCK_END, out);
+    fprintf(out, "**On loopback, a revocation is enforced in %s ms** (median) %s.\n",
+            result_format_ms(result_number(rows[0], "enforced.p50"), text),
+            has_agents ? "through `lapse agent` and its revocation stream" : "by embedded guards");
+    if (pause_ms >= result_number(rows[0], "enforced.max") / 2)
+        fprintf(out, "During the slowest revocation without a fault, the disk paused for %s ms.\n",
+                result_format_ms(pause_ms, text));
+    fputc('\n', out);
+    write_titles(out, PAGE_MARKDOWN, &table);
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++)
+        write_row(out, PAGE_MARKDOWN, &table, rows[i]);
+    fputs("\n" BLOCK_END, out);
 }
 
 /* Writes the last sentence of the summary, which counts the errors. A verdict other than "pass" precedes it. */

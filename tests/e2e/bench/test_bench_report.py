@@ -297,18 +297,22 @@ class ReportTest(unittest.TestCase):
     def test_a_new_result_replaces_the_figures_of_the_readme(self):
         def change(_, rows):
             rows["idle", "none"]["enforced"]["p50"] = 7.7
+            rows["idle", "leader-killed"]["enforced"] |= {"p50": 8.8, "p99": 44, "max": 1100}
+            rows["idle", "follower-killed"]["result"] = "fail"
             row = rows["production", "leader-frozen"]
-            row |= {"floor": 100, "result": "fail"}
+            row["floor"] = 100
             row["enforced"] |= {"p50": 102.5, "p99": 150, "max": 1300}
             row["repair"]["enforced"]["max"] = 99
 
         self.assertEqual(self.publish(change).returncode, 0)
         self.assertRegex(
             (self.dir / "README.md").read_text(),
-            r"(?s)On loopback, a revocation is enforced in 7\.7 ms\*\* through `lapse agent`.*"
-            + re.escape("| Leader frozen | 100 | +2.5 | +50 | +1,200 | -1.0 |")
+            r"(?s)On loopback, a revocation is enforced in 7\.7 ms\*\* \(median\) through `lapse agent`.*"
+            + re.escape("| Leader killed | 8.8 | 44 | 1,100 |")
             + ".*Lapse missed a target",
         )
+        page = (self.dir / "docs/reference/performance.md").read_text()
+        self.assertIn("| Leader frozen | 100 | +2.5 | +50 | +1,200 | -1.0 |", page)
 
     def test_a_result_without_rows_on_loopback_is_not_published(self):
         def change(result, _):
