@@ -8,7 +8,8 @@
                   calls.
   rpc.c           The tables and the functions.
 
-C names are derived from the names in the .proto files. client/lib/schema.ini lists the calls and the exceptions."""
+C names are derived from the names in the .proto files. client/lib/schema.ini lists the calls, the exceptions, and the
+members of the public structs."""
 
 import configparser
 import fnmatch
@@ -32,6 +33,8 @@ SCALARS = {
     Field.TYPE_BYTES: ("BYTES", "struct lapse_bytes"),
 }
 REPEATED = {"STRING": "STRINGS", "ENUM": "ENUMS", "MESSAGE": "MESSAGES"}
+# The bytes that fill a 64-bit word after a member of these C types.
+PADDING = {"bool": 7, "uint32_t": 4, "enum": 4}
 CALL_FLAGS = {"public", "async", "waits"}
 
 PUBLIC_HEADER = """/* The structs and enums of liblapse. Include lapse.h, whose conventions apply here.
@@ -136,7 +139,7 @@ class Schema:
                 known = {"struct", "public"} | {field.name for field in self.messages[section].field}
             elif section in self.enums:
                 known = {"enum", "constants", "public"}
-            elif section in ("calls", "count_max"):
+            elif section in ("calls", "count_max", "layouts"):
                 continue
             else:
                 sys.exit(f"schema.ini: [{section}]: there is no such message or enum")
@@ -211,7 +214,9 @@ class Struct:
     def __init__(self, schema, name):
         self.schema, self.name, self.c_name = schema, name, schema.struct(name)
         self.table = "schema_" + bare(self.c_name)
-        self.members, self.rows, self.uses = [], [], []
+        self.rows, self.uses = [], []
+        self.members = {}  # For each field's member: its comment, and the C types and names that it declares.
+        self.layout, self.n_reserved = None, 0
         self.is_result = False
         for field in schema.messages[name].field:
             self.add_field(field)
@@ -221,12 +226,12 @@ class Struct:
         if member == "-":
             return
         kind, c_type, more = self.element_type(field, stored_as)
-        companion = ""
+        companions = []
         if field.label == Field.LABEL_REPEATED:
             if kind not in REPEATED:
                 sys.exit(f"{self.name}.{field.name}: client/lib/codec.h has no arrays of {c_type}")
             kind, c_type = REPEATED[kind], f"{c_type}const *" if c_type.endswith("*") else f"const {c_type} *"
-            companion = f"    size_t n_{member};\n"
+            companions = [("size_t", f"n_{member}")]
             more += [
                 f".count_offset = offsetof(struct {self.c_name}, n_{member})",
                 f".count_max = {self.schema.count_max(self.name, field.name)}",
@@ -234,10 +239,10 @@ class Struct:
         elif kind not in ("STRING", "BYTES") and field.HasField("oneof_index") and not self.name.endswith("Request"):
             # A received field of a oneof can be present and 0. The encoder needs no flag: it sends the field that is
             # not empty.
-            companion = f"    bool has_{member};\n"
+            companions = [("bool", f"has_{member}")]
             more += [f".presence_offset = offsetof(struct {self.c_name}, has_{member})"]
         comment = c_comment(self.schema.comments[f"{self.name}.{field.name}"], "    ")
-        self.members.append(f"{comment}    {c_type}{'' if c_type.endswith('*') else ' '}{member};\n{companion}")
+        self.members[member] = comment, [(c_type, member), *companions]
         row = [
             f".number = {field.number}",
             f".kind = CODEC_{kind}",
@@ -261,8 +266,37 @@ class Struct:
             sys.exit(f"{self.name}.{field.name}: client/lib/codec.h has no kind for its type")
         return *SCALARS[field.type], []
 
+    def publish(self):
+        """Applies the struct's line of [layouts]. Exits unless that line lists exactly the struct's members."""
+        where = f"schema.ini: [layouts]: {self.c_name}"
+        line = self.schema.setting("layouts", self.c_name, "")
+        parts = re.fullmatch(r"(.*)\breserved\[([1-9]\d*)\](.*)", line, re.DOTALL)
+        if not parts:
+            sys.exit(f"{where}: a public struct requires a list of its members, followed by reserved[N]")
+        original, added = parts[1].split(), parts[3].split()
+        for member in self.members.keys() - {*original, *added}:
+            sys.exit(f"{where}: {member} is neither listed nor ignored; see docs/internals/add-a-field.md")
+        for member in {*original, *added} - self.members.keys():
+            sys.exit(f"{where}: {self.name} has no field {member}")
+        self.layout, self.n_reserved = (original, added), int(parts[2])
+
+    def declare_members(self, members, is_padded=False):
+        text = ""
+        for comment, declared in map(self.members.get, members):
+            text += comment
+            for c_type, name in declared:
+                text += f"    {c_type}{'' if c_type.endswith('*') else ' '}{name};\n"
+                if is_padded and (size := PADDING.get(c_type.split()[0])):
+                    text += f"    uint8_t {name}_padding[{size}];\n"
+        return text
+
     def declaration(self):
-        members = "".join(self.members) or "    char unused;\n"
+        if self.layout:
+            original, added = self.layout
+            members = self.declare_members(original) + f"    uint64_t reserved[{self.n_reserved}];\n"
+            members += self.declare_members(added, is_padded=True)
+        else:
+            members = self.declare_members(self.members) or "    char unused;\n"
         return (
             f"\n{c_comment(f'{self.schema.comments[self.name]} ({self.name})')}struct {self.c_name} {{\n{members}}};\n"
         )
@@ -279,6 +313,8 @@ class Struct:
         fields = f"{self.table}_fields"
         text = f"\nstatic const struct codec_field {fields}[] = {{\n{''.join(self.rows)}}};" if self.rows else ""
         rows = f"{fields}, ARRAY_LEN({fields})" if self.rows else "NULL, 0"
+        if self.layout:
+            rows += f", .reserved_offset = offsetof(struct {self.c_name}, reserved), .n_reserved = {self.n_reserved}"
         text += (
             f'\nconst struct codec_message {self.table} = {{"{self.name}", sizeof(struct {self.c_name}), {rows}}};\n'
         )
@@ -397,6 +433,9 @@ def main():
         if schema.ini.getboolean(name, "public", fallback=False):
             types.require(name)
     n_public = len(types.by_c_name)
+    for item in types.by_c_name.values():
+        if isinstance(item, Struct):
+            item.publish()
     for call in calls:
         call.require_types(types)
     methods = [

@@ -11,6 +11,8 @@
 #include "client/lib/include/lapse_guard.h"
 
 #define READY_MS 60000
+/* The symbol version in client/lib/lapse.map. The structs of a library with another version have other layouts. */
+#define LIBRARY_ABI "LAPSE_5"
 
 /* The functions of liblapse that the points use, without their prefix. */
 #define LIBRARY_FUNCTIONS(X)                                                                                           \
@@ -243,6 +245,10 @@ static lapse_result load_library(const char *path, struct library *library, stru
     if (path == NULL)
         return lapse_ok();
     void *handle = dlopen(path, RTLD_NOW | RTLD_LOCAL);
+    if (handle != NULL && dlvsym(handle, "lapse_version", LIBRARY_ABI) == NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "cannot load the guard of --library: its ABI is not " LIBRARY_ABI
+                          "; use the lapse-bench of its release");
     if (handle != NULL LIBRARY_FUNCTIONS(LOAD_FUNCTION))
         return lapse_ok();
     return lapse_fail(error, LAPSE_NOT_FOUND, "cannot load the guard of --library: %s", dlerror());

@@ -20,6 +20,7 @@
 #include "base/limits.h"
 #include "client/lib/api.h"
 #include "net/grpc/grpc_trace.h"
+#include "client/lib/reserved.h"
 
 #define TIMEOUT_DEFAULT_MS 10000
 /* An attempt is normally limited to half of the call's remaining time, but never to less than this minimum. */
@@ -315,6 +316,8 @@ static const void *with_request_id(const struct call_method *method, const void 
 static lapse_result request_encode(struct lapse_call *call, const struct call_method *method, const void *args,
                                    struct lapse_error *error)
 {
+    if (args != NULL && codec_has_unknown_member(method->input, args))
+        return reject_unknown_member("args", error);
     void *defaults = mem_calloc(1, method->input->size), *copy = mem_alloc(method->input->size);
     args = with_request_id(method, args == NULL ? defaults : args, copy, call->id);
     lapse_result result = codec_encode(method->input, args, &call->request);

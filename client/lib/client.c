@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "client/lib/reserved.h"
 
 #define CALLS_MAX_DEFAULT 1024
 #define BACKOFF_MIN_MS 10
@@ -312,6 +313,8 @@ static void on_deferred(struct client_deferred *deferred)
 lapse_result client_new_on(struct client_thread *thread, const struct lapse_client_options *options,
                            struct lapse_client **out, struct lapse_error *error)
 {
+    if (HAS_UNKNOWN_MEMBER(options))
+        return reject_unknown_member("options", error);
     struct lapse_client *client = mem_calloc(1, sizeof *client);
     lapse_result result = link_new(options, &link_handler, client, &client->link, error);
     if (lapse_is_ok(result) && thread == NULL)

@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/wire.h"
 #include "client/rpc.h"
+#include "client/lib/reserved.h"
 
 static const char empty_string[] = "";
 
@@ -211,6 +212,20 @@ bool codec_is_empty(const struct codec_message *message, const void *object)
         if (!field_is_empty(&message->fields[i], object))
             return false;
     return true;
+}
+
+bool codec_has_unknown_member(const struct codec_message *message, const void *object)
+{
+    for (size_t i = 0; i < message->n_fields; i++) {
+        const struct codec_field *field = &message->fields[i];
+        if (field->kind == CODEC_MESSAGE && codec_has_unknown_member(field->message, get_member(object, field->offset)))
+            return true;
+        for (size_t k = 0; field->kind == CODEC_MESSAGES && k < count_of(field, object); k++)
+            if (codec_has_unknown_member(field->message, get_member(array_of(field, object), k * element_size(field))))
+                return true;
+    }
+    return message->n_reserved > 0 &&
+           reserved_is_used(get_member(object, message->reserved_offset), message->n_reserved);
 }
 
 /* --- Decoding ----------------------------------------------------------------------------------------------------- */

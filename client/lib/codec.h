@@ -50,6 +50,8 @@ struct codec_message {
     /* If true, the message has no field table. Its struct starts with a struct lapse_bytes that holds the encoded
      * message. */
     bool is_opaque;
+    /* The offset and the number of elements of the member `reserved`. Both are 0 unless the struct is public. */
+    size_t reserved_offset, n_reserved;
 };
 
 /* Appends the encoding of `object` to `out`. Returns RESOURCE_EXHAUSTED if it exceeds the buffer's limit. */
@@ -64,5 +66,7 @@ void codec_release(const struct codec_message *message, void *object);
 void codec_copy(const struct codec_message *message, const void *object, void *copy);
 /* Returns true if every field has its default value. */
 bool codec_is_empty(const struct codec_message *message, const void *object);
+/* Returns true if `object`, or a struct that it contains or points to, sets an unknown member (reserved.h). */
+bool codec_has_unknown_member(const struct codec_message *message, const void *object);
 
 #endif

@@ -31,6 +31,7 @@
 #include "base/minmax.h"
 #include "client/lib/api.h"
 #include "client/lib/client.h"
+#include "client/lib/reserved.h"
 
 #define PROGRESS_DEFAULT_MS 5000
 #define PROGRESS_MIN_MS 100
@@ -630,6 +631,8 @@ void watch_leave_all(struct lapse_client *client, const char *reason)
 static lapse_result options_check(const struct lapse_watch_options *options, struct lapse_error *error)
 {
     struct buf encoded;
+    if (codec_has_unknown_member(&schema_watch_options, options))
+        return reject_unknown_member("options", error);
     if (options->progress_ms != 0 && (options->progress_ms < PROGRESS_MIN_MS || options->progress_ms > PROGRESS_MAX_MS))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "progress_ms must be between %d and %d", PROGRESS_MIN_MS,
                           PROGRESS_MAX_MS);
@@ -653,6 +656,8 @@ lapse_result lapse_watch_start(struct lapse_client *client, const struct lapse_w
 {
     if (atomic_load(&client->ending))
         return lapse_fail(error, LAPSE_CANCELLED, "the client is being freed");
+    if (HAS_UNKNOWN_MEMBER(callbacks))
+        return reject_unknown_member("callbacks", error);
     lapse_result result = options_check(options, error);
     if (!lapse_is_ok(result))
         return result;

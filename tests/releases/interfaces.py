@@ -4,6 +4,7 @@ compatible."""
 import re
 import shutil
 import tempfile
+from xml.etree import ElementTree
 
 from google.protobuf import descriptor_pb2, descriptor_pool, text_format
 
@@ -98,7 +99,7 @@ def find_schema_breaks(released, current):
     ]
 
 
-def write_abi(path):
+def write_abi(path, library=LIBRARY):
     """Writes the exported functions of liblapse and the public types that they use. The file has no paths or line
     numbers."""
     with tempfile.TemporaryDirectory() as installed:
@@ -119,15 +120,58 @@ def write_abi(path):
             "--no-parameter-names",
             "--out-file",
             path,
-            LIBRARY,
+            library,
         )
     # Without debug information, abidw lists only the symbols, and a comparison would miss every change of a type.
     assert (
         "<class-decl name='lapse_client_options' size-in-bits" in path.read_text()
-    ), f"{LIBRARY} has no debug information; configure the build with -Ddebug=true"
+    ), f"{library} has no debug information; configure the build with -Ddebug=true"
+
+
+class Abi:
+    """A file of write_abi. Offsets and sizes are in bits."""
+
+    def __init__(self, path):
+        self.xml = ElementTree.parse(path)
+        self.types = {element.get("id"): element for element in self.xml.iterfind(".//*[@id]")}
+        self.structs = self.xml.findall(".//class-decl[data-member]")
+
+    def size_of(self, declaration):
+        found = self.types[declaration.get("type-id")]
+        return int(found.get("size-in-bits") or self.size_of(next(found.iter("underlying-type"), found)))
+
+    def bits_of(self, member):
+        offset = int(member.get("layout-offset-in-bits"))
+        return range(offset, offset + self.size_of(member[0]))
+
+    def find_reserved(self):
+        """Returns the range that `reserved` occupies, by the name of its struct."""
+        return {
+            struct.get("name"): self.bits_of(member)
+            for struct in self.structs
+            for member in struct.findall("data-member/var-decl[@name='reserved']/..")
+        }
+
+    def write_without(self, reserved, path):
+        """Writes the description without the members in the ranges of find_reserved, provided that they fill their
+        range. Implicit padding would be uninitialized, and an older library would reject it as an unknown member."""
+        for struct in self.structs:
+            bits = reserved.get(struct.get("name"), ())
+            members = [member for member in struct.findall("data-member") if bits and self.bits_of(member)[0] in bits]
+            if sum(len(self.bits_of(member)) for member in members) == len(bits):
+                for member in members:
+                    struct.remove(member)
+        # abidiff recognizes the format by its first bytes.
+        self.xml.write(path, xml_declaration=False)
 
 
 def find_abi_breaks(released, current):
-    """Compares two files of write_abi. Returns the report of abidiff, or "" if the ABI is compatible."""
-    done = run("abidiff", "--no-default-suppression", "--no-added-syms", released, current, check=False)
+    """Compares two files of write_abi. Returns the report of abidiff, or "" if the ABI is compatible. New members are
+    compatible only in the space that `released` has reserved."""
+    released, current = Abi(released), Abi(current)
+    reserved = released.find_reserved()
+    with tempfile.TemporaryDirectory() as directory:
+        released.write_without(reserved, f"{directory}/old")
+        current.write_without(reserved, f"{directory}/new")
+        done = run("abidiff", "--no-default-suppression", "--no-added-syms", "old", "new", cwd=directory, check=False)
     return f"abidiff exited with code {done.returncode}:\n{done.stdout}{done.stderr}" if done.returncode else ""

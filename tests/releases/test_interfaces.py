@@ -94,6 +94,5 @@ class Interfaces(unittest.TestCase):
                 report = interfaces.find_abi_breaks(released, current)
                 self.assertFalse(
                     report,
-                    f"The ABI differs from {release.name}. Undo the change, or increase soversion in "
-                    f"client/meson.build.\n{report}",
+                    f"The ABI differs from {release.name}. See docs/internals/add-a-field.md.\n{report}",
                 )

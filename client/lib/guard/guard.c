@@ -19,6 +19,7 @@
 #include "client/lib/guard/limits.h"
 #include "net/tls/tls.h"
 #include "proto/grant/identifiers.h"
+#include "client/lib/reserved.h"
 
 #define USE_SHARE_DEFAULT 1
 #define TERMINATE_TIMEOUT_MS_DEFAULT 2000u
@@ -693,6 +694,8 @@ static lapse_result copy_locations(struct guard_settings *settings, const struct
                                    struct lapse_error *error)
 {
     for (size_t i = 0; i < options->n_locations; i++) {
+        if (HAS_UNKNOWN_MEMBER(&options->locations[i]))
+            return reject_unknown_member("locations", error);
         const struct slice pattern = slice_str(options->locations[i].pattern),
                            name = slice_str(options->locations[i].name);
         size_t k = 0;
@@ -779,6 +782,10 @@ static lapse_result open_guard(struct client_thread *thread, struct guard_traits
                                const struct lapse_guard_options *options, const struct lapse_guard_callbacks *callbacks,
                                void *arg, struct lapse_guard **out, struct lapse_error *error)
 {
+    if (HAS_UNKNOWN_MEMBER(options))
+        return reject_unknown_member("options", error);
+    if (callbacks != NULL && HAS_UNKNOWN_MEMBER(callbacks))
+        return reject_unknown_member("callbacks", error);
     struct guard_settings settings = {.is_confined = traits.is_confined,
                                       .lists_each_session = traits.lists_each_session,
                                       .retains_grants =

@@ -10,6 +10,7 @@
 #include "client/lib/guard/guard_thread.h"
 #include "client/lib/guard/wide_sessions.h"
 #include "proto/grant/identifiers.h"
+#include "client/lib/reserved.h"
 
 #define FORKED "a guard cannot be used in a forked process; fork first, then open a guard in each child"
 
@@ -174,6 +175,8 @@ static lapse_result begin_session(struct lapse_guard *guard, const struct lapse_
     lapse_result result = guard_may_call(guard, false, error);
     if (!lapse_is_ok(result))
         return result;
+    if (HAS_UNKNOWN_MEMBER(options) || HAS_UNKNOWN_MEMBER(&options->query))
+        return reject_unknown_member("options", error);
     if (options->grant != NULL && !lapse_is_ok(grant_id_parse(slice_str(options->grant), &grant)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "grant: invalid grant ID");
     if (options->adopts && (options->grant == NULL || guard->callbacks.on_terminate_session == NULL))

@@ -8,6 +8,7 @@
  * first, because it identifies the subject, which may be locked. */
 #include "base/check.h"
 #include "client/lib/guard/guard_internal.h"
+#include "client/lib/reserved.h"
 
 const char *lapse_guard_state_name(enum lapse_guard_state state)
 {
@@ -101,7 +102,7 @@ static bool is_in_scope(const struct guard_settings *settings, struct slice reso
     return false;
 }
 
-/* Returns false if the guard's state is not DECIDING, or if the query has an invalid name or certificate. */
+/* Returns false if the guard's state is not DECIDING, or if the query has an invalid name, certificate or member. */
 static bool begin_decision(const struct guard_view *view, const struct lapse_guard_query *query, int64_t now_us,
                            struct guard_canonical_query *normalized, struct lapse_guard_decision *decision)
 {
@@ -112,11 +113,13 @@ static bool begin_decision(const struct guard_view *view, const struct lapse_gua
     decision->revision = view->state.revision;
     decision->staleness_ms = guard_state_staleness_ms(&view->state, now_us);
     decision->valid_for_ms = 0;
+    memset(decision->reserved, 0, sizeof decision->reserved);
     decision->verdict = lapse_guard_state_name(state);
     if (state == LAPSE_GUARD_DECIDING)
         decision->verdict = "BAD_VALUE";
     /* Convert the query even if the guard is not DECIDING, so that the denial can be attributed to its subject. */
-    if (!guard_canonicalize_query(view, query, normalized) || state != LAPSE_GUARD_DECIDING)
+    if (!guard_canonicalize_query(view, query, normalized) || state != LAPSE_GUARD_DECIDING ||
+        HAS_UNKNOWN_MEMBER(query))
         return false;
     if (!guard_is_signer_removed(&view->members, query->login_signer))
         return true;

@@ -10,6 +10,7 @@
 #include "client/lib/guard/limits.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
+#include "client/lib/reserved.h"
 
 /* Maximum number of successive grants that are followed to find out how long a session can continue. */
 #define FOLLOWERS_MAX 16
@@ -635,7 +636,12 @@ void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_s
                            const struct lapse_guard_session_result *end, int64_t time_ms)
 {
     static const struct lapse_guard_session_result verified;
-    end = end == NULL ? &verified : end;
+    static const struct lapse_guard_session_result unsupported = {
+        .failure = "the program reported a result that its version of liblapse does not support"};
+    if (end == NULL)
+        end = &verified;
+    else if (HAS_UNKNOWN_MEMBER(end) || (unsigned)end->tool_call_outcome > LAPSE_TOOL_CALL_CANCEL_REQUESTED)
+        end = &unsupported;
     const bool has_failed = end->failure != NULL || end->tool_call_outcome == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
     if (has_failed) {
         (void)set_failure(session, end->failure != NULL

@@ -23,6 +23,10 @@
  *              leaves its outputs unchanged and fills `error`, which may be NULL.
  *   Pointers   A pointer parameter must not be NULL.
  *   Structs    Initialize an argument struct with zeros. A member that is 0 or NULL has its default value.
+ *   Growth     Later releases add members in the space of `reserved`, so the size of a struct and the offsets of its
+ *              members never change. Do not use `reserved`. If the library is older than the program's headers, it
+ *              fails with INVALID_ARGUMENT when an argument sets a member that it does not have. In its results, such
+ *              a member is 0 or NULL, even if it is a string.
  *   Time       Timestamps are milliseconds since the Unix epoch in cluster time, and 0 means "not set". In arguments, a
  *              negative timestamp -N means N ms from now by the cluster's clock. Durations are milliseconds.
  *   Strings    Strings are UTF-8 and NUL-terminated. In arguments, NULL equals "". In results, they are never NULL.
@@ -89,6 +93,7 @@ struct lapse_client_options {
      * NULL, the membership is kept only in memory. A guard trusts this file, so it must not share it with a plain
      * client. */
     const char *membership_file;
+    uint64_t reserved[16];
 };
 
 /* Creates a client: reads the PEM files and starts the client's thread. The first call or watch opens the connection.
@@ -111,6 +116,7 @@ struct lapse_call_info {
     const char *method; /* For example "/lapse.v1.Grants/Revoke". */
     enum lapse_code code;
     uint32_t duration_ms; /* Duration of the call, including all retries. */
+    uint64_t reserved[4];
 };
 typedef void (*lapse_call_info_cb)(void *arg, const struct lapse_call_info *info);
 
@@ -238,6 +244,7 @@ struct lapse_watch_event {
     const char *actor;               /* The principal that caused the event; "" for the cluster itself. */
     const struct lapse_grant *grant; /* The grant after the event, or NULL if the event contains no grant. */
     const struct lapse_lock *lock;   /* The lock that the event refers to, or NULL. */
+    uint64_t reserved[8];
 };
 
 /* Returns a static string such as "REVOKED", or "UNKNOWN" for a value that this library does not define. */
@@ -248,6 +255,7 @@ struct lapse_watch_status {
     bool connected;       /* If false, the watch is reconnecting or stale. */
     const char *endpoint; /* The current or last node; "" before the first connection. */
     const char *message;  /* Why `connected` is false; "" otherwise. */
+    uint64_t reserved[4];
 };
 
 /* Each member may be NULL. `arg` is the argument of lapse_watch_start. */
@@ -273,6 +281,7 @@ struct lapse_watch_callbacks {
      * or lapse_client_free. Otherwise it is an error that a retry cannot fix, such as PERMISSION_DENIED,
      * INVALID_ARGUMENT or UNAUTHENTICATED. */
     void (*on_end)(void *arg, const struct lapse_error *why);
+    uint64_t reserved[8];
 };
 
 /* Starts a watch and returns without waiting for a connection. Callbacks can run before this function returns. `arg`

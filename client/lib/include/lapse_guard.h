@@ -50,7 +50,8 @@ struct lapse_guard_session;
 
 /* The latest position in the cluster's history that a guard has received. A cluster that was rolled back lacks this
  * position and may allow revoked grants. The guard is then FAILED until a node presents a history that continues from
- * this position, or a restore that is signed with the recovery key. */
+ * this position, or a restore that is signed with the recovery key. Applications store this struct, so it will not get
+ * further members. */
 struct lapse_guard_history {
     uint64_t epoch, revision;
     uint8_t hash[32];         /* Hash of the audit chain at that revision; all zeros if unknown. */
@@ -64,6 +65,7 @@ struct lapse_guard_location {
     /* For example a host and state directory, or a database server and role; one line of at most 256 bytes. Two
      * processes may use the same name only if each of them can find all work of the other. */
     const char *name;
+    uint64_t reserved[4];
 };
 
 struct lapse_guard_options {
@@ -129,6 +131,7 @@ struct lapse_guard_options {
     /* How users can bypass this point, for the audit log; one line of at most 128 bytes. It implies `incomplete_usage`.
      * NULL if no bypass is known. */
     const char *advisory;
+    uint64_t reserved[16];
 };
 
 /* The guard permits access only while it is DECIDING. */
@@ -165,6 +168,7 @@ struct lapse_guard_termination {
     int64_t left_ms;    /* In on_warn_session, the time until the termination; otherwise 0. */
     /* The revision of the change that caused the termination; 0 for a deadline or an expired lease. */
     uint64_t revision;
+    uint64_t reserved[8];
 };
 
 /* Each member may be NULL. The callbacks run on the guard's own thread, one at a time, and must not block. `arg` is the
@@ -198,6 +202,7 @@ struct lapse_guard_callbacks {
      * as evidence. The guard requests a scan after each snapshot and when a related process has terminated. It requests
      * one scan at a time, and only while it is DECIDING. */
     void (*on_scan)(void *arg);
+    uint64_t reserved[8];
 };
 
 /* Creates a guard and returns without waiting for the cluster; see lapse_guard_wait_ready. `callbacks` may be NULL.
@@ -261,6 +266,7 @@ struct lapse_guard_query {
     /* If true, the guard only verifies the identity and records no use. Nothing in the query may be locked. A token's
      * grant must be active and its binding must match, but its resource, actions and uses are ignored. */
     bool identity_only;
+    uint64_t reserved[8];
 };
 
 /* The result of a check. It owns no memory. */
@@ -271,7 +277,7 @@ struct lapse_guard_decision {
      *   "STARTING", "STALE", "FENCED", "FAILED"   The guard is not DECIDING.
      *   "NO_GRANT", "UNKNOWN_TOKEN"   No active grant matches.
      *   "OUT_OF_SCOPE"   The resource is outside the guard's scope.
-     *   "BAD_VALUE"      The subject or SPIFFE ID is malformed.
+     *   "BAD_VALUE"      The subject or SPIFFE ID is malformed, or the query sets a member of a later release.
      *   "LOCKED"         The subject, its login, the resource, or the requester of a token's grant is locked.
      *   "USE_REQUIRED"   The grant has `max_uses`; call lapse_guard_use.
      *   "OTHER_ACTION", "BINDING_MISSING", "PAST_DEADLINE", "USED_UP"   The closest grant does not allow the access. */
@@ -285,6 +291,7 @@ struct lapse_guard_decision {
     /* Time until the grant's deadline or the lease's expiry, whichever is first; 0 for a denial. The grant can be
      * revoked earlier. */
     int64_t valid_for_ms;
+    uint64_t reserved[8];
 };
 
 /* Checks an access against the cache, fills `decision`, and returns decision->permit. It does not allocate memory or
@@ -336,6 +343,7 @@ struct lapse_guard_session_options {
      * is DECIDING, the session starts even if the decision is a denial, and on_terminate_session then follows at once.
      * A failed termination becomes an exposure of this session. Requires `grant` and on_terminate_session. */
     bool adopts;
+    uint64_t reserved[8];
 };
 
 /* Checks an access and starts a session atomically, so that no revocation can be missed between the two. A denial
@@ -364,6 +372,7 @@ struct lapse_guard_session_status {
      * A watchdog process can enforce this and lapse_guard_status.sessions_valid_for_ms while the guard's process is
      * frozen. */
     int64_t left_ms;
+    uint64_t reserved[8];
 };
 
 /* Fills `status`, which owns no memory. Takes a lock. */
@@ -375,7 +384,8 @@ void lapse_guard_session_get_status(struct lapse_guard_session *session, struct 
  * still terminates the session. Returns false if the session was not moved. */
 bool lapse_guard_session_move(struct lapse_guard_session *session, const char *grant);
 
-/* How a session was closed. Strings that exceed their limit are truncated. */
+/* How a session was closed. Strings that exceed their limit are truncated. A member or an outcome of a later release
+ * counts as a `failure`. */
 struct lapse_guard_session_result {
     /* NULL if the application has verified that the session is terminated. Otherwise it abandons the session for this
      * reason (one line of at most 256 bytes). When the session's access ends, the cluster opens an exposure that only
@@ -391,6 +401,7 @@ struct lapse_guard_session_result {
     /* Another session of the same tool call under another grant, or NULL. It is closed and freed with the same
      * result. */
     struct lapse_guard_session *companion;
+    uint64_t reserved[8];
 };
 
 /* Reports that a session has finished or was terminated, and frees its handle. Call it exactly once for each session.
@@ -442,6 +453,7 @@ struct lapse_guard_status {
     bool has_unreported_exposures;
     /* The guard is FENCED because this enforcement point is locked, so no other process takes over its sessions. */
     bool is_locked;
+    uint64_t reserved[16];
 };
 
 /* Fills `status`, which owns no memory. Takes a lock. */

@@ -4,7 +4,7 @@ import os
 import unittest
 
 from tests.e2e.agent.programs import ProgramsCase
-from tests.support import harness
+from tests.support import documents, harness
 from tests.support.harness import BUILD, LAPSE, ROOT, Cluster, free_ports, run
 from tests.support.proxies import Process
 
@@ -20,12 +20,13 @@ def build_go_example(name, directory, package=GO):
 
 
 def build_guard_example(directory):
-    """Builds guard_server.c into `directory`, and returns the path of the executable."""
-    path, library = directory / "guard_server", BUILD / "client"
-    includes = f"-I{ROOT}/client/lib/include", f"-I{ROOT}", f"-I{library}"
-    libraries = f"-L{library}", f"-Wl,-rpath,{library}", "-llapse", "-lcrypto", "-pthread"
-    run("cc", "-Wall", "-Wextra", "-Werror", EXAMPLES / "guard_server.c", *includes, *libraries, "-o", path)
-    return path
+    """Builds guard_server.c below `directory` with the guide's commands, and returns the path of the executable."""
+    tree = directory / "guard-example"
+    tree.mkdir()
+    (tree / "build").symlink_to(BUILD)
+    (tree / "docs").symlink_to(ROOT / "docs")
+    run("sh", "-ec", documents.block("docs/guides/integrate-a-proxy.md", "guard_server.c"), cwd=tree)
+    return tree / "guard_server"
 
 
 class AgentCase(ProgramsCase, unittest.TestCase):

@@ -39,8 +39,10 @@ while read -r name; do
     grep -rqw --include='*.[ch]' "$name" "$source/tests" "$source/docs/examples" || { echo "no test or example uses $name"; exit 1; }
 done <"$work/exported"
 
-for example in grants revoke watch guard; do
-    cc -Wall -Wextra -Werror "$source/docs/examples/$example.c" $(pkg-config --cflags --libs lapse) -pthread -o "$work/$example"
+# Each example is built with the command in its first comment.
+for example in "$source"/docs/examples/*.c; do
+    cp "$example" "$work"
+    (cd "$work" && sh -c "$(sed -n 's/^ \*   cc /cc /p' "$example") -Wall -Wextra -Werror")
 done
 # The library is also usable from the build directory, and its include path hides no system header.
 printf '#include <limits.h>\n#include <lapse_guard.h>\nint main(void) { return lapse_version()[0] == 0 || PATH_MAX == 0; }\n' >"$work/uninstalled.c"
