@@ -4,7 +4,7 @@ The examples of the Python client and of the Go and Node.js packages run as prox
 three nodes. Their revocations alternate with those at docs/examples/guard_server.c, which embeds the guard. The rows
 of nginx, which requires root, and of the PostgreSQL proxy come from the scenarios `agent` and `database`.
 
-The exit code is 2 if the Python client's median exceeds the guard's by more than --margin-ms. It is 1 if a connection
+The exit code is 8 if the Python client's median exceeds the guard's by more than --margin-ms. It is 1 if a connection
 outlived its revocation, or if a step failed. Lapse is taken from LAPSE_BUILD (default: build/)."""
 
 import argparse
@@ -180,7 +180,7 @@ def main():
     has_passed = above["python"] <= options.margin_ms
     print(f"\nVerdict: {'pass' if has_passed else 'fail'}. The agent and the Python client add", end=" ")
     print(f"{above['python']:.1f} ms to the guard's median, and the limit is {options.margin_ms:g} ms.")
-    return 0 if has_passed else 2
+    return 0 if has_passed else 8
 
 
 if __name__ == "__main__":

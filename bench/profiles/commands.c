@@ -305,7 +305,9 @@ static lapse_result run_report(struct bench *bench, struct lapse_error *error)
     if (json_array_size(result_get(run.result, "errors")) == 0 &&
         (bench_interrupted() || json_array_size(run.rows) == 0))
         add_error(&run, "report", &(struct lapse_error){LAPSE_CANCELLED, "not all requested rows were measured"});
-    bench->exit_code = (int)verdict_conclude(run.result);
+    static const int exit_codes[] = {
+        [VERDICT_PASS] = 0, [VERDICT_ERROR] = 1, [VERDICT_INCONCLUSIVE] = 3, [VERDICT_FAIL] = 8};
+    bench->exit_code = exit_codes[verdict_conclude(run.result)];
     page_print_verdict(is_json_on_stdout ? stderr : stdout, run.result);
     result = report_dump_json(json_incref(run.result), json, error);
     if (lapse_is_ok(result))

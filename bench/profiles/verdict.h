@@ -20,8 +20,7 @@
 
 #include "bench/profiles/faults.h"
 
-/* The values are the exit codes of `lapse-bench report`. */
-enum verdict { VERDICT_PASS = 0, VERDICT_ERROR = 1, VERDICT_FAIL = 2, VERDICT_INCONCLUSIVE = 3 };
+enum verdict { VERDICT_PASS, VERDICT_ERROR, VERDICT_FAIL, VERDICT_INCONCLUSIVE };
 
 /* Adds the members "bottleneck", "targets", "saturated", "result" and "reasons" to a row of row_measure, as far as they
  * apply. `fault` selects the latency target, and is NULL if none applies. `cores` is the machine's number of CPU

@@ -28,7 +28,7 @@ COMMAND, RULES = ROOT / "scripts/conformance", "docs/reference/agent-protocol.md
 HTTP = "127.0.0.1:{port}", "127.0.0.1:{upstream}"
 TCP = "{port}", "127.0.0.1", "{upstream}", "db/orders", "{certificate}", "{key}", "{ca}"
 PASSED = "The program passed all 23 scenarios."
-EXIT_FAILED, EXIT_UNTESTED, EXIT_USAGE = 1, 2, 64
+EXIT_FAILED, EXIT_UNTESTED, EXIT_USAGE = 1, 3, 64
 
 TERMINATE = 'self._sessions[name]._terminate(event["reason"], event["detail"])'
 REGISTER = "session = self._sessions[name] = Session(self, name)"

@@ -23,7 +23,7 @@ from tests.support.harness import BUILD, ROOT, Cluster, eventually, run
 pytestmark = [pytest.mark.no_sanitizer, pytest.mark.slow]
 
 BENCH = BUILD / "bench/lapse-bench"
-ERROR, FAIL = 1, 2
+ERROR, FAIL = 1, 8
 SMALL = "--brief", "--points", "3", "--lease", "12s"
 TARGETS = "--target-p50", "61s", "--target-p99", "62s", "--target-kill", "63s", "--target-freeze", "64s"
 FARTHEST_MS, SYNC_DELAY_MS = 80, 200
