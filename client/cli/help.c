@@ -92,10 +92,8 @@ void cli_print_command(FILE *out, const struct cli_command *command)
         cli_print_wrapped(out, command->details, 0, 0);
     }
     cli_flags_print(out, "Flags", command->flags);
-    if (command->remote) {
-        cli_flags_print(out, "Flags for all commands", cli_global_flags);
-        print_exits(out);
-    }
+    if (command->remote)
+        fputs("\nRun \"lapse help --all\" for the common flags, such as --output, and the exit codes.\n", out);
     const struct cli_example *example = command->examples;
     if (example != NULL)
         fprintf(out, "\nExamples:\n");
