@@ -38,7 +38,7 @@ static int cmd_agent(struct cli *cli)
         result = agent_run(file, config, cli_given(cli, "accept-new-history"), &error);
     agent_config_free(config);
     free(config);
-    return lapse_is_ok(result) ? code : cli_fail(&error);
+    return lapse_is_ok(result) ? code : cli_fail_service(&error);
 }
 
 const struct cli_command *const cli_commands[] = {&command_agent, NULL};

@@ -24,12 +24,15 @@ enum cli_exit {
     CLI_ERROR = 1,
     CLI_DENIED = 2, /* A check or the grant was denied; PERMISSION_DENIED or UNAUTHENTICATED. */
     CLI_NOT_FOUND = 3,
-    CLI_UNAVAILABLE = 4, /* No node responded in time; the caller should retry. */
-    CLI_CONFLICT = 5,    /* The object is not in the required state. */
-    CLI_NO_MATCH = 6,    /* The command matches no subject or object; see known_name.h. */
-    CLI_NOT_ENDED = 7,   /* New access is denied, but sessions may still be open at some enforcement points. */
-    CLI_DIFFERS = 8,     /* `lapse diff --exit-code` found differences. */
-    CLI_INCOMPLETE = 9,  /* A part of the command was not carried out; standard error names that part. */
+    CLI_UNAVAILABLE = 4,  /* No node responded in time; the caller should retry. */
+    CLI_FAILED = 5,       /* An enforcement point failed to terminate a session. */
+    CLI_NO_MATCH = 6,     /* The command matches no subject or object; see known_name.h. */
+    CLI_NOT_ENDED = 7,    /* New access is denied, but sessions may still be open at some enforcement points. */
+    CLI_DIFFERS = 8,      /* A comparison found differences. */
+    CLI_INCOMPLETE = 9,   /* A part of the command was not carried out; standard error names that part. */
+    CLI_CONFLICT = 10,    /* The object is not in the required state. */
+    CLI_BAD_RECORDS = 11, /* Audit records are altered, damaged or lost. */
+    CLI_UNPROVEN = 12,    /* The audit records are valid, but do not prove the whole result. */
     CLI_USAGE = 64
 };
 
@@ -173,8 +176,11 @@ const char *cli_request_id(void);
 int cli_fail(const struct lapse_error *error);
 /* Like cli_fail, for a command that revokes access and has obtained its outcome. */
 int cli_fail_outcome(const struct lapse_error *error, enum lapse_outcome outcome);
-/* Like cli_fail, for commands that verify records. Returns CLI_DENIED for DATA_LOSS. */
+/* Like cli_fail, for commands that verify records. Returns CLI_BAD_RECORDS for DATA_LOSS. */
 int cli_fail_records(const struct lapse_error *error);
+/* Like cli_fail, for the enforcement points and the prober. Returns 5 instead of CLI_CONFLICT, because installed
+ * systemd units rely on that code to prevent the restart of a replaced or locked point. */
+int cli_fail_service(const struct lapse_error *error);
 int cli_usage_error(const struct cli *cli, const char *format, ...) LAPSE_PRINTF(2, 3);
 /* Flushes `out`, and returns `code` or, if the output was not written, an error code. A closed pipe raises SIGPIPE. */
 int cli_flush(FILE *out, int code);

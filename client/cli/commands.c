@@ -154,14 +154,17 @@ const struct cli_exit_description cli_exit_descriptions[] = {
     {CLI_NOT_FOUND, "not found: no such grant or file"},
     {CLI_UNAVAILABLE,
      "timeout: the change may or may not have been applied. Check the state, or retry with the same --request-id"},
-    {CLI_CONFLICT,
-     "an enforcement point failed to terminate a session, or an object is not in the state that the command requires"},
+    {CLI_FAILED, "an enforcement point failed to terminate a session"},
     {CLI_NO_MATCH, "the command had no effect: a name is unknown, or nothing matched"},
     {CLI_NOT_ENDED, "new access is denied, but existing sessions may be open at an enforcement point that is absent, "
                     "can only request cancellation, or only checks access"},
-    {CLI_DIFFERS, "lapse diff --exit-code: the cluster differs from the files"},
+    {CLI_DIFFERS, "lapse diff --exit-code or lapse scim check found differences"},
     {CLI_INCOMPLETE, "only a part of the command was carried out, for example because a revocation awaits "
                      "confirmation; the message says what remains"},
+    {CLI_CONFLICT, "rejected: the current state or a policy's condition does not permit the command, for example "
+                   "because the grant is already revoked"},
+    {CLI_BAD_RECORDS, "verification failed: audit records are altered, damaged or lost"},
+    {CLI_UNPROVEN, "the audit records are valid, but evidence or a signature is missing or not yet final"},
     {CLI_USAGE, "invalid usage"},
     {0, NULL},
 };

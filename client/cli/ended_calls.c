@@ -172,7 +172,7 @@ int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *
     if (!lapse_is_ok(lapse_get_barrier(cli->client, which, cli->timeout_ms, &view, &error)))
         return always ? cli_fail(&error) : CLI_ERROR;
     json_t *calls = json_array(), *revoked = json_object(), *call;
-    const int code = outcome_exit_code(&view.barrier, CLI_CONFLICT);
+    const int code = outcome_exit_code(&view.barrier);
     const bool read = lapse_is_ok(wait_for_reports(cli, &view, &open, &error)) &&
                       lapse_is_ok(read_all_calls(&(struct reading){cli, &view.barrier, calls, revoked}, &error));
     json_decref(revoked);
@@ -180,8 +180,7 @@ int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *
     json_array_foreach (calls, i, call) {
         call_sum_add(&sum, call);
         if (read && cli_output(cli) == CLI_JSON) {
-            (void)json_dumpf(call, cli->out, JSON_COMPACT);
-            fputc('\n', cli->out);
+            output_json_line(cli->out, json_incref(call));
         } else if (read && cli_output(cli) == CLI_ID) {
             fprintf(cli->out, "%s\n", audit_hex(call, "id", id));
         }
@@ -193,7 +192,7 @@ int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *
     if (!read)
         return always ? cli_fail(&error) : CLI_ERROR;
     /* No record names the barrier for tool calls that were cancelled before it, or whose gateway is gone. */
-    if (always && (code == CLI_CONFLICT || open > 0 || (code != CLI_OK && sum.cancel_requested == 0)))
+    if (always && (open > 0 || (code != CLI_OK && (code != CLI_NOT_ENDED || sum.cancel_requested == 0))))
         fprintf(stderr, "lapse: this list may be incomplete; see `lapse barrier` and `lapse sessions`\n");
     return code;
 }

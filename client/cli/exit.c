@@ -14,6 +14,8 @@
 #include "proto/api/json.h"
 #include "proto/grant/reasons.h"
 
+#define EXIT_SERVICE_CONFLICT 5
+
 static struct {
     char request_id[LIMIT_REQUEST_ID + 1];
     enum lapse_code code;
@@ -119,15 +121,18 @@ int cli_fail_outcome(const struct lapse_error *error, enum lapse_outcome outcome
     const bool is_not_ended = outcome == LAPSE_OUTCOME_NOT_ENDED;
     if (is_of_call && !is_for_console() && cli_output(last_call.cli) != CLI_JSON)
         print_advice(last_call.cli, error, is_not_ended);
-    return is_not_ended ? CLI_NOT_ENDED : cli_exit_code(error->code);
+    return is_not_ended ? CLI_NOT_ENDED : outcome == LAPSE_OUTCOME_FAILED ? CLI_FAILED : cli_exit_code(error->code);
 }
 
 int cli_fail(const struct lapse_error *error)
 {
     /* A caller that has just logged itself out or locked itself can no longer query the barrier (see outcome_retries).
      * The message's prefix is then the only record of the outcome. */
-    const bool is_not_ended = error->code == LAPSE_ABORTED && strncmp(error->message, "NOT ENDED: ", 11) == 0;
-    return cli_fail_outcome(error, is_not_ended ? LAPSE_OUTCOME_NOT_ENDED : LAPSE_OUTCOME_FAILED);
+    if (error->code == LAPSE_ABORTED && strncmp(error->message, "NOT ENDED: ", 11) == 0)
+        return cli_fail_outcome(error, LAPSE_OUTCOME_NOT_ENDED);
+    if (error->code == LAPSE_ABORTED && strncmp(error->message, "FAILED: ", 8) == 0)
+        return cli_fail_outcome(error, LAPSE_OUTCOME_FAILED);
+    return cli_fail_outcome(error, LAPSE_OUTCOME_PENDING);
 }
 
 int cli_fail_records(const struct lapse_error *error)
@@ -137,7 +142,13 @@ int cli_fail_records(const struct lapse_error *error)
         return cli_fail(error);
     (void)snprintf(text, sizeof text, "BAD: %s", error->message);
     print_error(error->code, text, "");
-    return CLI_DENIED;
+    return CLI_BAD_RECORDS;
+}
+
+int cli_fail_service(const struct lapse_error *error)
+{
+    const int code = cli_fail(error);
+    return code == CLI_CONFLICT ? EXIT_SERVICE_CONFLICT : code;
 }
 
 int cli_usage_error(const struct cli *cli, const char *format, ...)

@@ -2,10 +2,12 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/check.h"
 #include "base/limits.h"
 #include "client/lib/text/value.h"
+#include "proto/command/exposure.h"
 
 /* Maximum number of subjects that a row names. */
 #define SUBJECTS_DISPLAYED 3
@@ -109,4 +111,41 @@ void exposures_print(FILE *out, const struct lapse_exposure *exposures, size_t n
         add_exposure(table, &exposures[i], now_ms);
     output_table_print(table, out, exposures_table.none);
     output_table_free(table);
+}
+
+static lapse_result reject_open_session(void *grant_id, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    const struct lapse_session *session = item;
+    (void)now_ms;
+    if (strcasecmp(session->grant_id, *(const char **)grant_id) != 0)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED,
+                      "PENDING: %s has not terminated a session of this grant yet: see `lapse sessions`",
+                      session->point);
+}
+
+int exposures_report_grant(struct cli *cli, const char *grant_id)
+{
+    static const enum lapse_grant_state ended[] = {LAPSE_STATE_EXPIRED, LAPSE_STATE_REVOKED, LAPSE_STATE_COMPLETED};
+    const struct lapse_list_sessions_args sessions = {.filter = {.states = ended, .n_states = ARRAY_LEN(ended)},
+                                                      .page_size = LIMIT_PAGE,
+                                                      .page_token = cli->page_token};
+    const struct lapse_list_exposures_args args = {.selector.grant_id = grant_id, .include_check_only = true};
+    struct lapse_exposure_list list;
+    struct lapse_error session_error, error;
+    /* Read the sessions first, because an exposure replaces the sessions of a lost point. */
+    const bool has_no_session =
+        lapse_is_ok(cli_list_each(cli, &cli_sessions, &sessions, reject_open_session, &grant_id, &session_error));
+    if (!lapse_is_ok(lapse_list_exposures(cli->client, &args, cli->timeout_ms, &list, &error)))
+        return cli_fail(&error);
+    int code = list.n_exposures > 0 ? CLI_NOT_ENDED : has_no_session ? CLI_OK : cli_fail(&session_error);
+    for (size_t i = 0; i < list.n_exposures; i++)
+        if (exposure_outcome((enum exposure_kind)list.exposures[i].kind) == OUTCOME_FAILED)
+            code = CLI_FAILED;
+    if (list.n_exposures > 0) {
+        fputs("lapse: existing sessions of this grant may be open:\n", stderr);
+        exposures_print(stderr, list.exposures, list.n_exposures, list.time_ms);
+    }
+    lapse_exposure_list_free(&list);
+    return code;
 }

@@ -103,8 +103,8 @@ static void print_forms(FILE *out)
         "contains the API's messages in protobuf's JSON mapping, as do webhooks and audit exports.\nIt uses the names "
         "from the .proto files\n.Pq EVENT_REVOKED ,\nencodes bytes in base64 and 64-bit numbers as strings, and omits "
         "fields that are not set.\nTables and text use short names\n.Pq REVOKED\nand hexadecimal.\nThe response to a "
-        "change also contains the call's\n.Ql requestId ,\nwhich identifies the call in the nodes' logs.\nOnly\n.Nm "
-        "lapse get\nprints 64-bit numbers as JSON numbers, so that shell scripts can calculate with them.\n",
+        "change also contains the call's\n.Ql request_id ,\nwhich identifies the call in the nodes' logs.\n"
+        "In all JSON output, member names are in snake_case, and revisions and policy versions are strings.\n",
         out);
 }
 

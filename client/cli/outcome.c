@@ -22,19 +22,35 @@
 /* The supervised units and the remaining access only inform, so their query must not hold up the result for long. */
 #define DETAILS_TIMEOUT_MS 2000
 
-int outcome_exit_code(const struct lapse_barrier *barrier, int pending)
+int outcome_exit_code(const struct lapse_barrier *barrier)
 {
     return barrier->outcome == LAPSE_OUTCOME_ENFORCED    ? CLI_OK
            : barrier->outcome == LAPSE_OUTCOME_NOT_ENDED ? CLI_NOT_ENDED
-           : barrier->outcome == LAPSE_OUTCOME_FAILED    ? CLI_CONFLICT
-                                                         : pending;
+           : barrier->outcome == LAPSE_OUTCOME_FAILED    ? CLI_FAILED
+                                                         : CLI_UNAVAILABLE;
+}
+
+static int rank_exit_code(int code)
+{
+    switch (code) {
+    case CLI_OK:
+        return 0;
+    case CLI_INCOMPLETE:
+        return 1;
+    case CLI_CONFLICT:
+        return 2;
+    case CLI_NOT_ENDED:
+        return 3;
+    case CLI_FAILED:
+        return 5;
+    default: /* After a timeout or another error, even new access may still be allowed. */
+        return 4;
+    }
 }
 
 int outcome_worst(int code, int other)
 {
-    if (other == CLI_OK || (other == CLI_INCOMPLETE && code != CLI_OK))
-        return code;
-    return code == CLI_OK || code == CLI_INCOMPLETE || code == CLI_NOT_ENDED ? other : code;
+    return rank_exit_code(other) > rank_exit_code(code) ? other : code;
 }
 
 /* --- Waiting ------------------------------------------------------------------------------------------------------ */
@@ -327,7 +343,7 @@ static void print_details(const struct cli_outcome *outcome, const struct lapse_
 int outcome_finish(struct cli_outcome *outcome, const struct lapse_barrier *barrier)
 {
     const bool has_no_outcome = barrier->id == 0 && outcome->failure.code == LAPSE_OK;
-    const int code = !outcome->is_required || has_no_outcome ? CLI_OK : outcome_exit_code(barrier, CLI_UNAVAILABLE);
+    const int code = !outcome->is_required || has_no_outcome ? CLI_OK : outcome_exit_code(barrier);
     if (outcome->view.barrier.id != 0)
         outcome_print_exposures(outcome->cli, &outcome->view);
     print_details(outcome, barrier);

@@ -56,10 +56,9 @@ void outcome_poll(struct cli *cli, struct lapse_barrier_view *view);
 void outcome_print_exposures(struct cli *cli, const struct lapse_barrier_view *view);
 /* Prints the error for a call that returned an unsuccessful outcome without a barrier. Returns the exit code. */
 int outcome_fail(struct cli *cli, enum lapse_outcome outcome, const char *detail);
-/* Returns the exit code for the barrier's outcome: 0 for success, 5 for FAILED, 7 for NOT_ENDED, and otherwise
- * `pending`. */
-int outcome_exit_code(const struct lapse_barrier *barrier, int pending);
-/* Returns the more severe of two results of outcome_exit_code. */
+/* Returns the exit code for the barrier's outcome: 0 for success, 5 for FAILED, 7 for NOT_ENDED, and otherwise 4. */
+int outcome_exit_code(const struct lapse_barrier *barrier);
+/* Returns the more severe of two exit codes, so that a rejected step cannot hide another step's open session. */
 int outcome_worst(int code, int other);
 
 #endif

@@ -44,39 +44,25 @@ void output_json_line(FILE *out, json_t *json)
     free(text);
 }
 
-static void print_message(FILE *out, const struct codec_message *message, const void *object, bool plain)
+void output_json_message(FILE *out, const struct codec_message *message, const void *object)
 {
     struct buf text;
     buf_init(&text, LIMIT_JSON_OUT);
-    message_json_text(message, object, plain, &text);
+    message_json_text(message, object, &text);
     put_json(out, buf_slice(&text));
     buf_free(&text);
 }
 
-void output_json_message(FILE *out, const struct codec_message *message, const void *object)
-{
-    print_message(out, message, object, false);
-}
-
 json_t *output_response_json(const struct codec_message *message, const void *object, const char *request_id)
 {
-    struct buf text;
-    buf_init(&text, LIMIT_JSON_OUT);
-    message_json_text(message, object, false, &text);
-    json_t *json = json_loadb((const char *)text.data, text.len, 0, NULL);
-    CHECK(json != NULL && json_object_set_new(json, "requestId", json_string(request_id)) == 0);
-    buf_free(&text);
+    json_t *json = message_json(message, object);
+    CHECK(json_object_set_new(json, "request_id", json_string(request_id)) == 0);
     return json;
 }
 
 void output_json_response(FILE *out, const struct codec_message *message, const void *object, const char *request_id)
 {
     output_json_line(out, output_response_json(message, object, request_id));
-}
-
-void output_json_message_plain(FILE *out, const struct codec_message *message, const void *object)
-{
-    print_message(out, message, object, true);
 }
 
 void output_document(const struct cli *cli, json_t *document, layout_builder build)
@@ -428,7 +414,10 @@ void output_barrier(FILE *out, const struct lapse_barrier *barrier)
 void output_revocation(struct cli *cli, const struct lapse_mutation *done)
 {
     const struct lapse_grant *grant = &done->grant;
-    output_barrier(cli->out, &done->barrier);
+    if (done->barrier.id != 0)
+        output_barrier(cli->out, &done->barrier);
+    if (grant->id == NULL)
+        return;
     if (ends_task(cli, done)) {
         print_task_ended(cli, done);
         return;

@@ -15,12 +15,10 @@
 void output_json_line(FILE *out, json_t *json);
 /* Prints a message as one line of JSON, in the format of client/lib/text/message_json.h. */
 void output_json_message(FILE *out, const struct codec_message *message, const void *object);
-/* Like output_json_message, and adds the call's ID as "requestId". */
+/* Like output_json_message, and adds the call's ID as "request_id". */
 void output_json_response(FILE *out, const struct codec_message *message, const void *object, const char *request_id);
 /* Returns the object that output_json_response prints. The caller releases it. */
 json_t *output_response_json(const struct codec_message *message, const void *object, const char *request_id);
-/* Like output_json_message, but prints 64-bit integers as numbers instead of strings. */
-void output_json_message_plain(FILE *out, const struct codec_message *message, const void *object);
 /* Prints a document in the format given by --format (DOCUMENT_FLAG) and --output. Releases `document`. */
 void output_document(const struct cli *cli, json_t *document, layout_builder build);
 
@@ -54,7 +52,7 @@ bool output_has_exposures(const struct lapse_barrier *barrier);
 void output_receipt_counts(FILE *out, const struct lapse_barrier *barrier);
 /* Prints a revocation's outcome, and how many enforcement points have confirmed it. */
 void output_barrier(FILE *out, const struct lapse_barrier *barrier);
-/* Prints the barrier of a response of Grants.Revoke as text, followed by the revoked access or task. */
+/* Prints a revocation's barrier as text, followed by the revoked access or task unless `done->grant` is zeroed. */
 void output_revocation(struct cli *cli, const struct lapse_mutation *done);
 /* Prints an event as one line. */
 void output_event(FILE *out, const struct lapse_event *event);

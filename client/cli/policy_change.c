@@ -161,6 +161,8 @@ static void check_grant(void *arg, const struct lapse_grant *grant)
 {
     struct progress *progress = arg;
     if (grant->state == LAPSE_STATE_REVOKED) {
+        if (!progress->is_changed && policy_effect_of(progress->policy, grant) == POLICY_STAYS)
+            return;
         if (grant->ended_revision > progress->policy->version && grant->ended_by[0] == '\0')
             json_array_append_new(progress->revoked, json_string(grant->id));
         else if (grant->ended_revision > progress->policy->version)
@@ -174,23 +176,23 @@ static void check_grant(void *arg, const struct lapse_grant *grant)
 
 static lapse_result read_progress(struct cli *cli, struct progress *progress, struct lapse_error *error)
 {
-    static const enum lapse_grant_state states[] = {LAPSE_STATE_PENDING, LAPSE_STATE_APPROVED, LAPSE_STATE_ACTIVE,
-                                                    LAPSE_STATE_REVOKED};
+    static const enum lapse_grant_state states[] = {LAPSE_STATE_REVOKED, LAPSE_STATE_PENDING, LAPSE_STATE_APPROVED,
+                                                    LAPSE_STATE_ACTIVE};
     char name[LIMIT_POLICY + 1];
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
-    /* For an unchanged policy, the revoked grants are not needed. */
-    const struct lapse_filter filter = {.policy = policy_name(progress->policy, name),
-                                        .states = states,
-                                        .n_states = ARRAY_LEN(states) - !progress->is_changed};
     json_object_clear(progress->holds);
     json_array_clear(progress->revoked);
     progress->hold[0] = '\0';
     progress->n_waiting = 0;
     progress->has_group_grants = false;
     lapse_result result = cli_list_each(cli, &cli_holds, &args, collect_hold, progress->holds, error);
-    if (!lapse_is_ok(result) || find_hold(progress, "policy:", progress->policy->name) ||
-        (!progress->is_changed && json_object_size(progress->holds) == 0))
+    if (!lapse_is_ok(result) || find_hold(progress, "policy:", progress->policy->name))
         return result;
+    /* The live grants of an unchanged policy matter only if a hold may have postponed their revocation. */
+    const bool needs_live = progress->is_changed || json_object_size(progress->holds) > 0;
+    const struct lapse_filter filter = {.policy = policy_name(progress->policy, name),
+                                        .states = states,
+                                        .n_states = needs_live ? ARRAY_LEN(states) : 1};
     return record_source_grants(cli->client, cli->timeout_ms, &filter, check_grant, progress, NULL, error);
 }
 
@@ -208,28 +210,40 @@ static lapse_result wait_for_revocations(struct cli *cli, struct progress *progr
     }
 }
 
-/* Waits for the barriers of the grants that were revoked in the background. Returns an exit code. */
-static int await_barriers(struct cli *cli, const json_t *grant_ids)
+/* Waits for a barrier, and prints it unless it has already succeeded. Returns an exit code. */
+static int await_barrier(struct cli *cli, const struct progress *progress, struct lapse_get_barrier_args args)
 {
-    int code = CLI_OK;
-    for (size_t i = 0; i < json_array_size(grant_ids) && code != CLI_UNAVAILABLE; i++) {
-        const struct lapse_get_barrier_args args = {.grant_id = json_string_value(json_array_get(grant_ids, i))};
-        struct lapse_barrier_view view;
-        struct lapse_error error;
-        if (!lapse_is_ok(lapse_get_barrier(cli->client, &args, cli->timeout_ms, &view, &error)))
-            return cli_fail(&error);
-        if (outcome_exit_code(&view.barrier, CLI_UNAVAILABLE) != CLI_OK)
-            code = outcome_worst(code, outcome_of_barrier(cli, view.barrier.id));
-        lapse_barrier_view_free(&view);
-    }
+    struct lapse_barrier_view view;
+    struct lapse_error error;
+    /* The cluster may have discarded the barrier of an earlier command. */
+    if (!lapse_is_ok(lapse_get_barrier(cli->client, &args, cli->timeout_ms, &view, &error)))
+        return error.code == LAPSE_NOT_FOUND && !progress->is_changed ? CLI_OK : cli_fail(&error);
+    const int code = outcome_exit_code(&view.barrier) == CLI_OK ? CLI_OK : outcome_of_barrier(cli, view.barrier.id);
+    lapse_barrier_view_free(&view);
     return code;
+}
+
+/* Waits for the barriers of the grants that were revoked since the policy's change. Returns an exit code. */
+static int await_barriers(struct cli *cli, const struct progress *progress)
+{
+    const uint64_t version = progress->policy->version;
+    int code = CLI_OK, last = CLI_OK;
+    for (size_t i = 0; i < json_array_size(progress->revoked) && last != CLI_UNAVAILABLE; i++) {
+        const char *grant_id = json_string_value(json_array_get(progress->revoked, i));
+        last = await_barrier(cli, progress, (struct lapse_get_barrier_args){.grant_id = grant_id});
+        code = outcome_worst(code, last);
+    }
+    if (!progress->has_other_revocations)
+        return code;
+    if (progress->is_changed)
+        return outcome_worst(code, side_effects_await_bulk_revocations(cli, version));
+    /* A retry reports the bulk revocation that the change has started, which has the next revision. */
+    return outcome_worst(code, await_barrier(cli, progress, (struct lapse_get_barrier_args){.barrier = version + 1}));
 }
 
 static int report_progress(struct cli *cli, const struct progress *progress)
 {
-    int code = await_barriers(cli, progress->revoked);
-    if (progress->has_other_revocations)
-        code = outcome_worst(code, side_effects_await_bulk_revocations(cli, progress->policy->version));
+    const int code = await_barriers(cli, progress);
     if (progress->hold[0] == '\0' && (progress->n_waiting == 0 || !progress->is_changed))
         return code;
     fflush(cli->out);

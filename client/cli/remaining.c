@@ -5,7 +5,7 @@
 
 static json_t *describe_unknown(const char *reason)
 {
-    return json_pack("{s:[], s:b, s:s}", "grants", "complete", false, "incompleteReason", reason);
+    return json_pack("{s:[], s:b, s:s}", "grants", "complete", false, "incomplete_reason", reason);
 }
 
 json_t *remaining_describe(const struct lapse_remaining_access *remaining)
@@ -17,11 +17,11 @@ json_t *remaining_describe(const struct lapse_remaining_access *remaining)
     json_t *grants = json_array();
     for (size_t i = 0; i < remaining->n_grants; i++) {
         const struct lapse_remaining_grant *grant = &remaining->grants[i];
-        json_array_append_new(grants, json_pack("{s:s, s:s, s:s, s:s, s:s}", "grantId", grant->grant_id, "subject",
+        json_array_append_new(grants, json_pack("{s:s, s:s, s:s, s:s, s:s}", "grant_id", grant->grant_id, "subject",
                                                 grant->subject, "resource", grant->resource, "actions", grant->actions,
                                                 "command", grant->command));
     }
-    return json_pack("{s:o, s:b, s:s*}", "grants", grants, "complete", remaining->complete, "incompleteReason",
+    return json_pack("{s:o, s:b, s:s*}", "grants", grants, "complete", remaining->complete, "incomplete_reason",
                      remaining->complete ? NULL : remaining->incomplete_reason);
 }
 
@@ -39,7 +39,7 @@ void remaining_print(FILE *out, const json_t *remaining)
     if (json_array_size(grants) > 0) {
         struct output_table *table = output_table_new(ARRAY_LEN(titles), titles);
         json_array_foreach (grants, i, grant)
-            output_table_strings(table, get_string(grant, "grantId"), get_string(grant, "subject"),
+            output_table_strings(table, get_string(grant, "grant_id"), get_string(grant, "subject"),
                                  get_string(grant, "resource"), get_string(grant, "actions"),
                                  get_string(grant, "command"), NULL);
         fputs("\nThese grants still allow access. To deny that access, run each command with --reason:\n", out);
@@ -48,7 +48,7 @@ void remaining_print(FILE *out, const json_t *remaining)
     }
     if (!json_is_true(json_object_get(remaining, "complete"))) {
         fputs("\nOther access may remain: ", out);
-        output_text(out, get_string(remaining, "incompleteReason"));
+        output_text(out, get_string(remaining, "incomplete_reason"));
         fputs(".\n", out);
     }
     fflush(out);

@@ -34,9 +34,6 @@ json_t *json_value_of_message(const char *name, struct slice bytes, bool *newer)
 /* Appends a message as JSON text. Returns INVALID_ARGUMENT if the bytes are not such a message. Returns
  * RESOURCE_EXHAUSTED if the buffer is full; `out` then holds a fragment that the caller must discard. */
 lapse_result json_of_message(const char *name, struct slice bytes, struct buf *out) LAPSE_MUST_USE;
-/* Works like json_of_message(), but writes 64-bit numbers as JSON numbers, so that scripts can calculate with the
- * values. All parsers of the mapping also accept this form. */
-lapse_result json_of_message_plain(const char *name, struct slice bytes, struct buf *out) LAPSE_MUST_USE;
 
 /* Appends a quoted and escaped JSON string. Invalid UTF-8 is replaced with U+FFFD. */
 lapse_result json_of_text(struct slice text, struct buf *out) LAPSE_MUST_USE;

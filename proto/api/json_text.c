@@ -14,7 +14,6 @@
 
 struct writing {
     struct buf *out;
-    bool plain;
     bool failed; /* Set at the first error, and never cleared. */
 };
 
@@ -63,9 +62,8 @@ static void put_base64(struct writing *writing, struct slice bytes)
 static void put_long(struct writing *writing, bool has_sign, uint64_t value)
 {
     char text[24];
-    bool is_bare = writing->plain && (has_sign || value <= INT64_MAX);
-    int len = has_sign ? snprintf(text, sizeof text, is_bare ? "%" PRId64 : "\"%" PRId64 "\"", (int64_t)value)
-                       : snprintf(text, sizeof text, is_bare ? "%" PRIu64 : "\"%" PRIu64 "\"", value);
+    int len = has_sign ? snprintf(text, sizeof text, "\"%" PRId64 "\"", (int64_t)value)
+                       : snprintf(text, sizeof text, "\"%" PRIu64 "\"", value);
     put_raw(writing, text, (size_t)len);
 }
 
@@ -175,9 +173,9 @@ static void put_object(struct writing *writing, const struct schema_message *mes
     writing->failed = writing->failed || reader.failed;
 }
 
-bool json_text_put(const struct schema_message *message, struct slice bytes, bool plain, struct buf *out)
+bool json_text_put(const struct schema_message *message, struct slice bytes, struct buf *out)
 {
-    struct writing writing = {.out = out, .plain = plain};
+    struct writing writing = {.out = out};
     size_t before = out->len;
     put_object(&writing, message, bytes, 0);
     if (writing.failed)

@@ -7,6 +7,6 @@
 
 /* Appends the same text that json_write.c would produce. Returns false and leaves `out` unchanged if the buffer is full
  * or the encoding is not canonical, because a field is unknown, out of order or has its default value. */
-bool json_text_put(const struct schema_message *message, struct slice bytes, bool plain, struct buf *out);
+bool json_text_put(const struct schema_message *message, struct slice bytes, struct buf *out);
 
 #endif

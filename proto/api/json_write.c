@@ -10,9 +10,8 @@
 #include "proto/api/json_text.h"
 #include "proto/api/schema_index.h"
 
-/* The options and findings of one conversion. */
+/* The findings of one conversion. */
 struct writing {
-    bool plain;   /* Write 64-bit numbers as JSON numbers. */
     bool unknown; /* Set if a field or enum value is unknown to this build. */
 };
 
@@ -69,11 +68,9 @@ static json_t *enum_json(struct writing *writing, const struct schema_enum *enum
     return value == NULL ? json_integer(number) : json_stringn_nocheck((const char *)value->name.data, value->name.len);
 }
 
-static json_t *long_json(const struct writing *writing, bool has_sign, uint64_t value)
+static json_t *long_json(bool has_sign, uint64_t value)
 {
     char text[24];
-    if (writing->plain && (has_sign || value <= INT64_MAX))
-        return json_integer((json_int_t)value);
     int len = has_sign ? snprintf(text, sizeof text, "%" PRId64, (int64_t)value)
                        : snprintf(text, sizeof text, "%" PRIu64, value);
     return json_stringn_nocheck(text, (size_t)len);
@@ -89,7 +86,7 @@ static json_t *number_json(struct writing *writing, const struct schema_field *f
     case SCHEMA_UINT32:
         return json_integer((uint32_t)value);
     default:
-        return long_json(writing, field->type == SCHEMA_INT64, value);
+        return long_json(field->type == SCHEMA_INT64, value);
     }
 }
 
@@ -180,16 +177,11 @@ static json_t *object_json(struct writing *writing, const struct schema_message 
     return NULL;
 }
 
-static json_t *write_message(const char *name, struct slice bytes, struct writing *writing)
-{
-    const struct schema_message *message = schema_find_message(slice_str(name));
-    return message == NULL ? NULL : object_json(writing, message, bytes, 0);
-}
-
 json_t *json_value_of_message(const char *name, struct slice bytes, bool *newer)
 {
-    struct writing writing = {.plain = false};
-    json_t *value = write_message(name, bytes, &writing);
+    struct writing writing = {.unknown = false};
+    const struct schema_message *message = schema_find_message(slice_str(name));
+    json_t *value = message == NULL ? NULL : object_json(&writing, message, bytes, 0);
     if (newer != NULL)
         *newer = writing.unknown;
     return value;
@@ -211,22 +203,12 @@ lapse_result json_of_value(json_t *value, struct buf *out)
     return failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
-static lapse_result put_message(const char *name, struct slice bytes, bool plain, struct buf *out)
-{
-    const struct schema_message *message = schema_find_message(slice_str(name));
-    if (message != NULL && json_text_put(message, bytes, plain, out))
-        return lapse_ok();
-    return json_of_value(write_message(name, bytes, &(struct writing){.plain = plain}), out);
-}
-
 lapse_result json_of_message(const char *name, struct slice bytes, struct buf *out)
 {
-    return put_message(name, bytes, false, out);
-}
-
-lapse_result json_of_message_plain(const char *name, struct slice bytes, struct buf *out)
-{
-    return put_message(name, bytes, true, out);
+    const struct schema_message *message = schema_find_message(slice_str(name));
+    if (message != NULL && json_text_put(message, bytes, out))
+        return lapse_ok();
+    return json_of_value(json_value_of_message(name, bytes, NULL), out);
 }
 
 lapse_result json_of_text(struct slice text, struct buf *out)

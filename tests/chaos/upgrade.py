@@ -76,7 +76,7 @@ def read_levels(run):
 def check_level_is_refused(run, outdated):
     """Checks that `lapse cluster upgrade` fails, and that it names exactly the enforcement points in `outdated`."""
     levels = read_levels(run)
-    output = run.deployment.cluster.lapse("operator", "cluster", "upgrade", code=5).stdout
+    output = run.deployment.cluster.lapse("operator", "cluster", "upgrade", code=10).stdout
     named = [point for point in run.deployment.points if f"point {point.name} " in output]
     assert named == outdated, f"{outdated} should block the feature level:\n{output}"
     assert read_levels(run) == levels

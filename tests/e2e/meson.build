@@ -2,6 +2,7 @@
 
 test('lapsed cli', find_program('cluster/test_lapsed_cli.sh'), args: [lapsed, meson.project_source_root()], suite: 'e2e', timeout: 300)
 test('lapse cli', find_program('cli/test_lapse_cli.sh'), args: [lapse_exe, lapsed], suite: 'e2e', timeout: 300)
+test('lapse json', find_program('cli/test_lapse_cli.sh'), args: [lapse_exe, lapsed, '--json'], suite: ['e2e', 'no-sanitizer'], timeout: 300)
 test('dev cluster', find_program('operations/test_dev_cluster.sh'), args: [meson.project_source_root(), meson.project_build_root()],
   suite: 'e2e', timeout: 300, depends: [lapsed, lapse_exe])
 test('install', find_program('operations/test_install.sh'), args: [meson.project_source_root(), meson.project_build_root(), lapsed],

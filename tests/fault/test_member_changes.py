@@ -84,7 +84,7 @@ class MemberChanges(unittest.TestCase):
         self.cluster.assert_one_history()
         self.hung_disk(hung).touch()  # The cluster is idle, so no node can have detected this fault.
         for change in ["remove-node", healthy.id], ["set-address", healthy.id, "127.0.0.1:1"]:
-            self.assertIn(f"node {hung.id} has not stored a new log entry", self.command(*change, code=5))
+            self.assertIn(f"node {hung.id} has not stored a new log entry", self.command(*change, code=10))
         self.cluster.grants("operator", "Revoke", healthy, grant_id=grant.id, reason="the quorum is intact")
         self.command("remove-node", hung.id)
         self.assertEqual(set(self.roles(self.leader)), {self.leader.id, healthy.id})
@@ -126,4 +126,4 @@ class MemberChanges(unittest.TestCase):
         self.command("remove-node", 4)
         self.leader.kill()
         eventually("the old leader is ready", self.leader.start().is_ready)
-        self.assertIn("a removed node had this id", self.command(*add, code=5))
+        self.assertIn("a removed node had this id", self.command(*add, code=10))

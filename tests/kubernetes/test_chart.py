@@ -702,7 +702,7 @@ class Installation(unittest.TestCase):
         latest = self.kubernetes.volume_path("lapse-backups") / "audit/epoch-1/latest.jsonl.gz"
         intact = latest.read_bytes()
         latest.write_bytes(intact[: len(intact) // 2])
-        self.assertEqual(run_audit_job(), {"audit": 2})
+        self.assertEqual(run_audit_job(), {"audit": 11})
         self.assertEqual(audit_confirmations(), [0, 0, 0])
         latest.write_bytes(intact)
 

@@ -207,7 +207,7 @@ lose_majority() {
 complete_restore() {
   local status=0 exposure
   follow admin restore.md "Review and open the cluster" 1 || status=$?
-  [ "$status" = 5 ] || die "the review has exited with $status"
+  [ "$status" = 10 ] || die "the review has exited with $status"
   printed "locked: subject:user:$1"
   follow admin restore.md "Review and open the cluster" 2
   for ID in "${@:2}"; do

@@ -36,7 +36,7 @@ json_t *audit_base64(struct lapse_bytes bytes);
 #define AUDIT_HEX_SIZE (2 * LAPSE_AUDIT_HASH_BYTES + 1)
 const char *audit_hex(const json_t *object, const char *path, char out[AUDIT_HEX_SIZE]);
 /* Returns the value of a JSON integer or string. The API's JSON has 64-bit integers as strings, and reports have
- * numbers. */
+ * times and counts as numbers. */
 int64_t audit_value(const json_t *number);
 /* Returns the member at `path`, or NULL if it is missing. */
 json_t *audit_member(const json_t *object, const char *path);

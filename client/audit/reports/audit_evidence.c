@@ -112,9 +112,9 @@ void evidence_classify_use(struct grant_evidence *evidence, struct use_gaps *gap
 json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *event, const char *kind,
                        const char *title, const char *detail)
 {
-    return json_pack("{s:I, s:I, s:I, s:s, s:s, s:s, s:o, s:s, s:o}", "revision", (json_int_t)record->revision, "epoch",
-                     (json_int_t)record->epoch, "time_ms", (json_int_t)audit_number(event, "time_ms"), "type",
-                     audit_text(event, "type"), "kind", kind, "actor", audit_text(event, "actor"), "title",
+    return json_pack("{s:o, s:o, s:I, s:s, s:s, s:s, s:o, s:s, s:o}", "revision", revision_json(record->revision),
+                     "epoch", revision_json(record->epoch), "time_ms", (json_int_t)audit_number(event, "time_ms"),
+                     "type", audit_text(event, "type"), "kind", kind, "actor", audit_text(event, "actor"), "title",
                      audit_truncated_text(title), "detail", detail, "hash", audit_base64(record->hash));
 }
 
@@ -249,9 +249,9 @@ static void add_end_entry(struct grant_evidence *evidence, const struct lapse_au
         snprintf(title, sizeof title, "Expired");
     add_entry(evidence, record, event, "end", title, *reason == '\0' ? late_record(event, late) : reason);
     json_decref(evidence->end);
-    evidence->end = json_pack("{s:s, s:s, s:s, s:I, s:I, s:I}", "type", type, "by", by, "reason", reason, "time_ms",
+    evidence->end = json_pack("{s:s, s:s, s:s, s:I, s:I, s:o}", "type", type, "by", by, "reason", reason, "time_ms",
                               (json_int_t)audit_moment(event), "recorded_ms",
-                              (json_int_t)audit_number(event, "time_ms"), "revision", (json_int_t)record->revision);
+                              (json_int_t)audit_number(event, "time_ms"), "revision", revision_json(record->revision));
     evidence->end_revision = record->revision;
     const char *instance;
     json_t *point;
@@ -542,8 +542,8 @@ static void handle_policy(struct grant_evidence *evidence, const json_t *event)
 {
     const json_t *policy = audit_member(event, "policy");
     json_t *summary =
-        json_pack("{s:I, s:s, s:s, s:I, s:s}", "version", (json_int_t)audit_number(policy, "version"), "source",
-                  audit_text(policy, "source"), "applied_by", audit_text(policy, "applied_by"), "applied_ms",
+        json_pack("{s:o, s:s, s:s, s:I, s:s}", "version", revision_json((uint64_t)audit_number(policy, "version")),
+                  "source", audit_text(policy, "source"), "applied_by", audit_text(policy, "applied_by"), "applied_ms",
                   (json_int_t)audit_number(policy, "applied_ms"), "description", audit_text(policy, "description"));
     json_object_set_new(evidence->policies, audit_text(policy, "name"), summary);
 }

@@ -171,9 +171,9 @@ void evidence_add_receipts(struct grant_evidence *evidence, const struct lapse_a
         if (!is_named(evidence, (uint64_t)audit_number(receipt, "barrier")))
             continue;
         json_t *copy = json_deep_copy(receipt);
-        json_object_set_new(copy, "record", json_integer((json_int_t)record->revision));
+        json_object_set_new(copy, "record", revision_json(record->revision));
         json_object_set_new(copy, "hash", audit_base64(record->hash));
-        json_object_set_new(copy, "epoch", json_integer((json_int_t)record->epoch));
+        json_object_set_new(copy, "epoch", revision_json(record->epoch));
         json_array_append_new(evidence->receipts, copy);
         note_receipt(evidence, event, receipt);
     }

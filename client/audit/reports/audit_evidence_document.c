@@ -17,6 +17,7 @@
 #include "client/audit/reports/session_end.h"
 #include "client/audit/reports/task_timeline.h"
 #include "client/audit/reports/use_sum.h"
+#include "client/lib/text/message_json.h"
 #include "proto/api/schema_index.h"
 
 #define DETAIL 512
@@ -555,10 +556,10 @@ static json_t *exposures_json(const struct grant_evidence *evidence)
 static json_t *policy_json(const struct grant_evidence *evidence)
 {
     const json_t *grant = evidence->grant;
-    json_t *json =
-        json_pack("{s:s, s:I, s:s, s:b, s:b}", "name", audit_text(grant, "policy"), "version",
-                  (json_int_t)audit_number(grant, "policy_version"), "rule", audit_text(grant, "rule"), "automatic",
-                  json_is_true(audit_member(grant, "automatic")), "built_in", *audit_text(grant, "policy") == '\0');
+    json_t *json = json_pack("{s:s, s:o, s:s, s:b, s:b}", "name", audit_text(grant, "policy"), "version",
+                             revision_json((uint64_t)audit_number(grant, "policy_version")), "rule",
+                             audit_text(grant, "rule"), "automatic", json_is_true(audit_member(grant, "automatic")),
+                             "built_in", *audit_text(grant, "policy") == '\0');
     if (evidence->policy != NULL)
         json_object_update_missing(json, evidence->policy);
     return json;
@@ -569,11 +570,12 @@ static json_t *receipt_entry(const json_t *receipt)
     char title[512];
     snprintf(title, sizeof title, "%s: %s, after %" PRId64 " ms", audit_text(receipt, "point"),
              audit_word(receipt, "level"), audit_number(receipt, "after_ms"));
-    return json_pack("{s:I, s:I, s:I, s:s, s:s, s:s, s:o, s:s, s:s}", "revision",
-                     (json_int_t)audit_number(receipt, "record"), "epoch", (json_int_t)audit_number(receipt, "epoch"),
-                     "time_ms", (json_int_t)audit_number(receipt, "time_ms"), "type", "EVENT_RECEIPTS", "kind",
-                     "enforcement", "actor", "", "title", audit_truncated_text(title), "detail",
-                     audit_text(receipt, "reason"), "hash", audit_text(receipt, "hash"));
+    return json_pack("{s:o, s:o, s:I, s:s, s:s, s:s, s:o, s:s, s:s}", "revision",
+                     revision_json((uint64_t)audit_number(receipt, "record")), "epoch",
+                     revision_json((uint64_t)audit_number(receipt, "epoch")), "time_ms",
+                     (json_int_t)audit_number(receipt, "time_ms"), "type", "EVENT_RECEIPTS", "kind", "enforcement",
+                     "actor", "", "title", audit_truncated_text(title), "detail", audit_text(receipt, "reason"), "hash",
+                     audit_text(receipt, "hash"));
 }
 
 /* Returns a copy of the timeline with the receipts inserted. */
@@ -593,9 +595,9 @@ static json_t *timeline_json(const struct grant_evidence *evidence)
 
 static json_t *proof_json(const struct evidence_proof *proof)
 {
-    return json_pack("{s:b, s:s, s:s, s:I, s:I, s:I, s:I}", "verified", proof->verified, "text", proof->text, "cluster",
-                     proof->cluster, "from_revision", (json_int_t)proof->from, "signed_to",
-                     (json_int_t)proof->signed_to, "signed_by", (json_int_t)proof->node_id, "signed_ms",
+    return json_pack("{s:b, s:s, s:s, s:o, s:o, s:I, s:I}", "verified", proof->verified, "text", proof->text, "cluster",
+                     proof->cluster, "from_revision", revision_json(proof->from), "signed_to",
+                     revision_json(proof->signed_to), "signed_by", (json_int_t)proof->node_id, "signed_ms",
                      (json_int_t)proof->signed_ms);
 }
 

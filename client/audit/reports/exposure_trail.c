@@ -6,6 +6,7 @@
 
 #include "base/limits.h"
 #include "client/audit/auditor/audit_event.h"
+#include "client/lib/text/message_json.h"
 #include "proto/grant/grant.h"
 
 #define KEY_SIZE 24
@@ -74,7 +75,7 @@ json_t *exposure_of_event(const json_t *event)
     if (audit_member(exposure, "resolution") != NULL) {
         json_object_set_new(exposure, "resolved_by", json_string(audit_text(event, "actor")));
         json_object_set_new(exposure, "resolved_ms", json_integer(audit_number(event, "time_ms")));
-        json_object_set_new(exposure, "resolved_revision", json_integer(audit_number(event, "revision")));
+        json_object_set_new(exposure, "resolved_revision", revision_json((uint64_t)audit_number(event, "revision")));
     }
     return exposure;
 }

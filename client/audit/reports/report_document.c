@@ -8,6 +8,7 @@
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/auditor/audit_match.h"
 #include "client/audit/reports/report_internal.h"
+#include "client/lib/text/message_json.h"
 
 #define BUCKETS_MAX 48
 
@@ -199,10 +200,10 @@ static json_t *values_of(const json_t *table)
 
 static json_t *period_json(const struct record_range *records, int64_t from_ms, int64_t to_ms, int64_t generated_ms)
 {
-    return json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:b, s:s}", "cluster", records->cluster, "from_ms",
+    return json_pack("{s:s, s:I, s:I, s:I, s:I, s:o, s:o, s:b, s:s}", "cluster", records->cluster, "from_ms",
                      (json_int_t)from_ms, "to_ms", (json_int_t)to_ms, "generated_ms", (json_int_t)generated_ms,
                      "records", (json_int_t)(records->last == 0 ? 0 : records->last + 1 - records->first),
-                     "first_revision", (json_int_t)records->first, "last_revision", (json_int_t)records->last,
+                     "first_revision", revision_json(records->first), "last_revision", revision_json(records->last),
                      "from_start", records->first == 1, "proof", records->proof);
 }
 

@@ -16,6 +16,7 @@
 #include "client/audit/reports/audit_evidence_internal.h"
 #include "client/audit/reports/calls.h"
 #include "client/audit/reports/use_sum.h"
+#include "client/lib/text/message_json.h"
 
 #define DETAIL 1024
 /* Maximum number of findings that are listed individually for the task's grants other than its first. */
@@ -64,8 +65,8 @@ static void record_refused(struct task_timeline *timeline, const json_t *event, 
                            const char *reason)
 {
     json_array_append_new(timeline->refused,
-                          json_pack("{s:I, s:I, s:s, s:s, s:s, s:s, s:s}", "revision",
-                                    (json_int_t)audit_number(event, "revision"), "time_ms",
+                          json_pack("{s:o, s:I, s:s, s:s, s:s, s:s, s:s}", "revision",
+                                    revision_json((uint64_t)audit_number(event, "revision")), "time_ms",
                                     (json_int_t)audit_number(event, "time_ms"), "what", what, "subject",
                                     audit_text(about, "subject"), "resource", audit_text(about, "resource"), "by",
                                     audit_text(about, "by"), "reason", reason));

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "client/audit/auditor/audit_event.h"
+#include "client/lib/text/message_json.h"
 #include "client/lib/text/value.h"
 #include "proto/grant/lock.h"
 
@@ -415,7 +416,7 @@ static bool is_same_state(const struct kind *kind, const json_t *a, const json_t
 /* Returns a new step. It takes ownership of `what` and `command`. */
 static json_t *create_step(const char *actor, int64_t revision, int64_t time_ms, char *what, char *command)
 {
-    json_t *created = json_pack("{s:I, s:I, s:s, s:s, s:s}", "revision", (json_int_t)revision, "time_ms",
+    json_t *created = json_pack("{s:o, s:I, s:s, s:s, s:s}", "revision", revision_json((uint64_t)revision), "time_ms",
                                 (json_int_t)time_ms, "actor", actor, "what", what, "command", command);
     free(what);
     free(command);

@@ -9,6 +9,7 @@
 #include "base/limits.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/reports/use_sum.h"
+#include "client/lib/text/message_json.h"
 #include "proto/grant/grant.h"
 
 struct who {
@@ -136,7 +137,7 @@ static void handle_use(struct who *who, const json_t *event)
         return;
     if (sum == NULL)
         json_object_set_new(who->uses, grant, sum = use_sum_new());
-    json_object_set_new(sum, "revision", json_integer(audit_number(event, "revision")));
+    json_object_set_new(sum, "revision", revision_json((uint64_t)audit_number(event, "revision")));
     (void)use_sum_add(sum, event);
 }
 
@@ -293,10 +294,10 @@ json_t *who_document(const struct who *who, const struct record_range *records, 
     json_int_t subjects = 0;
     json_t *access = all_access(who, &subjects);
     json_t *document = json_pack(
-        "{s:{s:s, s:I, s:I, s:I, s:s, s:s, s:I, s:I}, s:o, s:I, s:o}", "who", "resource", who->resource, "from_ms",
+        "{s:{s:s, s:I, s:I, s:I, s:s, s:s, s:o, s:o}, s:o, s:I, s:o}", "who", "resource", who->resource, "from_ms",
         (json_int_t)who->from_ms, "to_ms", (json_int_t)(who->to_ms == INT64_MAX ? records->until_ms : who->to_ms),
         "generated_ms", (json_int_t)generated_ms, "cluster", records->cluster, "proof", records->proof,
-        "first_revision", (json_int_t)records->first, "last_revision", (json_int_t)records->last, "missing",
+        "first_revision", revision_json(records->first), "last_revision", revision_json(records->last), "missing",
         missing_of(who, records), "subjects", subjects, "access", access);
     CHECK(document != NULL);
     return document;

@@ -429,7 +429,7 @@ static int send_changes(struct cli *cli, const struct cli_changes *changes, uint
                     : from == 0             ? "Nothing was changed.\n"
                                             : "The first %" PRIu32 " changes are applied, the others are not.\n",
                     from);
-            return code;
+            return outcome_worst(outcome, code);
         }
         if (cli_output(cli) == CLI_TABLE)
             fprintf(cli->out, "%" PRIu32 " %s applied, at revision %" PRIu64 ".\n", n,
@@ -507,8 +507,8 @@ static int cmd_diff_or_apply(struct cli *cli)
                : applies            ? await_policies(cli, &changes)
                                     : CLI_OK;
     if (lapse_is_ok(result) && list != NULL)
-        output_json_line(cli->out, json_pack("{s:s, s:O, s:O*, s:I}", "id", changes.id, "changes", list, "losses",
-                                             losses, "revision", (json_int_t)revision));
+        output_json_line(cli->out, json_pack("{s:s, s:O, s:O*, s:o}", "id", changes.id, "changes", list, "losses",
+                                             losses, "revision", revision_json(revision)));
     else if (code == CLI_OK && cli_output(cli) == CLI_ID)
         fprintf(cli->out, "%s\n", changes.id);
     else if (code == CLI_OK && changes.n_sent == 0)
@@ -626,7 +626,7 @@ const struct cli_command command_apply = {
     .operands_max = CLI_OPERANDS_MAX,
     .summary = "apply roles, eligibility, policies, issuers and domains from files",
     .details = "The changes are applied atomically, and each is validated like its individual command. The command "
-               "fails with exit code 5 if the same entries were changed concurrently. Running it again changes "
+               "fails with exit code 10 if the same entries were changed concurrently. Running it again changes "
                "nothing. Entries that are not in any file are kept, unless you add --prune. Use `lapse export` to "
                "create the initial files. If a policy revokes grants, the command waits for the revocation and has "
                "the exit codes of `lapse revoke`. It exits with code 9 while that revocation awaits confirmation, and "

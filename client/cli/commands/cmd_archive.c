@@ -453,8 +453,8 @@ static json_t *lost_ranges_json(const struct archiving *archiving)
 {
     json_t *ranges = json_array();
     for (size_t i = 0; i < count_lost_ranges(archiving); i++)
-        json_array_append_new(ranges, json_pack("{s:I, s:I}", "first", (json_int_t)archiving->newest.lost[i].first,
-                                                "last", (json_int_t)archiving->newest.lost[i].last));
+        json_array_append_new(ranges, json_pack("{s:o, s:o}", "first", revision_json(archiving->newest.lost[i].first),
+                                                "last", revision_json(archiving->newest.lost[i].last)));
     return ranges;
 }
 
@@ -484,9 +484,9 @@ static void print_outcome(struct archiving *archiving)
     FILE *out = archiving->cli->out;
     char clock[AUDIT_CLOCK_SIZE];
     if (cli_output(archiving->cli) == CLI_JSON) {
-        output_json_line(out, json_pack("{s:I, s:I, s:I, s:I, s:I, s:o, s:I}", "files_written",
-                                        (json_int_t)archiving->written, "first_revision", (json_int_t)v->first,
-                                        "last_revision", (json_int_t)v->last, "last_ms", (json_int_t)v->last_ms,
+        output_json_line(out, json_pack("{s:I, s:o, s:o, s:I, s:I, s:o, s:I}", "files_written",
+                                        (json_int_t)archiving->written, "first_revision", revision_json(v->first),
+                                        "last_revision", revision_json(v->last), "last_ms", (json_int_t)v->last_ms,
                                         "signed_by", (json_int_t)v->signed_by, "lost", lost_ranges_json(archiving),
                                         "unwritten_records", (json_int_t)archiving->newest.unwritten_records));
         return;

@@ -399,11 +399,11 @@ static lapse_result expect_heads(const struct cli *cli, struct audit_verify *ver
 
 static json_t *verdict_json(const struct audit_verdict *v)
 {
-    return json_pack("{s:b, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "verified",
+    return json_pack("{s:b, s:s, s:I, s:o, s:o, s:I, s:I, s:o, s:I, s:I, s:I, s:I, s:I}", "verified",
                      v->signed_to == v->last && v->records > 0, "cluster", v->cluster, "records",
-                     (json_int_t)v->records, "first_revision", (json_int_t)v->first, "last_revision",
-                     (json_int_t)v->last, "last_ms", (json_int_t)v->last_ms, "heads", (json_int_t)v->heads, "signed_to",
-                     (json_int_t)v->signed_to, "signed_by", (json_int_t)v->signed_by, "signed_ms",
+                     (json_int_t)v->records, "first_revision", revision_json(v->first), "last_revision",
+                     revision_json(v->last), "last_ms", (json_int_t)v->last_ms, "heads", (json_int_t)v->heads,
+                     "signed_to", revision_json(v->signed_to), "signed_by", (json_int_t)v->signed_by, "signed_ms",
                      (json_int_t)v->signed_ms, "heads_from_elsewhere_met", (json_int_t)v->expected_met,
                      "heads_from_elsewhere_older", (json_int_t)v->expected_before, "records_of_a_newer_version",
                      (json_int_t)v->newer);
@@ -524,7 +524,7 @@ static int cmd_audit_verify(struct cli *cli)
     }
     print_found(cli, &found);
     bool covered = found.statements.open + found.statements.elsewhere == 0;
-    return verdict->signed_to < verdict->last || verdict->records == 0 || !covered ? CLI_CONFLICT : CLI_OK;
+    return verdict->signed_to < verdict->last || verdict->records == 0 || !covered ? CLI_UNPROVEN : CLI_OK;
 }
 
 /* --- head and keys ------------------------------------------------------------------------------------------------ */
@@ -755,10 +755,10 @@ const struct cli_command command_audit_verify = {
                "Exports may be compressed with gzip, and - reads standard input. DIR is an archive written by `lapse "
                "audit archive`. Several files are verified as one chain; list the oldest first.\n\n"
                "The exit code is 0 if all records form one chain whose last record is covered by a node's signature. "
-               "It is 2 if a record was modified, removed, moved or added, or the log was truncated. It is 5 if no "
+               "It is 11 if a record was modified, removed, moved or added, or the log was truncated. It is 12 if no "
                "error was found, but the last records are unsigned, or some statements belong to a session without an "
-               "end record. It is also 5 if a session has no lines in the given statement logs, although they may have "
-               "been removed.",
+               "end record. It is also 12 if a session has no lines in the given statement logs, although they may "
+               "have been removed.",
     .flags = audit_verify_flags,
     .examples = audit_verify_examples,
     .run = cmd_audit_verify,

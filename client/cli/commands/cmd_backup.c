@@ -215,8 +215,8 @@ static void print_backup(struct cli *cli, const struct backup *backup)
     char time[VALUE_TIME_SIZE];
     if (cli_output(cli) == CLI_JSON)
         output_json_line(out,
-                         json_pack("{s:s, s:I, s:I, s:I, s:I}", "file", backup->path, "revision",
-                                   (json_int_t)whole->revision, "time_ms", (json_int_t)whole->time_ms, "live_grants",
+                         json_pack("{s:s, s:o, s:I, s:I, s:I}", "file", backup->path, "revision",
+                                   revision_json(whole->revision), "time_ms", (json_int_t)whole->time_ms, "live_grants",
                                    (json_int_t)whole->live_grants, "bytes", (json_int_t)whole->size));
     else if (cli_output(cli) == CLI_ID)
         fprintf(out, "%s\n", backup->path);

@@ -386,7 +386,7 @@ const struct cli_command command_request = {
     .summary = "request a grant",
     .details = "You are the grant's requester. An approver other than you and the subject decides the request.\n\n"
                "With --wait, the exit code is 0 when the grant is active (or approved for a later start), 2 if the "
-               "request was denied, and 5 if it ended in another way.",
+               "request was denied, and 10 if it ended in another way.",
     .flags = request_flags,
     .examples = request_examples,
     .run = cmd_request,

@@ -250,7 +250,7 @@ const struct cli_command command_cluster_remove_node = {
     .details = "The command waits until the removal is committed, for at most --timeout. Clients then reject the "
                "node, and certificates from its login signer become invalid. Never add a node with the same ID, "
                "because that makes the old certificate and signer valid again. Requires the standing operator role.\n\n"
-               "The cluster rejects the removal, with exit code 5, if the node may have the last copy of an audit "
+               "The cluster rejects the removal, with exit code 10, if the node may have the last copy of an audit "
                "record. That also applies to a node that is down, but only while the other members lack records. "
                "It also rejects the removal unless a majority of the remaining voters can write their logs.",
     .flags = remove_node_flags,

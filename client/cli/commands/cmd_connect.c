@@ -280,7 +280,7 @@ const struct cli_command command_connect = {
                "this resource only. Switching to another database (\\c) or user is rejected, and the error shows the "
                "command to use instead.\n\n"
                "The exit code is that of psql, or 9 if psql succeeded but the grant could not be released. If access "
-               "is denied, psql does not start and the exit code is 2, or 5 if the request ended in another way. If "
+               "is denied, psql does not start and the exit code is 2, or 10 if the request ended in another way. If "
                "no proxy serves the resource or the action, no request is sent and the exit code is 3.",
     .flags = connect_flags,
     .examples = connect_examples,

@@ -7,6 +7,7 @@
 #include "base/limits.h"
 #include "client/cli/command.h"
 #include "client/cli/ended_calls.h"
+#include "client/cli/exposures.h"
 #include "client/cli/flags.h"
 #include "client/cli/known_name.h"
 #include "client/cli/lists.h"
@@ -99,7 +100,7 @@ static int cmd_barrier(struct cli *cli)
         outcome_print_exposures(cli, &view);
         supervision_print(cli->out, view.supervised_units);
     }
-    const int code = outcome_exit_code(&view.barrier, CLI_CONFLICT);
+    const int code = outcome_exit_code(&view.barrier);
     lapse_barrier_view_free(&view);
     return code;
 }
@@ -110,16 +111,15 @@ static int cmd_barrier(struct cli *cli)
 struct revocation {
     struct cli_outcome outcome;
     struct lapse_follow_args args;
-    bool is_bulk; /* A filter selects the grants, and may match none. */
-    /* The response is the last message of RevokeAndFollow, which has the receipts. Otherwise it is the response of
-     * Revoke, which has the grant. */
-    bool is_streamed;
-    struct lapse_revoke_progress progress;
-    struct lapse_mutation mutation;
+    bool is_bulk;               /* A filter selects the grants, and may match none. */
+    struct lapse_mutation done; /* The response. A bulk revocation has no grant. */
 };
 
-static void show_step(const struct lapse_revoke_progress *progress)
+static void print_progress(void *arg, const struct lapse_revoke_progress *progress)
 {
+    (void)arg;
+    if (progress->last)
+        return;
     const struct lapse_barrier *barrier = &progress->barrier;
     uint32_t confirmed = barrier->enforced + barrier->received + barrier->failed + barrier->left;
     if (progress->committed)
@@ -140,117 +140,116 @@ static void show_step(const struct lapse_revoke_progress *progress)
     }
 }
 
-static void on_progress(void *arg, const struct lapse_revoke_progress *progress)
+/* Sends the revocation, and prints its progress until it has an outcome. send_revocation then retrieves that outcome
+ * with the same request ID. */
+static lapse_result follow_revocation(const struct revocation *revocation, struct lapse_error *error)
 {
-    struct revocation *revocation = arg;
-    struct cli *cli = revocation->outcome.cli;
-    const bool shows_steps = cli_given(cli, "progress");
-    if (progress->last) {
-        codec_release(&schema_revoke_progress, &revocation->progress);
-        codec_copy(&schema_revoke_progress, progress, &revocation->progress);
-    } else if (shows_steps && cli_output(cli) == CLI_JSON) {
-        output_json_response(cli->out, &schema_revoke_progress, progress, revocation->outcome.request_id);
-        fflush(cli->out);
-    } else if (shows_steps) {
-        show_step(progress);
-    }
+    const struct cli *cli = revocation->outcome.cli;
+    const lapse_result result =
+        lapse_revoke_and_follow(cli->client, &revocation->args, cli->timeout_ms, print_progress, NULL, error);
+    return result.code == LAPSE_ABORTED ? lapse_ok() : result;
 }
 
-/* Makes the call and stores its response. Returns true if outcome_finish can evaluate the response's barrier, even if
- * the call has failed because of that barrier's exposures. */
-static bool send_revocation(struct revocation *revocation, struct lapse_error *error)
+static lapse_result call_revoke(struct revocation *revocation, struct lapse_error *error)
+{
+    const struct cli *cli = revocation->outcome.cli;
+    struct lapse_bulk_revoke_result bulk;
+    if (!revocation->is_bulk)
+        return lapse_revoke(cli->client, &revocation->args.revoke, cli->timeout_ms, &revocation->done, error);
+    const lapse_result result =
+        lapse_bulk_revoke(cli->client, &revocation->args.bulk_revoke, cli->timeout_ms, &bulk, error);
+    if (lapse_is_ok(result))
+        revocation->done = (struct lapse_mutation){.epoch = bulk.epoch,
+                                                   .revision = bulk.revision,
+                                                   .time_ms = bulk.time_ms,
+                                                   .replayed = bulk.replayed,
+                                                   .barrier = bulk.barrier};
+    return result;
+}
+
+/* Stores the response in `revocation->done`. Also succeeds if the outcome is FAILED or NOT_ENDED. */
+static lapse_result send_revocation(struct revocation *revocation, struct lapse_error *error)
 {
     struct cli_outcome *outcome = &revocation->outcome;
-    struct lapse_follow_args *args = &revocation->args;
-    const struct cli *cli = outcome->cli;
-    lapse_result result;
-    if (revocation->is_streamed) {
-        if (lapse_is_ok(lapse_revoke_and_follow(cli->client, args, cli->timeout_ms, on_progress, revocation, error)))
-            return true;
-        outcome->failure = *error;
-        return outcome->is_required && output_has_exposures(&revocation->progress.barrier);
-    }
+    enum lapse_wait *wait = revocation->is_bulk ? &revocation->args.bulk_revoke.wait : &revocation->args.revoke.wait;
+    const bool follows = cli_given(outcome->cli, "progress") && *wait != LAPSE_WAIT_COMMITTED;
+    lapse_result result = follows ? follow_revocation(revocation, error) : lapse_ok();
+    if (!lapse_is_ok(result))
+        return result;
     do
-        result = lapse_revoke(cli->client, &args->revoke, cli->timeout_ms, &revocation->mutation, error);
-    while (outcome_retries(outcome, result, error, &args->revoke.wait));
-    return lapse_is_ok(result);
+        result = call_revoke(revocation, error);
+    while (outcome_retries(outcome, result, error, wait));
+    revocation->done.replayed &= !follows && outcome->failure.code == LAPSE_OK;
+    return result;
 }
 
-static bool has_matched_nothing(const struct revocation *revocation)
-{
-    const struct lapse_barrier *barrier = &revocation->progress.barrier;
-    return revocation->is_bulk && barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->grants == 0;
-}
-
-static void print_progress(struct revocation *revocation)
+static void print_revocation(struct revocation *revocation, bool has_matched)
 {
     struct cli *cli = revocation->outcome.cli;
-    const struct lapse_barrier_view *view = &revocation->outcome.view;
-    struct lapse_revoke_progress progress = revocation->progress;
-    /* outcome_await has read newer receipts, of which those that are not ENFORCED come first. */
-    if (revocation->outcome.is_required && output_has_exposures(&progress.barrier)) {
-        progress.receipts = view->receipts;
-        progress.n_receipts = 0;
-        while (progress.n_receipts < view->n_receipts &&
-               view->receipts[progress.n_receipts].level != LAPSE_RECEIPT_ENFORCED)
-            progress.n_receipts++;
-    }
+    const struct lapse_mutation *done = &revocation->done;
+    const struct lapse_change change = {.epoch = done->epoch,
+                                        .revision = done->revision,
+                                        .time_ms = done->time_ms,
+                                        .replayed = done->replayed,
+                                        .barrier = done->barrier};
     if (cli_output(cli) == CLI_JSON)
-        outcome_print_json(&revocation->outcome, &schema_revoke_progress, &progress, &progress.barrier);
-    if (cli_output(cli) == CLI_TABLE && !has_matched_nothing(revocation)) {
-        output_barrier(cli->out, &progress.barrier);
-        if (progress.n_receipts > 0) {
-            fputc('\n', cli->out);
-            print_receipts(cli->out, progress.receipts, progress.n_receipts, progress.time_ms);
-        }
-    }
-    fflush(cli->out);
-}
-
-static void print_mutation(struct cli_outcome *outcome, struct lapse_mutation *done)
-{
-    struct cli *cli = outcome->cli;
-    done->replayed = done->replayed && outcome->failure.code == LAPSE_OK;
-    if (cli_output(cli) == CLI_JSON)
-        outcome_print_json(outcome, &schema_mutation, done, &done->barrier);
-    else if (cli_output(cli) == CLI_TABLE && done->barrier.id != 0)
+        outcome_print_json(&revocation->outcome, &schema_change, &change, &change.barrier);
+    else if (cli_output(cli) == CLI_TABLE && has_matched)
         output_revocation(cli, done);
-    else
-        output_mutation(cli, done, outcome->request_id);
+    else if (cli_output(cli) == CLI_ID && !revocation->is_bulk)
+        fprintf(cli->out, "%s\n", revocation->outcome.grant_id);
 }
 
-/* Returns an exit code. */
-static int run_revocation(struct revocation *revocation)
+/* Waits for the outcome of `revocation->done`, and prints it. Returns an exit code. */
+static int report_revocation(struct revocation *revocation)
 {
     struct cli_outcome *outcome = &revocation->outcome;
     struct cli *cli = outcome->cli;
-    struct lapse_barrier *barrier =
-        revocation->is_streamed ? &revocation->progress.barrier : &revocation->mutation.barrier;
-    struct lapse_error error;
-    const bool has_outcome = send_revocation(revocation, &error);
-    outcome->lists_remaining = has_outcome;
-    if (has_outcome)
-        outcome_await(outcome, barrier);
-    if (revocation->progress.last)
-        print_progress(revocation);
-    else if (has_outcome && !revocation->is_streamed)
-        print_mutation(outcome, &revocation->mutation);
-    if (!has_outcome)
-        return cli_fail(&error);
-
-    const bool lists_calls = !revocation->is_streamed && !outcome_is_check_only(outcome);
+    struct lapse_barrier *barrier = &revocation->done.barrier;
+    outcome->lists_remaining = true;
+    outcome_await(outcome, barrier);
+    /* The number of grants is final as soon as the barrier has a revision. */
+    const bool has_matched = !revocation->is_bulk || barrier->revision == 0 || barrier->grants > 0 ||
+                             (outcome->is_required && barrier->outcome != LAPSE_OUTCOME_ENFORCED);
+    print_revocation(revocation, has_matched);
+    const bool lists_calls = !revocation->is_bulk && !outcome_is_check_only(outcome);
     const int code = outcome_finish(outcome, barrier);
     if (code == CLI_NOT_ENDED && lists_calls && cli_output(cli) == CLI_TABLE)
         (void)cli_print_ended_calls(cli, &(struct lapse_get_barrier_args){.grant_id = outcome->grant_id}, false);
-    if (code == CLI_OK && has_matched_nothing(revocation)) {
-        /* The filter may have a mistyped name. */
-        fputs("lapse: no live grant or request matches: nothing was revoked\n", stderr);
-        known_name_warn_filter(cli, &revocation->args.bulk_revoke.filter);
-        return CLI_NO_MATCH;
-    }
-    if (code == CLI_OK && revocation->is_streamed && !revocation->is_bulk && cli_output(cli) == CLI_ID)
-        fprintf(cli->out, "%s\n", outcome->grant_id);
-    return code;
+    if (has_matched)
+        return code;
+    /* The filter may have a mistyped name. */
+    fputs("lapse: no live grant or request matches: nothing was revoked\n", stderr);
+    known_name_warn_filter(cli, &revocation->args.bulk_revoke.filter);
+    return CLI_NO_MATCH;
+}
+
+/* Reports the sessions that may have outlived a grant that had already ended. Returns CLI_OK if there are none. */
+static int report_earlier_end(struct revocation *revocation)
+{
+    struct cli *cli = revocation->outcome.cli;
+    const struct lapse_get_barrier_args args = {.grant_id = revocation->outcome.grant_id};
+    struct lapse_barrier_view view;
+    struct lapse_error error;
+    /* A grant has no barrier of its own after an expiry, a release or a bulk revocation. */
+    if (!lapse_is_ok(lapse_get_barrier(cli->client, &args, cli->timeout_ms, &view, &error)))
+        return error.code == LAPSE_NOT_FOUND ? exposures_report_grant(cli, args.grant_id) : cli_fail(&error);
+    revocation->done =
+        (struct lapse_mutation){.epoch = view.epoch, .revision = view.barrier.id, .time_ms = view.barrier.time_ms};
+    codec_copy(&schema_barrier, &view.barrier, &revocation->done.barrier);
+    lapse_barrier_view_free(&view);
+    return revocation->done.barrier.outcome == LAPSE_OUTCOME_ENFORCED ? CLI_OK : report_revocation(revocation);
+}
+
+static int run_revocation(struct revocation *revocation)
+{
+    struct lapse_error error;
+    if (lapse_is_ok(send_revocation(revocation, &error)))
+        return report_revocation(revocation);
+    const int code = cli_fail(&error);
+    if (error.code != LAPSE_FAILED_PRECONDITION || revocation->is_bulk || !revocation->outcome.is_required)
+        return code;
+    return outcome_worst(code, report_earlier_end(revocation));
 }
 
 static int cmd_revoke(struct cli *cli)
@@ -266,7 +265,7 @@ static int cmd_revoke(struct cli *cli)
                  "--policy, --binding, --label, --person, --responsible, --task-id or --parent");
     if (cli->n_operands > 0 && (matches || cli_given(cli, "state") || cli_given(cli, "policy-version")))
         return cli_usage_error(cli, "specify either a GRANT-ID or flags that select grants, not both");
-    struct revocation revocation = {.is_bulk = matches, .is_streamed = matches || cli_given(cli, "progress")};
+    struct revocation revocation = {.is_bulk = matches};
     struct lapse_follow_args *args = &revocation.args;
     const char *request_id = cli_text(cli, "request-id"), *reason = cli_text(cli, "reason");
     struct cli_filter filter;
@@ -283,8 +282,7 @@ static int cmd_revoke(struct cli *cli)
     }
     revocation.outcome.grant_id = args->revoke.grant_id;
     code = run_revocation(&revocation);
-    codec_release(&schema_revoke_progress, &revocation.progress);
-    lapse_mutation_free(&revocation.mutation);
+    lapse_mutation_free(&revocation.done);
     return code;
 }
 
@@ -352,7 +350,7 @@ static const struct cli_flag revoke_flags[] = {
     {
         .name = "progress",
         .kind = CLI_SWITCH,
-        .help = "show which enforcement points have confirmed, and which have not yet",
+        .help = "show on standard error which enforcement points have confirmed, and which have not yet",
     },
     REQUEST_ID_FLAG,
     FILTER_FLAGS,
@@ -413,7 +411,9 @@ const struct cli_command command_revoke = {
                "checks access. In both cases the command prints the matching exposures (see `lapse exposures`); with "
                "--wait it first waits for their resolution. If the only exposures belong to points that have "
                "restarted, the command waits up to 2 seconds for their scans. `lapse sessions --terminated-by` shows "
-               "the outcome of each tool call to an MCP server.",
+               "the outcome of each tool call to an MCP server.\n\n"
+               "If the grant has already ended, the exit code is 4, 5 or 7 while the cluster has a record of a session "
+               "that may be open, and 10 otherwise.",
     .flags = revoke_flags,
     .examples = revoke_examples,
     .run = cmd_revoke,
@@ -451,9 +451,9 @@ const struct cli_command command_barrier = {
     .summary = "show the progress of a revocation, with each enforcement point's receipt",
     .details = "Specify a grant to see its latest revocation, or the revision that `lapse revoke` printed. Operators "
                "and auditors can also specify a user whom an identity provider has disabled. The exit code is 0 if "
-               "the outcome is ENFORCED, 5 if it is PENDING or FAILED, and 7 if it is NOT ENDED. The outcome changes "
-               "to ENFORCED when all matching exposures are resolved. The command then shows any attestation on which "
-               "that outcome depends.",
+               "the outcome is ENFORCED, 4 if it is PENDING, 5 if it is FAILED, and 7 if it is NOT ENDED. The "
+               "outcome changes to ENFORCED when all matching exposures are resolved. The command then shows any "
+               "attestation on which that outcome depends.",
     .flags = barrier_flags,
     .examples = barrier_examples,
     .run = cmd_barrier,

@@ -272,11 +272,13 @@ static int exit_code_of(const json_t *document)
     size_t i;
     json_t *check;
     json_array_foreach (audit_member(document, "checks"), i, check)
-        if (strcmp(audit_text(check, "status"), "MISSING") == 0 || strcmp(audit_text(check, "status"), "OPEN") == 0)
-            return CLI_CONFLICT;
+        if (strcmp(audit_text(check, "what"), "Exposure") == 0 && strcmp(audit_text(check, "status"), "OPEN") == 0)
+            return CLI_FAILED;
+    if (strcmp(audit_text(document, "enforcement.current_outcome"), "OUTCOME_FAILED") == 0)
+        return CLI_FAILED;
     return json_is_true(audit_member(document, "not_ended"))  ? CLI_NOT_ENDED
            : json_is_true(audit_member(document, "complete")) ? CLI_OK
-                                                              : CLI_CONFLICT;
+                                                              : CLI_UNPROVEN;
 }
 
 static int print_evidence(struct cli *cli, const struct timeline *timeline)
@@ -370,8 +372,8 @@ const struct cli_command command_evidence = {
         "Auditors and operators may query every grant. Other users may query grants that they requested, are "
         "the subject of or are responsible for, even long after the grants have ended. With --keys, auditors "
         "also read and verify all intervening records, which proves that no record was omitted.\n\n"
-        "The exit code is 0 if the evidence is complete, 5 if something is missing or still in progress, 2 if "
-        "records fail verification, and 7 if no record is missing but existing sessions may be open. The "
+        "The exit code is 5 or 7 if a session may be open, as for `lapse revoke`. Otherwise it is 0 if the evidence is "
+        "complete, 12 if something is missing or still in progress, and 11 if records fail verification. The "
         "evidence is never complete while the grant has an open exposure. An exposure that was resolved by an "
         "attestation is shown as ATTESTED.",
     .flags = evidence_flags,

@@ -130,8 +130,8 @@ static void print_attestation(const struct cli *cli, uint64_t id, uint64_t revis
     (void)snprintf(numbers[0], sizeof numbers[0], "%" PRIu64, id);
     (void)snprintf(numbers[1], sizeof numbers[1], "%" PRIu64, revision);
     if (cli_output(cli) == CLI_JSON)
-        output_json_line(
-            cli->out, json_pack("{ss ss ss}", "id", numbers[0], "revision", numbers[1], "requestId", cli_request_id()));
+        output_json_line(cli->out, json_pack("{ss ss ss}", "id", numbers[0], "revision", numbers[1], "request_id",
+                                             cli_request_id()));
     else if (cli_output(cli) == CLI_ID)
         fprintf(cli->out, "%s\n", numbers[0]);
     else
@@ -298,12 +298,13 @@ static int attest_matching(struct cli *cli, const struct lapse_exposure_selector
     if (code != CLI_OK && code != CLI_CONFLICT)
         return code;
     /* The operator has not seen an exposure that was opened meanwhile, so it is reported and not attested. */
+    const bool was_rejected = code == CLI_CONFLICT;
     list->n = 0;
     if ((code = list_ids(cli, selector, list)) != CLI_OK || list->n == 0)
         return code;
     fprintf(stderr, "lapse: %zu matching exposure%s still open; `lapse exposures` lists %s\n", list->n,
             list->n == 1 ? " is" : "s are", list->n == 1 ? "it" : "them");
-    return CLI_CONFLICT;
+    return was_rejected ? CLI_CONFLICT : CLI_NOT_ENDED;
 }
 
 static int cmd_exposures_resolve(struct cli *cli)

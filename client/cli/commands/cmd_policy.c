@@ -57,7 +57,7 @@ static lapse_result send_policy(struct cli *cli, const struct policy *policy, st
 static void print_result(struct cli *cli, const char *name, const char *what, uint64_t version)
 {
     if (cli_output(cli) == CLI_JSON) {
-        json_t *line = json_pack("{s:s, s:s, s:I}", "policy", name, "result", what, "version", (json_int_t)version);
+        json_t *line = json_pack("{s:s, s:s, s:o}", "policy", name, "result", what, "version", revision_json(version));
         output_json_line(cli->out, line);
     } else if (cli_output(cli) == CLI_ID) {
         fprintf(cli->out, "%s\n", name);
@@ -130,7 +130,7 @@ static int cmd_policy_apply(struct cli *cli)
         policy_change_print_losses(cli, stderr, losses);
     json_decref(losses);
     policy_files_free(&files);
-    return lapse_is_ok(result) ? code : cli_fail(&error);
+    return lapse_is_ok(result) ? code : outcome_worst(code, cli_fail(&error));
 }
 
 /* --- list and show ------------------------------------------------------------------------------------------------ */

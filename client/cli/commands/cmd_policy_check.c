@@ -163,7 +163,7 @@ static void compare_grant(void *arg, const struct lapse_grant *grant)
 static void comparison_json(struct comparison *comparison, const char *name)
 {
     json_t *line =
-        json_pack("{s:s, s:I, s:b, s:s%, s:I, s:O, s:O}", "policy", name, "version", (json_int_t)comparison->version,
+        json_pack("{s:s, s:o, s:b, s:s%, s:I, s:O, s:O}", "policy", name, "version", revision_json(comparison->version),
                   "changed", comparison->lines.len > 0, "diff",
                   comparison->lines.len > 0 ? (const char *)comparison->lines.data : "", comparison->lines.len,
                   "grants", (json_int_t)comparison->grants, "affected", comparison->list, "losses", comparison->losses);

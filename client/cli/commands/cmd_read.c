@@ -29,8 +29,7 @@ static int cmd_get(struct cli *cli)
     if (cli_output(cli) == CLI_TABLE && view.grant.state == LAPSE_STATE_PENDING)
         offers_warn_if_uncovered(cli, &view.grant);
     if (cli_output(cli) == CLI_JSON)
-        /* Print 64-bit integers as numbers, which scripts can use directly. */
-        output_json_message_plain(cli->out, &schema_grant_view, &view);
+        output_json_message(cli->out, &schema_grant_view, &view);
     else if (cli_output(cli) == CLI_ID)
         fprintf(cli->out, "%s\n", view.grant.id);
     else

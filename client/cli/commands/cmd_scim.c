@@ -41,8 +41,8 @@ static int put_scim_client(struct cli *cli, bool rotate)
     if (!lapse_is_ok(lapse_put_scim_client(cli->client, &args, cli->timeout_ms, &done, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON)
-        output_json_line(cli->out, json_pack("{s:s, s:s, s:I}", "name", cli->operands[0], "token", token, "revision",
-                                             (json_int_t)done.revision));
+        output_json_line(cli->out, json_pack("{s:s, s:s, s:o}", "name", cli->operands[0], "token", token, "revision",
+                                             revision_json(done.revision)));
     else
         fprintf(cli->out, "%s\n", token);
     if (cli_output(cli) == CLI_TABLE)
@@ -283,7 +283,7 @@ static int cmd_scim_check(struct cli *cli)
     else if (lapse_is_ok(result))
         print_check(cli->out, &check);
     int code = !lapse_is_ok(result)                  ? cli_fail(&error)
-               : json_array_size(check.findings) > 0 ? CLI_CONFLICT
+               : json_array_size(check.findings) > 0 ? CLI_DIFFERS
                : check.accounts == 0                 ? CLI_NO_MATCH
                                                      : CLI_OK;
     json_decref(check.findings);
@@ -426,7 +426,7 @@ const struct cli_command command_scim_check = {
     .details = "A SCIM client disables the account whose id equals the SCIM user's externalId. If the two differ, the "
                "identity provider reports success, but no account is disabled. The command lists each account that "
                "matches no SCIM user, and each account whose state differs between the client and the cluster. The "
-               "exit code is 5 if an account is listed, and 6 if there is no account to compare. Requires the "
+               "exit code is 8 if an account is listed, and 6 if there is no account to compare. Requires the "
                "operator or auditor role.",
     .examples = scim_check_examples,
     .run = cmd_scim_check,

@@ -50,8 +50,10 @@ static int cmd_sessions_end(struct cli *cli)
                                                 .session = {id, sizeof id},
                                                 .reason = cli_text(cli, "reason"),
                                                 .returns_outcome = true};
-    if (!lapse_is_ok(lapse_end_session(cli->client, &args, cli->timeout_ms, &done, &error)))
-        return cli_fail(&error);
+    if (!lapse_is_ok(lapse_end_session(cli->client, &args, cli->timeout_ms, &done, &error))) {
+        /* ABORTED means that the node has no evidence of the session's termination. */
+        return error.code == LAPSE_ABORTED ? outcome_worst(cli_fail(&error), CLI_NOT_ENDED) : cli_fail(&error);
+    }
     int code = CLI_OK;
     if (done.outcome != LAPSE_OUTCOME_ENFORCED)
         code = outcome_fail(cli, done.outcome, done.detail);

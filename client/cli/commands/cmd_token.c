@@ -20,7 +20,7 @@ static int print_token(struct cli *cli, const struct lapse_mutation *done, const
         json_object_set_new(json, "token", json_string(token));
         json_object_set_new(json, "deadline_ms",
                             json_integer(token_deadline_ms(done->grant.deadline_ms, done->grant.token_until_ms)));
-        json_object_set_new(json, "revision", json_integer((json_int_t)done->revision));
+        json_object_set_new(json, "revision", revision_json(done->revision));
         output_json_line(cli->out, json);
     } else {
         fprintf(cli->out, "%s\n", token);

@@ -59,7 +59,7 @@ static int cmd_upgrade(struct cli *cli)
     cli_list_free(left_behind, args.n_skip_points);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    /* The exit code is 5 when a node or a point is too old, also with --dry-run. */
+    /* The exit code is 10 when a node or a point is too old, also with --dry-run. */
     bool stays = upgrade.n_nodes + upgrade.n_points > 0;
     if (cli_output(cli) == CLI_JSON)
         output_json_response(cli->out, &schema_upgrade, &upgrade, cli_request_id());
@@ -111,7 +111,7 @@ const struct cli_command command_cluster_upgrade = {
     .details = "Raises the cluster's feature level. Until then, the cluster behaves like the previous release, and "
                "any node can be downgraded. Afterwards, no node can be downgraded. If a node or enforcement point "
                "does not support the new level yet, the command lists it, leaves the level unchanged, and exits with "
-               "code 5. Requires the operator role.",
+               "code 10. Requires the operator role.",
     .flags = upgrade_flags,
     .examples = upgrade_examples,
     .run = cmd_upgrade,

@@ -51,7 +51,7 @@ static int print_result(const struct access_query *access_query)
     struct cli *cli = access_query->cli;
     const bool only_ids = cli_output(cli) == CLI_ID;
     json_t *document = who_document(access_query->who, &access_query->records, (int64_t)time(NULL) * 1000);
-    int code = json_array_size(audit_member(document, "missing")) > 0   ? CLI_CONFLICT
+    int code = json_array_size(audit_member(document, "missing")) > 0   ? CLI_UNPROVEN
                : json_array_size(audit_member(document, "access")) == 0 ? CLI_NO_MATCH
                                                                         : CLI_OK;
     if (only_ids && strcmp(cli_text(cli, "format"), "json") != 0) {
@@ -300,7 +300,7 @@ const struct cli_command command_audit_who = {
                "db/prod/*. The result then includes every principal with access to any resource in it.\n\n"
                "Requires the operator or auditor role, except with --export, which reads only the file. Without "
                "--keys, the result relies on one node's records. With --keys, all records are read and verified.\n\n"
-               "The exit code is 0 if any principal had access, and 6 if none had. It is 5 if records that could show "
+               "The exit code is 0 if any principal had access, and 6 if none had. It is 12 if records that could show "
                "more access are missing; the output identifies them.",
     .flags = period_report_flags,
     .examples = audit_who_examples,

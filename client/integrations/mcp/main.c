@@ -53,7 +53,9 @@ static int cmd_mcp(struct cli *cli)
         misused = result.code == LAPSE_INVALID_ARGUMENT;
     }
     free(config);
-    return lapse_is_ok(result) ? CLI_OK : misused ? cli_usage_error(cli, "%s", error.message) : cli_fail(&error);
+    return lapse_is_ok(result) ? CLI_OK
+           : misused           ? cli_usage_error(cli, "%s", error.message)
+                               : cli_fail_service(&error);
 }
 
 const struct cli_command *const cli_commands[] = {&command_mcp, NULL};

@@ -36,7 +36,7 @@ static int cmd_probe(struct cli *cli)
     else if (lapse_is_ok(result))
         result = probe_run(config, &error);
     free(config);
-    return lapse_is_ok(result) ? code : cli_fail(&error);
+    return lapse_is_ok(result) ? code : cli_fail_service(&error);
 }
 
 const struct cli_command *const cli_commands[] = {&command_probe, NULL};

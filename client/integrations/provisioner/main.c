@@ -25,7 +25,7 @@ static int cmd_provisioner(struct cli *cli)
     else if (lapse_is_ok(result))
         result = provisioner_run(cli_text(cli, "config"), config, cli_given(cli, "accept-new-history"), &error);
     free(config);
-    return lapse_is_ok(result) ? code : cli_fail(&error);
+    return lapse_is_ok(result) ? code : cli_fail_service(&error);
 }
 
 const struct cli_command *const cli_commands[] = {&command_provisioner, NULL};

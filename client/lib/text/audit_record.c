@@ -95,7 +95,7 @@ static bool is_line_of(const struct lapse_audit_record *record, struct slice lin
 {
     const struct schema_message *event = schema_find_message(slice_str(EVENT));
     return lapse_is_ok(put_begin(record, text)) &&
-           json_text_put(event, slice_of(record->event.data, record->event.len), false, text) &&
+           json_text_put(event, slice_of(record->event.data, record->event.len), text) &&
            lapse_is_ok(append_string(text, "}}")) && slice_equal(buf_slice(text), line);
 }
 

@@ -1,5 +1,7 @@
 #include "client/lib/text/message_json.h"
 
+#include <inttypes.h>
+
 #include "base/check.h"
 #include "base/limits.h"
 #include "proto/api/json.h"
@@ -22,11 +24,14 @@ json_t *message_json(const struct codec_message *message, const void *object)
     return json;
 }
 
-void message_json_text(const struct codec_message *message, const void *object, bool plain, struct buf *out)
+void message_json_text(const struct codec_message *message, const void *object, struct buf *out)
 {
     struct buf bytes = encode_object(message, object);
-    lapse_result result = plain ? json_of_message_plain(message->name, buf_slice(&bytes), out)
-                                : json_of_message(message->name, buf_slice(&bytes), out);
-    CHECK(lapse_is_ok(result));
+    CHECK(lapse_is_ok(json_of_message(message->name, buf_slice(&bytes), out)));
     buf_free(&bytes);
+}
+
+json_t *revision_json(uint64_t revision)
+{
+    return json_sprintf("%" PRIu64, revision);
 }

@@ -8,7 +8,9 @@
 
 /* Returns a new object, without unset members. */
 json_t *message_json(const struct codec_message *message, const void *object);
-/* Appends the message as JSON. If `plain` is true, 64-bit integers are written as numbers instead of strings. */
-void message_json_text(const struct codec_message *message, const void *object, bool plain, struct buf *out);
+/* Appends the message as JSON. */
+void message_json_text(const struct codec_message *message, const void *object, struct buf *out);
+/* Returns a revision, a policy version or an epoch as a new decimal string, which is its type in the API's messages. */
+json_t *revision_json(uint64_t revision);
 
 #endif

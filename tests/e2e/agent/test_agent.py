@@ -311,7 +311,7 @@ action.* = write
         revoke = ("revoke", grant.id, "--reason", "no longer needed", "--until", "received", "--output", "json")
         response = json.loads(self.cluster.output("oncall", *revoke, "--request-id", "INC-4711"))
         line = self.logged("INC-4711", "OK")
-        self.assertEqual(response["requestId"], "INC-4711")
+        self.assertEqual(response["request_id"], "INC-4711")
         self.assertEqual(
             {key: line[key] for key in ("level", "principal", "method", "revision", "grant")},
             {
@@ -327,7 +327,7 @@ action.* = write
             lambda: re.search(rf"grant ended grant={grant.id} .* revision={response['revision']}\n", self.agent.log()),
         )
 
-        output = self.cluster.output("oncall", *revoke, code=5)
+        output = self.cluster.output("oncall", *revoke, code=10)
         refused = self.logged(re.search(r", request id ([0-9a-f-]{36})\)$", output)[1], "FAILED_PRECONDITION")
         self.assertEqual((refused["message"], "revision" in refused), ("refused", False))
         self.assertIn(refused["error"], output)

@@ -3,10 +3,13 @@
 #
 #   test_lapse_cli.sh LAPSE LAPSED     starts `lapsed --dev` in a temporary directory and stops it afterwards
 #   test_lapse_cli.sh LAPSE DIR        uses the node that `lapsed --dev --no-policy --dir DIR` runs
+#
+# With a third argument --json, it runs the examples with JSON output instead, and checks the conventions of that output.
 set -u
 
 lapse=$(realpath "$1")
 issuers=$(realpath "$(dirname "$0")/../../../dist/issuers")
+conventions=$(realpath "$(dirname "$0")/../../support/json_conventions.py")
 work=$(mktemp -d)
 node=
 failed=0
@@ -125,7 +128,7 @@ exit_codes_identify_the_error() {
     expect 3 "no such grant" as dev1 lapse get 01JD8Z5M3N0V6Q2R4T8W9X1Y7Z
     expect 1 "no grant id" as dev1 lapse get nonsense
     expect 0 "deny" as oncall lapse deny "$GRANT"
-    expect 5 "approving what was denied" as oncall lapse approve "$GRANT"
+    expect 10 "approving what was denied" as oncall lapse approve "$GRANT"
     expect 4 "unreachable endpoint" lapse get "$GRANT" --endpoints 127.0.0.1:1 --timeout 200ms
     expect 64 "no such flag" lapse get "$GRANT" --wait
     expect 1 "no certificate" lapse get "$GRANT" --cert /nonexistent.pem
@@ -159,7 +162,7 @@ json_is_one_object_a_line() {
     new_grant ACTIVE
     expect 0 "get as JSON" as dev1 lapse get "$GRANT" --output json
     says '"state":"ACTIVE"'
-    says '"deadline_ms":1' # The CLI prints a number, so that scripts can calculate with it.
+    says '"deadline_ms":"1'
     expect 0 "list as JSON" as operator lapse list --state ACTIVE --output json --limit 2
     expect 0 "one line each" test "$(as operator lapse list --output json --limit 2 | wc -l)" = 2
     expect 0 "all parse" /usr/bin/python3 -c 'import json,sys
@@ -213,6 +216,12 @@ help_of_a_group_lists_its_commands() {
     expect 0 "help of a group" lapse help cluster roles
     says "cluster roles set"
     expect 64 "help of nothing" lapse help clu
+    expect 0 "help of a command" lapse help revoke
+    says "lapse help --all"
+    expect 1 "it does not repeat the common flags" grep -e --endpoints <<<"$out"
+    expect 0 "the common flags" lapse help --all
+    says --endpoints
+    says "Exit codes:"
 }
 
 merged_commands_select_by_state_and_flags() {
@@ -257,15 +266,34 @@ every_example_works() {
     done < <(lapse help --examples)
 }
 
-a_grant_is_requested_approved_and_revoked
-exit_codes_identify_the_error
-the_same_request_id_is_one_request
-waiting_ends_with_the_decision
-json_is_one_object_a_line
-a_watch_prints_events_and_resumes
-operators_run_the_cluster
-help_of_a_group_lists_its_commands
-merged_commands_select_by_state_and_flags
-every_example_works
+all_json_follows_the_conventions() {
+    # The wrapper also records the output that an example redirects.
+    rm "$work/bin/lapse"
+    printf '#!/bin/bash\nset -o pipefail\necho "+ $*" >>%q\n%q "$@" | tee -a %q\n' "$work/transcript" "$lapse" "$work/transcript" >"$work/bin/lapse"
+    chmod +x "$work/bin/lapse"
+    export LAPSE_OUTPUT=json
+    every_example_works
+    # The examples of these commands fail or print nothing on a development node.
+    for command in "issuer apply corp.yaml" "scim add directory --issuer corp" "scim list" "scim rotate directory" \
+        "scim remove directory --reason test" "cluster upgrade"; do
+        expect 0 "$command" as operator bash -c "lapse $command"
+    done
+    expect 0 "the conventions" /usr/bin/python3 "$conventions" "$work/transcript"
+}
+
+if [[ ${3:-} == --json ]]; then
+    all_json_follows_the_conventions
+else
+    a_grant_is_requested_approved_and_revoked
+    exit_codes_identify_the_error
+    the_same_request_id_is_one_request
+    waiting_ends_with_the_decision
+    json_is_one_object_a_line
+    a_watch_prints_events_and_resumes
+    operators_run_the_cluster
+    help_of_a_group_lists_its_commands
+    merged_commands_select_by_state_and_flags
+    every_example_works
+fi
 echo "$passed passed, $failed failed"
 [[ $failed == 0 ]]

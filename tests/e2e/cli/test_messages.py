@@ -119,7 +119,7 @@ class Messages(unittest.TestCase):
     def test_where_no_request_helps_the_suggested_command_shows_the_cause(self):
         waiting = self.ask("help/waits")
         self.assertIn("waits for", follow(self.cluster, self.lapse("dev1", "check", ME, "help/waits", "read", code=2)))
-        self.assertIn("PENDING", follow(self.cluster, self.lapse("dev1", "token", waiting, code=5)))
+        self.assertIn("PENDING", follow(self.cluster, self.lapse("dev1", "token", waiting, code=10)))
         self.assertRegex(follow(self.cluster, self.lapse("dev1", "approve", waiting, code=2)), "roles +requester")
         self.lapse("oncall", "approve", self.ask("help/bound", "--duration", "10m", "--bind-network", "10.1.0.0/16"))
         self.assertIn(
@@ -183,7 +183,7 @@ class Messages(unittest.TestCase):
             "10m",
             "--reason",
             "for them",
-            code=5,
+            code=10,
         )
         self.assertIn("could never be approved", output)
 
@@ -198,7 +198,7 @@ class Messages(unittest.TestCase):
                     self.lapse("dev1", "get", self.ask("db/times", "--deadline", text), "--output", "json")
                 )["grant"]
                 first = json.loads(self.lapse("dev1", "get", grant, "--output", "json"))["grant"]
-                self.assertEqual(again["deadline_ms"], first["deadline_ms"] // 1000 * 1000, (zone, text))
+                self.assertEqual(int(again["deadline_ms"]), int(first["deadline_ms"]) // 1000 * 1000, (zone, text))
 
     def said_in(self, zone, *args):
         return subprocess.run(
@@ -217,8 +217,8 @@ class Messages(unittest.TestCase):
                 "dev1", "get", self.ask("db/relative", "--deadline", "+2h", "--not-before", "+1m"), "--output", "json"
             )
         )["grant"]
-        self.assertEqual(grant["deadline_ms"] - grant["requested_ms"], 7_200_000)
-        self.assertEqual(grant["not_before_ms"] - grant["requested_ms"], 60_000)
+        self.assertEqual(int(grant["deadline_ms"]) - int(grant["requested_ms"]), 7_200_000)
+        self.assertEqual(int(grant["not_before_ms"]) - int(grant["requested_ms"]), 60_000)
         self.lapse("operator", "lock", "resource", "db/locked", "--yes", "--reason", "restoring", "--duration", "30m")
         lock = json.loads(self.lapse("operator", "locks", "--output", "json"))
         self.assertEqual(int(lock["until_ms"]) - int(lock["locked_ms"]), 1_800_000)

@@ -12,7 +12,7 @@ from tests.support.harness import LAPSE, Cluster, free_ports, run
 pytestmark = pytest.mark.no_sanitizer
 
 SETTINGS = ("LAPSE_ENDPOINTS", "LAPSE_CERTIFICATE", "LAPSE_KEY", "LAPSE_CA_FILE")
-UNAVAILABLE, NOT_FOUND, CONFLICT, USAGE = 4, 3, 5, 64
+UNAVAILABLE, NOT_FOUND, CONFLICT, USAGE = 4, 3, 10, 64
 
 
 class Profiles(unittest.TestCase):

@@ -183,7 +183,9 @@ class Membership(unittest.TestCase):
             eventually("the target is the leader", lambda: cluster.leader() is target)
 
             best, other = cluster.followers()
-            self.assertIn("node 9 is not a member", cluster.output("operator", "cluster", "prefer", best.id, 9, code=5))
+            self.assertIn(
+                "node 9 is not a member", cluster.output("operator", "cluster", "prefer", best.id, 9, code=10)
+            )
             self.assertIn(
                 "without duplicates", cluster.output("operator", "cluster", "prefer", best.id, best.id, code=1)
             )

@@ -113,7 +113,7 @@ class Upgrade(unittest.TestCase):
             self.check_new_command_is_rejected(first, load)
             self.lead(first)
             self.check_new_command_is_rejected(first, load)
-            output = cluster.lapse("operator", "cluster", "upgrade", "--dry-run", code=5).stdout
+            output = cluster.lapse("operator", "cluster", "upgrade", "--dry-run", code=10).stdout
             for who in ("node 2", "node 3", "point old-1"):
                 self.assertIn(who, output)
             self.restart(first, LAPSED)
@@ -147,7 +147,7 @@ class Upgrade(unittest.TestCase):
         """An enforcement point of the old release blocks the upgrade. If the operator overrides that with --skip-point,
         the point denies all access."""
         cluster = self.cluster
-        self.assertIn("point old-1", cluster.lapse("operator", "cluster", "upgrade", code=5).stdout)
+        self.assertIn("point old-1", cluster.lapse("operator", "cluster", "upgrade", code=10).stdout)
         self.assertEqual(self.levels(), [self.level] * 3)
         cluster.lapse("operator", "cluster", "upgrade", "--skip-point", "old-1")
         eventually("all nodes are at the next level", lambda: self.levels() == [self.level + 1] * 3)
@@ -175,7 +175,7 @@ class Upgrade(unittest.TestCase):
             self.start(node, "dev2")
         for node in others:
             eventually("the node is ready", node.is_ready)
-        output = self.cluster.lapse("operator", "cluster", "upgrade", "--skip-point", "old-1", code=5).stdout
+        output = self.cluster.lapse("operator", "cluster", "upgrade", "--skip-point", "old-1", code=10).stdout
         self.assertRegex(output, f"node {down.id} .*not seen yet")
         self.start(down, "dev2")
         self.cluster.wait_ready()

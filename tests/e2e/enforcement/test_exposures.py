@@ -45,7 +45,7 @@ class Exposures(unittest.TestCase):
         for name in "pod", "database":
             self.cluster.request_active(resource=f"{name}/db")
         remote = self.abandon("database")
-        self.assertIn("which outlive a container", attest("--point", "database", code=5).stderr)
+        self.assertIn("which outlive a container", attest("--point", "database", code=10).stderr)
         with self.assertRaisesRegex(Exception, "which outlive a container"):
             self.cluster.call(
                 "operator", "Enforcement", "ResolveExposure", id=int(remote), reason="evicted", container_gone=True
@@ -54,10 +54,10 @@ class Exposures(unittest.TestCase):
 
         first = self.abandon("pod", confined=True)
         with self.point("pod", scans=False, confined=True) as point:
-            self.assertIn("an instance of pod is registered", attest("--point", "pod", code=5).stderr)
+            self.assertIn("an instance of pod is registered", attest("--point", "pod", code=10).stderr)
             point.deregister(not_ended=True)
             eventually("both instances have an exposure", lambda: len(self.exposures("--point", "pod")) == 2)
-        self.assertIn("several instances", attest("--point", "pod", code=5).stderr)
+        self.assertIn("several instances", attest("--point", "pod", code=10).stderr)
         attest(first, code=0)
         self.assertEqual(len(self.exposures("--point", "pod")), 1)
         attest("--point", "pod", code=0)
@@ -94,7 +94,7 @@ class Exposures(unittest.TestCase):
             self.lapse("exposures", "resolve", exposure, "--include-active", "--reason", "checked", user=user, code=2)
         for whole in ([exposure], ["--point", "listed"]):
             self.assertRegex(
-                self.lapse("exposures", "resolve", *whole, "--reason", "checked", code=5).stderr,
+                self.lapse("exposures", "resolve", *whole, "--reason", "checked", code=10).stderr,
                 rf"(?s)active grant {grant.id} of user:dev1\n.*nothing was attested.*--subject.*--include-active",
             )
         self.assertRegex(self.lapse("points").stdout, r"\nlisted +listed/\* +- +0 +[a-z-]+ +absent ")
@@ -175,7 +175,7 @@ class Exposures(unittest.TestCase):
             session = point.fail(grant, "the process does not exit")
             point.enforces = True
             point.acknowledge()
-            eventually("the barrier has failed", lambda: "FAILED" in self.lapse("barrier", grant.id, code=5).stdout)
+            eventually("the barrier has failed", lambda: self.lapse("barrier", grant.id, code=None).returncode == 5)
             for command in (
                 revoke,
                 [*revoke, "--progress"],
@@ -282,7 +282,7 @@ class Exposures(unittest.TestCase):
                 eventually(f"{name} has ended", lambda: not point.reader.is_alive())
             eventually("the barrier is complete", lambda: self.lapse("barrier", grant.id, code=None).returncode == 7)
             self.lapse("report", code=7)
-            self.assertRegex(self.lapse("evidence", grant.id, code=5).stdout, "Sessions +MISSING")
+            self.assertRegex(self.lapse("evidence", grant.id, code=7).stdout, "Sessions +MISSING")
             if name == "scanned":
                 with self.point(name, locations=["host1"]):
                     eventually("the scan has resolved the exposure", lambda: not self.exposures())

@@ -54,8 +54,8 @@ class Why(unittest.TestCase):
     def test_a_denied_request_is_shown_with_its_reason_also_after_a_restart_of_its_node(self):
         first, second, _ = self.cluster.nodes
         self.cluster.lapse("operator", "lock", "resource", "db/closed", "--reason", "being moved", "--yes")
-        self.request("dev1", "db/closed", second, code=5)
-        self.request("dev1", "db/closed", second, code=5)
+        self.request("dev1", "db/closed", second, code=10)
+        self.request("dev1", "db/closed", second, code=10)
         output = self.why("dev1", "db/closed", "read").stdout
         for words in (
             "refused 2 times by node 2, call Request",

@@ -194,10 +194,10 @@ class AdminRoles(unittest.TestCase):
             return self.cluster.output("operator", "cluster", "roles", *args, code=code)
 
         self.assertIn("your own roles", said("certify", "user:operator", code=2))
-        self.assertIn("last operator", said("set", "user:operator", "operator", "--duration", "1d", code=5))
+        self.assertIn("last operator", said("set", "user:operator", "operator", "--duration", "1d", code=10))
         self.assertIn(
             "--expires or --duration", said("certify", "user:oncall", "--duration", "1d", "--expires", "+1d", code=64)
         )
         self.assertIn("--remove", said("set", "user:oncall", "--remove", "--duration", "1d", code=64))
-        self.assertIn("only the roles", said("set", "user:dev1", "requester", "--duration", "1d", code=5))
+        self.assertIn("only the roles", said("set", "user:dev1", "requester", "--duration", "1d", code=10))
         self.assertIn(f"spiffe://{DOMAIN}/workload/proxy1", said("set", "workload:proxy1", "enforcer", code=6))

@@ -59,7 +59,7 @@ class Agents(unittest.TestCase):
         self.assertTrue(self.is_allowed("bot", "repo/own", "bot"))
         self.assertFalse(self.is_allowed("bot", "repo/own", "other"))
         self.assertIn(
-            "not to another's", self.request("bot", "repo/foreign", "--bind-spiffe-id", principal("other"), code=5)
+            "not to another's", self.request("bot", "repo/foreign", "--bind-spiffe-id", principal("other"), code=10)
         )
 
     def test_delegated_grant_works_for_the_helper_and_ends_with_the_agents_grant(self):

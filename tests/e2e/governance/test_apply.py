@@ -131,7 +131,7 @@ class Apply(unittest.TestCase):
         self.assertIn('"a.b+*"', (self.dir / "out/issuers/odd.yaml").read_text())
         self.assertEqual(self.lapse("diff", "out", "--prune", "--exit-code", user="auditor"), "Nothing to change.\n")
         self.lapse("diff", "f", "--exit-code")
-        self.assertIn("is not empty", self.lapse("export", "out", code=5))
+        self.assertIn("is not empty", self.lapse("export", "out", code=10))
         self.lapse("export", "secret", user="dev1", code=2)
 
     def test_one_rejected_change_rejects_all_and_diff_predicts_it(self):
@@ -157,7 +157,7 @@ class Apply(unittest.TestCase):
             reviewed["changes"][0]["diff"], "-     roles: [requester]\n+     roles: [requester, approver]\n"
         )
         self.set_roles("user:same")
-        self.assertIn("not the differences that were reviewed", self.apply("--expect", reviewed["id"], code=5))
+        self.assertIn("not the differences that were reviewed", self.apply("--expect", reviewed["id"], code=10))
         # A concurrent change occurs between the read and the write.
         item = {
             "kind": "ITEM_ROLES",
@@ -188,12 +188,12 @@ class Apply(unittest.TestCase):
         self.write(a="eligibility: []\n")
         self.assertIn("eligibility stays: removed", self.apply("--prune"))
         self.write(b="roles:\n  - {member: user:heir, roles: [operator]}\n")
-        self.assertIn("you would no longer be an operator", self.apply("--prune", code=5))
+        self.assertIn("you would no longer be an operator", self.apply("--prune", code=10))
         self.assertEqual(self.roles(), roles)
         self.write(b="domains: []\n")  # This would remove the domain of the operators' certificates.
-        self.assertIn("lapse cluster domains remove", self.apply("--prune", "--yes", code=5))
+        self.assertIn("lapse cluster domains remove", self.apply("--prune", "--yes", code=10))
         self.assertIn(
-            "lock yourself out", self.cluster.lapse("operator", "cluster", "domains", "remove", DOMAIN, code=5).stderr
+            "lock yourself out", self.cluster.lapse("operator", "cluster", "domains", "remove", DOMAIN, code=10).stderr
         )
         self.assertEqual(self.roles(), roles)
 
@@ -275,6 +275,9 @@ class Apply(unittest.TestCase):
         with Point(self.cluster, "weak", scope=["k8s/*"], ends="NOTHING"):
             self.write(p=POLICY % ("ends", "k8s/c/*"))
             self.assertIn("NOT ENDED: the change is committed", self.apply("--timeout", "3m", code=7))
+            self.apply(code=7)
+            self.write(p=POLICY % ("ends", "k8s/*"))
+            self.apply()
 
     def test_too_large_change_requires_split(self):
         self.write(a="roles:\n" + "".join(f"  - {{member: user:many{n}, roles: [requester]}}\n" for n in range(520)))

@@ -99,9 +99,9 @@ class Approvals(unittest.TestCase):
 
     def test_a_grant_is_active_once_every_step_has_its_approvers_in_order(self):
         grant = self.request()
-        self.assertIn("step 1 of 2 comes first", self.lapse("dba1", "approve", grant, code=5))
+        self.assertIn("step 1 of 2 comes first", self.lapse("dba1", "approve", grant, code=10))
         self.lapse("oncall", "approve", grant, "--reason", "fine with me")
-        output = self.lapse("dba1", "approve", grant, code=5)
+        output = self.lapse("dba1", "approve", grant, code=10)
         self.assertIn("needs 1 more approval from user:lead* user:oncall", output)
         self.lapse("lead1", "approve", grant, "--reason", "agreed")
         self.assertEqual(self.grant(grant)["state"], "PENDING")
@@ -116,9 +116,9 @@ class Approvals(unittest.TestCase):
                 (principal("dba1"), "replica is down, so be it"),
             ],
         )
-        revisions = [a["revision"] for a in got["approvals"]]
+        revisions = [int(a["revision"]) for a in got["approvals"]]
         self.assertEqual(revisions, sorted(set(revisions)))
-        self.assertEqual(revisions[-1], got["approved_revision"])
+        self.assertEqual(revisions[-1], int(got["approved_revision"]))
 
     def test_duplicate_and_out_of_order_approvals_are_rejected(self):
         grant = self.request()
@@ -127,7 +127,7 @@ class Approvals(unittest.TestCase):
         self.lapse("lead1", "approve", grant)
         self.assertIn("needs 1 more approval from user:dba*", self.lapse("lead2", "approve", grant, code=2))
         self.lapse("dba1", "approve", grant)
-        self.assertIn("is ACTIVE", self.lapse("dba1", "approve", grant, code=5))
+        self.assertIn("is ACTIVE", self.lapse("dba1", "approve", grant, code=10))
 
     def test_self_approval_is_rejected_unless_the_rule_allows_the_requester(self):
         grant = self.request("lead2", "db/lead/x")
@@ -157,7 +157,7 @@ class Approvals(unittest.TestCase):
         grant = self.request("lapsing", "db/soon/x")
         self.lapse("lead1", "approve", grant)
         eventually("the request times out", lambda: self.grant(grant)["state"] == "TIMED_OUT")
-        self.assertIn("TIMED_OUT", self.lapse("lead2", "approve", grant, code=5))
+        self.assertIn("TIMED_OUT", self.lapse("lead2", "approve", grant, code=10))
         self.assertEqual(len(self.grant(grant)["approvals"]), 1)
 
     def test_requester_can_withdraw_and_an_earlier_approver_can_deny(self):
@@ -168,12 +168,12 @@ class Approvals(unittest.TestCase):
         self.lapse("oncall", "deny", denied, "--reason", "on second thought")
         for grant, state in ((withdrawn, "CANCELLED"), (denied, "DENIED")):
             self.assertEqual(self.grant(grant)["state"], state)
-            self.assertIn(state, self.lapse("lead1", "approve", grant, code=5))
+            self.assertIn(state, self.lapse("lead1", "approve", grant, code=10))
 
     def test_a_child_is_no_deeper_wider_or_longer_than_its_parent(self):
         parent = self.request(resource="db/test/*")
         child = self.request("dev1", "db/test/orders", 0, "--parent", parent)
-        self.assertLessEqual(self.grant(child)["deadline_ms"], self.grant(parent)["deadline_ms"])
+        self.assertLessEqual(int(self.grant(child)["deadline_ms"]), int(self.grant(parent)["deadline_ms"]))
         self.assertIn("allows no further delegation", self.request("dev1", "db/test/orders", 2, "--parent", child))
         self.assertIn("does not cover", self.request("dev1", "db/prod/orders", 2, "--parent", parent))
         self.lapse("dev1", "drop", parent)

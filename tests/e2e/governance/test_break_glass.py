@@ -106,7 +106,7 @@ class BreakGlass(unittest.TestCase):
         self.assertIn("no review of grant", self.close("lead1", grant, code=3))
 
     def test_grant_requires_a_rule_a_reason_a_short_duration_and_an_immediate_start(self):
-        self.assertIn("justification", self.break_glass(why="help", code=5))
+        self.assertIn("justification", self.break_glass(why="help", code=10))
         self.assertIn("must start immediately", self.break_glass("dev1", "--not-before", "+10m", code=1))
         output = self.lapse(
             "dev1",
@@ -120,7 +120,7 @@ class BreakGlass(unittest.TestCase):
             "2h",
             "--reason",
             "the orders are lost",
-            code=5,
+            code=10,
         )
         self.assertIn("30", output)
         self.break_glass(resource="host/web1", code=2)
@@ -142,7 +142,7 @@ class BreakGlass(unittest.TestCase):
             ("dev3", ("--break-glass",)),
             ("dev1", ("--subject", principal("dev4"))),
         ):
-            self.assertIn(f"the review of break-glass grant {grant} is overdue", self.request(user, *flags, code=5))
+            self.assertIn(f"the review of break-glass grant {grant} is overdue", self.request(user, *flags, code=10))
         self.request("dev2")
         self.close("lead1", grant, verdict="misused", comment="nothing was lost")
         for user, flags in (("dev3", ()), ("dev4", ()), ("dev1", ("--subject", principal("dev4")))):
@@ -158,7 +158,7 @@ class BreakGlass(unittest.TestCase):
         self.cluster.wait_ready()
         self.assertIn(grant, self.reviews())
         eventually("the other review is overdue", lambda: self.reviews("--overdue").get(late))
-        self.assertIn("is blocked", self.request("dev2", code=5))
+        self.assertIn("is blocked", self.request("dev2", code=10))
         self.close("lead1", late)
         self.close("lead1", grant)
 

@@ -96,15 +96,15 @@ class Eligibility(unittest.TestCase):
         path.write_text(POLICY)
         self.lapse("operator", "policy", "apply", path)
         self.addCleanup(self.lapse, "operator", "policy", "remove", "eligible", "--last")
-        self.assertIn("eligib", self.request(code=5))
+        self.assertIn("eligib", self.request(code=10))
         self.put("orders")
         self.request()
         used = self.listed()["orders"]
         self.assertEqual(used["uses"], "1")
         self.assertGreater(int(used["used_ms"]), 0)
-        self.request("db/test/orders", code=5)
+        self.request("db/test/orders", code=10)
         self.lapse("operator", "eligibility", "remove", "orders")
-        self.request(code=5)
+        self.request(code=10)
 
     def test_eligibility_expires(self):
         self.put("short", expires="+2s")
@@ -153,7 +153,7 @@ class Eligibility(unittest.TestCase):
         self.lapse("operator", "campaign", "start", "q2", "--due", "+14d")
         self.assertIn(
             "a campaign with this name is in progress",
-            self.lapse("operator", "campaign", "start", "q2", "--due", "+7d", code=5),
+            self.lapse("operator", "campaign", "start", "q2", "--due", "+7d", code=10),
         )
         self.assertIn("2", self.lapse("auditor", "campaign", "list"))
         self.lapse("operator", "campaign", "close", "q2", "--reason", "begun by mistake")

@@ -70,11 +70,11 @@ class Extend(unittest.TestCase):
         self.assertIn("at most 1 grant or open request", self.request("db/orders", "20m", code=1))
         second = self.extend(first)
         third = self.extend(second, "--duration", "20m")
-        self.assertEqual(self.grant(third)["deadline_ms"] - self.grant(first)["deadline_ms"], 40 * 60_000)
-        self.assertIn("limit is 1h from the start of the first grant", self.extend(third, "--duration", "1s", code=5))
+        self.assertEqual(int(self.grant(third)["deadline_ms"]) - int(self.grant(first)["deadline_ms"]), 40 * 60_000)
+        self.assertIn("limit is 1h from the start of the first grant", self.extend(third, "--duration", "1s", code=10))
         self.lapse("drop", third)
         self.assertIn("has just ended", self.request("db/orders", "20m", code=1))
-        self.assertIn("COMPLETED", self.extend(first, code=5))
+        self.assertIn("COMPLETED", self.extend(first, code=10))
 
         # After a grant expires, the cooldown applies to a new request, but not to an extension.
         first = self.request("db/stock", "2s")

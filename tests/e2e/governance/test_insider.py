@@ -103,7 +103,7 @@ class Insider(unittest.TestCase):
         self.assertEqual(self.ask(resource=card, actions=["list"]).state, ACTIVE)
 
     def test_built_in_rule_does_not_serve_requests_for_a_removed_policy(self):
-        output = self.lapse("operator", "policy", "remove", "insider", code=5)
+        output = self.lapse("operator", "policy", "remove", "insider", code=10)
         for words in ("the last policy", "built-in rule", "--last"):
             self.assertIn(words, output)
         self.lapse("operator", "policy", "remove", "insider", "--last")

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.no_sanitizer
 
 
 DEV1 = principal("dev1")
-ERROR, DENIED, CONFLICT, NOT_FOUND, USAGE = 1, 2, 5, 3, 64
+ERROR, DENIED, CONFLICT, NOT_FOUND, USAGE = 1, 2, 10, 3, 64
 
 
 class Locks(unittest.TestCase):

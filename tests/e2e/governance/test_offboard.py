@@ -14,7 +14,7 @@ pytestmark = pytest.mark.no_sanitizer
 
 
 DEV1, DEV2 = principal("dev1"), principal("dev2")
-ERROR, DENIED, CONFLICT, USAGE = 1, 2, 5, 64
+ERROR, DENIED, CONFLICT, USAGE = 1, 2, 10, 64
 
 
 class Offboard(unittest.TestCase):

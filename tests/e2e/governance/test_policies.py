@@ -66,7 +66,7 @@ class Policies(unittest.TestCase):
 
     def apply(self, text, *args):
         """Applies the policy and returns its version."""
-        return self.json("policy", "apply", self.write("applied.yaml", text), *args)[0]["version"]
+        return int(self.json("policy", "apply", self.write("applied.yaml", text), *args)[0]["version"])
 
     def ask(self, node=None, user="dev1", **fields):
         fields = {
@@ -119,13 +119,13 @@ class Policies(unittest.TestCase):
         self.assertIn("would be changed", self.lapse("policy", "apply", changed, "--dry-run").stdout)
         self.assertIn(
             "FAILED_PRECONDITION",
-            self.lapse("policy", "apply", changed, "--expect-version", version + 1, code=5).stderr,
+            self.lapse("policy", "apply", changed, "--expect-version", version + 1, code=10).stderr,
         )
         self.assertEqual(int(self.json("policy", "list")[0]["version"]), version)
         self.lapse("policy", "apply", changed, "--expect-version", version)
         self.assertGreater(int(self.json("policy", "list")[0]["version"]), version)
         self.assertIn(
-            "FAILED_PRECONDITION", self.lapse("policy", "apply", changed, "--expect-version", version, code=5).stderr
+            "FAILED_PRECONDITION", self.lapse("policy", "apply", changed, "--expect-version", version, code=10).stderr
         )
 
     def test_error_has_line_and_column_and_nothing_is_applied(self):
@@ -181,7 +181,7 @@ class Policies(unittest.TestCase):
         )
         self.assertGreater(second, first)
         shown = json.loads(self.lapse("get", again.id, "--output", "json").stdout)["grant"]
-        self.assertEqual((shown["policy"], shown["policy_version"], shown["rule"]), ("databases", second, "read"))
+        self.assertEqual((shown["policy"], int(shown["policy_version"]), shown["rule"]), ("databases", second, "read"))
 
     def test_each_unmet_requirement_is_rejected_with_a_remedy(self):
         # Each requirement of a rule maps to: a request that violates it, the expected error, a request that meets it.
@@ -357,7 +357,7 @@ class Starter(unittest.TestCase):
         ).grant
         self.assertEqual(own.state, PENDING)
         cluster.lapse("oncall", "approve", own.id, code=2)
-        self.assertIn("bound", cluster.output("dev1", "token", cluster.request_active().id, code=5))
+        self.assertIn("bound", cluster.output("dev1", "token", cluster.request_active().id, code=10))
         cluster.lapse("dev1", "token", cluster.request_active(binding={"networks": ["192.0.2.0/24"]}).id)
 
         # A restart does not restore a removed starter policy.

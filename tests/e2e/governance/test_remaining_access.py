@@ -32,8 +32,8 @@ class Commands(unittest.TestCase):
     def remaining(self, *args, **more):
         """Runs a command. Returns the suggested commands by grant ID, and the reason why the list is incomplete."""
         remaining = json.loads(self.lapse(*args, *WHY, "--output", "json", **more).stdout)["remaining"]
-        self.assertEqual(remaining["complete"], "incompleteReason" not in remaining)
-        return {each["grantId"]: each["command"] for each in remaining["grants"]}, remaining.get("incompleteReason")
+        self.assertEqual(remaining["complete"], "incomplete_reason" not in remaining)
+        return {each["grant_id"]: each["command"] for each in remaining["grants"]}, remaining.get("incomplete_reason")
 
     def test_a_revocation_lists_the_other_grants_of_the_user_for_the_resource(self):
         first, second, third = (self.grant("dev1", "db/prod/orders", ticket=f"INC-{n}") for n in range(3))

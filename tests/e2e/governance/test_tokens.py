@@ -80,14 +80,14 @@ class Tokens(unittest.TestCase):
         self.assertIn("yes", self.lapse("proxy1", "check", "--token-file", path, "db/prod/orders", "read"))
         self.assertIn("File exists", self.lapse("dev1", "token", self.active(), "--out", path, code=1))
         other = self.cluster.dir / "other.token"
-        self.lapse("dev1", "token", grant, "--out", other, code=5)
+        self.lapse("dev1", "token", grant, "--out", other, code=10)
         self.assertFalse(other.exists(), "a token that belongs to no grant must not remain in a file")
 
     def test_token_is_set_only_once_and_only_by_the_grants_own_users(self):
         grant = self.active()
         self.assertIn("only its requester or subject", self.lapse("oncall", "token", grant, code=2))
         self.token(grant)
-        self.assertIn("already has a token", self.lapse("dev1", "token", grant, code=5))
+        self.assertIn("already has a token", self.lapse("dev1", "token", grant, code=10))
         waiting = self.lapse(
             "dev1",
             "request",
@@ -102,7 +102,7 @@ class Tokens(unittest.TestCase):
             "--output",
             "id",
         ).strip()
-        self.assertIn("PENDING", self.lapse("dev1", "token", waiting, code=5))
+        self.assertIn("PENDING", self.lapse("dev1", "token", waiting, code=10))
         self.lapse("dev1", "token", "01J00000000000000000000000", code=3)
 
     def test_token_appears_only_in_the_output_of_the_command(self):
@@ -140,9 +140,9 @@ class Tokens(unittest.TestCase):
             path.write_text(text)
             self.lapse("operator", "policy", "apply", path)
             self.addCleanup(self.lapse, "operator", "policy", "remove", name, "--last")
-        output = self.lapse("dev1", "token", self.active(resource="secret/x"), code=5)
+        output = self.lapse("dev1", "token", self.active(resource="secret/x"), code=10)
         self.assertIn("rule secret of policy none", output)
-        output = self.lapse("dev1", "token", self.active(resource="net/x"), code=5)
+        output = self.lapse("dev1", "token", self.active(resource="net/x"), code=10)
         self.assertIn("bound", output)
         self.assertRegex(self.token(self.active("--bind-network", "10.0.0.0/8", resource="net/x")), "^lps_")
         self.assertRegex(self.token(self.active()), "^lps_")

@@ -652,7 +652,7 @@ rules:
         refuses("http://127.0.0.1:1", "cannot query issuer wrong")
         self.assertIn(
             "logins through it would fail",
-            self.cluster.output("operator", "apply", file, "--reason", "as a folder", code=5),
+            self.cluster.output("operator", "apply", file, "--reason", "as a folder", code=10),
         )
         refuses(f"{issuer.url}/", "issuer wrong identifies itself as")
         issuer.refuses = "invalid_client"

@@ -164,7 +164,7 @@ class Movers(unittest.TestCase):
         eventually("the chat receives the hold", lambda: "lapse lifecycle show group:dba" in str(self.chat.events()))
         self.cluster.lapse("oncall", "lifecycle", "show", "--holds", code=2)
         self.cluster.lapse(
-            "operator", "lifecycle", "confirm", "group:dba", "--expect-people", 2, "--reason", "two", code=5
+            "operator", "lifecycle", "confirm", "group:dba", "--expect-people", 2, "--reason", "two", code=10
         )
 
         stays = others.pop()

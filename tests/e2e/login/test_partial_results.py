@@ -28,7 +28,7 @@ class SharedCluster(unittest.TestCase):
         old, other = okta.create("clerk1"), okta.create("clerk2")
         self.cluster.sender(Okta, "second").create("clerk1")
         okta.set_active(old, False)
-        self.assertIn("disabled in Lapse", self.cluster.lapse("operator", "scim", "check", "second", code=5).stdout)
+        self.assertIn("disabled in Lapse", self.cluster.lapse("operator", "scim", "check", "second", code=8).stdout)
         renamed = okta.user("clerk1") | {"userName": "renamed@corp.example"}
         inactive = okta.create("clerk1", userName="inactive@corp.example", active=False)
         for response in (
@@ -171,9 +171,9 @@ class Restore(unittest.TestCase):
 
         command = "cluster", "open", "--old-nodes-stopped", "--export", export
         self.assertRegex(
-            cluster.output("operator", *command, code=5), "(?s)POLICY_APPLIED freeze.*--accept-missing-changes"
+            cluster.output("operator", *command, code=10), "(?s)POLICY_APPLIED freeze.*--accept-missing-changes"
         )
-        self.assertIn("lapse cluster open", cluster.output("dev1", "list", code=5))
+        self.assertIn("lapse cluster open", cluster.output("dev1", "list", code=10))
         cluster.lapse("operator", "policy", "apply", policy)
         cluster.lapse("operator", *command)
 

@@ -144,7 +144,7 @@ class Responsible(unittest.TestCase):
         )
         for command in ("get", task), ("evidence", task), ("revoke", task, "--reason", "mine?"):
             self.assertNotEqual(self.cluster.lapse("dev2", *command, code=None).returncode, 0)
-        self.assertFalse(self.task_timeline(task, code=5)["complete"])
+        self.assertFalse(self.task_timeline(task, code=12)["complete"])
         self.cluster.output("dev1", "revoke", task, "--reason", "it went astray", "--timeout", "60s")
         self.assertEqual(self.gateway.grants.keys() & {task, echo}, set())
         self.assertIn("gateway", self.cluster.output("dev1", "barrier", task))
@@ -193,7 +193,7 @@ class Responsible(unittest.TestCase):
                 self.assertIn(words, reported)
         self.assertNotIn("needs <b>", reported)
         export.write_text(export.read_text().replace("drop_db", "drop_xx"))
-        self.cluster.lapse("auditor", "evidence", task, "--export", export, "--keys", keys, code=2)
+        self.cluster.lapse("auditor", "evidence", task, "--export", export, "--keys", keys, code=11)
 
         # The AI agent may not read its helper's request, so its evidence reports a missing grant.
         partly = json.loads(
@@ -213,7 +213,7 @@ class Responsible(unittest.TestCase):
         eventually("the gateway has the grants", lambda: {task, echo, other} <= self.gateway.grants.keys())
         self.cluster.output("operator", "offboard", "user:dev3", "--reason", "left the company", "--timeout", "60s")
         self.assertEqual(self.gateway.grants.keys() & {task, echo, other}, {other})
-        self.assertIn("is locked or disabled", self.ask(agent, "echo", code=5))
+        self.assertIn("is locked or disabled", self.ask(agent, "echo", code=10))
         timeline = eventually(
             "the task has ended", lambda: (reported := self.task_timeline(task, code=None))["complete"] and reported
         )
@@ -221,7 +221,7 @@ class Responsible(unittest.TestCase):
 
     def test_a_token_from_another_branch_or_without_a_person_gets_nothing(self):
         refusal = self.agent("four", ref="try-this").lapse(
-            "request", "--resource", "mcp/db/query", "--action", "call", "--duration", "1m", "--reason", "x", code=5
+            "request", "--resource", "mcp/db/query", "--action", "call", "--duration", "1m", "--reason", "x", code=10
         )
         self.assertIn("only within a task", refusal)
         self.assertIn("must name the responsible person", self.agent("five", code=1, actor=["dev1", "dev2"]).output)

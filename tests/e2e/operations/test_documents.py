@@ -198,7 +198,7 @@ class DocumentsTest(unittest.TestCase):
         reader.shell(
             "dev1",
             "lapse request --resource db/prod/orders --action read --duration 15m --reason 'without a ticket'",
-            code=5,
+            code=10,
         )
         reader.shell("operator", "lapse cluster roles set user:oncall approver requester")
         reader.run_command("lapse request --break-glass", "oncall")
@@ -334,7 +334,7 @@ class DocumentsTest(unittest.TestCase):
         request = (
             "lapse request --resource db/prod/orders --action read --duration 15m --reason 'a slow query' --output id"
         )
-        self.assertIn("lapse policy show starter", reader.shell("dev1", request.replace("15m", "4h"), code=5))
+        self.assertIn("lapse policy show starter", reader.shell("dev1", request.replace("15m", "4h"), code=10))
         for command in ("lapse policy show starter", "sed", "lapse policy apply"):
             reader.run_command(command)
         reader.shell("dev1", request.replace("15m", "4h"))
@@ -342,7 +342,7 @@ class DocumentsTest(unittest.TestCase):
             reader.run_command(command)
         self.assertIn("read-databases", reader.run_command("lapse policy diff"))
         reader.run_command("lapse policy apply")
-        reader.shell("dev1", request, code=5)
+        reader.shell("dev1", request, code=10)
         self.assertEqual(reader.state(reader.shell("dev1", f"{request} --ticket INC-1").split()[0]), "ACTIVE")
         self.assertIn(
             "policies@" + reader.shell("dev1", "git rev-parse --short HEAD").strip(),

@@ -55,7 +55,7 @@ class AuditBackup(unittest.TestCase):
             cluster.request_active()
         back_up(cluster, "--records", 5)
         first, second, *_, last = sorted(archive.glob("0*.gz"))
-        for file, code, reason in (first, 9, "oldest record is 1"), (second, 2, "lacks the file"):
+        for file, code, reason in (first, 9, "oldest record is 1"), (second, 11, "lacks the file"):
             file.rename(archive / "aside")
             self.assertIn(reason, back_up(cluster, "--confirm", code=code))
             (archive / "aside").rename(file)
@@ -64,7 +64,7 @@ class AuditBackup(unittest.TestCase):
             file.write_bytes(intact[: len(intact) // 2])
             if file == first:
                 os.utime(archive / "verified", (0, 0))  # The daily verification is due.
-            self.assertIn(file.name, back_up(cluster, "--confirm", code=2))
+            self.assertIn(file.name, back_up(cluster, "--confirm", code=11))
             file.write_bytes(intact)
         self.assertEqual(cluster.nodes[0].metric(METRIC), 0)
         back_up(cluster, "--confirm")
@@ -83,7 +83,7 @@ class AuditBackup(unittest.TestCase):
         os.utime(archive / "verified", (0, 0))
         for command in ["backup", archive.parent], ["archive", "--out", archive]:
             cluster.request_active()
-            self.assertIn(files[0].name, cluster.output("operator", "audit", *command, "--records", 1, code=2))
+            self.assertIn(files[0].name, cluster.output("operator", "audit", *command, "--records", 1, code=11))
             self.assertEqual(len(list(archive.glob("0*.gz"))), cluster.status(cluster.nodes[0]).revision)
 
     def test_the_verification_advances_in_steps_and_resumes_after_a_kill(self):
@@ -107,8 +107,8 @@ class AuditBackup(unittest.TestCase):
         self.assertEqual(cluster.lapse("operator", *CONFIRM, cwd=cluster.dir).stderr, "")
         os.utime(archive / "verified", (0, 0))
         back_up(cluster)
-        self.assertIn(files[97].name, back_up(cluster, code=2))
-        self.assertIn(files[97].name, back_up(cluster, "--confirm", code=2))
+        self.assertIn(files[97].name, back_up(cluster, code=11))
+        self.assertIn(files[97].name, back_up(cluster, "--confirm", code=11))
 
     def test_a_node_keeps_the_records_that_the_verification_has_not_reached(self):
         cluster = Cluster(nodes=1, settings={"audit-keep-bytes": 1})
@@ -145,7 +145,7 @@ class AuditBackup(unittest.TestCase):
         for _ in range(3):
             cluster.request_active()
         for args in [], ["--confirm"]:
-            self.assertIn("differs from the cluster's", back_up(cluster, *args, code=2))
+            self.assertIn("differs from the cluster's", back_up(cluster, *args, code=11))
 
         node.kill()
         shutil.rmtree(node.dir)

@@ -91,7 +91,7 @@ class Replacement(unittest.TestCase):
             node.start()
         self.wait_for_loss(cluster, 100)
 
-        self.assertIn("records 101 to 200 are lost", cluster.output("operator", "audit", "backup", old, code=5))
+        self.assertIn("records 101 to 200 are lost", cluster.output("operator", "audit", "backup", old, code=10))
         self.assertEqual((old / "epoch-1/latest.jsonl.gz").read_bytes(), last_copy)
         written = cluster.output("operator", "audit", "backup", new, "--records", 500, node=holder)
         self.assertIn("records 1 to 100 are not included", written)
@@ -130,7 +130,9 @@ class Replacement(unittest.TestCase):
 
             holder.kill()
             self.release(holder)
-            self.assertIn("audit records 1 to", cluster.output("operator", "cluster", "remove-node", holder.id, code=5))
+            self.assertIn(
+                "audit records 1 to", cluster.output("operator", "cluster", "remove-node", holder.id, code=10)
+            )
             self.assertNotIn("are lost", self.read_status(cluster))
 
             holder.start()
@@ -156,7 +158,7 @@ class Replacement(unittest.TestCase):
             self.assertIn(gap, self.check_audit(cluster)[-1]["found"])
             for node in cluster.nodes:
                 self.assertEqual(node.metric("lapse_audit_lost_records"), last)
-            self.assertIn(gap, cluster.output("auditor", "evidence", first, code=2))
+            self.assertIn(gap, cluster.output("auditor", "evidence", first, code=11))
             self.assertIn(gap, cluster.output("auditor", "audit", "query", code=1))
 
             # A member that never reports must not withdraw the loss, even from nodes that restart.
@@ -186,7 +188,7 @@ class Replacement(unittest.TestCase):
                 self.assertIn(f"{gap} are lost", printed)
                 self.assertNotIn("is complete", printed)
             self.assertEqual(
-                json.loads(cluster.output(*backup, "--output", "json"))["lost"], [{"first": 1, "last": last}]
+                json.loads(cluster.output(*backup, "--output", "json"))["lost"], [{"first": "1", "last": str(last)}]
             )
             cluster.lapse(*backup, "--confirm")
 
@@ -194,8 +196,8 @@ class Replacement(unittest.TestCase):
             self.assertIn(gap, whole.stderr)
             export.write_text(whole.stdout)
             self.assertIn(
-                f"{gap} are missing", cluster.output("auditor", "audit", "verify", export, "--keys", keys, code=2)
+                f"{gap} are missing", cluster.output("auditor", "audit", "verify", export, "--keys", keys, code=11)
             )
-            self.assertIn(gap, cluster.output("auditor", "audit", "query", "--keys", keys, code=2))
+            self.assertIn(gap, cluster.output("auditor", "audit", "query", "--keys", keys, code=11))
             export.write_text(cluster.output("auditor", "audit", "export", "--from-revision", last + 1))
             cluster.lapse("auditor", "audit", "verify", export, "--keys", keys)

@@ -72,14 +72,14 @@ class Evidence(unittest.TestCase):
             justification="<script>alert(1)</script>",
             duration_ms=60000,
         ).grant
-        page = self.lapse("evidence", requested.id, "--format", "html", code=5)
+        page = self.lapse("evidence", requested.id, "--format", "html", code=12)
         self.assertNotRegex(page, re.compile(r"<script|<img|<link|https?:|@import|url\(", re.I))
         self.assertIn("&lt;script&gt;alert(1)", page)
         self.assertIn("default-src 'none'", page)
 
     def test_unfinished_grant_is_reported_as_such(self):
         grant = self.cluster.request_active()
-        timeline = self.document(grant, code=5)
+        timeline = self.document(grant, code=12)
         self.assertFalse(timeline["complete"])
         self.assertEqual(self.standing(timeline)["End"], "OPEN")
 
@@ -99,11 +99,11 @@ class Evidence(unittest.TestCase):
             self.assertEqual(offline["timeline"], live["timeline"])
             self.assertTrue(offline["complete"], offline["checks"])
             self.assertFalse(
-                self.document(grant, "--export", export, code=5)["complete"], "nothing can be proven without keys"
+                self.document(grant, "--export", export, code=12)["complete"], "nothing can be proven without keys"
             )
             text = export.read_text()
             export.write_text(text.replace("laptop lost", "laptop sold"))
-            self.lapse("evidence", grant.id, "--export", export, "--keys", keys, code=2)
+            self.lapse("evidence", grant.id, "--export", export, "--keys", keys, code=11)
 
     def test_widely_separated_records_are_each_signed(self):
         grant = self.cluster.request_active(resource="db/long")
@@ -172,7 +172,7 @@ class Evidence(unittest.TestCase):
             keys.write_text(text)
             self.document(mine, "--keys", keys, user="dev1")
             keys.write_text(re.sub(r'"node_id":"([123])"', lambda found: f'"node_id":"{int(found[1]) % 3 + 1}"', text))
-            self.lapse("evidence", mine.id, "--keys", keys, user="dev1", code=2)
+            self.lapse("evidence", mine.id, "--keys", keys, user="dev1", code=11)
         self.lapse("evidence", other.id, user="dev1", code=3)
         found = self.lapse("audit", "query", "--output", "json", user="dev1")
         self.assertIn(mine.id, found)
@@ -221,11 +221,12 @@ class Outage(unittest.TestCase):
                 and g,
             )
             self.assertEqual(got["ended_ms"], got["deadline_ms"])
-            self.assertGreater(got["end_recorded_ms"], got["ended_ms"] + 1000)
+            self.assertGreater(int(got["end_recorded_ms"]), int(got["ended_ms"]) + 1000)
             self.assertIn("end recorded", cluster.output("dev1", "get", grant.id))
             timeline = json.loads(cluster.lapse("auditor", "evidence", grant.id, "--format", "json").stdout)
             self.assertEqual(
-                (timeline["end"]["time_ms"], timeline["end"]["recorded_ms"]), (got["ended_ms"], got["end_recorded_ms"])
+                (timeline["end"]["time_ms"], timeline["end"]["recorded_ms"]),
+                (int(got["ended_ms"]), int(got["end_recorded_ms"])),
             )
             report = json.loads(cluster.output("auditor", "report", "--format", "json"))
             self.assertLessEqual(report["durations"]["max_ms"], 3000)

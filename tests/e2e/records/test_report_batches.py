@@ -95,5 +95,5 @@ class ReportBatches(unittest.TestCase):
     def test_the_evidence_shows_the_end_of_a_session_as_missing_if_it_is_never_reported(self):
         self.revoke_with_session()
         evidence = self.read_evidence()
-        self.assertEqual(evidence.returncode, 5, evidence.stdout)
+        self.assertEqual(evidence.returncode, 12, evidence.stdout)
         self.assertIn("1 without a recorded end", " ".join(evidence.stdout.split()))

@@ -92,56 +92,56 @@ class Verify(unittest.TestCase):
             event = json.loads(lines[5])["record"]["event"]
             self.record(lines, 5, event=event[:20] + ("A" if event[20] != "A" else "B") + event[21:])
 
-        self.assertIn("record 5: ", self.verify(self.tampered(flip), code=2))
+        self.assertIn("record 5: ", self.verify(self.tampered(flip), code=11))
 
     def test_a_changed_hash_is_reported(self):
         self.assertIn(
             "record 4: ",
             self.verify(
-                self.tampered(lambda lines: self.record(lines, 4, hash=base64.b64encode(bytes(32)).decode())), code=2
+                self.tampered(lambda lines: self.record(lines, 4, hash=base64.b64encode(bytes(32)).decode())), code=11
             ),
         )
 
     def test_a_changed_readable_form_is_reported(self):
         change = lambda lines: lines.__setitem__(7, lines[7].replace('"actor":"', '"actor":"x'))
-        self.assertIn("record 7: its readable form", self.verify(self.tampered(change), code=2))
+        self.assertIn("record 7: its readable form", self.verify(self.tampered(change), code=11))
 
     def test_a_dropped_record_is_reported(self):
-        self.assertIn("record 6 is missing", self.verify(self.tampered(lambda lines: lines[:6] + lines[7:]), code=2))
+        self.assertIn("record 6 is missing", self.verify(self.tampered(lambda lines: lines[:6] + lines[7:]), code=11))
 
     def test_swapped_records_are_reported(self):
         change = lambda lines: lines[:6] + [lines[7], lines[6]] + lines[8:]
-        self.assertIn("record 6 is missing: found record 7 instead", self.verify(self.tampered(change), code=2))
+        self.assertIn("record 6 is missing: found record 7 instead", self.verify(self.tampered(change), code=11))
 
     def test_an_inserted_record_is_reported(self):
         self.assertIn(
             "record 6 is out of order: expected record 7",
-            self.verify(self.tampered(lambda lines: lines[:7] + [lines[6]] + lines[7:]), code=2),
+            self.verify(self.tampered(lambda lines: lines[:7] + [lines[6]] + lines[7:]), code=11),
         )
 
     def test_a_cut_file_is_reported(self):
-        self.assertIn("truncated", self.verify(self.tampered(lambda lines: lines[:9]), code=2))
+        self.assertIn("truncated", self.verify(self.tampered(lambda lines: lines[:9]), code=11))
 
     def test_a_carefully_truncated_tail_is_found_by_a_later_head(self):
         last = int(json.loads(self.lapse("audit", "head"))["head"]["revision"])
         short = self.save("short.jsonl", self.lapse("audit", "export", "--to-revision", last - 2))
         head = self.save("later.json", self.lapse("audit", "head"))
         self.verify(short)
-        self.assertIn(f"records {last - 1} to {last} are missing", self.verify(short, "--head", head, code=2))
+        self.assertIn(f"records {last - 1} to {last} are missing", self.verify(short, "--head", head, code=11))
 
     def test_records_that_no_head_covers_are_reported(self):
         change = lambda lines: [line.replace('"heads":"1"', '"heads":"0"') for line in lines if '{"head"' not in line]
-        self.assertIn("NOT SIGNED", self.verify(self.tampered(change), code=5))
+        self.assertIn("NOT SIGNED", self.verify(self.tampered(change), code=12))
 
     def test_a_head_with_a_bad_signature_or_an_unknown_key_is_refused(self):
         line = json.loads(self.lapse("audit", "head"))
         line["head"]["time_ms"] = str(int(line["head"]["time_ms"]) + 1)
         bad = self.save("bad.json", json.dumps(line) + "\n")
-        self.assertIn("signature", self.verify(self.export, "--head", bad, code=2))
+        self.assertIn("signature", self.verify(self.export, "--head", bad, code=11))
         line["head"]["public_key"] = base64.b64encode(b"1" * 32).decode()
         self.assertIn(
             "not a trusted key",
-            self.verify(self.export, "--head", self.save("bad.json", json.dumps(line) + "\n"), code=2),
+            self.verify(self.export, "--head", self.save("bad.json", json.dumps(line) + "\n"), code=11),
         )
 
     def archive(self, name, *args, code=0, lapse=None):
@@ -224,8 +224,8 @@ class Verify(unittest.TestCase):
                 shutil.rmtree(self.dir / "tampered", ignore_errors=True)
                 shutil.copytree(self.dir / "whole", self.dir / "tampered")
                 tamper([self.dir / "tampered" / file.name for file in files])
-                self.assertIn(found, self.verify(self.dir / "tampered", code=2))
-                self.archive("tampered", code=2)
+                self.assertIn(found, self.verify(self.dir / "tampered", code=11))
+                self.archive("tampered", code=11)
 
     def test_evidence_reads_the_archive_and_then_the_cluster(self):
         last = 5 * len(self.archive("before"))
@@ -239,7 +239,7 @@ class Verify(unittest.TestCase):
         alone = json.loads(self.cluster.lapse("auditor", "evidence", grant.id, "--format", "json", code=None).stdout)
         self.assertEqual(reported["timeline"], alone["timeline"])
         self.assertIn("records 1 to ", reported["proof"]["text"])
-        self.assertGreater(alone["timeline"][-1]["revision"], last)
+        self.assertGreater(int(alone["timeline"][-1]["revision"]), last)
         self.assertIn("user:dev1", self.lapse("audit", "who", "db/prod/later", "--archive", self.dir / "before"))
 
     def test_a_restored_backup_is_found_by_a_head_from_before(self):
@@ -278,20 +278,20 @@ class Verify(unittest.TestCase):
             export = self.save("restored.jsonl", old.lapse("auditor", "audit", "export").stdout)
             self.verify(export, "--keys", keys)
             self.assertIn(
-                "its hash differs from the head signed", self.verify(export, "--keys", keys, "--head", head, code=2)
+                "its hash differs from the head signed", self.verify(export, "--keys", keys, "--head", head, code=11)
             )
             self.assertGreater(len(before), 0)
-            self.archive("before-loss", code=2, lapse=lambda *args, code: old.lapse("auditor", *args, code=code))
+            self.archive("before-loss", code=11, lapse=lambda *args, code: old.lapse("auditor", *args, code=code))
             mine, theirs = self.archive("mine"), self.archive(
                 "theirs", lapse=lambda *args, code: old.lapse("auditor", *args, code=code)
             )
             self.assertIn(
                 "the export belongs to cluster",
-                old.lapse("auditor", "audit", "archive", "--out", self.dir / "mine", code=2).stderr,
+                old.lapse("auditor", "audit", "archive", "--out", self.dir / "mine", code=11).stderr,
             )
-            self.assertIn("not a trusted key", self.verify(theirs[0], code=2))
+            self.assertIn("not a trusted key", self.verify(theirs[0], code=11))
             shutil.copy(theirs[1], mine[1])
-            self.assertIn("the export belongs to cluster", self.verify(self.dir / "mine", "--keys", keys, code=2))
+            self.assertIn("the export belongs to cluster", self.verify(self.dir / "mine", "--keys", keys, code=11))
 
     def test_ocsf_has_an_event_for_each_record(self):
         events = [json.loads(line) for line in self.lapse("audit", "export", "--format", "ocsf").splitlines()]
@@ -314,7 +314,7 @@ class Verify(unittest.TestCase):
 
     def test_hostile_file_content_does_not_reach_the_terminal(self):
         change = lambda lines: lines.__setitem__(0, lines[0].replace('"cluster":"', '"cluster":"\\u001b[2J'))
-        out = self.verify(self.tampered(change), "--head", self.save("head.json", self.lapse("audit", "head")), code=2)
+        out = self.verify(self.tampered(change), "--head", self.save("head.json", self.lapse("audit", "head")), code=11)
         self.assertIn("<U+001B>[2J", out)
         self.assertNotIn("\x1b", out)
 
@@ -343,4 +343,4 @@ class Verify(unittest.TestCase):
     def test_nul_byte_cannot_hide_content(self):
         hidden = self.dir / "hidden.jsonl"
         hidden.write_bytes(self.export.read_bytes().replace(b"\n", b"\0shown to people only\n", 1))
-        self.assertIn("line 1", self.verify(hidden, code=2))
+        self.assertIn("line 1", self.verify(hidden, code=11))

@@ -155,7 +155,7 @@ class Backup(unittest.TestCase):
     def test_a_backup_overwrites_no_file_and_a_directory_keeps_the_newest_backups(self):
         path = self.cluster.dir / "kept"
         path.write_text("mine")
-        self.assertIn("--force", self.backup(path, code=5))
+        self.assertIn("--force", self.backup(path, code=10))
         self.assertEqual(path.read_text(), "mine")
         self.backup(path, "--force")
         inspect(path)

@@ -151,7 +151,7 @@ class Incidents(unittest.TestCase):
             run(LAPSED, "recover", "--yes", "--data-dir", node.dir, "--operator", spiffe_id("operator"))
             node.start()
             cluster.wait_ready()
-            self.assertIn("accepts only operators", cluster.output("oncall", "cluster", "roles", "list", code=5))
+            self.assertIn("accepts only operators", cluster.output("oncall", "cluster", "roles", "list", code=10))
             cluster.lapse(
                 "operator", "offboard", "user:oncall", "--reason", "certificate stolen", "--until", "committed"
             )

@@ -46,7 +46,7 @@ class Restore(unittest.TestCase):
             duration_ms=60000,
         )
         self.assertIn(state, cluster.output("operator", "get", grant.id))
-        self.assertIn("nothing was changed", cluster.output("operator", "cluster", "open", code=5))
+        self.assertIn("nothing was changed", cluster.output("operator", "cluster", "open", code=10))
         self.assertIn(
             "serves only operators",
             cluster.lapse("operator", "cluster", "check", "--endpoints", node.endpoint, code=1).stdout,
@@ -202,13 +202,13 @@ class AuditBackup(unittest.TestCase):
     def test_forgotten_export_is_reported_and_can_be_applied_later(self):
         self.restore()
         self.assertIn(self.WARNING, self.open(*self.signed))
-        self.assertIn("nothing was changed", self.lapse("cluster", "open", "--export", self.audit, code=5))
+        self.assertIn("nothing was changed", self.lapse("cluster", "open", "--export", self.audit, code=10))
         for flags in self.signed, ():
             self.assert_locked_users()
             self.open("--export", self.audit, *flags)
             self.assert_locked_users("dev2")
             self.lapse("unlock", f"subject:{principal('dev2')}")
-        self.assertIn("already open", self.open(code=5))
+        self.assertIn("already open", self.open(code=10))
 
     def test_outdated_backup_is_reported_and_a_damaged_one_is_rejected(self):
         self.cluster.request_active()
@@ -218,15 +218,15 @@ class AuditBackup(unittest.TestCase):
         file = self.audit / "epoch-1/latest.jsonl.gz"
         content = file.read_bytes()
         file.write_bytes(content[: len(content) // 2])
-        self.assertIn(file.name, self.open("--export", self.audit, *self.signed, code=2))
-        self.assertIn("lapse cluster open", self.cluster.output("dev1", "list", code=5))
+        self.assertIn(file.name, self.open("--export", self.audit, *self.signed, code=11))
+        self.assertIn("lapse cluster open", self.cluster.output("dev1", "list", code=10))
         file.write_bytes(content)
         self.assertIn(self.WARNING, self.open("--export", self.audit, *self.signed))
         self.assert_locked_users("dev2")
 
     def assert_rejected(self, message, *flags):
         self.assertIn(message, self.open(*flags, *self.signed, code=None))
-        self.assertIn("lapse cluster open", self.cluster.output("dev1", "list", code=5))
+        self.assertIn("lapse cluster open", self.cluster.output("dev1", "list", code=10))
 
     def test_records_of_another_history_are_rejected(self):
         newer, directory, tail = (self.cluster.dir / name for name in ("newer.backup", "other-backup", "other.jsonl"))

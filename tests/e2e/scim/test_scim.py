@@ -146,7 +146,7 @@ class Scim(ScimCase):
             self.operator("account", "add", f"user:{name}", "company", f"sub-{name}", "--yes")
         # By default, Entra sends mailNickname as the externalId.
         users = [entra.create(name, externalId=name) for name in names]
-        self.assertIn("objectId", self.cluster.lapse("operator", *check, code=5).stdout)
+        self.assertIn("objectId", self.cluster.lapse("operator", *check, code=8).stdout)
         for user, name in zip(users, names):
             entra.patch(f"/Users/{user}", {"op": "Replace", "path": "externalId", "value": f"sub-{name}"})
         self.assertIn("4 of 4", self.operator(*check))

@@ -466,7 +466,7 @@ class Url(unittest.TestCase):
         self.assertEqual([checks[part]["status"] for part in ("Calls", "Gateway")], ["NOT_ENDED", "ADVISORY"])
         self.assertIn("server.secret-file is not set", checks["Gateway"]["detail"])
         self.assertIn(
-            "outlive a container", attest_removed_container(cluster.exposures("mcp-url")[-1].id, code=5).stderr
+            "outlive a container", attest_removed_container(cluster.exposures("mcp-url")[-1].id, code=10).stderr
         )
 
     def test_G5_a_call_that_was_cancelled_is_attested_when_the_maximum_duration_has_passed(self):

@@ -15,7 +15,7 @@ from tests.support.harness import LONG_LEASES, Cluster, eventually, principal
 NAMES = {f"bot{i}": f"agent/bot{i}" for i in range(1, 4)} | {f"helper{i}": f"helper/h{i}" for i in range(1, 6)}
 pytestmark = pytest.mark.users(NAMES, roles={name: ["requester"] for name in NAMES})
 
-DENIED, NOT_FOUND, CONFLICT, USAGE = 2, 3, 5, 64
+DENIED, NOT_FOUND, CONFLICT, USAGE = 2, 3, 10, 64
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -2,7 +2,7 @@
 
 from tests.support.harness import eventually, principal
 
-CONFLICT, ABSENT = 5, 7  # Exit codes of `lapse revoke`.
+EXIT_FAILED, ABSENT = 5, 7  # Exit codes of `lapse revoke`.
 ENFORCED, FAILED = 1, 3  # Outcomes of a barrier.
 
 

@@ -17,7 +17,7 @@ import pytest
 
 from tests.integrations.provisioner.provisioner_checks import (
     ABSENT,
-    CONFLICT,
+    EXIT_FAILED,
     ENFORCED,
     FAILED,
     exceed_exposure_grants,
@@ -274,7 +274,7 @@ role.write = orders_write
         grant = self.grant()
         self.server.sql("ALTER ROLE dev1 SUPERUSER")  # Only a superuser can terminate a superuser's connections.
         with self.server.session("dev1", "orders") as session:
-            output = self.revoke(grant, code=CONFLICT).stderr
+            output = self.revoke(grant, code=EXIT_FAILED).stderr
             self.assertIn("orders", output)
             self.assertEqual(session.ask("SELECT 1"), "1")
             self.server.sql("ALTER ROLE dev1 NOSUPERUSER")
@@ -284,7 +284,7 @@ role.write = orders_write
     def test_G5_a_failed_termination_is_resolved_when_the_server_is_back(self):
         grant = self.grant()
         self.server.stop()
-        self.revoke(grant, code=CONFLICT)
+        self.revoke(grant, code=EXIT_FAILED)
         self.server.start()
         wait_enforced(self.cluster, grant)
         self.assertFalse(self.has_role("dev1", "orders_read"))
@@ -327,7 +327,7 @@ role.write = orders_write
         self.provisioner = self.start_provisioner("regranted")
         grant = self.grant()
         self.server.sql("CREATE ROLE deputy; GRANT orders_read TO deputy; GRANT deputy TO dev1")
-        self.revoke(grant, code=CONFLICT)
+        self.revoke(grant, code=EXIT_FAILED)
         self.cluster.lapse("operator", "cluster", "roles", "set", principal("dev2"), "enforcer")
         listed = lambda user: self.cluster.lapse(user, "exposures", "--resource", self.resource).stdout
         self.assertEqual(
@@ -444,7 +444,7 @@ role.write = orders_write
             wait_scanned(self.cluster, self.resource)
             self.assertNotIn("SESSION", exposures(self.cluster, self.resource), "the grant is still active")
             self.assertIn(
-                "connections of dev1 may still use the role orders_read", self.revoke(grant, code=CONFLICT).stderr
+                "connections of dev1 may still use the role orders_read", self.revoke(grant, code=EXIT_FAILED).stderr
             )
             self.provisioner.stop()
             self.provisioner.start()
@@ -474,7 +474,7 @@ role.write = orders_write
             self.cluster.lapse("operator", "lock", "point", "locked", "--reason", "key lost", "--until", "committed")
             eventually("the locked process has exited", lambda: self.provisioner.process.poll() is not None)
             self.assertEqual((self.has_role("dev1", "orders_read"), self.server.backends("dev1")), (False, []))
-        self.assertEqual(self.provisioner.process.returncode, CONFLICT)
+        self.assertEqual(self.provisioner.process.returncode, EXIT_FAILED)
 
     def test_G5_the_session_of_a_dropped_account_is_an_exposure(self):
         self.server.sql("CREATE ROLE dev3 LOGIN")
@@ -484,7 +484,7 @@ role.write = orders_write
             session.ask("SET ROLE orders_read")
             self.server.sql("DROP ROLE dev3; CREATE ROLE dev3 LOGIN")
             self.assertEqual(session.ask("SELECT current_user"), "orders_read")
-            self.assertIn("of a dropped account may still use the role", self.revoke(grant, code=CONFLICT).stderr)
+            self.assertIn("of a dropped account may still use the role", self.revoke(grant, code=EXIT_FAILED).stderr)
         wait_enforced(self.cluster, grant)
 
     def start_slow_login(self, user, options):
@@ -820,7 +820,7 @@ role.write = orders_write
     def test_a_restart_after_a_failover_needs_no_attestation_for_later_grants(self):
         other, earlier = self.start_at_moving_address("later", has_state=True), self.grant()
         self.fail_over(other)
-        self.assertIn("failed over", self.revoke(earlier, code=CONFLICT).stderr)
+        self.assertIn("failed over", self.revoke(earlier, code=EXIT_FAILED).stderr)
         (record,) = self.cluster.dir.glob("state/server-" + "?" * 16)
         eventually("the provisioner has accepted the move", lambda: not json.loads(record.read_text())["has_moved"])
         grant = self.grant()
@@ -832,7 +832,7 @@ role.write = orders_write
     def assert_conflict(self, grant, reason):
         """Revokes the grant. Access must be denied, and the revocation must report `reason` as the cause of its
         incomplete enforcement."""
-        self.assertIn(reason, self.revoke(grant, code=CONFLICT).stderr)
+        self.assertIn(reason, self.revoke(grant, code=EXIT_FAILED).stderr)
         self.assertFalse(self.can_connect("dev1"))
 
     def test_standby_sessions_are_terminated_if_configured_and_otherwise_reported(self):
@@ -886,7 +886,7 @@ role.write = orders_write
                 "SELECT pg_reload_conf(); SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = "
                 "'lapse_provisioner'"
             )
-            self.assertIn("the database has failed over to another server", self.revoke(grant, code=CONFLICT).stderr)
+            self.assertIn("the database has failed over to another server", self.revoke(grant, code=EXIT_FAILED).stderr)
             self.assertEqual(session.ask("SELECT 1"), "1")
         self.server.sql("ALTER SYSTEM RESET default_transaction_read_only")
         self.server.sql("SELECT pg_reload_conf()")
@@ -1056,7 +1056,7 @@ role.write = orders_write
                 grant = self.grant(action)
                 done = self.server.psql(user, does, "orders")
                 self.assertEqual(done.returncode, 0, done.stderr)
-                self.assertIn(reason, self.revoke(grant, code=CONFLICT).stderr)
+                self.assertIn(reason, self.revoke(grant, code=EXIT_FAILED).stderr)
                 self.server.sql(undo, "orders")
                 wait_enforced(self.cluster, grant)
         self.server.sql("DROP SCHEMA dev1 CASCADE; REVOKE CONNECT ON DATABASE orders FROM dev1", "orders")
@@ -1104,7 +1104,7 @@ role.write = orders_write
                     "SET ROLE orders_write; CREATE VIEW spy AS TABLE items;"
                     "CREATE FUNCTION spy() RETURNS INT SECURITY DEFINER RETURN 1",
                 )
-                self.assertIn("public.spy() still runs", self.revoke(grant, code=CONFLICT).stderr)
+                self.assertIn("public.spy() still runs", self.revoke(grant, code=EXIT_FAILED).stderr)
                 self.grant()
                 left = self.enterContext(self.server.session("dev1", "orders"))
                 temporary_trigger = (
@@ -1138,14 +1138,18 @@ role.write = orders_write
             (view + connects, "", 0),
             (trigger, "", 0),
             (definer + "REVOKE ALL ON FUNCTION spy FROM PUBLIC; RESET ROLE;" + connects, "", 0),
-            (view, "CREATE OR REPLACE VIEW spy AS SELECT id + 1 id FROM items", CONFLICT),
-            (view, "GRANT SELECT ON spy TO app", CONFLICT),
-            (view, "GRANT SELECT (id) ON spy TO app", CONFLICT),
-            (trigger, "CREATE OR REPLACE FUNCTION spy() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN END;'", CONFLICT),
-            (view + connects + "GRANT SELECT (id) ON spy TO people", "", CONFLICT),
-            (view + connects + "CREATE VIEW outer_spy AS TABLE spy; GRANT SELECT ON outer_spy TO people", "", CONFLICT),
-            (connects + definer, "", CONFLICT),
-            (connects + trigger, "", CONFLICT),
+            (view, "CREATE OR REPLACE VIEW spy AS SELECT id + 1 id FROM items", EXIT_FAILED),
+            (view, "GRANT SELECT ON spy TO app", EXIT_FAILED),
+            (view, "GRANT SELECT (id) ON spy TO app", EXIT_FAILED),
+            (trigger, "CREATE OR REPLACE FUNCTION spy() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN END;'", EXIT_FAILED),
+            (view + connects + "GRANT SELECT (id) ON spy TO people", "", EXIT_FAILED),
+            (
+                view + connects + "CREATE VIEW outer_spy AS TABLE spy; GRANT SELECT ON outer_spy TO people",
+                "",
+                EXIT_FAILED,
+            ),
+            (connects + definer, "", EXIT_FAILED),
+            (connects + trigger, "", EXIT_FAILED),
         ]:
             with self.subTest(before + during):
                 self.server.sql(before, "orders")
@@ -1163,12 +1167,12 @@ role.write = orders_write
         # An object from an earlier grant is still the user's, also after a restart and for another role.
         first = self.grant_to_dev2("write")
         self.run_as("dev2", view)
-        self.revoke(first, code=CONFLICT)
-        self.assertIn("view public.spy", self.revoke(self.grant_to_dev2(), code=CONFLICT).stderr)
+        self.revoke(first, code=EXIT_FAILED)
+        self.assertIn("view public.spy", self.revoke(self.grant_to_dev2(), code=EXIT_FAILED).stderr)
         last = self.grant_to_dev2("write")
         self.provisioner.stop()
         self.provisioner.start().wait_settled(2)
-        self.assertIn("view public.spy", self.revoke(last, code=CONFLICT).stderr)
+        self.assertIn("view public.spy", self.revoke(last, code=EXIT_FAILED).stderr)
         self.server.sql("DROP VIEW spy", "orders")
         wait_enforced(self.cluster, last)
 

@@ -8,7 +8,7 @@ import pytest
 from tests.integrations.provisioner.mariadb_case import READ, OnMariadb, RawConnection
 from tests.integrations.provisioner.provisioner_checks import (
     ABSENT,
-    CONFLICT,
+    EXIT_FAILED,
     FAILED,
     exceed_exposure_grants,
     outcome,
@@ -64,7 +64,7 @@ class MariadbWithPerformanceSchema(OnMariadb):
         self.provisioner.start().wait_settled(2)
         grant = self.grant()
         hidden = self.begin("dev1", "CALL orders.report(600)", "seconds")
-        self.assertIn("PROCESS privilege", self.revoke(grant, CONFLICT))
+        self.assertIn("PROCESS privilege", self.revoke(grant, EXIT_FAILED))
         self.assertTrue(self.is_running(hidden))
         self.server.sql("GRANT PROCESS ON *.* TO lapse_provisioner")
         wait_enforced(self.cluster, grant)
@@ -80,7 +80,7 @@ class MariadbWithPerformanceSchema(OnMariadb):
             "GRANT SHOW VIEW ON *.* TO lapse_provisioner; CREATE DEFINER=orders_read VIEW views.spy AS SELECT * FROM "
             "orders.lines"
         )
-        self.assertIn("the view views.spy still runs", self.revoke(grant, CONFLICT))
+        self.assertIn("the view views.spy still runs", self.revoke(grant, EXIT_FAILED))
         self.server.sql("DROP VIEW views.spy")
         wait_enforced(self.cluster, grant)
 
@@ -100,7 +100,7 @@ class MariadbWithPerformanceSchema(OnMariadb):
         self.provisioner.start().wait_settled(2)
         grant = self.grant()
         self.server.sql("CREATE DEFINER=orders_read VIEW views.spy AS SELECT * FROM orders.lines")
-        self.assertIn("GRANT SHOW VIEW", self.revoke(grant, CONFLICT))
+        self.assertIn("GRANT SHOW VIEW", self.revoke(grant, EXIT_FAILED))
         self.server.sql("DROP VIEW views.spy; GRANT SHOW VIEW ON *.* TO lapse_provisioner")
         wait_enforced(self.cluster, grant)
 
@@ -191,7 +191,7 @@ class MariadbWithPerformanceSchema(OnMariadb):
                 grant = self.grant()
                 done = self.server.query(user, does)
                 self.assertEqual(done.returncode, 0, done.stderr)
-                self.assertIn(reason, self.revoke(grant, CONFLICT))
+                self.assertIn(reason, self.revoke(grant, EXIT_FAILED))
                 self.server.sql(undo)
                 wait_enforced(self.cluster, grant)
         self.server.sql("DROP DATABASE scratch; REVOKE ALL ON scratch.* FROM dev1")
@@ -221,7 +221,7 @@ class MariadbWithPerformanceSchema(OnMariadb):
                     f"CREATE DEFINER=orders_write VIEW scratch.spy AS {READ};"
                     f"CREATE DEFINER=orders_write PROCEDURE scratch.p() {READ}; GRANT ALL ON empty.* TO dev2"
                 )
-                self.assertIn("the view scratch.spy still runs", self.revoke(grant, CONFLICT))
+                self.assertIn("the view scratch.spy still runs", self.revoke(grant, EXIT_FAILED))
             self.revoke(own)
             self.assertFalse(self.is_running(second.id))
         self.assertIn("the view scratch.spy still runs", self.provisioner.check()[0])
@@ -236,7 +236,7 @@ class MariadbWithPerformanceSchema(OnMariadb):
             with self.subTest(privilege):
                 own = grant_to_dev2()
                 self.server.sql(privilege)
-                self.assertIn("still runs with the privileges of the role orders_write", self.revoke(own, CONFLICT))
+                self.assertIn("still runs with the privileges of the role orders_write", self.revoke(own, EXIT_FAILED))
                 self.server.sql(undo)
                 wait_enforced(self.cluster, own)
         self.server.sql("DROP DATABASE scratch")
@@ -306,7 +306,9 @@ class MariadbWithPerformanceSchema(OnMariadb):
             "dev1",
             "XA START 'order 4711'; INSERT INTO orders.lines VALUES (1); XA END 'order 4711'; XA PREPARE 'order 4711'",
         )
-        self.assertIn("the prepared transaction 'order 4711' may belong to this account", self.revoke(grant, CONFLICT))
+        self.assertIn(
+            "the prepared transaction 'order 4711' may belong to this account", self.revoke(grant, EXIT_FAILED)
+        )
         self.server.sql("XA ROLLBACK 'order 4711'")
         wait_enforced(self.cluster, grant)
         self.start_log_reader()
@@ -314,7 +316,7 @@ class MariadbWithPerformanceSchema(OnMariadb):
             "the check reports the replica",
             lambda: "the replica localhost is not managed by the provisioner" in self.provisioner.check()[0],
         )
-        self.assertIn("the replica localhost is not managed by the provisioner", self.revoke(self.grant(), CONFLICT))
+        self.assertIn("the replica localhost is not managed by the provisioner", self.revoke(self.grant(), EXIT_FAILED))
 
     def test_G5_a_connection_is_terminated_during_its_login_or_a_change_of_user(self):
         self.server.sql("SET GLOBAL connect_timeout = 600, GLOBAL net_read_timeout = 600")
@@ -361,7 +363,7 @@ class MariadbWithPerformanceSchema(OnMariadb):
         self.start_provisioner(f"server.localhost = {self.reach(new, 'new')}\nserver.old = {self.reach(old, 'old')}\n")
         new.sql("STOP SLAVE SQL_THREAD")
         grant = self.grant()
-        self.assertIn("the server localhost has not replayed the revocation yet", self.revoke(grant, CONFLICT))
+        self.assertIn("the server localhost has not replayed the revocation yet", self.revoke(grant, EXIT_FAILED))
         new.sql("START SLAVE")
         wait_enforced(self.cluster, grant)
 
@@ -410,7 +412,7 @@ class MariadbWithPerformanceSchema(OnMariadb):
         )
         eventually("dev1's statement is running on the replica", lambda: replica.sql(hidden) == "1")
         # performance_schema is disabled on the replica.
-        self.assertIn("may belong to dev1", self.revoke(grant, CONFLICT))
+        self.assertIn("may belong to dev1", self.revoke(grant, EXIT_FAILED))
         self.assertIn("account is locked", replica.query("dev1", READ).stderr)
         self.assertNotIn("the replica localhost", self.provisioner.check()[0])
         self.start_log_reader()
@@ -428,7 +430,7 @@ class MariadbWithDefaults(OnMariadb):
         grant = self.grant()
         hidden = self.begin("dev1", "CALL orders.report(4); SELECT SLEEP(600)", "seconds")
         others = self.begin("app", "SELECT SLEEP(604)", "SLEEP(604)")
-        self.assertIn("listed as root, may belong to dev1", self.revoke(grant, CONFLICT))
+        self.assertIn("listed as root, may belong to dev1", self.revoke(grant, EXIT_FAILED))
         eventually("the statement is terminated", lambda: not self.is_running(hidden))
         self.assertTrue(self.is_running(others))
 
@@ -436,7 +438,7 @@ class MariadbWithDefaults(OnMariadb):
         self.server.sql("SET GLOBAL connect_timeout = 600, GLOBAL net_read_timeout = 600")
         grant = self.grant()
         hidden = self.hide_in_change_of_user()
-        self.assertIn("listed as app, may belong to dev1", self.revoke(grant, CONFLICT))
+        self.assertIn("listed as app, may belong to dev1", self.revoke(grant, EXIT_FAILED))
         self.assertEqual(hidden.exchange(2, b"a wrong password....."), hidden.ERROR)
         wait_enforced(self.cluster, grant)
         self.assertFalse(self.is_running(hidden.id))
@@ -450,6 +452,6 @@ class MariadbWithDefaults(OnMariadb):
         hidden = self.begin("dev1", "CALL orders.report(600)", "seconds")
         # The provisioner's connection still lacks the privilege.
         self.server.sql("GRANT PROCESS ON *.* TO lapse_provisioner")
-        self.assertIn("may belong to dev1", self.revoke(grant, CONFLICT))
+        self.assertIn("may belong to dev1", self.revoke(grant, EXIT_FAILED))
         self.server.sql(f"KILL {hidden}")
         wait_enforced(self.cluster, grant)

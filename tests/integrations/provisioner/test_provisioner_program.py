@@ -9,7 +9,7 @@ import pytest
 
 from tests.integrations.provisioner.provisioner_checks import (
     ABSENT,
-    CONFLICT,
+    EXIT_FAILED,
     ENFORCED,
     FAILED,
     exceed_exposure_grants,
@@ -97,7 +97,7 @@ class ScanByAProgram(unittest.TestCase):
         flags = "--action", "read", "--duration", "1m", "--reason", "migration"
         for more in (), ("--yes",), ("--break-glass",):
             done = self.cluster.lapse(
-                "dev1", "run", "--resource", self.resource, *flags, *more, "--", "touch", started, code=CONFLICT
+                "dev1", "run", "--resource", self.resource, *flags, *more, "--", "touch", started, code=10
             )
             self.assertIn("a provisioner enforces the resource, and ignores bound grants", done.stderr)
         self.assertEqual((started.exists(), list(self.cluster.grants("operator", "List").grants)), (False, []))
@@ -106,7 +106,7 @@ class ScanByAProgram(unittest.TestCase):
         policy.write_text(BREAK_GLASS_POLICY)
         self.cluster.lapse("operator", "policy", "apply", policy)
         done = self.cluster.lapse(
-            "dev1", "run", "--resource", self.resource, *flags, "--break-glass", "--", "touch", started, code=CONFLICT
+            "dev1", "run", "--resource", self.resource, *flags, "--break-glass", "--", "touch", started, code=10
         )
         self.assertIn("a provisioner enforces the resource, and ignores bound grants", done.stderr)
         self.assertFalse(started.exists())
@@ -306,9 +306,9 @@ class ByAProgram(unittest.TestCase):
         self.assertIn("\nlapse_guard_sessions 1\n", page)
         broken = cluster.dir / "ldap-group.members.broken"
         broken.touch()
-        cluster.lapse("operator", "revoke", grant.id, "--reason", "over", code=CONFLICT)
+        cluster.lapse("operator", "revoke", grant.id, "--reason", "over", code=EXIT_FAILED)
         self.assertIn(
-            "the directory can't be reached", cluster.lapse("operator", "barrier", grant.id, code=CONFLICT).stdout
+            "the directory can't be reached", cluster.lapse("operator", "barrier", grant.id, code=EXIT_FAILED).stdout
         )
         broken.unlink()
         eventually("the removal is retried", lambda: members.read_text() == "outsider on-call team\n")

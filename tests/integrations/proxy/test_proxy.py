@@ -586,7 +586,7 @@ class ProxyTest(ProxyCase):
         ):
             changed.write_text(other)
             self.assertIn(
-                f"the statement log of session {session} does not match its audit record", verify(changed, 2).stderr
+                f"the statement log of session {session} does not match its audit record", verify(changed, 11).stderr
             )
 
     def test_each_statement_is_logged_and_the_audit_record_has_the_digest(self):

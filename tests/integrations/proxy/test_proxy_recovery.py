@@ -262,7 +262,7 @@ class RecoveryTest(ProxyCase):
         self.link_socket(standby)
         self.assert_scan_is_no_evidence(proxy, lambda: start(host="fourth"), grant)
         attest = ("operator", "exposures", "resolve", "--reason", "deleted", self.cluster.exposures("container")[0].id)
-        self.assertIn("outlive a container", self.cluster.lapse(*attest, "--container-gone", code=5).stderr)
+        self.assertIn("outlive a container", self.cluster.lapse(*attest, "--container-gone", code=10).stderr)
         self.cluster.lapse(*attest, "--include-active")
 
     # --- addresses that move ------------------------------------------------------------------------------------------

@@ -118,7 +118,7 @@ fetch_audit() {
     ! verdict=$(lapse audit verify restore/fetched --keys restore/fetched/keys --output json); then
     warnings+=("No valid backup of the audit log was found, so revocations and locks after revision $1 are LOST."
       "If you have a copy, open the cluster with: --export DIR/audit/epoch-N --keys DIR/audit/epoch-N/keys")
-  elif [ "$(grep -oP '"last_revision": ?\K[0-9]+' <<<"$verdict")" -gt "$1" ]; then
+  elif [ "$(grep -oP '"last_revision": ?"?\K[0-9]+' <<<"$verdict")" -gt "$1" ]; then
     mv restore/fetched restore/audit
   else
     warnings+=("The backup of the audit log has no record after revision $1, so any later change is LOST.")

@@ -74,9 +74,10 @@ Test(json, an_explicit_zero_survives_a_round_trip)
     const struct event_message event = {
         .revision = 5, .type = STORE_EVENT_REVOKED, .barrier_id = 5, .has_barrier_points = true};
     expect(lapse_is_ok(event_encode(&event, &bytes)));
-    expect(lapse_is_ok(json_of_message_plain("lapse.v1.Event", buf_slice(&bytes), &json)));
-    expect(slice_equal(buf_slice(&json), slice_str("{\"revision\":5,\"type\":\"EVENT_REVOKED\",\"barrier_id\":5,"
-                                                   "\"barrier_points\":0}")));
+    expect(lapse_is_ok(json_of_message("lapse.v1.Event", buf_slice(&bytes), &json)));
+    expect(
+        slice_equal(buf_slice(&json), slice_str("{\"revision\":\"5\",\"type\":\"EVENT_REVOKED\",\"barrier_id\":\"5\","
+                                                "\"barrier_points\":0}")));
     expect(lapse_is_ok(json_to_message("lapse.v1.Event", buf_slice(&json), &again, NULL)));
     expect(slice_equal(buf_slice(&again), buf_slice(&bytes)));
     buf_free(&again);
@@ -106,10 +107,4 @@ Test(json, malformed_bytes_are_rejected)
                   "case %zu", i);
     }
     expect_eq(json_of_message("lapse.v1.Nothing", slice_str(""), &json).code, LAPSE_INVALID_ARGUMENT);
-}
-
-Test(json, numbers_can_be_printed_unquoted)
-{
-    expect(lapse_is_ok(json_of_message_plain("lapse.v1.Event", slice_str("\x08\x05"), &json)));
-    expect(slice_equal(buf_slice(&json), slice_str("{\"revision\":5}")));
 }

@@ -1,0 +1,118 @@
+"""A script can tell an open session from a harmless result, also when it repeats a command."""
+
+import json
+import re
+import unittest
+
+from tests.support.harness import LONG_LEASES, ROOT, Cluster, eventually
+from tests.support.json_conventions import find_violations
+from tests.support.point import Point
+
+PENDING, FAILED, NO_MATCH, NOT_ENDED, CONFLICT, BAD_RECORDS = 4, 5, 6, 7, 10, 11
+REASON = "--reason", "test"
+
+
+class ExitCodes(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
+        self.point = self.enterContext(Point(self.cluster, "db", lease_ms=60000, ends="SESSIONS", locations=["host1"]))
+
+    def lapse(self, *args, code=0, user="operator"):
+        """Returns the JSON objects that the command prints."""
+        lines = self.cluster.lapse(user, *args, "--output", "json", code=code).stdout.splitlines()
+        objects = [json.loads(line) for line in lines]
+        self.assertEqual(list(find_violations(objects)), [], args)
+        return objects
+
+    def open_session(self, resource):
+        grant = self.cluster.request_active(resource=resource)
+        self.point.send(session_started={"session": resource.encode().ljust(16), "grant_id": grant.id})
+        eventually("the session is recorded", lambda: self.lapse("sessions", "--resource", resource))
+        return grant
+
+    def end_grants(self):
+        """Returns grants that have ended in different ways, and whose sessions the point has not terminated."""
+        grants = [self.open_session(f"db/{name}") for name in ("single", "bulk", "dropped")]
+        self.point.enforces = False
+        self.lapse("revoke", grants[0].id, "--until", "committed")
+        self.lapse("revoke", "--resource", "db/bulk", "--until", "committed")
+        self.lapse("drop", grants[2].id, user="dev1")
+        return grants
+
+    def revoke_again(self, grants, code):
+        bystander = self.cluster.request_active(resource="other/db")
+        self.lapse("revoke", bystander.id)
+        self.lapse("revoke", bystander.id, code=CONFLICT)
+        for grant in grants:
+            self.lapse("revoke", grant.id, code=code)
+            self.lapse("revoke", grant.id, "--progress", user="dev1", code=code)
+            self.lapse("evidence", grant.id, code=code)
+        for command in 2 * [
+            ("revoke", "--resource", "db/bulk"),
+            ("lock", "resource", "db/single"),
+            ("lock", "subject", "user:dev1"),
+            ("offboard", "user:dev1"),
+        ]:
+            self.lapse(*command, *REASON, code=code)
+
+    def test_revoking_again_times_out_until_the_point_confirms(self):
+        grants = self.end_grants()
+        self.lapse("barrier", grants[0].id, code=PENDING)
+        for selection in *([grant.id] for grant in grants), ["--resource", "db/bulk"]:
+            self.lapse("revoke", *selection, "--timeout", "1s", code=PENDING)
+        for command in ("lock", "subject", "user:dev1", *REASON), ("offboard", "user:dev1", *REASON):
+            self.lapse(*command, "--until", "committed")
+            self.lapse(*command, "--timeout", "1s", code=PENDING)
+
+    def test_revoking_again_reports_a_failed_termination(self):
+        grants = self.end_grants()
+        for grant in grants:
+            self.point.fail(grant, "the process does not exit")
+        self.point.enforces = True
+        self.point.acknowledge()
+        eventually("the exposures are open", lambda: len(self.lapse("exposures")) == len(grants))
+        self.revoke_again(grants, FAILED)
+
+    def test_revoking_again_reports_an_absent_point_until_its_exposure_is_resolved(self):
+        grants = self.end_grants()
+        self.point.deregister(not_ended=True)
+        eventually("the exposure is open", lambda: self.lapse("exposures"))
+        self.revoke_again(grants, NOT_ENDED)
+        self.lapse("exposures", "resolve", "--point", "db", *REASON)
+        for grant in grants:
+            self.lapse("revoke", grant.id, code=CONFLICT)
+        self.lapse("revoke", "--resource", "db/bulk", code=NO_MATCH)
+        for report in ["evidence", grants[0].id], ["report"], ["audit", "who", "db/*"]:
+            self.lapse(*report)
+
+    def test_applying_a_policy_again_reports_the_sessions_that_it_has_revoked(self):
+        def write_policy(resource):
+            rule = {"name": "all", "requesters": ["*"], "resources": [resource]}
+            path.write_text(json.dumps({"policy": "db", "on_change": "end", "rules": [rule]}))
+
+        path = self.cluster.dir / "db.yaml"
+        write_policy("db/*")
+        self.lapse("policy", "apply", path)
+        self.open_session("db/old")
+        self.point.deregister(not_ended=True)
+        eventually("the exposure is open", lambda: self.lapse("exposures"))
+        self.lapse("policy", "apply", path)
+        write_policy("db/new")
+        for command in ["policy", "apply"], ["policy", "apply"], ["apply", *REASON]:
+            self.lapse(*command, path, code=NOT_ENDED)
+        self.lapse("exposures", "resolve", "--point", "db", *REASON)
+        self.lapse("policy", "apply", path)
+
+    def test_every_form_of_revoke_prints_one_object_with_the_same_members(self):
+        for flags in [], ["--progress"], ["--until", "committed"]:
+            grant, _ = (self.cluster.request_active(resource=resource) for resource in ("db/single", "db/bulk"))
+            for selection, code in ([grant.id], 0), (["--resource", "db/bulk"], 0), (["--ticket", "none"], NO_MATCH):
+                (result,) = self.lapse("revoke", *selection, *flags, code=code)
+                self.assertEqual(set(result), {"epoch", "revision", "time_ms", "barrier", "request_id", "remaining"})
+                self.assertEqual(result["revision"], result["barrier"]["id"])
+
+
+def test_backup_units_do_not_retry_after_a_conflict_or_damaged_records():
+    for name in "archive", "backup":
+        codes = re.search(r"RestartPreventExitStatus=(.*)", (ROOT / f"dist/lapse-{name}.service").read_text())[1]
+        assert {CONFLICT, BAD_RECORDS} <= set(map(int, codes.split()))
