@@ -88,7 +88,8 @@ static void on_revoked(struct core_call *call)
 
 static lapse_result parse_follow_request(struct core_call *call, struct slice bytes, struct lapse_error *error)
 {
-    DECODE(lapse_v1_RevokeAndFollowRequest, message, bytes, error);
+    lapse_v1_RevokeAndFollowRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_RevokeAndFollowRequest_fields, bytes, message, error);
     if (!lapse_is_ok(result))
         ;
     else if (message->which_what == lapse_v1_RevokeAndFollowRequest_revoke_tag)

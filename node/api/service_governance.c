@@ -24,7 +24,8 @@ static lapse_result prepare_apply_policy(const struct unary_request *request, st
                                          struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_APPLY_POLICY};
-    DECODE(lapse_v1_ApplyPolicyRequest, message, request->bytes, error);
+    lapse_v1_ApplyPolicyRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_ApplyPolicyRequest_fields, request->bytes, message, error);
     command.apply_policy.expected_version = message->expected_version;
     if (lapse_is_ok(result))
         result = parse_nested(request->bytes, APPLY_POLICY, "policy", &command.apply_policy.policy, error);
@@ -38,7 +39,8 @@ static lapse_result prepare_apply_changes(const struct unary_request *request, s
                                           struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_APPLY_CHANGES};
-    DECODE(lapse_v1_ApplyChangesRequest, message, request->bytes, error);
+    lapse_v1_ApplyChangesRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_ApplyChangesRequest_fields, request->bytes, message, error);
     command.apply_changes.dry_run = message->dry_run;
     if (lapse_is_ok(result))
         result = parse_nested(request->bytes, APPLY_CHANGES, "changes", &command.apply_changes.changes, error);
@@ -63,7 +65,8 @@ static lapse_result may_wait_for(struct slice bytes, uint32_t wait, struct lapse
 static lapse_result prepare_lock(const struct unary_request *request, struct core_call *call, struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_LOCK};
-    DECODE(lapse_v1_LockRequest, message, request->bytes, error);
+    lapse_v1_LockRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_LockRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_nested(request->bytes, lapse_v1_LockRequest_lock_tag, "lock", &command.lock.lock, error);
     if (lapse_is_ok(result))
@@ -80,7 +83,8 @@ static lapse_result prepare_offboard(const struct unary_request *request, struct
                                      struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_OFFBOARD};
-    DECODE(lapse_v1_OffboardRequest, message, request->bytes, error);
+    lapse_v1_OffboardRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_OffboardRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_wait(call, message->wait, message->wait_ms, error);
     if (lapse_is_ok(result)) {
@@ -96,7 +100,8 @@ static lapse_result prepare_put_eligibility(const struct unary_request *request,
                                             struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_PUT_ELIGIBILITY};
-    DECODE(lapse_v1_PutEligibilityRequest, message, request->bytes, error);
+    lapse_v1_PutEligibilityRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_PutEligibilityRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_nested(request->bytes, lapse_v1_PutEligibilityRequest_eligibility_tag, "eligibility",
                               &command.put_eligibility.eligibility, error);
@@ -110,7 +115,8 @@ static lapse_result prepare_certify(const struct unary_request *request, struct 
                                     struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_CERTIFY_ELIGIBILITY};
-    DECODE(lapse_v1_CertifyRequest, message, request->bytes, error);
+    lapse_v1_CertifyRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_CertifyRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result)) {
         command.certify_eligibility.name = slice_str(message->name);
         command.certify_eligibility.expires_ms = message->expires_ms;
@@ -125,7 +131,8 @@ static lapse_result prepare_set_role_expiry(const struct unary_request *request,
                                             struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_SET_ROLE_EXPIRY};
-    DECODE(lapse_v1_SetRoleExpiryRequest, message, request->bytes, error);
+    lapse_v1_SetRoleExpiryRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_SetRoleExpiryRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = proto_roles_borrow(&message->binding, &command.set_role_expiry.roles, error);
     if (lapse_is_ok(result))
@@ -146,7 +153,8 @@ static lapse_result prepare_start_campaign(const struct unary_request *request, 
                                            struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_START_CAMPAIGN};
-    DECODE(lapse_v1_StartCampaignRequest, message, request->bytes, error);
+    lapse_v1_StartCampaignRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_StartCampaignRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_nested(request->bytes, lapse_v1_StartCampaignRequest_campaign_tag, "campaign",
                               &command.start_campaign.campaign, error);
@@ -160,7 +168,8 @@ static lapse_result prepare_close_review(const struct unary_request *request, st
                                          struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_CLOSE_REVIEW};
-    DECODE(lapse_v1_CloseReviewRequest, message, request->bytes, error);
+    lapse_v1_CloseReviewRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_CloseReviewRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result)) {
         command.close_review.verdict = (enum review_verdict)message->verdict;
         command.close_review.comment = slice_str(message->comment);
@@ -174,7 +183,8 @@ static lapse_result prepare_remove(const struct unary_request *request, struct c
                                    struct lapse_error *error)
 {
     struct command command = {.type = request->method->command};
-    DECODE(lapse_v1_RemoveRequest, message, request->bytes, error);
+    lapse_v1_RemoveRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_RemoveRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result)) {
         command_set_name(&command, slice_str(message->name));
         command_set_reason(&command, slice_str(message->reason));
@@ -188,7 +198,8 @@ static lapse_result prepare_put_issuer(const struct unary_request *request, stru
                                        struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_PUT_ISSUER};
-    DECODE(lapse_v1_PutIssuerRequest, message, request->bytes, error);
+    lapse_v1_PutIssuerRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_PutIssuerRequest_fields, request->bytes, message, error);
     command.put_issuer.expected_version = message->expected_version;
     if (lapse_is_ok(result))
         result = parse_nested(request->bytes, PUT_ISSUER, "issuer", &command.put_issuer.issuer, error);
@@ -202,7 +213,8 @@ static lapse_result prepare_try_issuer(const struct unary_request *request, stru
                                        struct lapse_error *error)
 {
     struct slice issuer = {0};
-    DECODE(lapse_v1_TryIssuerRequest, message, request->bytes, error);
+    lapse_v1_TryIssuerRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_TryIssuerRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_nested(request->bytes, TRY_ISSUER, "issuer", &issuer, error);
     if (lapse_is_ok(result))
@@ -215,7 +227,8 @@ static lapse_result prepare_log_out(const struct unary_request *request, struct 
                                     struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_LOG_OUT};
-    DECODE(lapse_v1_LogOutRequest, message, request->bytes, error);
+    lapse_v1_LogOutRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_LogOutRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_wait(call, message->wait, message->wait_ms, error);
     if (lapse_is_ok(result)) {
@@ -232,7 +245,8 @@ static lapse_result prepare_add_account(const struct unary_request *request, str
                                         struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_ADD_ACCOUNT};
-    DECODE(lapse_v1_AddAccountRequest, message, request->bytes, error);
+    lapse_v1_AddAccountRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_AddAccountRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_nested(request->bytes, ADD_ACCOUNT, "account", &command.add_account.account, error);
     if (lapse_is_ok(result))
@@ -247,7 +261,8 @@ static lapse_result prepare_report_standing(const struct unary_request *request,
                                             struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_REPORT_STANDING_ACCESS};
-    DECODE(lapse_v1_ReportStandingRequest, message, request->bytes, error);
+    lapse_v1_ReportStandingRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_ReportStandingRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_nested(request->bytes, lapse_v1_ReportStandingRequest_scan_tag, "scan",
                               &command.report_standing_access.scan, error);
@@ -262,7 +277,8 @@ static lapse_result prepare_find_leavers(const struct unary_request *request, st
                                          struct lapse_error *error)
 {
     struct buf names;
-    DECODE(lapse_v1_FindLeaversRequest, message, request->bytes, error);
+    lapse_v1_FindLeaversRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_FindLeaversRequest_fields, request->bytes, message, error);
     buf_init(&names, sizeof message->names);
     for (size_t i = 0; lapse_is_ok(result) && i < message->names_count; i++) {
         char *name = message->names[i];
@@ -282,7 +298,8 @@ static lapse_result prepare_set_lifecycle(const struct unary_request *request, s
                                           struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_SET_LIFECYCLE};
-    DECODE(lapse_v1_SetLifecycleRequest, message, request->bytes, error);
+    lapse_v1_SetLifecycleRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_SetLifecycleRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_nested(request->bytes, lapse_v1_SetLifecycleRequest_settings_tag, "settings",
                               &command.set_lifecycle.settings, error);
@@ -296,7 +313,8 @@ static lapse_result prepare_confirm_hold(const struct unary_request *request, st
                                          struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_CONFIRM_HOLD};
-    DECODE(lapse_v1_ConfirmHoldRequest, message, request->bytes, error);
+    lapse_v1_ConfirmHoldRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_ConfirmHoldRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_wait(call, message->wait, message->wait_ms, error);
     if (lapse_is_ok(result)) {
@@ -313,7 +331,8 @@ static lapse_result prepare_put_scim_client(const struct unary_request *request,
                                             struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_PUT_SCIM_CLIENT};
-    DECODE(lapse_v1_PutScimClientRequest, message, request->bytes, error);
+    lapse_v1_PutScimClientRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_PutScimClientRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result) && (message->overlap_ms < 0 || message->overlap_ms > LIMIT_SCIM_OVERLAP_MS_MAX))
         result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "overlap_ms must be between 0 and %lld days",
                             LIMIT_SCIM_OVERLAP_MS_MAX / 86400000);
@@ -341,7 +360,8 @@ static lapse_result check_page_token(const lapse_v1_ListObjectsRequest *message,
 
 static lapse_result prepare_list(const struct unary_request *request, struct core_call *call, struct lapse_error *error)
 {
-    DECODE(lapse_v1_ListObjectsRequest, message, request->bytes, error);
+    lapse_v1_ListObjectsRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_ListObjectsRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_page_size(message->page_size, &call->state.objects.page_size, error);
     if (lapse_is_ok(result))

@@ -13,7 +13,8 @@ static lapse_result prepare_request(const struct unary_request *request, struct 
                                     struct lapse_error *error)
 {
     struct command command = {0};
-    DECODE(lapse_v1_RequestRequest, message, request->bytes, error);
+    lapse_v1_RequestRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_RequestRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = proto_request_borrow(message, &command, error);
     if (lapse_is_ok(result) && message->presenter.subject[0] != '\0') {
@@ -43,7 +44,8 @@ static lapse_result prepare_decision(const struct unary_request *request, struct
                                      struct lapse_error *error)
 {
     struct command command = {.type = request->method->command};
-    DECODE(lapse_v1_DecisionRequest, message, request->bytes, error);
+    lapse_v1_DecisionRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_DecisionRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result)) {
         if (command.type == COMMAND_APPROVE)
             command.approve.comment = slice_str(message->comment);
@@ -58,7 +60,8 @@ static lapse_result prepare_decision(const struct unary_request *request, struct
 static lapse_result prepare_end(const struct unary_request *request, struct core_call *call, struct lapse_error *error)
 {
     struct command command = {.type = request->method->command};
-    DECODE(lapse_v1_EndRequest, message, request->bytes, error);
+    lapse_v1_EndRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_EndRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result)) {
         command_set_reason(&command, slice_str(message->reason));
         result = parse_command(call, &command, message->request_id, message->grant_id, error);
@@ -72,7 +75,8 @@ static lapse_result prepare_end(const struct unary_request *request, struct core
 static lapse_result prepare_revoke(const struct unary_request *request, struct core_call *call,
                                    struct lapse_error *error)
 {
-    DECODE(lapse_v1_EndRequest, message, request->bytes, error);
+    lapse_v1_EndRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_EndRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_revoke(call, message, error);
     free(message);
@@ -82,7 +86,8 @@ static lapse_result prepare_revoke(const struct unary_request *request, struct c
 static lapse_result prepare_bulk_revoke(const struct unary_request *request, struct core_call *call,
                                         struct lapse_error *error)
 {
-    DECODE(lapse_v1_BulkRevokeRequest, message, request->bytes, error);
+    lapse_v1_BulkRevokeRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_BulkRevokeRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_bulk_revoke(call, message, error);
     free(message);
@@ -92,7 +97,8 @@ static lapse_result prepare_bulk_revoke(const struct unary_request *request, str
 static lapse_result prepare_use(const struct unary_request *request, struct core_call *call, struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_USE};
-    DECODE(lapse_v1_UseRequest, message, request->bytes, error);
+    lapse_v1_UseRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_UseRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result)) {
         command.use.in_progress = message->long_running;
         command.use.count = message->count == 0 && !message->long_running ? 1 : message->count;
@@ -106,7 +112,8 @@ static lapse_result prepare_set_token(const struct unary_request *request, struc
                                       struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_SET_TOKEN};
-    DECODE(lapse_v1_SetTokenRequest, message, request->bytes, error);
+    lapse_v1_SetTokenRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_SetTokenRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result)) {
         command.set_token.token_sha256 = slice_of(message->token_sha256.bytes, message->token_sha256.size);
         result = parse_command(call, &command, message->request_id, message->grant_id, error);
@@ -117,7 +124,8 @@ static lapse_result prepare_set_token(const struct unary_request *request, struc
 
 static lapse_result prepare_get(const struct unary_request *request, struct core_call *call, struct lapse_error *error)
 {
-    DECODE(lapse_v1_GetRequest, message, request->bytes, error);
+    lapse_v1_GetRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_GetRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_grant_id(message->grant_id, &call->state.get, error);
     free(message);
@@ -126,7 +134,8 @@ static lapse_result prepare_get(const struct unary_request *request, struct core
 
 static lapse_result prepare_list(const struct unary_request *request, struct core_call *call, struct lapse_error *error)
 {
-    DECODE(lapse_v1_ListRequest, message, request->bytes, error);
+    lapse_v1_ListRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_ListRequest_fields, request->bytes, message, error);
     const char *token = message->page_token;
     if (lapse_is_ok(result))
         result = parse_page_size(message->page_size, &call->state.list.page_size, error);
@@ -143,7 +152,8 @@ static lapse_result prepare_list(const struct unary_request *request, struct cor
 static lapse_result prepare_check(const struct unary_request *request, struct core_call *call,
                                   struct lapse_error *error)
 {
-    DECODE(lapse_v1_CheckRequest, message, request->bytes, error);
+    lapse_v1_CheckRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_CheckRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_query(call, message, error);
     free(message);
@@ -153,7 +163,8 @@ static lapse_result prepare_check(const struct unary_request *request, struct co
 static lapse_result prepare_explain(const struct unary_request *request, struct core_call *call,
                                     struct lapse_error *error)
 {
-    DECODE(lapse_v1_ExplainRequest, message, request->bytes, error);
+    lapse_v1_ExplainRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_ExplainRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_explain(call, message, error);
     free(message);
@@ -163,7 +174,8 @@ static lapse_result prepare_explain(const struct unary_request *request, struct 
 static lapse_result prepare_preview(const struct unary_request *request, struct core_call *call,
                                     struct lapse_error *error)
 {
-    DECODE(lapse_v1_PreviewRequest, message, request->bytes, error);
+    lapse_v1_PreviewRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_PreviewRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_preview(call, message, error);
     free(message);

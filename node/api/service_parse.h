@@ -1,5 +1,6 @@
 /* Helpers with which the services convert generated messages into core calls. Each function fails with INVALID_ARGUMENT
- * or OUT_OF_RANGE, and a message that names the field. */
+ * or OUT_OF_RANGE, and a message that names the field. The services allocate the messages on the heap, because many are
+ * too large for the stack. */
 #ifndef LAPSE_NODE_API_SERVICE_PARSE_H
 #define LAPSE_NODE_API_SERVICE_PARSE_H
 
@@ -7,12 +8,6 @@
 #include "node/core/core_call.h"
 #include "proto/api/codec.h"
 #include "proto/lapse/v1/grants.pb.h"
-
-/* Decodes into a heap-allocated struct, because messages are too large for the stack. The caller frees it. Declares
- * both `message_` and `result`. */
-#define DECODE(type_, message_, bytes_, error_)                                                                        \
-    type_ *message_ = mem_calloc(1, sizeof *(message_));                                                               \
-    lapse_result result = proto_decode_zeroed(type_##_fields, (bytes_), (message_), (error_))
 
 /* Sets the command's principal, request key and grant id (unless `grant_id` is NULL), and canonicalizes its names. Then
  * validates the command and encodes it into the call. An empty request_id gets a random key, so the caller cannot retry

@@ -79,7 +79,8 @@ static lapse_result parse_session_token(struct core_call *call, const char *toke
 static lapse_result prepare_list_sessions(const struct unary_request *request, struct core_call *call,
                                           struct lapse_error *error)
 {
-    DECODE(lapse_v1_ListSessionsRequest, message, request->bytes, error);
+    lapse_v1_ListSessionsRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_ListSessionsRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_page_size(message->page_size, &call->state.sessions.page_size, error);
     if (lapse_is_ok(result) && message->page_token[0] != '\0')
@@ -97,7 +98,8 @@ static lapse_result prepare_end_session(const struct unary_request *request, str
                                         struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_TERMINATE_SESSION};
-    DECODE(lapse_v1_EndSessionRequest, message, request->bytes, error);
+    lapse_v1_EndSessionRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_EndSessionRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result) && message->session.size != sizeof command.terminate_session.session.bytes)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid session: a session ID is 16 bytes long");
     if (lapse_is_ok(result)) {
@@ -117,7 +119,8 @@ static lapse_result prepare_set_catalog(const struct unary_request *request, str
                                         struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_SET_CATALOG};
-    DECODE(lapse_v1_SetCatalogRequest, message, request->bytes, error);
+    lapse_v1_SetCatalogRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_SetCatalogRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_nested(request->bytes, lapse_v1_SetCatalogRequest_catalog_tag, "catalog",
                               &command.set_catalog.catalog, error);
@@ -156,7 +159,8 @@ static lapse_result prepare_list_exposures(const struct unary_request *request, 
     struct core_exposures *query = &call->state.exposures;
     struct buf encoded;
     buf_init(&encoded, LIMIT_OBJECT_BYTES);
-    DECODE(lapse_v1_ListExposuresRequest, message, request->bytes, error);
+    lapse_v1_ListExposuresRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_ListExposuresRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_page_size(message->page_size, &query->page_size, error);
     if (lapse_is_ok(result))
@@ -176,7 +180,8 @@ static lapse_result prepare_resolve_exposure(const struct unary_request *request
     struct exposure_selector selector = {0};
     struct buf encoded;
     buf_init(&encoded, LIMIT_OBJECT_BYTES);
-    DECODE(lapse_v1_ResolveExposureRequest, message, request->bytes, error);
+    lapse_v1_ResolveExposureRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_ResolveExposureRequest_fields, request->bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_selector(call, &message->selector, &selector, &encoded, error);
     if (lapse_is_ok(result)) {

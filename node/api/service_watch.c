@@ -112,7 +112,8 @@ static lapse_result parse_terms(struct watch *watch, const lapse_v1_WatchRequest
 
 static lapse_result parse_watch(struct watch *watch, struct slice bytes, struct lapse_error *error)
 {
-    DECODE(lapse_v1_WatchRequest, message, bytes, error);
+    lapse_v1_WatchRequest *message = mem_calloc(1, sizeof *message);
+    lapse_result result = proto_decode_zeroed(lapse_v1_WatchRequest_fields, bytes, message, error);
     if (lapse_is_ok(result))
         result = parse_terms(watch, message, error);
     free(message);
