@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 #include "base/wire.h"
-#include "proto/command/epoch.h"
+#include "proto/command/point.h"
 #include "proto/grant/identifiers.h"
 #include "proto/policy/admin_roles.h"
 
@@ -40,7 +40,7 @@ void lost_points_apply(struct lost_points *points, const struct store_event *eve
         if (slice_equal(slice_str(points->list[i].id), point->id))
             remove_point(points, i);
     if (event->type == STORE_EVENT_POINT_ENDED && point->ended == POINT_END_LEASE_EXPIRED &&
-        !slice_equal(point->principal, slice_str(RESTORE_PRINCIPAL)))
+        !point_is_restore_placeholder(point))
         add_point(points, point->id, point->scope, event->time_ms);
 }
 

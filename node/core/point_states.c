@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "base/wire.h"
-#include "proto/command/epoch.h"
+#include "proto/command/point.h"
 
 /* A report is a protobuf message. Unknown fields are skipped, like those of the Hello that carries it. */
 enum {
@@ -207,8 +207,7 @@ static void scan_point(struct point_states *states, const struct point_states_in
     const enum contact_state state = decide_state(states, input, point, record, record->contact_ms);
     record->is_silent = state == POINT_SILENT;
     record->is_scanned = true;
-    /* The placeholder that a restore registers has no process. */
-    if (!point->fenced && !slice_equal(point->principal, slice_str(RESTORE_PRINCIPAL)))
+    if (!point->fenced && !point_is_restore_placeholder(point))
         count_point(&states->next_tally, input, point, record, state);
 }
 

@@ -153,7 +153,7 @@ static struct lease_point *point_new(struct lease_leader *leader, const struct p
     point->instance = from->instance;
     point->lease_us = from->lease_ms * 1000ll;
     point->hold_us = lease_hold_us(from);
-    point->of_earlier_epochs = slice_equal(from->principal, slice_str(RESTORE_PRINCIPAL));
+    point->of_earlier_epochs = point_is_restore_placeholder(from);
     point->floor_us = point->stalled_us = point->proposed_us = NEVER;
     point->absent_us = now_us;
     for (uint32_t i = 0; i < LIMIT_PEERS; i++)

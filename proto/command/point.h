@@ -2,6 +2,7 @@
 #ifndef LAPSE_PROTO_COMMAND_POINT_H
 #define LAPSE_PROTO_COMMAND_POINT_H
 
+#include "proto/command/epoch.h"
 #include "proto/command/exposure.h"
 
 struct point {
@@ -37,6 +38,13 @@ struct point {
     uint32_t max_work_ms, max_stale_ms;
     bool confined; /* The point's work cannot outlive its container. */
 };
+
+/* Returns true for the placeholder that a restore registers. It represents all points of earlier epochs that the backup
+ * does not contain, and it has no process. */
+static inline bool point_is_restore_placeholder(const struct point *point)
+{
+    return slice_equal(point->principal, slice_str(RESTORE_PRINCIPAL));
+}
 
 /* Returns true if a point's sessions may still be open after its instance has ended. With TERMINATION_ALWAYS, the
  * cluster has already waited for the expiry of the point's lease, which terminates the sessions. */
