@@ -323,8 +323,7 @@ static bool write_lock(struct hook_note *note, const struct hook_event *event)
 {
     const json_t *lock = json_object_get(event->value, "lock");
     bool locked = event->type == STORE_EVENT_LOCKED;
-    const int64_t locked_ms = hook_number(lock, "locked_ms");
-    const bool is_repeated = locked_ms != 0 && locked_ms < event->time_ms;
+    const bool is_repeated = lock_is_repeated(hook_number(lock, "locked_ms"), event->time_ms);
     if (strcmp(hook_text(lock, "kind"), "LOCK_LOGIN") == 0 || lock_is_of_leaver(slice_str(hook_text(lock, "name"))))
         return false;
     add_actor(note, event);

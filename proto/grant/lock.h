@@ -58,6 +58,13 @@ static inline bool lock_is_of_leaver(struct slice name)
     return slice_starts_with(name, slice_str(LEAVER_LOCK_PREFIX));
 }
 
+/* Returns true if a LOCKED event at `event_ms` only repeats an earlier lock, as it does after a request for a shorter
+ * lock. `locked_ms` is that of the event's lock. */
+static inline bool lock_is_repeated(int64_t locked_ms, int64_t event_ms)
+{
+    return locked_ms != 0 && locked_ms < event_ms;
+}
+
 /* Returns true if the lock is in force at `now_ms`. */
 static inline bool lock_holds(const struct lock *lock, int64_t now_ms)
 {

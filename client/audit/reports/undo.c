@@ -139,12 +139,10 @@ static void describe_lock(FILE *out, const json_t *object)
     fprintf(out, " (%s)", audit_text(object, "reason"));
 }
 
-/* Returns true if `event` only repeats an earlier lock, as it does after a request for a shorter lock. */
 static bool is_repeated_lock(const json_t *event)
 {
-    const int64_t locked_ms = audit_number(event, "lock.locked_ms");
-    return strcmp(audit_text(event, "type"), "EVENT_LOCKED") == 0 && locked_ms != 0 &&
-           locked_ms < audit_number(event, "time_ms");
+    return strcmp(audit_text(event, "type"), "EVENT_LOCKED") == 0 &&
+           lock_is_repeated(audit_number(event, "lock.locked_ms"), audit_number(event, "time_ms"));
 }
 
 /* A lock is named KIND:TARGET. */
