@@ -164,22 +164,10 @@ lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message
         arena_free(&names);
         return result;
     }
-    *parsed = (struct store_filter){
-        .subject = core_call_keep(call, filter.subject),
-        .resource = core_call_keep(call, filter.resource),
-        .requester = core_call_keep(call, filter.requester),
-        .approver = core_call_keep(call, filter.approver),
-        .ticket = core_call_keep(call, filter.ticket),
-        .policy = core_call_keep(call, filter.policy),
-        .parent = filter.parent,
-        .task_id = filter.task_id,
-        .states = filter.states,
-        .policy_version = filter.policy_version,
-        .binding = core_call_keep(call, filter.binding),
-        .label = core_call_keep(call, filter.label),
-        .person = core_call_keep(call, filter.person),
-        .responsible = core_call_keep(call, filter.responsible),
-    };
+#define KEEP(name) filter.name = core_call_keep(call, filter.name);
+    FILTER_STRINGS(KEEP)
+#undef KEEP
+    *parsed = filter;
     arena_free(&names);
     return lapse_ok();
 }

@@ -10,6 +10,7 @@
 #include "node/edge/event_filter.h"
 #include "node/edge/subscription.h"
 #include "proto/api/convert.h"
+#include "proto/command/filter.h"
 
 #define PROGRESS_MS_DEFAULT 5000
 #define PROGRESS_MS_MIN 100
@@ -79,12 +80,25 @@ static const struct subscription_handler watch_handler = {
     .resyncs = METRIC_RESYNCS,
 };
 
+/* Returns true if the filter has only members that watch_filter_selects() can compare with an event. */
+static bool is_watchable(struct store_filter filter)
+{
+    filter.subject = filter.resource = filter.requester = filter.person = filter.responsible = (struct slice){0};
+    filter.parent = (struct grant_id){{0}};
+    filter.states = 0;
+    return filter_is_empty(&filter);
+}
+
 /* Parses a watch's scope. Unlike a list's filter, the scope selects every grant whose resource overlaps it, because a
  * grant on a subtree also allows access to a narrower scope. */
 static lapse_result parse_watch_scope(struct core_call *call, const lapse_v1_Filter *scope, struct lapse_error *error)
 {
     struct core_subscription *state = &call->state.subscription;
     lapse_result result = parse_filter(call, scope, &state->filter, error);
+    if (lapse_is_ok(result) && !is_watchable(state->filter))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "invalid scope: a watch can filter by subject, resource, requester, person, responsible, "
+                          "parent and states, but not by approver, ticket, policy, binding, label or task");
     state->scope = state->filter.resource;
     state->filter.resource = slice_of(NULL, 0);
     return result;
@@ -94,11 +108,6 @@ static lapse_result parse_terms(struct watch *watch, const lapse_v1_WatchRequest
 {
     const lapse_v1_Filter *scope = &message->scope;
     uint32_t progress = message->progress_ms == 0 ? PROGRESS_MS_DEFAULT : message->progress_ms;
-    if (scope->approver[0] != '\0' || scope->ticket[0] != '\0' || scope->policy[0] != '\0' ||
-        scope->policy_version != 0 || scope->binding[0] != '\0' || scope->label[0] != '\0' || scope->task_id[0] != '\0')
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "invalid scope: a watch can filter by subject, resource, requester, person, responsible, "
-                          "parent and states, but not by approver, ticket, policy, binding, label or task");
     if (progress < PROGRESS_MS_MIN || progress > PROGRESS_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "progress_ms %u is out of range: it must be between %d and %d",
                           progress, PROGRESS_MS_MIN, PROGRESS_MS_MAX);

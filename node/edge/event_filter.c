@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "proto/command/exposure.h"
+#include "proto/command/filter.h"
 
 enum key_kind {
     KEY_POINT_PATH,
@@ -157,10 +158,8 @@ static void add_event_keys_for_points(const struct ring_event *event, struct eve
 
 static bool is_unfiltered(const struct core_call *call)
 {
-    const struct store_filter *filter = &call->state.subscription.filter;
-    return filter->subject.len == 0 && call->state.subscription.scope.len == 0 && filter->requester.len == 0 &&
-           filter->person.len == 0 && filter->responsible.len == 0 && filter->states == 0 &&
-           grant_id_is_zero(filter->parent) && core_call_sees_all(call);
+    const struct core_subscription *state = &call->state.subscription;
+    return state->scope.len == 0 && filter_is_empty(&state->filter) && core_call_sees_all(call);
 }
 
 /* Returns the state by which the filter judges an event. A watch of ACTIVE grants must also receive the events that end

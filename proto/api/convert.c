@@ -37,22 +37,14 @@ static bool state_is_known(lapse_v1_GrantState state)
 
 lapse_result proto_filter_borrow(const lapse_v1_Filter *message, struct store_filter *filter, struct lapse_error *error)
 {
-    struct store_filter found = {
-        .subject = slice_str(message->subject),
-        .resource = slice_str(message->resource),
-        .requester = slice_str(message->requester),
-        .approver = slice_str(message->approver),
-        .ticket = slice_str(message->ticket),
-        .policy = slice_str(message->policy),
-        .policy_version = message->policy_version,
-        .binding = slice_str(message->binding),
-        .label = slice_str(message->label),
-        .person = slice_str(message->person),
-        .responsible = slice_str(message->responsible),
-    };
-    lapse_result result = borrow_id(message->parent, "parent", &found.parent, error);
-    if (lapse_is_ok(result))
-        result = borrow_id(message->task_id, "task_id", &found.task_id, error);
+    struct store_filter found = {.policy_version = message->policy_version};
+    lapse_result result = lapse_ok();
+#define BORROW(name) found.name = slice_str(message->name);
+#define PARSE(name) result = lapse_is_ok(result) ? borrow_id(message->name, #name, &found.name, error) : result;
+    FILTER_STRINGS(BORROW)
+    FILTER_IDS(PARSE)
+#undef BORROW
+#undef PARSE
     if (!lapse_is_ok(result))
         return result;
     for (pb_size_t i = 0; i < message->states_count; i++) {

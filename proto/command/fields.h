@@ -9,17 +9,26 @@ struct request_key {
     uint8_t bytes[16];
 };
 
-/* Selects grants. A grant must match all members that are set; an empty filter selects all grants. */
+/* The members of a filter, which lapse.v1.Filter documents. A lost member would widen a revocation, so a node's
+ * declarations and copies are generated from these lists. A new member also needs a condition in
+ * store_filter_matches() and in bulk_revocation_covers(), and a test fails until it has both. */
+/* clang-format off */
+#define FILTER_STRINGS(X) \
+    X(subject) X(resource) X(requester) X(approver) X(ticket) X(policy) X(binding) X(label) X(person) X(responsible)
+#define FILTER_IDS(X) X(parent) X(task_id)
+/* `states` is a bit set of 1 << grant_state. */
+#define FILTER_NUMBERS(X) X(states, uint32_t) X(policy_version, uint64_t)
+/* clang-format on */
+
+#define FILTER_DECLARE_SLICE(name) struct slice name;
+#define FILTER_DECLARE_ID(name) struct grant_id name;
+#define FILTER_DECLARE_NUMBER(name, type) type name;
+
+/* Selects grants. A grant must match all members that are not empty or zero; an empty filter selects all grants. */
 struct store_filter {
-    struct slice subject, resource /* equal to it or below it */, requester, approver, ticket, policy;
-    struct grant_id parent;
-    struct grant_id task_id;
-    uint32_t states;         /* Bit set of 1 << grant_state; 0 means all states. */
-    uint64_t policy_version; /* Requires `policy`; 0 means any version. */
-    struct slice binding;    /* The SPIFFE ID of the grant's binding. */
-    struct slice label;      /* "key=value" */
-    struct slice person;     /* The grant's subject, requester or responsible person. */
-    struct slice responsible;
+    FILTER_STRINGS(FILTER_DECLARE_SLICE)
+    FILTER_IDS(FILTER_DECLARE_ID)
+    FILTER_NUMBERS(FILTER_DECLARE_NUMBER)
 };
 
 /* The existing sessions that a point terminates when access ends. The numbers are those of lapse.v1.TerminationMode. */

@@ -43,12 +43,28 @@ static lapse_result validate_provenance(const struct store_filter *filter, struc
     return result;
 }
 
-/* Returns true if the filter has a member other than `person`, `responsible` and `states`. */
+bool filter_is_empty(const struct store_filter *filter)
+{
+    bool is_empty = true;
+#define TEST_STRING(name) is_empty = is_empty && filter->name.len == 0;
+#define TEST_ID(name) is_empty = is_empty && grant_id_is_zero(filter->name);
+#define TEST_NUMBER(name, type) is_empty = is_empty && filter->name == 0;
+    FILTER_STRINGS(TEST_STRING)
+    FILTER_IDS(TEST_ID)
+    FILTER_NUMBERS(TEST_NUMBER)
+#undef TEST_STRING
+#undef TEST_ID
+#undef TEST_NUMBER
+    return is_empty;
+}
+
+/* Returns true if the filter has a member other than `person`, `responsible`, `states` and `policy_version`. */
 static bool has_other_members(const struct store_filter *filter)
 {
-    size_t len = filter->subject.len + filter->resource.len + filter->requester.len + filter->approver.len +
-                 filter->ticket.len + filter->policy.len + filter->binding.len + filter->label.len;
-    return len > 0 || !grant_id_is_zero(filter->parent) || !grant_id_is_zero(filter->task_id);
+    struct store_filter others = *filter;
+    others.person = others.responsible = (struct slice){0};
+    others.policy_version = others.states = 0;
+    return !filter_is_empty(&others);
 }
 
 bool filter_has_only_person(const struct store_filter *filter)

@@ -53,35 +53,28 @@ static struct bulk_revocation_entry *add_entry(struct store *store, const struct
     struct bulk_revocation_entry *entry = &bulk_revocations->entries[bulk_revocations->n++];
     *entry = (struct bulk_revocation_entry){
         .id = bulk_revocation->id,
-        .subject = strings_intern(strings, filter->subject),
-        .resource = strings_intern(strings, filter->resource),
-        .requester = strings_intern(strings, filter->requester),
-        .approver = strings_intern(strings, filter->approver),
-        .ticket = strings_intern(strings, filter->ticket),
-        .policy = strings_intern(strings, filter->policy),
-        .binding = strings_intern(strings, filter->binding),
-        .label = strings_intern(strings, filter->label),
-        .person = strings_intern(strings, filter->person),
-        .responsible = strings_intern(strings, filter->responsible),
         .by = strings_intern(strings, bulk_revocation->by),
         .reason = strings_intern(strings, bulk_revocation->reason),
-        .parent = filter->parent,
-        .task_id = filter->task_id,
-        .states = filter->states,
-        .policy_version = filter->policy_version,
         .grants = bulk_revocation->grants,
     };
+#define INTERN(name) entry->name = strings_intern(strings, filter->name);
+#define COPY(name, ...) entry->name = filter->name;
+    FILTER_STRINGS(INTERN)
+    FILTER_IDS(COPY)
+    FILTER_NUMBERS(COPY)
+#undef INTERN
+#undef COPY
     return entry;
 }
 
 static void remove_entry(struct store *store, struct bulk_revocation_entry *entry)
 {
     struct bulk_revocations *bulk_revocations = &store->bulk_revocations;
-    const string_id ids[] = {entry->subject, entry->resource, entry->requester, entry->approver,
-                             entry->ticket,  entry->policy,   entry->binding,   entry->label,
-                             entry->person,  entry->by,       entry->reason,    entry->responsible};
-    for (size_t i = 0; i < ARRAY_LEN(ids); i++)
-        strings_unref(&store->strings, ids[i]);
+#define RELEASE(name) strings_unref(&store->strings, entry->name);
+    FILTER_STRINGS(RELEASE)
+#undef RELEASE
+    strings_unref(&store->strings, entry->by);
+    strings_unref(&store->strings, entry->reason);
     release_names(store, &entry->person_names);
     release_names(store, &entry->responsible_names);
     digest_sub(&store->digest, entry->sum);

@@ -133,22 +133,15 @@ void bulk_revocation_show(const struct store *store, const struct bulk_revocatio
 {
     *bulk_revocation = (struct bulk_revocation){
         .id = entry->id,
-        .filter = {.subject = store_string(store, entry->subject),
-                   .resource = store_string(store, entry->resource),
-                   .requester = store_string(store, entry->requester),
-                   .approver = store_string(store, entry->approver),
-                   .ticket = store_string(store, entry->ticket),
-                   .policy = store_string(store, entry->policy),
-                   .parent = entry->parent,
-                   .task_id = entry->task_id,
-                   .states = entry->states,
-                   .policy_version = entry->policy_version,
-                   .binding = store_string(store, entry->binding),
-                   .label = store_string(store, entry->label),
-                   .person = store_string(store, entry->person),
-                   .responsible = store_string(store, entry->responsible)},
         .by = store_string(store, entry->by),
         .reason = store_string(store, entry->reason),
         .grants = entry->grants,
     };
+#define EXPAND(name) bulk_revocation->filter.name = store_string(store, entry->name);
+#define COPY(name, ...) bulk_revocation->filter.name = entry->name;
+    FILTER_STRINGS(EXPAND)
+    FILTER_IDS(COPY)
+    FILTER_NUMBERS(COPY)
+#undef EXPAND
+#undef COPY
 }

@@ -27,11 +27,13 @@ struct bulk_revocation_names {
 
 struct bulk_revocation_entry {
     uint64_t id; /* The revision at which the bulk revocation started. */
-    string_id subject, resource, requester, approver, ticket, policy, binding, label, person, responsible, by, reason;
+#define DECLARE_INTERNED(name) string_id name;
+    FILTER_STRINGS(DECLARE_INTERNED)
+#undef DECLARE_INTERNED
+    FILTER_IDS(FILTER_DECLARE_ID)
+    FILTER_NUMBERS(FILTER_DECLARE_NUMBER)
+    string_id by, reason;
     struct bulk_revocation_names person_names, responsible_names;
-    struct grant_id parent, task_id;
-    uint32_t states;
-    uint64_t policy_version;
     bool disallowed; /* Covers only grants that the filter's policy would no longer allow. */
     uint32_t method, left;
     /* When an index list is scanned, the sort key of the last examined grant (see bulk_revocation_walk.c). */

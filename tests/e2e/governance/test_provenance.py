@@ -84,6 +84,34 @@ class Provenance(unittest.TestCase):
             self.assertEqual(self.state(beside), "ACTIVE" if others else "REVOKED", flags)
         self.revoke("--person", "user:dev1")
 
+    def test_every_field_of_the_schema_narrows_a_list_and_a_revocation(self):
+        """A field that the command, the library, the node or the log drops would select the grant."""
+        with Cluster(nodes=1, starter=True) as cluster:
+            grant = cluster.request_active()
+            matching = {"resource": grant.resource, "policy": grant.policy}
+            unknown_id = "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z"
+            others = {
+                "resource": "db/other",
+                "policy": "other",
+                "policy-version": 99,
+                "label": "team=red",
+                "binding": "spiffe://example.org/ci/other",
+                "state": "PENDING",
+                "parent": unknown_id,
+                "task-id": unknown_id,
+            }
+
+            def format_flags(values):
+                return [f"--{name}={value}" for name, value in values.items()]
+
+            for field in messages("grants").Filter.DESCRIPTOR.fields:
+                name = "state" if field.name == "states" else field.name.replace("_", "-")
+                flags = format_flags(matching | {name: others.get(name, DEV2)})
+                self.assertEqual(cluster.output("operator", "list", *flags, "--output", "id"), "", name)
+                cluster.lapse("operator", "revoke", *flags, code=6)
+                cluster.lapse("operator", "revoke", grant.id, *format_flags({name: others.get(name, DEV2)}), code=64)
+            cluster.lapse("operator", "revoke", *format_flags(matching), "--state", "ACTIVE")
+
     def test_a_watch_of_a_user_delivers_only_their_events(self):
         cluster = self.cluster
         before = cluster.grants("oncall", "List").revision

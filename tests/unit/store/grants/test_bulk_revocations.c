@@ -7,6 +7,7 @@
 #include "proto/command/levels.h"
 #include "store/enforcement/limits.h"
 #include "store/limits.h"
+#include "store/lookup/bulk_revocation_match.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -106,6 +107,39 @@ static struct store *copy_of(struct store *store)
     buf_free(&again);
     expect(fixture_same_digest(store, copy));
     return copy;
+}
+
+/* Returns how many of the two matchers select grant 1. They are called directly, because a command would find no
+ * candidate in the index of a member, even if a matcher ignored that member. */
+static int count_matches(const struct store *store, struct bulk_revocation_entry entry)
+{
+    const uint32_t slot = slot_find(store, fixture_id(1));
+    struct bulk_revocation shown;
+    struct grant grant;
+    entry.id = store_revision(store);
+    entry.person_names = (struct bulk_revocation_names){.names = {entry.person}, .n = entry.person != 0};
+    entry.responsible_names = (struct bulk_revocation_names){.names = {entry.responsible}, .n = entry.responsible != 0};
+    bulk_revocation_show(store, &entry, &shown);
+    slot_read(store, slot, &grant);
+    return bulk_revocation_covers(store, &entry, slot) + store_filter_matches(&shown.filter, &grant);
+}
+
+Test(store_bulk_revocations, both_matchers_compare_every_member_of_the_filter)
+{
+    struct store *store = fixture_store(NULL);
+    activate_grants(store, 1, 1);
+    const string_id other = strings_intern(&store->strings, slice_str("other"));
+    expect_eq(count_matches(store, (struct bulk_revocation_entry){0}), 2);
+#define EXPECT_NO_MATCH(name, value)                                                                                   \
+    expect_eq(count_matches(store, (struct bulk_revocation_entry){.name = value}), 0, #name);
+#define OTHER_STRING(name) EXPECT_NO_MATCH(name, other)
+#define OTHER_ID(name) EXPECT_NO_MATCH(name, fixture_id(2))
+#define OTHER_NUMBER(name, type) EXPECT_NO_MATCH(name, 1u << GRANT_DENIED)
+    FILTER_STRINGS(OTHER_STRING)
+    FILTER_IDS(OTHER_ID)
+    FILTER_NUMBERS(OTHER_NUMBER)
+    strings_unref(&store->strings, other);
+    store_free(store);
 }
 
 Test(store_bulk_revocations, an_operator_ends_all_grants_that_match_and_no_others)
