@@ -30,7 +30,8 @@ lapse_result exposition_end(struct exposition *page)
 
 void exposition_metric(struct exposition *page, const char *name, const char *type, const char *help)
 {
-    WRITE(page, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
+    const char *marker = slice_starts_with(slice_str(help), slice_str("[STABLE] ")) ? "" : "[CHANGEABLE] ";
+    WRITE(page, "# HELP %s %s%s\n# TYPE %s %s\n", name, marker, help, name, type);
 }
 
 void exposition_sample(struct exposition *page, const char *name, const char *labels, double value)
@@ -158,7 +159,7 @@ static void write_descriptors(struct exposition *page)
 void exposition_process(struct exposition *page, const char *version)
 {
     struct timespec used;
-    exposition_metric(page, "lapse_build_info", "gauge", "Always 1; the label contains the version");
+    exposition_metric(page, "lapse_build_info", "gauge", "[STABLE] Always 1; the label contains the version");
     WRITE(page, "lapse_build_info{version=\"%s\"} 1\n", version);
     exposition_number(page, "lapse_log_lines_dropped_total", "counter",
                       "Log lines that were dropped because the log's reader was too slow", (double)log_queue_dropped());

@@ -20,7 +20,8 @@ struct exposition {
 struct exposition exposition_begin(struct buf *out);
 lapse_result exposition_end(struct exposition *page) LAPSE_MUST_USE;
 
-/* Writes the HELP and TYPE lines that precede a metric's samples. `type` is "counter", "gauge" or "histogram". */
+/* Writes the HELP and TYPE lines that precede a metric's samples. `type` is "counter", "gauge" or "histogram". The
+ * metric is marked as changeable unless `help` starts with "[STABLE] " (docs/reference/compatibility.md). */
 void exposition_metric(struct exposition *page, const char *name, const char *type, const char *help);
 /* Writes one sample. `labels` is a list such as "reason=\"BUSY\"", or "" for no labels. */
 void exposition_sample(struct exposition *page, const char *name, const char *labels, double value);

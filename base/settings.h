@@ -35,6 +35,7 @@ struct setting {
     const char *example; /* Value for a sample file. It begins with '#' if the setting is rarely needed. */
     bool live;           /* A reload applies the setting. Other settings require a restart. */
     bool repeats;        /* The key may occur repeatedly, and each occurrence adds an item. */
+    bool is_stable;      /* `lapsed --help` marks the setting as stable (docs/reference/compatibility.md). */
 };
 
 #define SETTING_MEMBER(type, member) offsetof(type, member), sizeof(((type *)NULL)->member)

@@ -38,6 +38,9 @@ const char lapsed_run_help[] =
     "74 disk or network error (or a certificate or key is missing or incomplete), 75 expired certificate,\n"
     "77 permission denied, 78 invalid configuration (or the node was removed, or its version is too old).\n"
     "\n"
+    "Stable in every 1.x release: init, join, restore, --config, --check-config, --version.\n"
+    "The other commands and the other flags above are changeable in a minor release.\n"
+    "\n"
     "Each setting is listed with its key in the file, its flag and its environment variable. Flags override\n"
     "environment variables, which override the file.\n"
     "\n";

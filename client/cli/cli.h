@@ -62,7 +62,11 @@ struct cli_command {
     const char *offline;         /* Flag that makes the command run offline, or NULL. */
     bool reads;                  /* The command accepts --stale. */
     bool program;                /* The arguments after "--" belong to another program; see cli->program. */
+    bool is_stable;              /* No 1.x release may break the command (docs/reference/compatibility.md). */
 };
+
+/* Returns the sentence with which the help and the manual mark a command as stable or changeable. */
+const char *cli_describe_stability(const struct cli_command *command);
 
 extern const struct cli_command *const cli_commands[]; /* All commands, terminated by NULL. */
 /* A section of `lapse help`: the commands from `first` up to the first command of the next section. */

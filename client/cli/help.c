@@ -82,11 +82,18 @@ bool cli_print_group(FILE *out, const char *const *words, int n)
     return any;
 }
 
+const char *cli_describe_stability(const struct cli_command *command)
+{
+    return command->is_stable ? "Stable: every 1.x release keeps this command's flags, exit codes and JSON members."
+                              : "Changeable: a minor release may change this command and its output.";
+}
+
 void cli_print_command(FILE *out, const struct cli_command *command)
 {
     fprintf(out, "lapse %s: %s\n\nUsage: lapse %s%s%s%s\n", command->name, command->summary, command->name,
             command->flags != NULL || command->remote ? " [FLAGS]" : "", *command->operands != '\0' ? " " : "",
             command->operands);
+    fprintf(out, "\n%s\n", cli_describe_stability(command));
     if (command->details != NULL) {
         fputc('\n', out);
         cli_print_wrapped(out, command->details, 0, 0);

@@ -76,6 +76,7 @@ static void print_command(FILE *out, const struct cli_command *command)
     char summary[256];
     snprintf(summary, sizeof summary, "%c%s.", toupper((unsigned char)command->summary[0]), command->summary + 1);
     print_text(out, summary);
+    print_text(out, cli_describe_stability(command));
     if (command->details != NULL) {
         fputs(".Pp\n", out);
         print_text(out, command->details);

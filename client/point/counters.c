@@ -38,7 +38,7 @@ bool counters_count(struct counters *counters, const char *reason, int64_t took_
 void counters_write(struct counters *counters, struct exposition *page)
 {
     char labels[40];
-    exposition_metric(page, "lapse_guard_decisions_total", "counter", "Access decisions by reason");
+    exposition_metric(page, "lapse_guard_decisions_total", "counter", "[STABLE] Access decisions by reason");
     for (size_t i = 0; i < ARRAY_LEN(names); i++) {
         (void)snprintf(labels, sizeof labels, "reason=\"%s\"", names[i]);
         exposition_sample(page, "lapse_guard_decisions_total", labels,

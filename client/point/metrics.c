@@ -40,7 +40,7 @@ static lapse_result render_metrics(void *arg, struct buf *out)
         double value;
     } rows[] = {
         {"lapse_guard_ready", "gauge",
-         "1 if this enforcement point can check access and serve at a resource; 0 if it denies all access",
+         "[STABLE] 1 if this enforcement point can check access and serve at a resource; 0 if it denies all access",
          status.state == LAPSE_GUARD_DECIDING && !point_problems_prevent_service(&problems)},
         {"lapse_guard_state", "gauge",
          "State of this enforcement point: 1 starting, 2 deciding (normal), 3 stale (lease expired), 4 fenced, 5 "
@@ -56,7 +56,7 @@ static lapse_result render_metrics(void *arg, struct buf *out)
          to_seconds(status.valid_for_ms)},
         {"lapse_guard_revision", "gauge", "Cluster revision that the grant cache has reached", (double)status.revision},
         {"lapse_guard_grants", "gauge", "Grants in the cache", (double)status.grants},
-        {"lapse_guard_sessions", "gauge", "Open sessions", (double)status.sessions},
+        {"lapse_guard_sessions", "gauge", "[STABLE] Open sessions", (double)status.sessions},
         {"lapse_guard_resyncs_total", "counter", "Times that the grant cache was reloaded from a snapshot",
          (double)status.resyncs},
         {"lapse_guard_reconnects_total", "counter", "Times that the connection to the cluster was lost",
@@ -64,7 +64,7 @@ static lapse_result render_metrics(void *arg, struct buf *out)
         {"lapse_guard_registrations_total", "counter", "Times that this enforcement point registered with the cluster",
          (double)status.registrations},
         {"lapse_guard_certificate_remaining_seconds", "gauge",
-         "Time until the certificate that this enforcement point uses expires; 0 if it has expired",
+         "[STABLE] Time until the certificate that this enforcement point uses expires; 0 if it has expired",
          certificate_left_s(point)},
         {"lapse_certificate_rejected", "gauge",
          "1 if the certificate files were rejected, and the previous certificate remains in use",

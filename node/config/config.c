@@ -24,22 +24,22 @@
 
 /* The settings in the order of the file, grouped by section. */
 const struct setting settings[] = {
-    {"node", "id", .fallback = "", NUMBER(1, INT64_MAX, node_id),
+    {"node", "id", .fallback = "", NUMBER(1, INT64_MAX, node_id), .is_stable = true,
      .help = "ID of this node; it must match the ID with which the data directory was created"},
-    {"node", "data-dir", .fallback = "/var/lib/lapse", PATH(data_dir),
+    {"node", "data-dir", .fallback = "/var/lib/lapse", PATH(data_dir), .is_stable = true,
      .help = "Directory for the Raft log and snapshots (mode 0700), created by lapsed init or lapsed join"},
-    {"node", "join", .fallback = "", PATH(join),
+    {"node", "join", .fallback = "", PATH(join), .is_stable = true,
      .help = "Members that a joining node accepts connections from until it receives the member list: "
              "1=host:port,2=host:port"},
 
-    {"listen", "client", .fallback = "127.0.0.1:7400", ADDRESS(client),
+    {"listen", "client", .fallback = "127.0.0.1:7400", ADDRESS(client), .is_stable = true,
      .help = "Listen address for clients and enforcement points (gRPC over mutual TLS)"},
-    {"listen", "advertise-client", .fallback = "off", ADDRESS_OR_OFF(advertise_client),
+    {"listen", "advertise-client", .fallback = "off", ADDRESS_OR_OFF(advertise_client), .is_stable = true,
      .help = "Address that this node advertises to clients; off uses listen.client, with a wildcard host replaced by "
              "the host of the peer address"},
-    {"listen", "peer", .fallback = "127.0.0.1:7401", ADDRESS(peer),
+    {"listen", "peer", .fallback = "127.0.0.1:7401", ADDRESS(peer), .is_stable = true,
      .help = "Listen address for the other nodes of the cluster (mutual TLS)"},
-    {"listen", "http", .fallback = "127.0.0.1:7402", ADDRESS_OR_OFF(http),
+    {"listen", "http", .fallback = "127.0.0.1:7402", ADDRESS_OR_OFF(http), .is_stable = true,
      .help = "Listen address for /metrics, /healthz and /readyz (plain HTTP without authentication)"},
 
     {"listen", "login", .fallback = "off", ADDRESS_OR_OFF(login),
@@ -48,20 +48,20 @@ const struct setting settings[] = {
      .help =
          "Listen address for identity providers that provision and deprovision users (SCIM 2.0 over HTTPS), or off"},
 
-    {"tls", "certificate", .fallback = "", PATH(certificate), .live = true,
+    {"tls", "certificate", .fallback = "", PATH(certificate), .live = true, .is_stable = true,
      .help = "PEM file with this node's certificate chain, leaf first; the SPIFFE ID must end in /lapse/node/ID"},
-    {"tls", "key", .fallback = "", PATH(key), .live = true,
+    {"tls", "key", .fallback = "", PATH(key), .live = true, .is_stable = true,
      .help = "PEM file with this node's private key, readable only by its owner"},
-    {"tls", "ca-file", .fallback = "", PATH(ca_file), .live = true,
+    {"tls", "ca-file", .fallback = "", PATH(ca_file), .live = true, .is_stable = true,
      .help = "PEM file with the CA certificates that verify nodes and clients"},
-    {"tls", "deny-list", .fallback = "", PATH(deny_list), .live = true,
+    {"tls", "deny-list", .fallback = "", PATH(deny_list), .live = true, .is_stable = true,
      .help =
          "File that lists rejected certificates (SHA-256 in hexadecimal) and principals, one per line; empty for none"},
 
-    {"raft", "election-timeout-ms", .fallback = "150", NUMBER(50, 60000, election_timeout_ms),
+    {"raft", "election-timeout-ms", .fallback = "150", NUMBER(50, 60000, election_timeout_ms), .is_stable = true,
      .help = "Raft election timeout; if a majority loses contact with the leader, an election can start after a third "
              "of this time"},
-    {"raft", "heartbeat-ms", .fallback = "10", NUMBER(1, 10000, heartbeat_ms),
+    {"raft", "heartbeat-ms", .fallback = "10", NUMBER(1, 10000, heartbeat_ms), .is_stable = true,
      .help = "Interval between the leader's heartbeats; at most a third of the election timeout"},
     {"raft", "snapshot-bytes", .fallback = "64MiB", SIZE(1 * MIB, 64 * GIB, snapshot_bytes),
      .help = "Growth of the Raft log that triggers a snapshot"},
@@ -129,20 +129,21 @@ const struct setting settings[] = {
     {"audit", "reserve-bytes", .fallback = "16MiB", SIZE(0, 64 * GIB, audit_reserve_bytes),
      .help = "Disk space that the audit database sets aside, so that it can still write when the disk fills up; the "
              "disk counts as full once this reserve is used"},
-    {"audit", "keep-days", .fallback = "0", NUMBER(0, 36500, audit_keep_days), .live = true,
+    {"audit", "keep-days", .fallback = "0", NUMBER(0, 36500, audit_keep_days), .live = true, .is_stable = true,
      .help = "Days to retain audit records on this node; 0 retains all. Records are deleted in batches of 65536"},
-    {"audit", "keep-bytes", .fallback = "0", SIZE(0, 16384 * GIB, audit_keep_bytes), .live = true,
+    {"audit", "keep-bytes", .fallback = "0", SIZE(0, 16384 * GIB, audit_keep_bytes), .live = true, .is_stable = true,
      .help = "Maximum total size of audit records, above which the oldest are deleted; 0 means no limit"},
     {"audit", "require-backup", .fallback = "yes", .parse = setting_switch, MEMBER(audit_requires_backup), .live = true,
+     .is_stable = true,
      .help = "Whether keep-days and keep-bytes delete only records that `lapse audit backup --confirm` has confirmed"},
 
     {"refusals", "keep-days", .fallback = "30", NUMBER(1, 366, refusals_keep_days), .live = true,
      .help = "Days for which `lapse why` can explain a refusal after its last occurrence"},
 
     {"log", "level", .fallback = "info", .parse = setting_word, .words = log_level_names, MEMBER(log_level),
-     .live = true, .help = "Minimum severity of log messages"},
+     .live = true, .is_stable = true, .help = "Minimum severity of log messages"},
     {"log", "format", .fallback = "text", .parse = setting_word, .words = log_format_names, MEMBER(log_format),
-     .live = true, .help = "Format of log lines"},
+     .live = true, .is_stable = true, .help = "Format of log lines"},
     {.key = NULL},
 };
 const size_t n_settings = ARRAY_LEN(settings) - 1;
@@ -295,10 +296,11 @@ lapse_result config_reference(struct buf *out)
         setting_accepted(setting, accepted);
         result = print_section(i, out);
         if (lapse_is_ok(result))
-            result = buf_printf(out, "  %s  (--%s, %s)\n      %s.\n      %s; default: %s; changes require a %s.\n",
-                                setting->key, flag, variable, setting->help, accepted,
-                                setting->fallback[0] == '\0' ? "none" : setting->fallback,
-                                setting->live ? "reload" : "restart");
+            result = buf_printf(
+                out, "  %s  (--%s, %s)\n      %s.\n      %s; default: %s; changes require a %s.\n      %s.\n",
+                setting->key, flag, variable, setting->help, accepted,
+                setting->fallback[0] == '\0' ? "none" : setting->fallback, setting->live ? "reload" : "restart",
+                setting->is_stable ? "Stable" : "Changeable in a minor release");
     }
     return result;
 }

@@ -12,12 +12,12 @@
 
 /*      identifier                 type     name in Prometheus                         help */
 #define METRICS(X)                                                                                                     \
-    X(METRIC_LEADER, gauge, "lapse_is_leader", "1 if this node is the Raft leader")                                    \
+    X(METRIC_LEADER, gauge, "lapse_is_leader", "[STABLE] 1 if this node is the Raft leader")                           \
     X(METRIC_TERM, gauge, "lapse_raft_term", "Current Raft term")                                                      \
     X(METRIC_COMMIT_INDEX, gauge, "lapse_raft_commit_index", "Highest committed log index")                            \
     X(METRIC_APPLIED_INDEX, gauge, "lapse_raft_applied_index", "Highest applied log index")                            \
     X(METRIC_ELECTIONS, counter, "lapse_raft_elections_total",                                                         \
-      "Number of new Raft terms that this node has observed since it started")                                         \
+      "[STABLE] Number of new Raft terms that this node has observed since it started")                                \
     X(METRIC_HINTS_TAKEN, counter, "lapse_raft_leader_suspicions_total",                                               \
       "Number of times that this node suspected a leader failure before the election timeout")                         \
     X(METRIC_HINTS_BEGUN, counter, "lapse_raft_early_elections_total",                                                 \
@@ -27,12 +27,13 @@
     X(METRIC_SNAPSHOTS_TAKEN, counter, "lapse_snapshots_taken_total", "Number of snapshots created")                   \
     X(METRIC_SNAPSHOTS_INSTALLED, counter, "lapse_snapshots_installed_total",                                          \
       "Number of snapshots received from a leader")                                                                    \
-    X(METRIC_REVISION, gauge, "lapse_revision", "Current revision of the store")                                       \
-    X(METRIC_LIVE_GRANTS, gauge, "lapse_grants_live", "Number of grants that are pending or have not yet ended")       \
+    X(METRIC_REVISION, gauge, "lapse_revision", "[STABLE] Current revision of the store")                              \
+    X(METRIC_LIVE_GRANTS, gauge, "lapse_grants_live",                                                                  \
+      "[STABLE] Number of grants that are pending or have not yet ended")                                              \
     X(METRIC_ENDED_GRANTS, gauge, "lapse_grants_ended", "Number of ended grants that are still in memory")             \
     X(METRIC_STORE_BYTES, gauge, "lapse_store_bytes", "Memory used by the store")                                      \
-    X(METRIC_EXPIRED, counter, "lapse_grants_expired_total", "Number of grants that expired")                          \
-    X(METRIC_REVOKED, counter, "lapse_grants_revoked_total", "Number of grants that were revoked")                     \
+    X(METRIC_EXPIRED, counter, "lapse_grants_expired_total", "[STABLE] Number of grants that expired")                 \
+    X(METRIC_REVOKED, counter, "lapse_grants_revoked_total", "[STABLE] Number of grants that were revoked")            \
     X(METRIC_WRITES, counter, "lapse_writes_total", "Number of writes that this node accepted")                        \
     X(METRIC_WRITES_FAILED, counter, "lapse_writes_failed_total",                                                      \
       "Number of writes at this node that failed with an unknown outcome")                                             \
@@ -61,13 +62,13 @@
     X(METRIC_EVENTS_SENT, counter, "lapse_watch_events_sent_total",                                                    \
       "Number of events sent to watchers and enforcement points")                                                      \
     X(METRIC_RESYNCS, counter, "lapse_watch_resyncs_total", "Number of times that a watcher had to resynchronize")     \
-    X(METRIC_POINTS, gauge, "lapse_points", "Number of registered enforcement points")                                 \
+    X(METRIC_POINTS, gauge, "lapse_points", "[STABLE] Number of registered enforcement points")                        \
     X(METRIC_POINTS_CONNECTED, gauge, "lapse_points_connected",                                                        \
       "Number of enforcement points that are in contact with any node, and have synchronized")                         \
     X(METRIC_POINTS_SYNCHRONIZING, gauge, "lapse_points_synchronizing",                                                \
       "Number of enforcement points that are loading their first snapshot")                                            \
     X(METRIC_POINTS_SILENT, gauge, "lapse_points_silent",                                                              \
-      "Number of registered enforcement points that have had no contact with any node for their lease")                \
+      "[STABLE] Number of registered enforcement points that have had no contact with any node for their lease")       \
     X(METRIC_POINTS_UNKNOWN, gauge, "lapse_points_unknown",                                                            \
       "Number of enforcement points whose state this node cannot determine")                                           \
     X(METRIC_POINTS_NOT_SERVING, gauge, "lapse_points_not_serving",                                                    \
@@ -75,7 +76,7 @@
     X(METRIC_POINTS_CHECK_ONLY, gauge, "lapse_points_check_only",                                                      \
       "Number of enforcement points that cannot terminate sessions")                                                   \
     X(METRIC_EXPOSURES, gauge, "lapse_exposures",                                                                      \
-      "Number of open exposures (access that may be usable without a grant)")                                          \
+      "[STABLE] Number of open exposures (access that may be usable without a grant)")                                 \
     X(METRIC_NODE_LEASE, gauge, "lapse_node_lease_held",                                                               \
       "1 while this node can renew the leases of enforcement points")                                                  \
     X(METRIC_LEASE_RENEWALS, counter, "lapse_lease_renewals_total",                                                    \
@@ -83,15 +84,15 @@
     X(METRIC_LEASE_RENEWALS_REFUSED, counter, "lapse_lease_renewals_refused_total",                                    \
       "Number of pings from enforcement points that did not result in a lease renewal")                                \
     X(METRIC_BARRIERS_OPEN, gauge, "lapse_barriers_open",                                                              \
-      "Number of revocations that at least one enforcement point has not confirmed")                                   \
+      "[STABLE] Number of revocations that at least one enforcement point has not confirmed")                          \
     X(METRIC_HOLDS, gauge, "lapse_holds", "Number of mass revocations that await an operator's confirmation")          \
     X(METRIC_TASKS, gauge, "lapse_tasks", "Number of active and recently ended tasks of AI agents")                    \
     X(METRIC_BARRIER_OLDEST_MS, gauge_ms, "lapse_barrier_oldest_seconds",                                              \
-      "Age of the oldest unconfirmed revocation, in cluster time")                                                     \
+      "[STABLE] Age of the oldest unconfirmed revocation, in cluster time")                                            \
     X(METRIC_RECEIPTS_ENFORCED, counter, "lapse_receipts_enforced_total",                                              \
       "Number of ENFORCED receipts that this node has proposed as leader")                                             \
     X(METRIC_RECEIPTS_FAILED, counter, "lapse_receipts_failed_total",                                                  \
-      "Number of FAILED receipts that this node has proposed as leader")                                               \
+      "[STABLE] Number of FAILED receipts that this node has proposed as leader")                                      \
     X(METRIC_RECEIPTS_LEASE_EXPIRED, counter, "lapse_receipts_lease_expired_total",                                    \
       "Number of LEASE_EXPIRED receipts that this node has proposed as leader")                                        \
     X(METRIC_RECEIPTS_LEFT, counter, "lapse_receipts_left_total",                                                      \
@@ -136,8 +137,8 @@
       "Number of webhook events dropped after the give-up-after period")                                               \
     X(METRIC_AUDIT_REVISION, gauge, "lapse_audit_revision", "Revision up to which the audit database is complete")     \
     X(METRIC_AUDIT_LAG, gauge, "lapse_audit_lag_revisions",                                                            \
-      "Number of revisions by which the audit database lags behind the store")                                         \
-    X(METRIC_AUDIT_LOST, gauge, "lapse_audit_lost_records", "Number of audit records that no member has")              \
+      "[STABLE] Number of revisions by which the audit database lags behind the store")                                \
+    X(METRIC_AUDIT_LOST, gauge, "lapse_audit_lost_records", "[STABLE] Number of audit records that no member has")     \
     X(METRIC_AUDIT_GAPS, counter, "lapse_audit_gaps_total",                                                            \
       "Number of gaps in the audit database that had to be fetched from other nodes")                                  \
     X(METRIC_AUDIT_CORRUPT, counter, "lapse_audit_corrupt_total",                                                      \
@@ -154,21 +155,23 @@
     X(METRIC_LARGE_RESPONSES, gauge, "lapse_large_responses_queued",                                                   \
       "Number of list and snapshot requests queued on the core thread, which runs Raft and the store")                 \
     X(METRIC_AUDIT_QUEUE, gauge, "lapse_audit_queue_bytes", "Size of the records queued for the audit database")       \
-    X(METRIC_PEERS_UP, gauge, "lapse_peers_up", "Number of peers to which this node has an outgoing connection")       \
+    X(METRIC_PEERS_UP, gauge, "lapse_peers_up",                                                                        \
+      "[STABLE] Number of peers to which this node has an outgoing connection")                                        \
     X(METRIC_CERTIFICATE_LEFT_S, gauge, "lapse_certificate_remaining_seconds",                                         \
-      "Time until the first of this node's certificates expires, including the login port's")                          \
+      "[STABLE] Time until the first of this node's certificates expires, including the login port's")                 \
     X(METRIC_CERTIFICATE_REJECTED, gauge, "lapse_certificate_rejected",                                                \
       "1 if the certificate files were rejected, and the previous certificate remains in use")                         \
     X(METRIC_CA_LEFT_S, gauge, "lapse_ca_certificate_remaining_seconds",                                               \
-      "Time until the first trusted CA certificate expires")                                                           \
+      "[STABLE] Time until the first trusted CA certificate expires")                                                  \
     X(METRIC_NODES_LEFT_S, gauge, "lapse_node_certificates_remaining_seconds",                                         \
       "Time until the first node certificate expires, among this node and the peers it has seen")                      \
     X(METRIC_CLIENTS_LEFT_S, gauge, "lapse_client_certificates_remaining_seconds",                                     \
       "Time until the first certificate of a connected client expires; 0 if there are no clients")                     \
     X(METRIC_LAST_BACKUP_S, gauge, "lapse_last_backup_timestamp_seconds",                                              \
-      "Unix time of the newest confirmed backup; 0 if this node has no record of a backup")                            \
+      "[STABLE] Unix time of the newest confirmed backup; 0 if this node has no record of a backup")                   \
     X(METRIC_LAST_AUDIT_BACKUP_S, gauge, "lapse_last_audit_backup_timestamp_seconds",                                  \
-      "Unix time at which a copy of the audit backup was last confirmed; 0 if none was since the node started")        \
+      "[STABLE] Unix time at which a copy of the audit backup was last confirmed; 0 if none was since the node "       \
+      "started")                                                                                                       \
     X(METRIC_CLOCK_FAULTS, counter, "lapse_clock_faults_total",                                                        \
       "Number of times that the wall clocks of two nodes differed by more than the limit")                             \
     X(METRIC_TIME_UNVERIFIED, gauge, "lapse_cluster_time_unverified",                                                  \
@@ -181,7 +184,8 @@
       "Time for which Raft log writes have been pending without progress; 0 if not stalled")                           \
     X(METRIC_DISK_STALLED, gauge, "lapse_disk_stalled",                                                                \
       "1 while a stalled disk prevents this node from being ready or leading")                                         \
-    X(METRIC_LOW_ON_SPACE, gauge, "lapse_disk_low", "1 while this node's free disk space is below its reserve")        \
+    X(METRIC_LOW_ON_SPACE, gauge, "lapse_disk_low",                                                                    \
+      "[STABLE] 1 while this node's free disk space is below its reserve")                                             \
     X(METRIC_DISK_FULL_IN_MS, gauge_ms, "lapse_disk_full_in_seconds",                                                  \
       "Time until this node's disk is full at the recent growth rate; at most 365 days")                               \
     X(METRIC_DISKS_FULL, gauge, "lapse_disks_full", "1 while most nodes' disks are full and new grants are refused")   \
@@ -191,7 +195,7 @@
       "Memory in use, as counted against lapse_memory_max_bytes")                                                      \
     X(METRIC_MEMORY_PRESSURE, gauge, "lapse_memory_pressure",                                                          \
       "1 while low memory blocks new grants for principals that hold many grants, 2 while it blocks all new grants")   \
-    X(METRIC_READY, gauge, "lapse_ready", "1 while this node can serve linearizable calls")
+    X(METRIC_READY, gauge, "lapse_ready", "[STABLE] 1 while this node can serve linearizable calls")
 
 #define METRIC_ENUM(id, type, name, help) id,
 enum metric { METRICS(METRIC_ENUM) METRIC_COUNT };
@@ -200,13 +204,13 @@ enum metric { METRICS(METRIC_ENUM) METRIC_COUNT };
 /*      identifier              name in Prometheus              from us  help */
 #define HISTOGRAMS(X)                                                                                                  \
     X(HISTOGRAM_COMMIT, "lapse_commit_seconds", 50,                                                                    \
-      "Time from accepting a write until it is committed and applied on this node")                                    \
+      "[STABLE] Time from accepting a write until it is committed and applied on this node")                           \
     X(HISTOGRAM_ROUND_TRIP, "lapse_peer_round_trip_seconds", 10,                                                       \
       "Round-trip time to another node, excluding disk writes")                                                        \
     X(HISTOGRAM_FANOUT, "lapse_fanout_seconds", 10,                                                                    \
       "Time from applying an event until it is passed to a subscriber's connection, per subscriber")                   \
     X(HISTOGRAM_ENFORCEMENT, "lapse_enforcement_seconds", 1000,                                                        \
-      "Time from the end of a grant until all enforcement points have confirmed it, in cluster time")                  \
+      "[STABLE] Time from the end of a grant until all enforcement points have confirmed it, in cluster time")         \
     X(HISTOGRAM_EXPIRY_LATENESS, "lapse_expiry_lateness_seconds", 1000,                                                \
       "Time from a grant's deadline to its expiry event, in cluster time; checks deny from the deadline")              \
     X(HISTOGRAM_CORE_LOOP, "lapse_core_loop_seconds", 10,                                                              \

@@ -782,6 +782,7 @@ EXAMPLES(audit_archive_examples) = {
 };
 const struct cli_command command_audit_archive = {
     .name = "audit archive",
+    .is_stable = true,
     .operands = "",
     .summary = "archive audit records in compressed files that can be verified individually",
     .details = "Writes the records that are not archived yet to gzip files of --records records each, in the format "
@@ -815,6 +816,7 @@ EXAMPLES(audit_backup_examples) = {
 };
 const struct cli_command command_audit_backup = {
     .name = "audit backup",
+    .is_stable = true,
     .operands = "DIR",
     .operands_min = 1,
     .operands_max = 1,

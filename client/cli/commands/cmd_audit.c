@@ -608,6 +608,7 @@ EXAMPLES(audit_query_examples) = {
 };
 const struct cli_command command_audit_query = {
     .name = "audit query",
+    .is_stable = true,
     .operands = "",
     .summary = "print audit records, or follow them as they are written",
     .details = "A record must match all the given flags. If you combine --from with --resource, --subject or --grant, "
@@ -634,6 +635,7 @@ EXAMPLES(audit_head_examples) = {
 };
 const struct cli_command command_audit_head = {
     .name = "audit head",
+    .is_stable = true,
     .operands = "",
     .summary = "print the audit log's signed head (its latest hash), to store elsewhere",
     .details = "A node signs the current head of the log for this call. `lapse audit verify --head` can later use it "
@@ -650,6 +652,7 @@ EXAMPLES(audit_keys_examples) = {
 };
 const struct cli_command command_audit_keys = {
     .name = "audit keys",
+    .is_stable = true,
     .operands = "",
     .summary = "print the nodes' public keys",
     .details =
@@ -702,6 +705,7 @@ EXAMPLES(audit_export_examples) = {
 };
 const struct cli_command command_audit_export = {
     .name = "audit export",
+    .is_stable = true,
     .operands = "",
     .summary = "print all records with their hashes and signed heads",
     .details = "Prints one JSON object per line, as described in lapse-audit(5). The last line is a head that a node "
@@ -747,6 +751,7 @@ EXAMPLES(audit_verify_examples) = {
 };
 const struct cli_command command_audit_verify = {
     .name = "audit verify",
+    .is_stable = true,
     .operands = "FILE|DIR...",
     .operands_min = 1,
     .operands_max = CLI_OPERANDS_MAX,

@@ -311,6 +311,7 @@ EXAMPLES(backup_examples) = {
 };
 const struct cli_command command_cluster_backup = {
     .name = "cluster backup",
+    .is_stable = true,
     .operands = "FILE|DIR",
     .operands_min = 1,
     .operands_max = 1,

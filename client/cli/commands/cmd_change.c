@@ -382,6 +382,7 @@ EXAMPLES(request_examples) = {
 };
 const struct cli_command command_request = {
     .name = "request",
+    .is_stable = true,
     .operands = "",
     .summary = "request a grant",
     .details = "You are the grant's requester. An approver other than you and the subject decides the request.\n\n"
@@ -455,6 +456,7 @@ EXAMPLES(approve_examples) = {
 };
 const struct cli_command command_approve = {
     .name = "approve",
+    .is_stable = true,
     .operands = GRANT_ID,
     .operands_min = 1,
     .operands_max = 1,
@@ -477,6 +479,7 @@ EXAMPLES(deny_examples) = {
 };
 const struct cli_command command_deny = {
     .name = "deny",
+    .is_stable = true,
     .operands = GRANT_ID,
     .operands_min = 1,
     .operands_max = 1,
@@ -506,6 +509,7 @@ EXAMPLES(drop_examples) = {
 };
 const struct cli_command command_drop = {
     .name = "drop",
+    .is_stable = true,
     .operands = GRANT_ID,
     .operands_min = 1,
     .operands_max = 1,

@@ -360,6 +360,7 @@ EXAMPLES(status_examples) = {
 };
 const struct cli_command command_cluster_status = {
     .name = "cluster status",
+    .is_stable = true,
     .operands = "",
     .summary = "show the status of the cluster, as reported by its leader",
     .details =

@@ -193,6 +193,7 @@ EXAMPLES(add_node_examples) = {
 };
 const struct cli_command command_cluster_add_node = {
     .name = "cluster add-node",
+    .is_stable = true,
     .operands = "NODE-ID HOST:PORT",
     .operands_min = 2,
     .operands_max = 2,
@@ -243,6 +244,7 @@ EXAMPLES(remove_node_examples) = {
 };
 const struct cli_command command_cluster_remove_node = {
     .name = "cluster remove-node",
+    .is_stable = true,
     .operands = "NODE-ID",
     .operands_min = 1,
     .operands_max = 1,

@@ -342,6 +342,7 @@ EXAMPLES(roles_set_examples) = {
 };
 const struct cli_command command_cluster_roles_set = {
     .name = "cluster roles set",
+    .is_stable = true,
     .operands = "MEMBER [ROLE...]",
     .operands_min = 1,
     .operands_max = 7,

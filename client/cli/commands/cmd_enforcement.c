@@ -391,6 +391,7 @@ EXAMPLES(revoke_examples) = {
 };
 const struct cli_command command_revoke = {
     .name = "revoke",
+    .is_stable = true,
     .operands = "[" GRANT_ID "]",
     .operands_max = 1,
     .summary = "revoke a grant, a task, or all matching grants, and terminate their sessions",
@@ -445,6 +446,7 @@ EXAMPLES(barrier_examples) = {
 };
 const struct cli_command command_barrier = {
     .name = "barrier",
+    .is_stable = true,
     .operands = "GRANT-ID|REVISION|PRINCIPAL",
     .operands_min = 1,
     .operands_max = 1,

@@ -355,6 +355,7 @@ EXAMPLES(exposures_examples) = {
 };
 const struct cli_command command_exposures = {
     .name = "exposures",
+    .is_stable = true,
     .operands = "",
     .summary = "list access that may still be open although no grant allows it",
     .details = "An exposure is a record that a session, a database role or a tool call may have outlived its grant. A "

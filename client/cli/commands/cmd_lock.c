@@ -205,6 +205,7 @@ EXAMPLES(lock_examples) = {
 };
 const struct cli_command command_lock = {
     .name = "lock",
+    .is_stable = true,
     .operands = "subject|resource|point NAME",
     .operands_min = 2,
     .operands_max = 2,
@@ -244,6 +245,7 @@ EXAMPLES(unlock_examples) = {
 static const struct cli_flag reason_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 const struct cli_command command_unlock = {
     .name = "unlock",
+    .is_stable = true,
     .operands = "NAME",
     .operands_min = 1,
     .operands_max = 1,
@@ -272,6 +274,7 @@ EXAMPLES(locks_examples) = {
 };
 const struct cli_command command_locks = {
     .name = "locks",
+    .is_stable = true,
     .operands = "",
     .summary = "list all locks",
     .details = "Requires the operator or auditor role.",

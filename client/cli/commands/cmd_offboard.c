@@ -220,6 +220,7 @@ EXAMPLES(offboard_examples) = {
 };
 const struct cli_command command_offboard = {
     .name = "offboard",
+    .is_stable = true,
     .operands = "PRINCIPAL",
     .operands_min = 1,
     .operands_max = 1,

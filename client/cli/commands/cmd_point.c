@@ -25,6 +25,7 @@ EXAMPLES(agent_examples) = {
 };
 const struct cli_command command_agent = {
     .name = "agent",
+    .is_stable = true,
     .operands = "",
     .summary = "run a sidecar that checks access for proxies and programs on this machine",
     .details = "The agent is an enforcement point for nginx (auth_request), HAProxy, Envoy (ext_authz, untested) "
@@ -84,6 +85,7 @@ EXAMPLES(proxy_examples) = {
 };
 const struct cli_command command_proxy = {
     .name = "proxy",
+    .is_stable = true,
     .operands = "",
     .summary = "run a database proxy that terminates sessions when access ends",
     .details = "The proxy is an enforcement point for PostgreSQL. A client presents a certificate, or a grant's token "

@@ -378,6 +378,7 @@ EXAMPLES(policy_apply_examples) = {
 };
 const struct cli_command command_policy_apply = {
     .name = "policy apply",
+    .is_stable = true,
     .operands = "FILE...",
     .operands_min = 1,
     .operands_max = CLI_OPERANDS_MAX,

@@ -217,6 +217,7 @@ EXAMPLES(get_examples) = {
 };
 const struct cli_command command_get = {
     .name = "get",
+    .is_stable = true,
     .operands = GRANT_ID,
     .operands_min = 1,
     .operands_max = 1,
@@ -246,6 +247,7 @@ EXAMPLES(list_examples) = {
 };
 const struct cli_command command_list = {
     .name = "list",
+    .is_stable = true,
     .operands = "",
     .summary = "list grants",
     .details = "Lists the grants that match all the given flags. With --state pending, the table shows the requester, "
@@ -292,6 +294,7 @@ EXAMPLES(check_examples) = {
 };
 const struct cli_command command_check = {
     .name = "check",
+    .is_stable = true,
     .operands = "[SUBJECT] RESOURCE ACTION",
     .operands_min = 2,
     .operands_max = 3,

@@ -101,6 +101,7 @@ EXAMPLES(token_examples) = {
 };
 const struct cli_command command_token = {
     .name = "token",
+    .is_stable = true,
     .operands = GRANT_ID,
     .operands_min = 1,
     .operands_max = 1,

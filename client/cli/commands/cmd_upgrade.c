@@ -106,6 +106,7 @@ EXAMPLES(upgrade_examples) = {
 };
 const struct cli_command command_cluster_upgrade = {
     .name = "cluster upgrade",
+    .is_stable = true,
     .operands = "",
     .summary = "enable a new release's features, after all nodes and enforcement points have been upgraded",
     .details = "Raises the cluster's feature level. Until then, the cluster behaves like the previous release, and "

@@ -400,6 +400,7 @@ EXAMPLES(watch_examples) = {
 };
 const struct cli_command command_watch = {
     .name = "watch",
+    .is_stable = true,
     .operands = "",
     .summary = "print events as they happen",
     .details = "The command reconnects automatically and misses no event. If the cluster cannot resume where the "

@@ -39,6 +39,7 @@
  *              handler, which stops the library's threads before OpenSSL is cleaned up. It waits at most 3 s for a
  *              running callback. After it, no callback runs, calls fail with CANCELLED, and lapse_client_free and
  *              lapse_guard_close do nothing. Exit handlers that were registered later run before it.
+ *   Stability  Every 1.x release keeps the behavior of a function, unless its comment marks it as changeable.
  *   Memory     The library aborts the process if an allocation fails. */
 #ifndef LAPSE_H
 #define LAPSE_H
@@ -121,7 +122,8 @@ struct lapse_call_info {
 typedef void (*lapse_call_info_cb)(void *arg, const struct lapse_call_info *info);
 
 /* Sets a callback that runs for each call just before the call returns, unless the client rejected the call without
- * starting it. This function is not thread-safe: use it before the client's first call. */
+ * starting it. This function is not thread-safe: use it before the client's first call.
+ * Changeable: a minor release may change the behavior of this function. */
 void lapse_client_set_call_observer(struct lapse_client *client, lapse_call_info_cb callback, void *arg);
 
 /* Size of a generated request ID, including the NUL. */

@@ -317,11 +317,13 @@ lapse_result lapse_guard_use(struct lapse_guard *guard, const struct lapse_guard
                              struct lapse_guard_decision *decision, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Records a use that the application observed without a check, for example a connection at a server. It does not count
- * against `max_uses`. Does nothing unless `grant` is the ID of a cached grant. Takes a lock. */
+ * against `max_uses`. Does nothing unless `grant` is the ID of a cached grant. Takes a lock.
+ * Changeable: a minor release may change the behavior of this function. */
 void lapse_guard_record_use(struct lapse_guard *guard, const char *grant);
 
 /* Writes the principal that requested the grant of query->token_sha256 on behalf of its subject. That principal may
- * also hold the token. Writes "" if the subject requested the grant, or if no cached grant has this token. */
+ * also hold the token. Writes "" if the subject requested the grant, or if no cached grant has this token.
+ * Changeable: a minor release may change the behavior of this function. */
 void lapse_guard_requester(struct lapse_guard *guard, const struct lapse_guard_query *query, char requester[257]);
 
 /* --- Sessions ----------------------------------------------------------------------------------------------------- */
@@ -381,7 +383,8 @@ void lapse_guard_session_get_status(struct lapse_guard_session *session, struct 
 /* Moves an open session to `grant` immediately, even if it is pinned. Use it to continue under an extension. The grant
  * must be in the guard's cache (see lapse_guard_wait_revision), allow the session's query, have a later deadline, and
  * have no `max_uses`. While the guard is STARTING, it must also extend the session's grant. Revoking the previous grant
- * still terminates the session. Returns false if the session was not moved. */
+ * still terminates the session. Returns false if the session was not moved.
+ * Changeable: a minor release may change the behavior of this function. */
 bool lapse_guard_session_move(struct lapse_guard_session *session, const char *grant);
 
 /* How a session was closed. Strings that exceed their limit are truncated. A member or an outcome of a later release
@@ -418,7 +421,8 @@ void lapse_guard_session_close(struct lapse_guard_session *session, const struct
 void lapse_guard_session_failed(struct lapse_guard_session *session, const char *reason);
 
 /* Completes the scan that on_scan has requested. Call it only if all work of other instances at all locations is
- * verified as terminated, or has become a session of this guard. Does nothing if no scan is running. */
+ * verified as terminated, or has become a session of this guard. Does nothing if no scan is running.
+ * Changeable: a minor release may change the behavior of this function. */
 void lapse_guard_scan_complete(struct lapse_guard *guard);
 
 /* --- Status ------------------------------------------------------------------------------------------------------- */
@@ -429,7 +433,8 @@ void lapse_guard_scan_complete(struct lapse_guard *guard);
  *
  * The guard sends the latest value with each lease renewal, and `lapse points` and `lapse cluster status` show it to
  * operators and auditors. It changes neither the guard's state nor any decision. Takes a lock, and may be called from a
- * callback. */
+ * callback.
+ * Changeable: a minor release may change the behavior of this function. */
 void lapse_guard_set_problem(struct lapse_guard *guard, const char *problem);
 
 struct lapse_guard_status {

@@ -30,7 +30,8 @@ Test(metrics, every_metric_is_rendered_with_help_type_and_value)
     metric_add(METRIC_WRITES, 3);
     const char *page = render_metrics(&text);
 #define METRIC_ASSERT(id, type, name, help)                                                                            \
-    expect_not_null(strstr(page, "# HELP " name " " help "\n# TYPE " name " " TYPE_##type "\n" name " "), "%s", name);
+    expect_not_null(strstr(page, "# HELP " name " ["), "%s", name);                                                    \
+    expect_not_null(strstr(page, " " help "\n# TYPE " name " " TYPE_##type "\n" name " "), "%s", name);
     METRICS(METRIC_ASSERT)
     expect_not_null(strstr(page, "\nlapse_raft_term 7\n"));
     expect_not_null(strstr(page, "\nlapse_writes_total 5\n"));
