@@ -60,9 +60,12 @@ struct since {
     char caller[LIMIT_PRINCIPAL + 1];
     /* The export's hash at the backup's revision differs from the backup's, so the two have different histories. */
     bool other_history;
-    size_t n_rejected;      /* Number of changes that the cluster refused to repeat. */
-    int64_t certificate_ms; /* The longest lifetime of login certificates that an issuer was given after the backup. */
-    json_t *known[KNOWN];   /* The changes found in the export: one set of names for each kind of change. */
+    bool is_linked;          /* A record has shown that the export continues the restored state. */
+    bool is_abandoned;       /* The export continues that state with an earlier restore of it. */
+    uint64_t epoch_revision; /* Revision of the export's first EPOCH_STARTED event, or 0. */
+    size_t n_rejected;       /* Number of changes that the cluster refused to repeat. */
+    int64_t certificate_ms;  /* The longest lifetime of login certificates that an issuer was given after the backup. */
+    json_t *known[KNOWN];    /* The changes found in the export: one set of names for each kind of change. */
 };
 
 /* --- Reading the export ------------------------------------------------------------------------------------------- */
@@ -167,9 +170,16 @@ static void on_record(void *arg, const struct lapse_audit_record *record, const 
     struct since *since = arg;
     const struct lapse_epoch_start *start = &since->status->epoch_start;
     const char *type = audit_text(event, "type");
-    if (record->revision == start->revision || record->revision == start->revision + 1)
+    if (record->revision == start->revision || record->revision == start->revision + 1) {
         since->other_history |= !matches_restored_hash(start, record);
-    if (record->revision <= start->revision)
+        since->is_linked = !since->other_history;
+    }
+    if (strcmp(type, "EVENT_EPOCH_STARTED") == 0) {
+        since->is_abandoned |= record->revision == start->revision + 1;
+        since->epoch_revision = since->epoch_revision == 0 ? record->revision : since->epoch_revision;
+    }
+    /* The revisions of two histories are not comparable. An epoch starts at the time of the restored state. */
+    if (since->is_linked ? record->revision <= start->revision : audit_number(event, "time_ms") <= start->time_ms)
         return;
     if (lock_is_of_leaver(slice_str(audit_text(event, "lock.name"))))
         return; /* This event needs no handling, because it results from the leaver's other events. */
@@ -567,9 +577,41 @@ struct replay {
     const struct lapse_cluster_status *status;
     bool acts;
     bool has_other_history; /* An archive was skipped because its hashes differ from the restored state's. */
+    bool has_original;      /* A source continues the restored state in the epoch of that state. */
     size_t n_histories;     /* Number of sources that continue the restored state. */
     size_t n_missing;       /* Number of changes that an operator must reapply. */
 };
+
+/* Returns why an archive of this cluster does not lead through the restored state. Returns NULL if it does, or if it
+ * lacks the records that would show that. */
+static const char *explain_skip(const struct since *since, const struct audit_verdict *verdict)
+{
+    if (since->is_linked || strcmp(verdict->cluster, since->status->cluster) != 0)
+        return NULL;
+    if (since->other_history)
+        return "belongs to another history of this cluster";
+    if (verdict->last < since->status->epoch_start.revision)
+        return "ends before the restored revision";
+    return since->epoch_revision == verdict->first ? "starts with the restore of a newer backup" : NULL;
+}
+
+/* Lists the changes of a skipped archive that are newer than the restored state, and counts them as missing. */
+static lapse_result report_skipped(struct replay *replay, struct since *since, const struct audit_verdict *verdict,
+                                   struct lapse_error *error)
+{
+    const lapse_result result = compare_with_cluster(replay->cli, since, error);
+    size_t n = since->status->live_grants > 0 ? json_object_size(since->known[GRANTS]) : 0;
+    for (size_t i = 0; i < KNOWN; i++)
+        if (i == LOCKS || i == LOGOUTS || i == LOST_ROLES || i == SHORTENED || i == BY_HAND || i >= REMOVED)
+            n += json_object_size(since->known[i]);
+    if (lapse_is_ok(result) && n > 0) {
+        fputs("You must reapply all of its changes manually.\n", stderr);
+        print_report(stderr, since, verdict);
+    }
+    replay->n_missing += n;
+    replay->has_other_history |= since->other_history;
+    return result;
+}
 
 /* Reports and reapplies the changes of one history. With `may_skip`, a history of this cluster that does not lead
  * through the restored state is reported instead of rejected. */
@@ -581,12 +623,10 @@ static lapse_result replay_history(struct replay *replay, const struct audit_sou
     for (size_t i = 0; i < KNOWN; i++)
         since.known[i] = json_object();
     lapse_result result = audit_source_read(source, on_record, &since, &proof, error);
-    if (lapse_is_ok(result) && may_skip && strcmp(proof.verdict.cluster, since.status->cluster) == 0 &&
-        (since.other_history || proof.verdict.last < since.status->epoch_start.revision)) {
-        fprintf(stderr, "The archive is skipped, because it %s.\n",
-                since.other_history ? "belongs to another history of this cluster"
-                                    : "ends before the restored revision");
-        replay->has_other_history |= since.other_history;
+    const char *skip_reason = lapse_is_ok(result) && may_skip ? explain_skip(&since, &proof.verdict) : NULL;
+    if (skip_reason != NULL) {
+        fprintf(stderr, "The archive is skipped, because it %s.\n", skip_reason);
+        result = report_skipped(replay, &since, &proof.verdict, error);
     } else if (lapse_is_ok(result)) {
         result = check_export(&since, &proof, error);
         if (lapse_is_ok(result))
@@ -596,6 +636,7 @@ static lapse_result replay_history(struct replay *replay, const struct audit_sou
         if (lapse_is_ok(result) && replay->acts)
             result = repeat_removals(replay->cli, &since, error);
         replay->n_histories++;
+        replay->has_original |= !since.is_abandoned;
         replay->n_missing += json_object_size(since.known[BY_HAND]) + since.n_rejected;
     }
     for (size_t i = 0; i < KNOWN; i++)
@@ -656,12 +697,14 @@ int restore_replay(struct cli *cli, const struct lapse_cluster_status *status, b
     lapse_result result = record_flags_parse(cli, &source, &error);
     if (lapse_is_ok(result) && cli_given(cli, "export"))
         result = replay_source(&replay, &source, &error);
-    if (lapse_is_ok(result) && replay.n_histories == 0)
+    if (lapse_is_ok(result) && !replay.has_original)
         fprintf(stderr,
                 "lapse: warning: any locks, offboardings, logouts, revocations and changes of roles or policies after "
                 "revision %" PRIu64 " are lost, so the affected users can obtain access again. Repeat those changes, "
-                "or specify an audit backup that contains them with --export DIR\n",
-                status->epoch_start.revision);
+                "%s\n",
+                status->epoch_start.revision,
+                cli_given(cli, "export") ? "because the export lacks the original records after that revision"
+                                         : "or specify an audit backup that contains them with --export DIR");
     if (lapse_is_ok(result) && acts && !cli_given(cli, "accept-missing-changes"))
         result = check_complete(&replay, &error);
     record_flags_free(&source);

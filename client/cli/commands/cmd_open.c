@@ -87,8 +87,7 @@ static int open_and_report(struct cli *cli, const struct lapse_cluster_status *s
     if (cli_output(cli) == CLI_JSON)
         output_json_response(cli->out, &schema_roles_change, &change, cli_request_id());
     else if (status->epoch_start.opened_ms != 0 && cli_given(cli, "export"))
-        fputs("The cluster was already open. Any locks, revocations and removals listed above are committed.\n",
-              cli->out);
+        fputs("The cluster was already open. The reapplied locks, revocations and removals are committed.\n", cli->out);
     else
         fprintf(cli->out, "The cluster is open. Revocations can be confirmed after about 90 seconds, when the old "
                           "leases have expired.\nLocks and offboardings exit with code 7 until the restore's exposures "

@@ -243,6 +243,53 @@ class AuditBackup(unittest.TestCase):
         self.open("--export", self.audit, *self.signed)
         self.assert_locked_users("dev2")
 
+    def test_archive_of_an_abandoned_restore_does_not_hide_the_loss(self):
+        shutil.rmtree(self.audit)
+        self.restore()
+        self.lock_and_back_up("dev1")
+        self.restore()
+        output = self.open("--export", self.audit, *self.signed)
+        self.assertIn(self.WARNING, output)
+        self.assertNotIn("--export DIR", output)
+        self.assert_locked_users("dev1")
+
+    def lock_and_back_up(self, user):
+        self.lapse("lock", "subject", principal(user), "--reason", "test", "--until", "committed")
+        self.back_up_audit_log()
+
+    def assert_lock_of_abandoned_restore_is_reported(self, is_newer_first):
+        backups = [self.backup, self.cluster.dir / "newer.backup"]
+        self.lapse("cluster", "backup", backups[1])
+        self.back_up_audit_log()
+        self.backup = backups[is_newer_first]
+        self.restore()
+        self.lock_and_back_up("dev1")
+        self.backup = backups[not is_newer_first]
+        self.restore()
+        self.assert_rejected("locked: subject:user:dev1", "--export", self.audit)
+        self.open("--export", self.audit, "--accept-missing-changes", *self.signed)
+        self.assert_locked_users("dev2")
+
+    def test_lock_after_a_restore_of_an_older_backup_keeps_the_cluster_closed(self):
+        self.assert_lock_of_abandoned_restore_is_reported(is_newer_first=False)
+
+    def test_lock_after_a_restore_of_a_newer_backup_keeps_the_cluster_closed(self):
+        self.assert_lock_of_abandoned_restore_is_reported(is_newer_first=True)
+
+    def test_lock_that_was_lifted_before_the_backup_does_not_affect_a_second_restore(self):
+        for _ in range(20):  # The first epoch has higher revisions than the second backup.
+            self.lapse("lock", "subject", principal("dev2"), "--reason", "test")
+        self.back_up_audit_log()
+        self.restore()
+        self.open("--export", self.audit, *self.signed)
+        self.lapse("unlock", f"subject:{principal('dev2')}")
+        self.backup.unlink()
+        self.lapse("cluster", "backup", self.backup)
+        self.lock_and_back_up("dev1")
+        self.restore()
+        self.assertIn("another history", self.open("--export", self.audit, *self.signed))
+        self.assert_locked_users("dev1")
+
     def test_export_without_signatures_is_rejected_if_keys_are_given(self):
         export, keys = self.cluster.dir / "unsigned.jsonl", ("--keys", self.audit / "epoch-1/keys")
         *lines, trailer = map(json.loads, self.cluster.lapse("operator", "audit", "export").stdout.splitlines())
