@@ -7,6 +7,7 @@ import socket
 import ssl
 import struct
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -142,6 +143,30 @@ class Relays(AgentCase):
             for connection in revoked:
                 self.assert_reset(connection)
             self.assert_responds_after_half_close(server, client)
+
+    def queue_upload(self, proxy, user, size):
+        """Returns the server's socket after both sides have closed, with most of an upload queued at the proxy."""
+        client, server = self.connect(proxy, user)
+        server.shutdown(socket.SHUT_WR)
+        self.assertEqual(read_all(client), b"")
+        client.sendall(bytes(size))
+        socket.socket.shutdown(client, socket.SHUT_WR)
+        last_ack = f":{server.getpeername()[1]:04X} 0100007F:{server.getsockname()[1]:04X} 09 "
+        eventually("the proxy has queued its FIN", lambda: last_ack in Path("/proc/net/tcp").read_text())
+        return server
+
+    def test_G5_the_go_example_discards_the_queued_upload_of_a_closed_connection(self):
+        self.create_grant("dev2")
+        self.listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2048)
+        with self.run_proxy("go-tls") as proxy:
+            revoked, bystander = (self.queue_upload(proxy, user, 16384) for user in ("dev1", "dev2"))
+            self.assertIn("ENFORCED", self.revoke(self.grant))
+            self.assert_reset(revoked)
+            self.assertEqual(len(read_all(bystander)), 16384)
+            eventually("the complete upload has no session", lambda: self.resource not in self.list_sessions())
+
+    def list_sessions(self):
+        return self.cluster.lapse("operator", "sessions", "--output", "json").stdout
 
     def test_a_new_process_waits_until_the_old_one_has_released_the_name(self):
         old = self.enterContext(self.run_proxy("nodejs-tls"))

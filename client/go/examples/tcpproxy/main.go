@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"lapse"
 )
@@ -54,7 +55,7 @@ func forward(agent *lapse.Agent, conn net.Conn, resource, address string) error 
 		return err
 	}
 	defer target.Close()
-	target.(*net.TCPConn).SetLinger(0) // The kernel must not send queued data after a failure or a crash.
+	target.(*net.TCPConn).SetLinger(0) // The kernel must not send queued data after the session is closed.
 	client.Session().Attach(target)
 	// A failure resets both sides. After a normal close, the other side would accept truncated data as complete.
 	results := make(chan error, 2)
@@ -76,8 +77,17 @@ func forward(agent *lapse.Agent, conn net.Conn, resource, address string) error 
 	if first != nil {
 		return first
 	}
-	target.(*net.TCPConn).SetLinger(-1) // A complete upload must not lose its last bytes.
+	for isConnected(target.(*net.TCPConn)) { // The session also lasts while the kernel has queued data for the target.
+		time.Sleep(20 * time.Millisecond)
+	}
 	return second
+}
+
+// isConnected returns false after a reset, or after both sides have closed and the peer has acknowledged all data.
+func isConnected(conn *net.TCPConn) bool {
+	err := net.ErrClosed
+	must(conn.SyscallConn()).Control(func(fd uintptr) { _, err = syscall.Getpeername(int(fd)) })
+	return err == nil
 }
 
 func must[T any](value T, err error) T {
