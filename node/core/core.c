@@ -262,6 +262,7 @@ static const struct replica_observer replica_observer = {
     .on_audit = core_audit_frame,
     .may_drop = core_audit_may_drop,
     .may_replay = core_audit_may_replay,
+    .is_replaying = core_audit_is_replaying,
     .on_fatal = on_fatal,
     .on_round_trip = on_round_trip,
     .on_warning = on_warning,

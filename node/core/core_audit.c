@@ -279,12 +279,13 @@ void core_audit_compare_members(struct core *core, struct audit_inventory *own)
     update_coverage(core, own);
 }
 
-bool core_audit_has_replaying_member(const struct core *core)
+bool core_audit_is_replaying(void *arg, uint64_t id)
 {
+    const struct core *core = arg;
     const struct audit_coverage *coverage = &core->audit->coverage;
     for (uint32_t i = 0; i < coverage->n_members; i++)
-        if (coverage->members[i].is_replaying)
-            return true;
+        if (coverage->members[i].id == id)
+            return coverage->members[i].is_replaying;
     return false;
 }
 

@@ -6,7 +6,6 @@
  *
  * A node that has not connected since this node started also blocks the upgrade, because it may be an old node that is
  * down. */
-#include "node/core/core_audit.h"
 #include "node/core/core_internal.h"
 #include "proto/command/levels.h"
 
@@ -30,8 +29,7 @@ void core_upgrade_check(struct core *core)
         upgrading |=
             program.level != 0 && (program.level != level_newest() || strcmp(program.release, LAPSE_VERSION) != 0);
     }
-    /* A node that is still replaying its log has all entries, but could not serve as the leader yet. */
-    replica_suspend_preference(core->replica, upgrading || core_audit_has_replaying_member(core));
+    replica_suspend_preference(core->replica, upgrading);
 }
 
 /* Adds the nodes that do not support the requested level to the response, and counts them. */

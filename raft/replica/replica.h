@@ -78,6 +78,8 @@ struct replica_observer {
      * log at the start, and later entries never wait. The callback is polled while it returns false, and NULL means
      * always true. */
     bool (*may_replay)(void *arg);
+    /* Returns true if member `id` has reported that its own replay is incomplete. NULL means always false. */
+    bool (*is_replaying)(void *arg, uint64_t id);
     /* Reports a network round trip to another node, which excludes disk latency. One measurement per node runs at a
      * time. */
     void (*on_round_trip)(void *arg, int64_t took_us);

@@ -25,14 +25,15 @@ bool replica_disk_hangs(const struct replica *replica)
     return replica->disk.stalled_us >= (int64_t)replica->options.disk_hangs_ms * 1000;
 }
 
-/* Returns the voter with the most durable entries, or 0 if none has more than this node. */
+/* Returns the serving voter with the most durable entries, or 0 if none has more than this node. */
 static uint64_t find_most_advanced_voter(const struct replica *replica)
 {
     const struct members *members = consensus_members(replica->core);
     uint64_t best = 0, most = consensus_match(replica->core, replica->options.node_id);
     for (uint32_t i = 0; i < members->n; i++) {
         uint64_t match = consensus_match(replica->core, members->list[i].id);
-        if (members->list[i].role != REPLICA_VOTER || match <= most)
+        if (members->list[i].role != REPLICA_VOTER || match <= most ||
+            replica_is_member_replaying(replica, members->list[i].id))
             continue;
         best = members->list[i].id;
         most = match;

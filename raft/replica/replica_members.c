@@ -167,7 +167,7 @@ void replica_members_tick(struct replica *replica)
 }
 
 /* Returns the responding voter with the most recent log, or 0. libraft's own choice may be a node that is down. */
-static uint64_t find_successor(const struct replica *replica)
+static uint64_t find_successor(const struct replica *replica, bool may_be_replaying)
 {
     const struct members *members = consensus_members(replica->core);
     const uint32_t silent = replica->silent.term == replica->term ? replica->silent.members : 0;
@@ -175,7 +175,7 @@ static uint64_t find_successor(const struct replica *replica)
     for (uint32_t i = 0; i < members->n; i++) {
         const uint64_t id = members->list[i].id, match = consensus_match(replica->core, id);
         if (members->list[i].role != REPLICA_VOTER || id == replica->options.node_id || (silent >> i & 1) != 0 ||
-            match <= most)
+            match <= most || (!may_be_replaying && replica_is_member_replaying(replica, id)))
             continue;
         best = id;
         most = match;
@@ -190,7 +190,8 @@ lapse_result replica_transfer(struct replica *replica, uint64_t to, struct lapse
         return lapse_fail(error, LAPSE_UNAVAILABLE, "this node is not the leader");
     replica->io.clock(replica->arg, &replica->now);
     to = to == 0 ? replica_prefer_successor(replica) : to;
-    to = to == 0 ? find_successor(replica) : to;
+    to = to == 0 ? find_successor(replica, false) : to;
+    to = to == 0 ? find_successor(replica, true) : to;
     lapse_result result = consensus_transfer(replica->core, replica_now_ms(replica), to, &local);
     if (!lapse_is_ok(result) && error != NULL)
         *error = local;

@@ -72,6 +72,11 @@ static void update_fitness(struct replica *replica)
     prefer->commit = consensus_commit(replica->core);
 }
 
+bool replica_is_member_replaying(const struct replica *replica, uint64_t id)
+{
+    return replica->observer.is_replaying != NULL && replica->observer.is_replaying(replica->arg, id);
+}
+
 uint64_t replica_prefer_successor(const struct replica *replica)
 {
     const struct leader_preference preference = store_preference(replica->store);
@@ -83,7 +88,8 @@ uint64_t replica_prefer_successor(const struct replica *replica)
         /* The node may have failed since the last check. */
         bool is_responsive =
             replica->now.boot_us - peer->last_contact_us < 1000ll * replica->options.election_timeout_ms;
-        if (rank < best && peer->fit_checks == FIT_CHECKS && is_responsive)
+        if (rank < best && peer->fit_checks == FIT_CHECKS && is_responsive &&
+            !replica_is_member_replaying(replica, peer->id))
             best = rank;
     }
     return best == preference.n_nodes ? 0 : preference.nodes[best].id;

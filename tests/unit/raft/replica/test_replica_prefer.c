@@ -144,6 +144,53 @@ Test(replica_prefer, a_leader_that_stops_hands_over_to_the_next_in_the_list)
     }
 }
 
+enum transfer_cause { CAUSE_SHUTDOWN, CAUSE_PREFERENCE, CAUSE_FULL_DISK, CAUSE_HUNG_DISK };
+
+static void expect_replaying_node_is_avoided(enum transfer_cause cause)
+{
+    for (int which = 0; which < 2; which++) {
+        struct three t = start_cluster();
+        struct fixture_node *replaying = which == 0 ? t.b : t.c, *serving = which == 0 ? t.c : t.b;
+        struct fixture_write write;
+        fixture_kill(replaying);
+        replaying->hold_replay = true;
+        fixture_start(replaying);
+        fixture_run(t.fixture, ENOUGH_MS);
+        if (cause == CAUSE_SHUTDOWN)
+            expect(lapse_is_ok(replica_transfer(t.first->replica, 0, NULL)));
+        if (cause == CAUSE_PREFERENCE)
+            set_preference(t.fixture, replaying, serving);
+        replica_set_low_on_space(t.first->replica, cause == CAUSE_FULL_DISK);
+        t.first->hold_disk = cause == CAUSE_HUNG_DISK;
+        if (cause == CAUSE_HUNG_DISK)
+            fixture_write(t.first, &write, 2, 0, 1000);
+        fixture_run(t.fixture, 2 * ENOUGH_MS);
+        expect_eq(replaying->led_term, 0);
+        expect_eq(fixture_status(serving).state, REPLICA_LEADER);
+        fixture_free(t.fixture);
+    }
+}
+
+Test(replica_prefer, a_shutdown_does_not_make_a_replaying_node_the_leader)
+{
+    expect_replaying_node_is_avoided(CAUSE_SHUTDOWN);
+}
+
+Test(replica_prefer, a_preference_does_not_make_a_replaying_node_the_leader)
+{
+    expect_replaying_node_is_avoided(CAUSE_PREFERENCE);
+}
+
+Test(replica_prefer, a_full_disk_does_not_make_a_replaying_node_the_leader)
+{
+    expect_replaying_node_is_avoided(CAUSE_FULL_DISK);
+}
+
+Test(replica_prefer, a_hung_disk_does_not_make_a_replaying_node_the_leader)
+{
+    expect_replaying_node_is_avoided(CAUSE_HUNG_DISK);
+}
+
 Test(replica_prefer, the_leader_stays_during_an_upgrade)
 {
     struct three t = start_cluster();
