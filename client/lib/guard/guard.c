@@ -577,16 +577,6 @@ static void on_standby(void *guard)
     guard_wake(guard);
 }
 
-static void attach_to_loop(struct lapse_guard *guard)
-{
-    CHECK(uv_timer_init(client_thread_loop(guard->client->thread), &guard->timer) == 0);
-    guard->timer.data = guard;
-    guard->client->on_move = guard_failover_on_move;
-    guard->client->on_hedge = guard_hedge_start;
-    guard->client->on_standby = on_standby;
-    guard->client->on_move_arg = guard;
-}
-
 static void run_register(struct client_task *task)
 {
     struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, register_task);
@@ -594,16 +584,17 @@ static void run_register(struct client_task *task)
     run_iteration(guard);
 }
 
-static void run_start_unregistered(struct client_task *task)
-{
-    attach_to_loop(CONTAINER_OF(task, struct lapse_guard, start_task));
-}
-
 static void run_start(struct client_task *task)
 {
     struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, start_task);
-    attach_to_loop(guard);
-    run_register(&guard->register_task);
+    CHECK(uv_timer_init(client_thread_loop(guard->client->thread), &guard->timer) == 0);
+    guard->timer.data = guard;
+    guard->client->on_move = guard_failover_on_move;
+    guard->client->on_hedge = guard_hedge_start;
+    guard->client->on_standby = on_standby;
+    guard->client->on_move_arg = guard;
+    if (!guard->settings.defers_registration)
+        run_register(&guard->register_task);
 }
 
 void guard_register(struct lapse_guard *guard)
@@ -738,6 +729,7 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
     guard_retainers_init(&guard->retainers);
     guard->tokens_us = guard_now_us(guard);
     guard->tokens = LIMIT_GUARD_MESSAGES_PER_SECOND / 10;
+    guard->start_task.run = run_start;
     guard->register_task.run = run_register;
     guard->wake_task.run = run_iteration_task;
     guard->reload_task.run = run_reload;
@@ -788,6 +780,7 @@ static lapse_result open_guard(struct client_thread *thread, struct guard_traits
         return reject_unknown_member("callbacks", error);
     struct guard_settings settings = {.is_confined = traits.is_confined,
                                       .lists_each_session = traits.lists_each_session,
+                                      .defers_registration = traits.defers_registration,
                                       .retains_grants =
                                           traits.starts_sessions || options->termination != LAPSE_TERMINATION_NONE,
                                       .supervised_units = traits.supervised_units};
@@ -838,7 +831,6 @@ static lapse_result open_guard(struct client_thread *thread, struct guard_traits
     guard_cache_share(guard->cache);
     atomic_store(&guard->view, view_new(guard));
     guard->awaits_register_call = traits.defers_registration;
-    guard->start_task.run = traits.defers_registration ? run_start_unregistered : run_start;
     (void)client_post(guard->client, &guard->start_task);
     *out = guard;
     return result;

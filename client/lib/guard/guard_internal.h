@@ -104,7 +104,7 @@ struct guard_settings {
     size_t n_scope;
     uint32_t lease_ms, grants_max, use_share;
     enum lapse_termination_mode termination;
-    bool incomplete_usage, is_confined, lists_each_session;
+    bool incomplete_usage, is_confined, lists_each_session, defers_registration;
     bool retains_grants; /* Uses are long-running (guard_retainers.h). */
     uint32_t supervised_units;
     uint32_t terminate_timeout_ms, pause_ms, max_work_ms;
