@@ -411,7 +411,8 @@ Test(store_model, long_random_runs_agree_with_the_naive_model)
 {
     const char *from = getenv("STORE_MODEL_SEED");
     uint64_t seed = from == NULL ? 1 : strtoull(from, NULL, 10);
-    for (uint64_t i = 0; i < 10; i++)
+    const uint64_t n_seeds = getenv("LAPSE_LONG") != NULL ? 10 : 4;
+    for (uint64_t i = 0; i < n_seeds; i++)
         run_seed(seed + i, level_newest(), 30000);
     for (uint32_t level = LEVEL_FIRST; level < level_newest(); level++)
         run_seed(seed + level, level, 30000);

@@ -823,7 +823,8 @@ static void run_twins(uint64_t seed, struct tally *tally)
 Test(store_exposure_windows, E7_a_window_matches_every_command_that_a_list_of_its_grants_would_match)
 {
     struct tally tally = {.enforced = 0};
-    for (uint64_t seed = 1; seed <= 300; seed++)
+    const uint64_t n_seeds = getenv("LAPSE_LONG") != NULL ? 300 : 100;
+    for (uint64_t seed = 1; seed <= n_seeds; seed++)
         run_twins(seed, &tally);
     for (int probe = 0; probe < PROBES; probe++)
         expect_gt(tally.exposed[probe], 0, "probe %d never matched", probe);

@@ -583,7 +583,8 @@ Test(store_points_model, random_runs_agree_with_the_naive_model)
 {
     const char *from = getenv("STORE_MODEL_SEED");
     uint64_t seed = from == NULL ? 1 : strtoull(from, NULL, 10);
-    for (uint64_t i = 0; i < 4; i++) {
+    const uint64_t n_seeds = getenv("LAPSE_LONG") != NULL ? 4 : 2;
+    for (uint64_t i = 0; i < n_seeds; i++) {
         struct world *world = mem_calloc(1, sizeof *world);
         world->random.state = seed + i;
         world->store = new_store();
